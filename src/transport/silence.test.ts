@@ -100,6 +100,8 @@ describe("a silent client", () => {
     await sleep();
     client.socket.resume();
     assert.equal((await client.answer(1)).body.length, 50_000_005);
+    // No runtime tells when a small rest has left the socket. The server counts again when it next writes.
+    await client.sync();
     await waitFor("nothing to wait", () => server.server.answers.usedBytes === 0);
     client.destroy();
     await server.stop();
