@@ -46,7 +46,12 @@ const runtimes: readonly Tested[] = [
   },
   {
     ...node,
-    test: ["--test", "--test-reporter=spec", "--disable-warning=ExperimentalWarning"],
+    test: [
+      "--test",
+      "--test-reporter=spec",
+      "--disable-warning=ExperimentalWarning",
+      `--import=${new URL("./end-after-tests.ts", import.meta.url)}`,
+    ],
     failures: /^✖ failing tests:/m,
     counts: (output) => {
       const count = (word: string) =>
