@@ -122,7 +122,7 @@ export class CorruptionChecks {
       const firstMs = auto ? Math.min(checkMs, readAllFirstMs) : checkMs;
       this.#every(checkMs, () => periodicCheck(this.#check), { firstMs });
     }
-    if (auto) this.#readAllNowAndThen(readAllFirstMs);
+    if (auto) this.#readAllNowAndThen();
     if (this.#replacesData) this.#healWhenNeeded();
     const compactions = new CompactHashCheck(this.#check);
     if (compactHashCheckMs > 0) this.#every(compactHashCheckMs, () => compactions.run());
@@ -135,15 +135,8 @@ export class CorruptionChecks {
   }
 
   /** Finds damage that nobody has come upon, while the other members are well: two damaged members of three are too many. */
-  #readAllNowAndThen(afterMs: number): void {
-    const timer = this.#options.parts.clock.after(afterMs, () => {
-      this.#timers.delete(timer);
-      const again = () => {
-        if (!this.#stopped) this.#readAllNowAndThen(readAllEveryMs);
-      };
-      this.#options.run(this.watched(this.#options.hash())).then(again, again);
-    });
-    this.#timers.add(timer);
+  #readAllNowAndThen(): void {
+    this.#every(readAllEveryMs, this.#check.hashNow, { isDue: () => true, firstMs: readAllFirstMs });
   }
 
   #healWhenNeeded(): void {
@@ -166,7 +159,7 @@ export class CorruptionChecks {
    */
   #every(
     ms: number,
-    check: () => Promise<void>,
+    check: () => Promise<unknown>,
     { isDue = this.#options.isLeader, firstMs = ms }: { isDue?: () => boolean; firstMs?: number } = {},
   ): void {
     const timer = this.#options.parts.clock.after(firstMs, () => {
@@ -178,7 +171,7 @@ export class CorruptionChecks {
     this.#timers.add(timer);
   }
 
-  async #attempt(check: () => Promise<void>, isDue: () => boolean): Promise<void> {
+  async #attempt(check: () => Promise<unknown>, isDue: () => boolean): Promise<void> {
     if (!isDue()) return;
     try {
       await check();
