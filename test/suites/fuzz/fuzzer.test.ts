@@ -33,4 +33,19 @@ describe("the fuzzer", () => {
     coverage.stop();
     assert.match([...fuzzer.faults.values()][0]!.error.message, /^took \d+ ms$/);
   });
+
+  it("tells of a leak, though no input takes much", async () => {
+    const coverage = await BlockCoverage.start(() => false);
+    const leaked: Uint8Array[] = [];
+    const target = {
+      seeds: [new Uint8Array(1)],
+      inputBytesMax: 1,
+      run: () => void leaked.push(Buffer.alloc(65_536, 1)),
+    };
+    const memoryBytesMax = process.memoryUsage.rss() + 2 ** 24;
+    const fuzzer = new Fuzzer({ target, coverage, random: new Random(1), memoryBytesMax });
+    await fuzzer.run(() => leaked.length * 65_536 > 2 * memoryBytesMax);
+    coverage.stop();
+    assert.ok(fuzzer.faults.has("Error: has grown to 0 MiB of memory"), [...fuzzer.faults.keys()].join());
+  });
 });

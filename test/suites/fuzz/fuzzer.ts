@@ -32,6 +32,8 @@ export interface FuzzerOptions {
   /** Called with each input before it runs: whoever outlives this process can tell which was the last. */
   readonly onInput?: (input: Uint8Array) => void;
   readonly onFault?: (fault: Fault) => void;
+  /** A process that grows beyond this has a leak: that is a fault, and ends the run. Default: no limit. */
+  readonly memoryBytesMax?: number;
   /** What an earlier run kept. */
   readonly corpus?: readonly Uint8Array[];
   /** Called with each input that is kept. */
@@ -66,7 +68,7 @@ export class Fuzzer {
 
   /** Runs until `isOver` says so, which is asked now and then. */
   async run(isOver: () => boolean): Promise<void> {
-    const { coverage, target, corpus = [] } = this.#options;
+    const { coverage, target, corpus = [], memoryBytesMax = Number.POSITIVE_INFINITY } = this.#options;
     // The shortest that reach all that is reached: the others cost time, and lead nowhere else.
     for (const input of corpus.toSorted((a, b) => a.length - b.length)) {
       await this.#try(input);
@@ -85,6 +87,13 @@ export class Fuzzer {
         const running = this.#try(input);
         if (running) await running;
       } while (performance.now() < endMs);
+      const bytes = process.memoryUsage.rss();
+      if (bytes > memoryBytesMax) {
+        return this.#failed(
+          batch.at(-1)!,
+          new Error(`has grown to ${Math.round(bytes / 2 ** 20)} MiB of memory`),
+        );
+      }
       const ran = await coverage.take();
       if (coverage.isNew(ran)) {
         await this.#findNew(batch);

@@ -17,6 +17,8 @@ import { withTimeout } from "../../support/report.ts";
 
 /** All that was put stays in memory. */
 const requestsMax = 20_000;
+/** Longer than any timeout of the server's. */
+const hangMs = 60_000;
 const alarmCodes: readonly GrpcCode[] = [GrpcCode.resourceExhausted, GrpcCode.dataLoss];
 const putRequest = toBinary(PutRequestSchema, create(PutRequestSchema, { key: Uint8Array.of(1) }));
 
@@ -54,7 +56,7 @@ export class LiveServer {
     const call = new LocalCall(this.routes, { path: "/etcdserverpb.KV/Put", metadata: noMetadata, peer });
     await call.send(putRequest);
     try {
-      await withTimeout(call.next(), 60_000, "a put after it");
+      await withTimeout(call.next(), hangMs, "a put after it");
     } catch (error) {
       if (!(error instanceof EtcdError) || !alarmCodes.includes(error.code)) throw error;
       // An alarm, raised by such a request, would keep everything out from now on.
@@ -70,8 +72,16 @@ export class LiveServer {
 
 export const noMetadata = { get: () => undefined, entries: () => [] };
 
+/** These wait for what other clients do. */
+const mayWait = /\/(?:Watch|Observe|Lock|Campaign)$/;
+
+/** The answer of a method. Undefined if the method may wait and does; rejects if any other method hangs. */
+export function answerOf<T>(path: string, answer: Promise<T>): Promise<T | undefined> {
+  return mayWait.test(path) ? Promise.race([answer, aWhile()]) : withTimeout(answer, hangMs, path);
+}
+
 /** Some turns of the event loop: enough for any answer that needs no timer. */
-export async function aWhile(): Promise<undefined> {
+async function aWhile(): Promise<undefined> {
   for (let turns = 0; turns < 20; turns++) await nextTurn();
   return undefined;
 }

@@ -59,6 +59,7 @@ const fuzzer = new Fuzzer({
   target,
   coverage,
   random,
+  memoryBytesMax: 2 ** 30,
   corpus: readdirSync(corpusFolder).map((name) => inputIn(join(corpusFolder, name))),
   onNew(input) {
     writeFileSync(join(corpusFolder, createHash("sha1").update(input).digest("hex")), input);

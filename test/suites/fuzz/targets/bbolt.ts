@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { checkFile } from "../../../../src/bbolt/check-file.ts";
 import { BboltCorruptError } from "../../../../src/bbolt/corrupt-error.ts";
-import { DatabaseFile } from "../../../../src/bbolt/database-file.ts";
+import { type BucketRoot, DatabaseFile } from "../../../../src/bbolt/database-file.ts";
 import { readBuckets, readLeaves } from "../../../../src/bbolt/read-rows.ts";
 import { databaseBytes, diskWith, path } from "../../../../src/bbolt/testing/random-database.ts";
+import { compareBytes } from "../../../../src/lib/compare-bytes.ts";
 import { repairMetaPages } from "../repair-meta-pages.ts";
 import type { Target } from "../target.ts";
 
@@ -43,12 +44,26 @@ async function check(input: Uint8Array): Promise<void> {
     const file = await DatabaseFile.open(disk, path);
     const { problems } = await checkFile(file);
     for (const root of (await readBuckets(file)).values()) {
-      for await (const { rows } of readLeaves(file, root)) assert.ok(rows.length >= 0);
+      await readInOrder(file, root).catch((error: unknown) => {
+        const isMissed = error instanceof BboltCorruptError && problems.length === 0;
+        assert.ok(!isMissed, `the check passed a file that cannot be read: ${error}`);
+        throw error;
+      });
     }
     await file.close();
-    assert.ok(problems.every((problem) => problem !== ""));
   } catch (error) {
     if (!(error instanceof BboltCorruptError)) throw error;
   }
   assert.ok(reads < 10_000, `${reads} reads for ${input.length} bytes`);
+}
+
+/** The format has no checksums of rows. What can be known is that each key comes once, and in order. */
+async function readInOrder(file: DatabaseFile, root: BucketRoot): Promise<void> {
+  let last: Uint8Array | undefined;
+  for await (const { rows } of readLeaves(file, root)) {
+    for (const { key } of rows) {
+      assert.ok(last === undefined || compareBytes(last, key) < 0, "keys were read out of order");
+      last = key;
+    }
+  }
 }

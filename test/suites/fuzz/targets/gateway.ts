@@ -1,27 +1,23 @@
 /** Every path of the JSON gateway: the first byte of an input chooses one, the rest is the body. */
 import assert from "node:assert/strict";
-import { type DescMessage, toJson } from "@bufbuild/protobuf";
+import { type DescMessage, fromJson, type JsonObject, toJson } from "@bufbuild/protobuf";
 import { randomMessage } from "../../../../src/codec/testing/random-message.ts";
-import * as pb from "../../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { gatewayPaths } from "../../../../src/http/json/paths.ts";
 import { Prng } from "../../../../src/lib/prng.ts";
 import type { Random } from "../../../support/random.ts";
-import { aWhile, checkStatus, LiveServer, peer } from "../live-server.ts";
+import { answerOf, checkStatus, LiveServer, peer } from "../live-server.ts";
+import { methods } from "../methods.ts";
 import type { Target } from "../target.ts";
 
-const paths = Object.entries(gatewayPaths);
-const requests = new Map<string, DescMessage>(
-  [pb.KV, pb.Watch, pb.Lease, pb.Cluster, pb.Maintenance, pb.Auth].flatMap((service) =>
-    service.methods.map(({ name, input }) => [`${service.typeName}/${name}`, input] as const),
-  ),
-);
+const routes = Object.entries(gatewayPaths).map(([url, method]) => ({
+  url,
+  ...methods.find(({ path }) => path === `/${method}`)!,
+}));
 
 export async function open(random: Random): Promise<Target> {
   const live = await LiveServer.start();
-  const seeds = paths.map(([, method], at) => {
-    const schema = requests.get(method);
-    const message = schema && randomMessage(new Prng(random.next()), schema, { wide: false, depth: 2 });
-    const json = schema && message ? toJson(schema, message) : { name: "YQ==" };
+  const seeds = routes.map(({ input }, at) => {
+    const json = toJson(input, randomMessage(new Prng(random.next()), input, { wide: false, depth: 2 }));
     return Buffer.concat([Uint8Array.of(at), Buffer.from(JSON.stringify(json))]);
   });
   return {
@@ -29,15 +25,15 @@ export async function open(random: Random): Promise<Target> {
     words: ['"key":"YQ=="', "null", "{}", "[", "]", "\n", '"root"', "1e3", "-1"],
     slowMs: 1000,
     async run(input) {
-      const [path, method] = paths[(input[0] ?? 0) % paths.length]!;
+      const { url, path, output } = routes[(input[0] ?? 0) % routes.length]!;
       const gone = new AbortController();
       const { signal } = gone;
-      const request = new Request(`http://a${path}`, { method: "POST", body: input.slice(1), signal });
-      const response = await Promise.race([live.fetch(request, peer), aWhile()]);
-      const text = response && (await Promise.race([firstPart(response), aWhile()]));
+      const request = new Request(`http://a${url}`, { method: "POST", body: input.slice(1), signal });
+      const response = await answerOf(path, Promise.resolve(live.fetch(request, peer)));
+      const text = response && (await answerOf(path, firstLine(response)));
       gone.abort();
-      if (response && text !== undefined) checkAnswer(response.status, text);
-      await live.mustAnswer(`/${method}`);
+      if (response && text !== undefined) checkAnswer(response.status, text, output);
+      await live.mustAnswer(path);
     },
     close: () => live.close(),
   };
@@ -48,17 +44,25 @@ interface Status {
   readonly message: string;
 }
 
-async function firstPart(response: Response): Promise<string> {
-  const reader = response.body?.getReader();
-  const part = await reader?.read();
-  void reader?.cancel().catch(() => {});
-  return Buffer.from(part?.value ?? []).toString();
+/** All of a single answer, or the first message of a stream. */
+async function firstLine(response: Response): Promise<string> {
+  const parts: Uint8Array[] = [];
+  for await (const part of response.body ?? []) {
+    parts.push(part);
+    if (part.includes(0x0a)) break;
+  }
+  return Buffer.concat(parts).toString().split("\n", 1)[0]!;
 }
 
-function checkAnswer(status: number, text: string): void {
-  if (status === 200) return;
-  const answer = JSON.parse(text) as Status & { readonly error?: Status | string };
-  // That of a stream lies in a message.
+function checkAnswer(status: number, text: string, output: DescMessage): void {
+  // A stream without a request has no answer either.
+  if (status === 200 && text === "") return;
+  // A stream puts each answer into `result`, and its error into `error`.
+  const answer = JSON.parse(text) as JsonObject & Status & { readonly error?: Status | string };
+  if (status === 200 && answer.error === undefined) {
+    fromJson(output, answer["result"] ?? answer);
+    return;
+  }
   const { code, message } = typeof answer.error === "object" ? answer.error : answer;
   assert.equal(typeof code, "number", `an error without a code: ${text}`);
   checkStatus(code, message);
