@@ -25,7 +25,7 @@ import type {
   VersionHead,
   VersionSize,
 } from "../backend.ts";
-import { BackendClosedError } from "../errors.ts";
+import { BackendClosedError, BackendCorruptError } from "../errors.ts";
 import { assertPageSize, openReader } from "./connection.ts";
 import { CountReader } from "./count.ts";
 import { toBackendError } from "./failures.ts";
@@ -63,6 +63,8 @@ export interface SqliteBackendOptions {
   readonly isFilling?: boolean;
   /** Keys that are looked for in vain before a filter of all keys is made. Default 5,000. */
   readonly searchesBeforeFilter?: number;
+  /** Hears of damage that a read or work in the background comes upon, before the caller does. */
+  readonly onDamage?: (error: BackendCorruptError) => void;
 }
 
 /** How long one slice of background work may hold up the generations behind it. */
@@ -107,6 +109,7 @@ export class SqliteBackend implements Backend {
   readonly #counts: CountReader;
   readonly #lists: ListReader;
   readonly #readState: SqliteStatement<StateRow>;
+  readonly #onDamage: SqliteBackendOptions["onDamage"];
   #position: BackendPosition;
   #durable: BackendPosition;
   /** Without a journal a reader would wait for the writer, and the writer for it. */
@@ -122,6 +125,7 @@ export class SqliteBackend implements Backend {
     options: Partial<SqliteBackendOptions> = {},
   ) {
     this.#isFilling = options.isFilling ?? false;
+    this.#onDamage = options.onDamage;
     this.#keys = new KnownKeys(options.searchesBeforeFilter);
     const { state, durable } = client.standing;
     this.file = file;
@@ -292,13 +296,19 @@ export class SqliteBackend implements Backend {
     try {
       return read();
     } catch (error) {
-      throw toBackendError(error, this.file);
+      this.#fail(error);
     }
+  }
+
+  #fail(cause: unknown): never {
+    const error = toBackendError(cause, this.file);
+    if (error instanceof BackendCorruptError) this.#onDamage?.(error);
+    throw error;
   }
 
   #inBackground<T>(work: () => Promise<T>): Promise<T> {
     if (this.#closed) return Promise.reject(new BackendClosedError());
-    const result = this.#background.then(work, work);
+    const result = this.#background.then(work, work).catch((error: unknown) => this.#fail(error));
     this.#background = result;
     return result;
   }

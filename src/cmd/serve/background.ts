@@ -67,6 +67,7 @@ function keptRevisionAt(server: EtcdServer, timeMs: number): number | undefined 
     const { revision } = server.revisionAt(timeMs);
     return revision > server.store.compactRevision ? revision : undefined;
   } catch {
+    // If damage is the reason, the store has logged it. Compactions then count from the start, as etcd's do.
     return undefined;
   }
 }

@@ -14,6 +14,7 @@ import { DiskRoom } from "../../server/disk/disk-room.ts";
 import { MemorySlots, type StoreSlots } from "../../server/snapshot/store-slots.ts";
 import { databaseIn, isBeingAdopted, isEtcdMember, putNotice } from "../../utl/data-folder/etcd-notice.ts";
 import { placesIn } from "../../utl/data-folder/places.ts";
+import { damageLog } from "./damage-log.ts";
 import { makeAccessible } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
 import { storeCacheBytes } from "./settings.ts";
@@ -80,6 +81,7 @@ export async function openData(config: Config, logger: Logger): Promise<DataFold
         walBytesMax: disks[0]!.reserveBytes / 2,
         sync: !config.unsafeNoFsync,
         isFilling,
+        onDamage: damageLog(logger, systemClock),
       }),
     );
     return {

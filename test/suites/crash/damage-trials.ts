@@ -176,7 +176,7 @@ async function tryOut(options: Options, prepared: Prepared, copy: string): Promi
     if (error instanceof WrongData) return { kind: "wrong", why: error.message };
     // The server noticed when it read: it said so to the caller, or ended. Its log must say what it found.
     await sleep(100);
-    return { kind: "refused", log: `${error}\n${server.logTail(30)}` };
+    return { kind: "refused", log: server.logTail(30) };
   } finally {
     api.close();
     await server.kill();
