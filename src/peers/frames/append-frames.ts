@@ -188,6 +188,8 @@ export class AppendDecoder implements FrameDecoder {
   #finishMessage(message: Message): Message {
     if (message.type !== MessageType.app)
       throw new FrameError("a message that is no MsgApp in msgappv2 stream");
+    // Every leader has a term, and term 0 says here that no message has come yet.
+    if (message.term === 0) throw new FrameError("a MsgApp without a term in msgappv2 stream");
     this.#term = message.term;
     this.#index = message.index + message.entries.length;
     this.#await("kind", 1);

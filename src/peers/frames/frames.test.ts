@@ -156,6 +156,11 @@ describe("msgappv2 frames", () => {
   const bad: readonly (readonly [string, () => Uint8Array, RegExp])[] = [
     ["a kind that is none", () => frame(3), /failed to parse type 3/],
     ["entries before any message", () => frame(1, 1), /before any message/],
+    [
+      "a message without a term",
+      () => encode(new AppendEncoder(), [append(0, 0, 10, [], 0)]),
+      /without a term/,
+    ],
     ["too many entries", () => joined(begun(), frame(1, 10_001)), /too many entries/],
     ["a count above all numbers", () => joined(begun(), frame(1), new Uint8Array(8).fill(255)), /too many/],
     ["an entry too large", () => joined(begun(), frame(1, 1, 1024 * 1024 + 1)), /limit exceeded/],

@@ -20,11 +20,22 @@ const limits = { messageBytes: 1024 * 1024, messageEntries: 100 };
 interface Kind {
   readonly decoder: () => FrameDecoder;
   readonly encoder: () => FrameEncoder;
+  /** The part of a message that this kind of stream has to carry. */
+  readonly carried: (message: Message) => Message;
 }
 
 const kinds: readonly Kind[] = [
-  { decoder: () => new MessageDecoder(limits), encoder: () => new MessageEncoder() },
-  { decoder: () => new AppendDecoder(local, remote, limits), encoder: () => new AppendEncoder() },
+  {
+    decoder: () => new MessageDecoder(limits),
+    encoder: () => new MessageEncoder(),
+    carried: (message) => message,
+  },
+  {
+    decoder: () => new AppendDecoder(local, remote, limits),
+    encoder: () => new AppendEncoder(),
+    carried: ({ type, term, logTerm, index, entries, commit }) =>
+      makeMessage({ type, from: remote, to: local, term, logTerm, index, entries, commit }),
+  },
 ];
 
 const entry = (index: number): Entry => ({
@@ -77,7 +88,8 @@ export function open(): Target {
       const cut = outcome(FrameError, () => decode(kind, cutInTwo(bytes, input[1] ?? 0)));
       assert.deepEqual(cut, messages, "it matters where the bytes are cut");
       if (typeof messages === "string") return;
-      assert.deepEqual(decode(kind, [encode(kind.encoder(), messages)]), messages);
+      const sent = messages.map(kind.carried);
+      assert.deepEqual(decode(kind, [encode(kind.encoder(), sent)]), sent);
     },
   };
 }
