@@ -52,12 +52,15 @@ export interface QuorumTime {
 export class Faults implements Trouble {
   readonly #options: Stage;
   readonly #minutes: number;
+  readonly #required: readonly RegExp[];
   readonly counts = new Map<string, number>();
   readonly quorumTimes: QuorumTime[] = [];
   #active: Active[] = [];
   #stopped = false;
 
-  constructor(options: Stage, minutes: number) {
+  /** Goes on after `minutes` until there was a fault for each pattern of `required`. */
+  constructor(options: Stage, minutes: number, required: readonly RegExp[] = []) {
+    this.#required = required;
     this.#options = options;
     this.#minutes = minutes;
   }
@@ -67,7 +70,7 @@ export class Faults implements Trouble {
     const { random } = this.#options;
     const endMs = performance.now() + this.#minutes * 60_000;
     this.#noteQuorum();
-    while (!this.#stopped && performance.now() < endMs) {
+    while (!this.#stopped && (performance.now() < endMs || this.#lacksAFault())) {
       await pause(random.between(300, 2_500));
       const nowMs = performance.now();
       for (const fault of this.#active.filter(({ untilMs }) => untilMs <= nowMs)) await this.#end(fault);
@@ -82,6 +85,11 @@ export class Faults implements Trouble {
 
   stop(): void {
     this.#stopped = true;
+  }
+
+  #lacksAFault(): boolean {
+    const kinds = [...this.counts.keys()];
+    return this.#required.some((pattern) => !kinds.some((kind) => pattern.test(kind)));
   }
 
   async #mendAll(): Promise<void> {

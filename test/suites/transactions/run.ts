@@ -65,8 +65,9 @@ const whyNoDisks = await mountFails();
 if (whyNoDisks !== undefined) report.skipped("disks fill up", `a disk cannot be mounted: ${whyNoDisks}`);
 
 let judged = 0;
+let refused = 0;
 for (let run = 0; run < runs; run++) await check(run, kinds[run % kinds.length]!);
-console.log(`${judged} transactions were judged`);
+console.log(`${judged} transactions were judged in ${runs} runs; ${refused} planted faults were refused`);
 report.finish();
 if (report.failures.length > 0) {
   console.log(`repeat with --seed ${seed}`);
@@ -122,6 +123,7 @@ async function judgeAll(history: History, into: string, random: Random): Promise
     const file = join(into, `${name.replace(" ", "-")}.jsonl`);
     const { isAccepted, found } = await judge(judgeProgram, plant(operations, random), file);
     if (isAccepted) throw new Error(`the judge accepts a history with a planted ${name}: ${file}`);
+    refused++;
     console.log(`refused with a planted ${name}: ${found}`);
   }
 }

@@ -63,7 +63,7 @@ async function withClients(
   cluster: ProcessCluster,
   network: PeerNetwork,
   random: Random,
-  { minutes, history, log }: TransactionRunOptions,
+  { minutes, members, disksFill, history, log }: TransactionRunOptions,
 ): Promise<TransactionRunResult> {
   const keys = new ListKeys();
   const clientAt = (urls: () => readonly string[]) =>
@@ -71,7 +71,10 @@ async function withClients(
   const all = Array.from({ length: clients }, () => clientAt(() => cluster.urls));
   const running = Promise.all(all.map((client) => client.run()));
   const compacting = setInterval(() => void compactSome(random.pick(cluster.urls), log), compactEveryMs);
-  const faults = new Faults({ cluster, network, random: random.fork(), log }, minutes);
+  const required = [/^kill/, /^pause/];
+  if (members > 1) required.push(/^(?:isolate|cut pair|one way)/);
+  if (disksFill) required.push(/^full disk/);
+  const faults = new Faults({ cluster, network, random: random.fork(), log }, minutes, required);
   try {
     await Promise.race([faults.run(), running]); // clients end early only by an error
     log("calm");
