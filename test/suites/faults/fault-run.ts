@@ -8,7 +8,7 @@ import { eventually } from "../../support/report.ts";
 import { BulkClient, type Counts, RegisterClient } from "./clients.ts";
 import { longestGaps, type Stage, type Trouble } from "./faults.ts";
 import { readAll } from "./read-all.ts";
-import { RegisterKeys } from "./register-keys.ts";
+import { type OnHistory, RegisterKeys } from "./register-keys.ts";
 import { Broken, Revisions } from "./revisions.ts";
 import { Watcher } from "./watcher.ts";
 
@@ -23,6 +23,7 @@ export interface FaultRunOptions {
   readonly settings?: Settings;
   /** Whether a network that can be cut is between the members. It is by default. */
   readonly hasNetwork?: boolean;
+  readonly onHistory?: OnHistory;
   readonly log: (line: string) => void;
 }
 
@@ -56,7 +57,7 @@ export class FaultRun {
   readonly #options: FaultRunOptions;
   readonly #random: Random;
   readonly #revisions = new Revisions();
-  readonly #keys = new RegisterKeys(registerKeys);
+  readonly #keys: RegisterKeys;
   readonly #counts: Counts = { answered: 0, refused: 0, unknown: 0, why: new Map(), writesAtMs: [] };
   #fail!: (error: unknown) => void;
   readonly #failed: Promise<never>;
@@ -64,6 +65,7 @@ export class FaultRun {
   constructor(options: FaultRunOptions) {
     this.#options = options;
     this.#random = new Random(options.seed);
+    this.#keys = new RegisterKeys(registerKeys, options.onHistory);
     this.#failed = new Promise((_, reject) => {
       this.#fail = reject;
     });

@@ -19,14 +19,19 @@ interface KeyInUse {
   isGivenUp: boolean;
 }
 
+/** Gets all calls to a key, before they are checked. */
+export type OnHistory = (calls: readonly RegisterCall[]) => void;
+
 export class RegisterKeys {
   readonly #keys: KeyInUse[];
   readonly #pairs = new Map<string, KeyInUse>();
+  readonly #onHistory: OnHistory | undefined;
   #made = 0;
   checkedKeys = 0;
   checkedCalls = 0;
 
-  constructor(size: number) {
+  constructor(size: number, onHistory?: OnHistory) {
+    this.#onHistory = onHistory;
     this.#keys = Array.from({ length: size }, () => this.#fresh());
   }
 
@@ -65,6 +70,7 @@ export class RegisterKeys {
   #check({ key, history }: KeyInUse): void {
     this.#pairs.delete(key);
     const calls = history.of(key);
+    this.#onHistory?.(calls);
     this.checkedKeys++;
     this.checkedCalls += calls.length;
     const verdict = checkLinearizable(calls);

@@ -1,4 +1,5 @@
 /** `npm run suite -- faults`: three processes, faults from a seed, and what clients were told. DESIGN.md beside this says more. */
+import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
@@ -7,7 +8,9 @@ import { beginSuite } from "../../support/suite.ts";
 import { FaultRun } from "./fault-run.ts";
 import { Faults, type Stage } from "./faults.ts";
 import { lostMajority } from "./lost-majority.ts";
+import { judgeByPorcupine } from "./porcupine.ts";
 import { printReport } from "./print-report.ts";
+import type { OnHistory } from "./register-keys.ts";
 
 const { options, program, folder } = beginSuite(
   "faults",
@@ -39,11 +42,14 @@ if (parts.includes("lost-majority")) {
 if (parts.includes("faults")) {
   const minutes = Number(options.minutes);
   const trouble = (stage: Stage) => new Faults(stage, minutes);
+  const histories = join(folder, "histories.jsonl");
+  const onHistory: OnHistory = (calls) => appendFileSync(histories, `${JSON.stringify(calls)}\n`);
   await report.check(
     `${minutes} minutes of faults break no promise`,
-    async () => printReport(await new FaultRun({ program, folder, seed, trouble, log }).run()),
+    async () => printReport(await new FaultRun({ program, folder, seed, trouble, onHistory, log }).run()),
     minutes * 60_000 + 600_000,
   );
+  await report.check("porcupine agrees", () => judgeByPorcupine(histories), 3_600_000);
 }
 report.finish();
 if (report.failures.length > 0) {
