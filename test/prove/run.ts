@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { areAsIn, haveChanges, lastCommit } from "../support/commits.ts";
-import { exec } from "../support/exec.ts";
+import { exec, mustExec } from "../support/exec.ts";
 import { repository } from "../support/paths.ts";
 import { commitOf, proofIn, proofOf, tableOf, withTable } from "./page.ts";
 import { promises } from "./promises.ts";
@@ -23,7 +23,7 @@ const { values } = parseArgs({
 if (values.help) {
   console.log(`usage: npm run prove -- [options]
   --only TEXT     only commands with this text in them
-  --again         also those that have passed with these sources
+  --again         also those that have passed with these sources; fuzzing is repeated only where its code has changed
   --page          runs nothing, and writes docs/reliability.md anew`);
   process.exit(0);
 }
@@ -54,7 +54,8 @@ async function prove(command: string): Promise<boolean> {
   const [program = "", ...args] = command.split(" ");
   const { status, stdout, stderr } = await exec(program, args, {
     cwd: repository,
-    timeoutMs: 14_400_000,
+    // All the fuzzing takes nine hours on one core.
+    timeoutMs: 86_400_000,
     echo: true,
   });
   // A part that could not run here shows nothing.
@@ -73,7 +74,7 @@ const commands = [...new Set(due.map(({ command }) => command))].filter(
   (command) => !values.page && command.includes(values.only),
 );
 let failed = 0;
-if (commands.length > 0) await exec("npm", ["run", "compile"], { cwd: repository, timeoutMs: 600_000 });
+if (commands.length > 0) await mustExec("npm", ["run", "compile"], { cwd: repository, timeoutMs: 600_000 });
 for (const command of commands) if (!(await prove(command))) failed++;
 writePage();
 console.log(`${commands.length - failed} passed, ${failed} failed`);

@@ -53,7 +53,7 @@ const startedMs = performance.now();
 const report = new Report();
 const kinds = new Map<string, number>();
 const ends = new Map<string, number>();
-let [allowed, lines] = [0, 0];
+let [allowed, lines, refused] = [0, 0, 0];
 
 console.log(`traces from seed ${firstSeed} on`);
 const seeds = Array.from({ length: traces }, (_, i) => firstSeed + i);
@@ -66,7 +66,7 @@ if (traces > 0) {
   printTable(["why traces ended", "times"], sorted(ends));
 }
 if (options.bugs) for (const bug of bugs) await judgeBug(bug);
-console.log(`${seconds()} s`);
+console.log(`${refused} planted bugs were refused; ${seconds()} s`);
 report.finish();
 
 async function judgeSeeds(judge: Judge): Promise<void> {
@@ -111,7 +111,9 @@ async function findBug(bug: PlantedBug, { seed, ...run }: SeenBug): Promise<void
     const seeds = Array.from({ length: count }, (_, i) => from + i);
     const runs = await Promise.all(seeds.map((one) => trace({ ...run, seed: one, bug })));
     const verdicts = await judges[0]!.judge(runs.map(({ events }) => events));
-    if (verdicts.some(({ isAllowed }) => !isAllowed)) return;
+    if (verdicts.every(({ isAllowed }) => isAllowed)) continue;
+    refused++;
+    return;
   }
   throw new Error(`all traces from seed ${seed} on are allowed`);
 }
