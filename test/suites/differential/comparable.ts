@@ -60,11 +60,24 @@ const shown: Readonly<Record<string, DescMessage>> = {
 /** The very bytes, with what they say beside them for the reader; or what they say, where bytes may differ. */
 export function comparable(path: string, outcome: Outcome): string {
   const level = levelled[path];
-  const answers = outcome.answers.map((bytes) => {
+  const whole = path.endsWith("/RangeStream") ? joinedPieces(outcome.answers) : outcome.answers;
+  const answers = whole.map((bytes) => {
     if (level !== undefined) return textOf(level(bytes));
     return `${bytes.length > 10_000 ? "" : Buffer.from(bytes).toString("hex")}${readable(path, bytes)}`;
   });
   return [`status ${outcome.code} ${outcome.message}`, ...answers].join("\n");
+}
+
+/** Where a range is cut into pieces is the server's choice. All pieces but the last must have rows and nothing else. */
+function joinedPieces(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
+  const schema = rpc.RangeStreamResponseSchema;
+  const hasOnlyRows = (piece: Uint8Array) => {
+    const range = fromBinary(schema, piece).rangeResponse;
+    return range !== undefined && range.header === undefined && !range.more && range.count === 0n;
+  };
+  if (pieces.length < 2 || !pieces.slice(0, -1).every(hasOnlyRows)) return pieces;
+  // Protobuf reads messages that follow each other as one, with the rows of all.
+  return [toBinary(schema, fromBinary(schema, Buffer.concat(pieces)))];
 }
 
 function readable(path: string, bytes: Uint8Array): string {
