@@ -273,6 +273,8 @@ export class NodeTracer {
     if (at >= 0) {
       if (lost.some(({ hasSent }) => hasSent))
         trace.stop("a restart without a write that nobody had to wait for, after messages that went with it");
+      else if (trace.hasReplacedEntriesSince(marks[at]!.line))
+        trace.stop("a restart with entries that had been replaced in memory only");
       else for (const { line } of lost) line.isLeftOut = true;
     } else if (!breaksPromise(marks, now)) {
       // Writes that nobody had reported may come to the disk in part, and a commit index alone is not synced.

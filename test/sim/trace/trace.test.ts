@@ -71,6 +71,11 @@ describe("the trace of a simulated cluster", () => {
     }
   });
 
+  it("ends before a restart that brings replaced entries back", { timeout: limitMs }, async () => {
+    const { end } = await new TracedRun({ seed: 365_848_120, linesMax }).run();
+    assert.equal(end, "a restart with entries that had been replaced in memory only");
+  });
+
   it("has every kind of event, over some seeds", { timeout: limitMs }, async () => {
     const kinds = new Map<string, number>();
     const missing = () => expectedKinds.filter((kind) => !kinds.has(kind));

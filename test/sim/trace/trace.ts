@@ -80,6 +80,14 @@ export class Trace {
     this.stop(why);
   }
 
+  /** Of the member that wrote this line. The specification's disk keeps only the length of a log, and so forgets the old entries. */
+  hasReplacedEntriesSince(line: Line): boolean {
+    const later = this.#lines.slice(this.#lines.indexOf(line) + 1);
+    return later.some(
+      ({ event }) => event.nid === line.event.nid && event.msg?.note === "that replaces entries",
+    );
+  }
+
   nameOf(id: MemberId): string {
     if (id === noMember) return "0";
     let name = this.#names.get(id);
