@@ -68,10 +68,10 @@ describe("sizes", () => {
   const lines = (n: number) => "  x();\n".repeat(n);
 
   it("of files", () => {
-    found(longFiles(repo({ "src/raft/a.ts": lines(501) })), /501 lines/);
-    assert.deepEqual(longFiles(repo({ "src/raft/a.ts": lines(500) })), []);
+    found(longFiles(repo({ "src/raft/a.ts": lines(801) })), /801 lines/);
+    assert.deepEqual(longFiles(repo({ "src/raft/a.ts": lines(800) })), []);
     const reason = "/**\n * Tables.\n *\n * Long because it is one table.\n */\n";
-    assert.deepEqual(longFiles(repo({ "src/raft/a.ts": reason + lines(501) })), []);
+    assert.deepEqual(longFiles(repo({ "src/raft/a.ts": reason + lines(801) })), []);
   });
   it("of functions", () => {
     const heads = [

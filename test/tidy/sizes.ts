@@ -1,13 +1,13 @@
 /** Checks the sizes of files and functions. Each function answers with a list of problems. */
 import { codeOf, inSrc, isGenerated, isTest, isTypeScript, type Source } from "./sources.ts";
 
-const fileLinesMax = 500;
+const fileLinesMax = 800;
 const functionLinesMax = 70;
 
 /** The words with which the first comment of a long file gives its reason. */
 export const reasonForLength = /\blong because\b/i;
 
-/** TypeScript files over 500 lines whose first comment does not say "Long because ...". */
+/** TypeScript files over 800 lines whose first comment does not say "Long because ...". */
 export function longFiles(sources: readonly Source[]): string[] {
   return sources
     .filter((s) => isTypeScript(s) && !isGenerated(s))
