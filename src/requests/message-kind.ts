@@ -8,12 +8,18 @@ import type { ProposedRequest, RequestKind } from "./request-kind.ts";
 export interface MessageKind<Desc extends DescMessage, Result, State = ApplyState>
   extends RequestKind<MessageShape<Desc>, Result, State> {
   readonly schema: MessageTable<Desc>;
+  /** String fields that hold credentials. Applying the request without them must give the same persistent state. */
+  readonly secretFields?: readonly (keyof MessageShape<Desc>)[];
 }
 
 export function messageKind<Desc extends DescMessage, Result, State = ApplyState>(
-  kind: Omit<MessageKind<Desc, Result, State>, "decode">,
+  kind: Omit<MessageKind<Desc, Result, State>, "decode" | "redact">,
 ): MessageKind<Desc, Result, State> {
-  return { ...kind, decode: (bytes) => fromBinary(kind.schema, bytes) };
+  const { schema, secretFields } = kind;
+  const decode = (bytes: Uint8Array) => fromBinary(schema, bytes);
+  if (secretFields === undefined) return { ...kind, decode };
+  const cleared = Object.fromEntries(secretFields.map((field) => [field, ""]));
+  return { ...kind, decode, redact: (bytes) => toBinary(schema, { ...decode(bytes), ...cleared }) };
 }
 
 /** A request that a member makes by itself. */

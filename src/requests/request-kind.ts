@@ -24,6 +24,8 @@ export interface RequestKind<Request, Result, State = ApplyState> {
   readonly since?: string;
   /** Throws a `DecodeError`. */
   decode(bytes: Uint8Array): Request;
+  /** Re-encodes the request without its credentials, for backups. Undefined for kinds that carry none. */
+  readonly redact?: (bytes: Uint8Array) => Uint8Array;
   /** Whether it has to do with data, and so is refused while the alarm CORRUPT is raised. */
   readonly touchesData: boolean;
   /** About how many bytes it adds to the store at most. What adds any is refused while the alarm NOSPACE is raised. */

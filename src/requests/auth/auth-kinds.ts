@@ -13,7 +13,7 @@ const common = { touchesData: false, addedBytes: addsNothing, describe: describe
 
 type Named<Desc extends DescMessage> = Pick<
   MessageKind<Desc, unknown>,
-  "field" | "name" | "schema" | "authorize"
+  "field" | "name" | "schema" | "secretFields" | "authorize"
 >;
 
 interface AuthRead<Desc extends DescMessage, Result> extends Named<Desc> {

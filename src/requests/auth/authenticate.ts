@@ -24,6 +24,7 @@ export const authenticate = messageKind({
   field: 1012,
   name: "authenticate",
   schema: InternalAuthenticateRequestSchema,
+  secretFields: ["password", "simpleToken"],
   touchesData: false,
   addedBytes: addsNothing,
   authorize: open,

@@ -7,6 +7,7 @@ export const authUserAdd = authChange({
   field: 1100,
   name: "authUserAdd",
   schema: AuthUserAddRequestSchema,
+  secretFields: ["password"],
   authorize: rootOnly,
   change: (state, { name, hashedPassword, options }) =>
     addUser(state, { name, hashedPassword, noPassword: options?.noPassword ?? false }),

@@ -7,6 +7,7 @@ export const authUserChangePassword = authChange({
   field: 1103,
   name: "authUserChangePassword",
   schema: AuthUserChangePasswordRequestSchema,
+  secretFields: ["password"],
   authorize: rootOnly,
   change: (state, { name, hashedPassword }) => changePassword(state, name, hashedPassword),
   changed: ({ tokens }, { name }) => tokens.forgetUser(name),

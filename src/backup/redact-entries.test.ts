@@ -1,0 +1,67 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { layoutOf } from "../codec/message-table.ts";
+import { decodeRaftRequest, encodeRaftRequest } from "../codec/raft-internal.ts";
+import { InternalRaftRequestSchema } from "../gen/tables/etcdserverpb/raft_internal.ts";
+import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
+import { EntryType } from "../lib/raft-entry.ts";
+import { kindOf } from "../requests/all-kinds.ts";
+import { authenticate } from "../requests/auth/authenticate.ts";
+import { authUserAdd } from "../requests/auth/user-add.ts";
+import { authUserChangePassword } from "../requests/auth/user-change-password.ts";
+import { put } from "../requests/kv/put.ts";
+import { proposalOf } from "../requests/message-kind.ts";
+import { entryOverheadBytes, writeEntry } from "../wal/records.ts";
+import { EntriesWriter, readEntriesFile } from "./entries-file.ts";
+import { redactEntries } from "./redact-entries.ts";
+
+const header = { id: 7n, username: "root", authRevision: 3 };
+
+function recordOf({ kind, bytes }: { kind: { field: number }; bytes: Uint8Array }, at: number): Uint8Array {
+  const data = encodeRaftRequest(header, kind.field, bytes);
+  const record = new Uint8Array(entryOverheadBytes + data.length);
+  const entry = { type: EntryType.normal, term: 2 as Term, index: (at + 1) as RaftIndex, data };
+  return record.subarray(0, writeEntry(record, 0, entry));
+}
+
+describe("redactEntries", () => {
+  it("clears tokens and plaintext passwords and keeps everything that a restore applies", () => {
+    const write = { kind: put, bytes: Uint8Array.of(0x0a, 1, 0x6b) };
+    const user = { name: "alice", hashedPassword: "aGFzaA==" };
+    const given = [
+      write,
+      proposalOf(authenticate, { name: "alice", password: "MARKER", simpleToken: "MARKER" }),
+      proposalOf(authUserAdd, { ...user, password: "MARKER" }),
+      write,
+      proposalOf(authUserChangePassword, { ...user, password: "MARKER" }),
+      write,
+    ];
+    const expected = [
+      write,
+      proposalOf(authenticate, { name: "alice" }),
+      proposalOf(authUserAdd, user),
+      write,
+      proposalOf(authUserChangePassword, user),
+      write,
+    ];
+    const records = Buffer.concat(given.map(recordOf));
+    const lastIndex = given.length as RaftIndex;
+    const writer = new EntriesWriter();
+    writer.addRun(redactEntries({ records, firstIndex: 1 as RaftIndex, lastIndex }));
+    writer.addMoment({ atMs: 1, index: lastIndex, revision: 4 as Revision });
+    const read = [...readEntriesFile("file", new Uint8Array(Buffer.concat(writer.finish().pieces)))];
+    assert.deepEqual(
+      read.flatMap((record) => ("entry" in record ? [decodeRaftRequest(record.entry.data)] : [])),
+      expected.map(({ kind, bytes }) => ({ header, body: { kind: "request", field: kind.field, bytes } })),
+    );
+    assert.ok(records.includes("MARKER"), "the WAL's own buffer was modified");
+  });
+
+  it("covers every request that has a password or token field", () => {
+    for (const [field, { message }] of layoutOf(InternalRaftRequestSchema).byNumber) {
+      const names = message ? layoutOf(message).fields.map(({ name }) => name) : [];
+      const hasSecret = names.some((name) => /^password$|token|secret/i.test(name));
+      assert.equal(kindOf(field).redact !== undefined, hasSecret, `field ${field}`);
+    }
+  });
+});

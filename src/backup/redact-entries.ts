@@ -1,0 +1,56 @@
+/**
+ * Removes credentials from log entries on their way into a backup. The reader of a backup must not be able to act on the
+ * running cluster, and a restore needs neither auth tokens nor plaintext passwords.
+ */
+import { DecodeError } from "../codec/protowire-read.ts";
+import { decodeRaftRequest, encodeRaftRequest } from "../codec/raft-internal.ts";
+import { EntryType } from "../lib/raft-entry.ts";
+import { kindOf } from "../requests/all-kinds.ts";
+import type { EntryRun } from "../wal/entry-runs.ts";
+import { entryOverheadBytes, readRecords, writeEntry } from "../wal/records.ts";
+
+const ignore = (): void => {};
+
+/**
+ * Returns `run` with the `secretFields` of every request cleared; indexes and terms are unchanged. The input is never
+ * modified, and is returned itself if it holds no such request.
+ */
+export function redactEntries(run: EntryRun): EntryRun {
+  const chunks: Uint8Array[] = [];
+  let copiedTo = 0;
+  readRecords(run.records, {
+    metadata: ignore,
+    hardState: ignore,
+    snapshot: ignore,
+    position: ignore,
+    entry(type, term, index, records, from, to, start) {
+      if (type !== EntryType.normal || from === to || isDataRequest(records[from]!)) return;
+      const data = redactRequest(records.subarray(from, to));
+      if (data === undefined) return;
+      const record = new Uint8Array(entryOverheadBytes + data.length);
+      const length = writeEntry(record, 0, { type, term, index, data });
+      chunks.push(records.subarray(copiedTo, start), record.subarray(0, length));
+      copiedTo = to;
+    },
+  });
+  if (chunks.length === 0) return run;
+  return { ...run, records: Buffer.concat([...chunks, run.records.subarray(copiedTo)]) };
+}
+
+/** Fast path: KV and lease requests start with their own one-byte tag, so most entries need no decoding. */
+function isDataRequest(firstByte: number): boolean {
+  return firstByte < 0x80 && (firstByte & 7) === 2 && kindOf(firstByte >>> 3).touchesData;
+}
+
+function redactRequest(data: Uint8Array): Uint8Array | undefined {
+  try {
+    const { header, body } = decodeRaftRequest(data);
+    if (body.kind !== "request") return undefined;
+    const redacted = kindOf(body.field).redact?.(body.bytes);
+    return redacted && encodeRaftRequest(header, body.field, redacted);
+  } catch (error) {
+    // An entry that is not a request has no fields to clear, and must not stop the backup.
+    if (error instanceof DecodeError) return undefined;
+    throw error;
+  }
+}
