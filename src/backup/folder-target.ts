@@ -49,6 +49,17 @@ export class FolderTarget implements BackupTarget {
     return files.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
+  async *scan(prefix: string): AsyncGenerator<readonly ListedFile[], void, undefined> {
+    const files = await this.list(prefix);
+    for (let at = 0; at < files.length; at += 1000) yield files.slice(at, at + 1000);
+  }
+
+  async directories(): Promise<readonly string[]> {
+    return [
+      ...new Set((await this.list()).flatMap(({ name }) => name.split("/").slice(0, -1)[0] ?? [])),
+    ].sort();
+  }
+
   /** All files below a folder. */
   async #walk(dir: string): Promise<string[]> {
     const found: string[] = [];

@@ -6,6 +6,14 @@ export interface BackupTarget {
   readonly place: string;
   /** All names that begin with `prefix`, sorted. A folder or bucket that is not there yet has none. */
   list(prefix?: string): Promise<readonly ListedFile[]>;
+  /**
+   * The files whose names start with `prefix`, in ascending order, in pages of at most 1,000. Memory use does not depend on the
+   * number of files. Throws `BackupTargetError` if the listing may be incomplete. With `skipSizes`, a target that needs one call per
+   * size may report `bytes` as 0.
+   */
+  scan(prefix: string, options?: { readonly skipSizes?: boolean }): AsyncIterable<readonly ListedFile[]>;
+  /** The distinct first path components of all names, sorted and without the slash. May include empty directories. */
+  directories(): Promise<readonly string[]>;
   /** A file's content in pieces. Whoever stops early only has to leave the loop. */
   read(name: string): AsyncIterable<Uint8Array>;
   /**

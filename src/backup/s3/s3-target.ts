@@ -46,17 +46,48 @@ export class S3Target implements BackupTarget {
 
   async list(prefix = ""): Promise<readonly ListedFile[]> {
     const files: ListedFile[] = [];
-    const where = { Bucket: this.#bucket, Prefix: this.#prefix + prefix };
-    for (let next: { ContinuationToken?: string } | undefined = {}; next !== undefined; ) {
-      const command: ListObjectsV2Command = new ListObjectsV2Command({ ...where, ...next });
-      const page = await this.#tryTo("list files", () => this.#client.send(command));
-      for (const { Key = "", Size = 0 } of page.Contents ?? []) {
-        // Some tools make an empty object to stand for a folder.
-        if (!Key.endsWith("/")) files.push({ name: Key.slice(this.#prefix.length), bytes: Size });
+    for await (const page of this.scan(prefix)) files.push(...page);
+    return files;
+  }
+
+  async *scan(prefix: string): AsyncGenerator<readonly ListedFile[], void, undefined> {
+    for await (const { Contents = [] } of this.#pages({ Prefix: this.#prefix + prefix })) {
+      const files = Contents.map(({ Key = "", Size = 0 }) => ({
+        name: Key.slice(this.#prefix.length),
+        bytes: Size,
+      }));
+      // Some tools create an empty object to represent a directory.
+      yield files.filter(({ name }) => name !== "" && !name.endsWith("/"));
+    }
+  }
+
+  async directories(): Promise<readonly string[]> {
+    const found = new Set<string>();
+    for await (const page of this.#pages({ Prefix: this.#prefix, Delimiter: "/" })) {
+      // A server that ignores the delimiter returns every key instead of common prefixes.
+      const keys = [
+        ...(page.CommonPrefixes ?? []).map(({ Prefix }) => Prefix),
+        ...(page.Contents ?? []).map(({ Key }) => Key),
+      ];
+      for (const key of keys) {
+        const end = key?.indexOf("/", this.#prefix.length) ?? -1;
+        if (end > this.#prefix.length) found.add(key!.slice(this.#prefix.length, end));
       }
+    }
+    return [...found].sort();
+  }
+
+  async *#pages(query: { Prefix: string; Delimiter?: string }) {
+    for (let next: { ContinuationToken?: string } | undefined = {}; next !== undefined; ) {
+      const command: ListObjectsV2Command = new ListObjectsV2Command({
+        Bucket: this.#bucket,
+        ...query,
+        ...next,
+      });
+      const page = await this.#tryTo("list files", () => this.#client.send(command));
+      yield page;
       next = page.NextContinuationToken ? { ContinuationToken: page.NextContinuationToken } : undefined;
     }
-    return files.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
   async *read(name: string): AsyncGenerator<Uint8Array, void, undefined> {

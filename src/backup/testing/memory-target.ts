@@ -19,6 +19,17 @@ export class MemoryTarget implements BackupTarget {
     return names.map((name) => ({ name, bytes: this.files.get(name)!.length }));
   }
 
+  async *scan(prefix: string): AsyncGenerator<readonly ListedFile[], void, undefined> {
+    const files = await this.list(prefix);
+    for (let at = 0; at < files.length; at += 1000) yield files.slice(at, at + 1000);
+  }
+
+  async directories(): Promise<readonly string[]> {
+    return [
+      ...new Set([...this.files.keys()].flatMap((name) => name.split("/").slice(0, -1)[0] ?? [])),
+    ].sort();
+  }
+
   async *read(name: string): AsyncGenerator<Uint8Array, void, undefined> {
     const bytes = this.files.get(name);
     if (bytes === undefined) throw new BackupTargetError(`memory: there is no ${name}`, { isMissing: true });

@@ -55,6 +55,22 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
     assert.equal(await textOf(target, "b/one"), "b/one");
   });
 
+  it("scans a directory in order and lists the directories", async () => {
+    const target = await fresh();
+    assert.deepEqual(await target.directories(), []);
+    for (const name of ["b/two", "b/one", "a/three", "b-c/four", "top"]) await create(target, name, name);
+    assert.deepEqual(await target.directories(), ["a", "b", "b-c"]);
+    const scanned = async (prefix: string) => {
+      const files: string[] = [];
+      for await (const page of target.scan(prefix))
+        files.push(...page.map(({ name, bytes }) => `${name} ${bytes}`));
+      return files;
+    };
+    assert.deepEqual(await scanned("b/"), ["b/one 5", "b/two 5"]);
+    assert.deepEqual(await scanned("b/t"), ["b/two 5"]);
+    assert.deepEqual(await scanned("none/"), []);
+  });
+
   it("never replaces a file", async () => {
     const target = await fresh();
     await create(target, "a/file", "first");
