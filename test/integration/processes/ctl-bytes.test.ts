@@ -37,8 +37,8 @@ describe("bytes that are no UTF-8", () => {
     });
     try {
       const { program, words = [] } = sourceProgram();
-      const flags = ["ctl", `--endpoints=127.0.0.1:${server.port}`];
-      const { status, stderr } = await exec("sh", ["-c", script, "sh", program, ...words, ...flags]);
+      const env = { ...process.env, ETCDCTL_ENDPOINTS: `127.0.0.1:${server.port}` };
+      const { status, stderr } = await exec("sh", ["-c", script, "sh", program, ...words, "ctl"], { env });
       return { status, stderr, put };
     } finally {
       await server.stop();
