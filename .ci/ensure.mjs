@@ -1,26 +1,35 @@
-// Installs what is missing before a script runs. Plain JavaScript for Node 20 or newer, because this is what
-// runs first in a fresh clone, before there is a Bun.
-import { spawnSync } from "node:child_process";
+// Installs the dependencies if node_modules is missing or older than package-lock.json. Every npm script runs this first,
+// so it is plain JavaScript for Node 20: Bun is one of the dependencies.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const installed = join(root, "node_modules", ".package-lock.json");
-const wanted = join(root, "package-lock.json");
+const lockFile = join(root, "package-lock.json");
 
-if (!existsSync(installed) || statSync(installed).mtimeMs < statSync(wanted).mtimeMs) {
-  // npm's talk goes to standard error: standard output belongs to the script that follows.
-  const npm = (args, output) =>
-    spawnSync("npm", [...args, "--no-audit", "--no-fund", "--loglevel=error"], {
-      cwd: root,
-      stdio: ["ignore", output, output],
-      shell: process.platform === "win32",
-    });
-  // `npm ci` refuses a lock file without the optional packages of other platforms, and npm leaves those out that the
-  // registry did not have when the file was made. An install that writes no lock file keeps to the rest of it.
-  if (npm(["ci"], "ignore").status !== 0) {
-    const { status } = npm(["install", "--no-save"], 2);
-    if (status !== 0) process.exit(status ?? 1);
-  }
+/** Runs npm and resolves to its exit code. `output` is "ignore" or a file descriptor. */
+async function npm(args, output) {
+  const child = spawn("npm", [...args, "--no-audit", "--no-fund", "--loglevel=error"], {
+    cwd: root,
+    stdio: ["ignore", output, output],
+    shell: process.platform === "win32",
+  });
+  const [code] = await once(child, "exit");
+  return code ?? 1;
+}
+
+if (!existsSync(installed) || statSync(installed).mtimeMs < statSync(lockFile).mtimeMs) {
+  // Progress goes to stderr, because stdout belongs to the script that runs next.
+  const startedMs = Date.now();
+  process.stderr.write("Installing dependencies, including Bun, into node_modules ");
+  const progress = setInterval(() => process.stderr.write("."), 1000);
+  // `npm ci` rejects a lock file that lacks the optional packages of other platforms, and npm omits those that were
+  // unavailable when the file was written. `npm install --no-save` still uses every version that the file pins.
+  const code = (await npm(["ci"], "ignore")) === 0 ? 0 : await npm(["install", "--no-save"], 2);
+  clearInterval(progress);
+  console.error(code === 0 ? ` done in ${Math.round((Date.now() - startedMs) / 1000)} s` : " failed");
+  process.exitCode = code;
 }

@@ -8,12 +8,13 @@ import { defaultHost } from "../runtime/default-host.ts";
 import { type LogOutput, openLogOutput } from "../runtime/log-output.ts";
 import { localZone, preciseWallMs } from "../runtime/wall-clock.ts";
 import { withoutSecret } from "./command-line.ts";
+import { banner, consoleUrl } from "./serve/banner.ts";
 
 const caller = "cmd/run-server.ts";
 const plainLogging: LoggingSettings = { level: "info", format: "json", outputs: ["stderr"] };
 
-/** With `greets`, who started the server in a terminal is told where it is, past the log. */
-export async function runServer(args: readonly string[], greets: boolean): Promise<number> {
+/** With `showsUrls`, the client and console URLs are announced once the server is ready. */
+export async function runServer(args: readonly string[], showsUrls: boolean): Promise<number> {
   const loaded = await loadConfig({
     args,
     env: process.env,
@@ -41,7 +42,7 @@ export async function runServer(args: readonly string[], greets: boolean): Promi
     case "refused":
       return refuse(args, loaded.notices, loaded.logging, loaded.exitStatus);
     case "config":
-      return start(args, loaded.config, loaded.notices, greets);
+      return start(args, loaded.config, loaded.notices, showsUrls);
   }
 }
 
@@ -61,7 +62,7 @@ async function start(
   args: readonly string[],
   config: Config,
   notices: readonly Notice[],
-  greets: boolean,
+  showsUrls: boolean,
 ): Promise<number> {
   const opened = openLog(config.logging, (reason) => {
     const { logger, output } = mustOpen(plainLogging);
@@ -77,10 +78,14 @@ async function start(
   announce(logger, args, notices);
   const { serve } = await import("./serve.ts");
   const status = await serve(config, logger, async (clientPorts) => {
-    if (!greets || !isatty(2)) return;
-    const { greeting } = await import("./serve/greeting.ts");
-    await output.flush();
-    openLogOutput(["stderr"]).write(greeting(config, clientPorts), false);
+    if (!showsUrls) return;
+    if (isatty(2)) {
+      await output.flush();
+      openLogOutput(["stderr"]).write(banner(config, clientPorts), false);
+      return;
+    }
+    const url = consoleUrl(config, clientPorts);
+    if (url !== undefined) logger.info("serving web console", { url });
   });
   await output.close();
   return status;
