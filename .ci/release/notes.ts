@@ -28,7 +28,7 @@ ${key ? signed(key) : unsigned}
 ## Installing
 
 Unpack an archive (\`tar -xzf FILE\`) and put its folder in front of your \`PATH\`; or \`apt install ./FILE.deb\`, or
-\`docker load -i FILE\`. \`docs/deploy/README.md\` in each archive says more, and \`README.md\` there has the first steps.
+\`docker load -i FILE\`. \`docs/deploy/README.md\` in each archive says more, and \`docs/getting-started.md\` has the first steps.
 
 ## Upgrading
 

@@ -29,7 +29,7 @@ export class ScriptRun {
 
   /** `env` is all of its environment. */
   constructor(script: string, cwd: string, env: NodeJS.ProcessEnv) {
-    const log = join(cwd, "output");
+    const log = join(cwd, "output.log");
     const output = openSync(log, "w");
     const startedMs = performance.now();
     const child = spawn("sh", ["-e", "-c", `${script}\n`], {

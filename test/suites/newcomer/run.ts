@@ -79,14 +79,18 @@ async function way(name: string, body: () => Promise<string>): Promise<void> {
 }
 
 const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`;
-const firstSteps = sessionOf("README.md", "First steps");
+const firstSteps = sessionOf("docs/getting-started.md", "First steps");
 
 await way("with Node and npm, from a clone", async () => {
   const debian = await machineWithNode("clone");
   const clone = join(debian.root, home, "etclite");
   await mustExec("git", ["clone", "--quiet", repository, clone]);
   const startedMs = Date.now();
-  const allMs = await firstPut(debian, `/${home}/etclite`, sessionOf("README.md", "Install") + firstSteps);
+  const allMs = await firstPut(
+    debian,
+    `/${home}/etclite`,
+    sessionOf("docs/getting-started.md", "Install") + firstSteps,
+  );
   // npm writes this file last.
   const installedMs = statSync(join(clone, "node_modules/.package-lock.json")).mtimeMs - startedMs;
   return `${seconds(allMs)}, ${seconds(installedMs)} of them for npm's downloads and their installation`;

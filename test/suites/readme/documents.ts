@@ -11,10 +11,22 @@ export interface Document {
   readonly expected: Readonly<Record<string, RegExp>>;
 }
 
-/** The README comes first: it makes the program that the others use. */
+/** The README comes first, because it builds the binary that the other documents use. */
 export const documents: readonly Document[] = [
   {
     path: "README.md",
+    begins: "in a clone",
+    expected: {
+      "npm start reports the installation": /^Installing dependencies.* done in \d+ s$/m,
+      "npm start prints the console URL": /http:\/\/127\.0\.0\.1:\d+\/console/,
+      "curl reads the key": /"key":"greeting",.*"value":"hello"/,
+      "npm test passes": /^ *[1-9]\d* pass\n(?:.*\n)? *0 fail$/m,
+      "the binary reads the key": /^greeting\nhello$/m,
+      "the configuration file starts a member": /"starting an etcd server".*"name":"node1"/,
+    },
+  },
+  {
+    path: "docs/getting-started.md",
     begins: "in a clone",
     expected: {
       "the program says its version": /^etclite Version: /m,
@@ -25,8 +37,7 @@ export const documents: readonly Document[] = [
       "Python writes and reads it": /^b'hello from Python'$/m,
       "three members answer": /(?:│ +127\.0\.0\.1:\d+ │.*\n){3}/,
       "a cluster with TLS and users answers": /^Authentication Enabled\nOK$/m,
-      "a user stays within the rights given":
-        /^Error: etcdserver: permission denied\nrefused, as it should be$/m,
+      "a user stays within the rights given": /^Error: etcdserver: permission denied\ndenied, as expected$/m,
     },
   },
   {

@@ -35,8 +35,8 @@ if (options.help) {
   process.exit(0);
 }
 
-/** Most of the time goes to downloads from npm and PyPI. */
-const minutesMax = 10;
+/** Most of the time is spent in `npm test` and in downloads from npm and PyPI. */
+const minutesMax = 20;
 const scratch = scratchFolder("readme", options);
 const clone = join(scratch, "etclite");
 /** The README makes the program in the copy; without the README it is the one that is there. */
@@ -59,7 +59,7 @@ async function tryDocument(document: Document): Promise<void> {
   const server = document.hasServer && (await startServer(ports));
   const node = document.needsNewNode && dirname(await fetchProgram(newNode));
   const path = [node, programFolder, process.env["PATH"]].filter(Boolean).join(":");
-  const run = new ScriptRun(withPorts(sessionOf(document.path), ports), folder, {
+  const run = new ScriptRun(scriptOf(document, ports), folder, {
     PATH: path,
     HOME: process.env["HOME"],
     ETCDCTL_ENDPOINTS: `127.0.0.1:${ports.client}`,
@@ -76,12 +76,26 @@ async function tryDocument(document: Document): Promise<void> {
     await report.check("each command ends well", ends, minutesMax * 60_000);
     for (const [what, pattern] of Object.entries(document.expected))
       await report.check(what, () => assert.match(output, pattern));
-    if (document.path === "README.md")
+    if (document.path === "docs/getting-started.md")
       await report.check("nobody gets in without TLS or without a user", () => refusesStrangers(ports));
   } finally {
     await run.end();
     if (server) await server.stop(5_000);
   }
+}
+
+/** The README runs its servers in the foreground. Here each runs in the background and replaces the previous one. */
+function scriptOf({ path }: Document, ports: PortNames): string {
+  const script = withPorts(sessionOf(path), ports);
+  if (path !== "README.md") return script;
+  const [client, peer] = [`http://127.0.0.1:${ports.client}`, `http://127.0.0.1:${ports.peer}`];
+  const serve = `serve() {
+  if [ -n "\${server:-}" ]; then kill $server; wait $server || true; fi
+  "$@" & server=$!
+  until curl -sf ${client}/health; do kill -0 $server; sleep 1; done
+}`;
+  const flags = `--listen-client-urls ${client} --advertise-client-urls ${client} --listen-peer-urls ${peer}`;
+  return `${serve}\n${script.replace(/^npm start$/m, `serve $& -- ${flags}`).replace(/^etclite --config-file .*/m, "serve $&")}`;
 }
 
 /** The files that git has or would take, with changes that are not committed. */
