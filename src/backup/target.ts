@@ -42,11 +42,17 @@ export interface ListedFile {
 export class BackupTargetError extends Error {
   /** There is no file of this name. */
   readonly isMissing: boolean;
+  /** The file is in an archive storage class. Reads fail until an operator restores it, so a retry does not help. */
+  readonly isArchived: boolean;
 
-  constructor(message: string, options: { readonly cause?: unknown; readonly isMissing?: boolean } = {}) {
+  constructor(
+    message: string,
+    options: { readonly cause?: unknown; readonly isMissing?: boolean; readonly isArchived?: boolean } = {},
+  ) {
     super(message, "cause" in options ? { cause: options.cause } : undefined);
     this.name = "BackupTargetError";
     this.isMissing = options.isMissing ?? false;
+    this.isArchived = options.isArchived ?? false;
   }
 }
 

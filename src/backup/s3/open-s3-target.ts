@@ -1,54 +1,80 @@
-/** From `s3://bucket/prefix` and what the environment and ~/.aws say to a target. */
-import { readFile } from "node:fs/promises";
-import { Agent } from "node:https";
-import { rootCertificates } from "node:tls";
+/** Creates an S3 target from `s3://bucket/prefix` and the AWS CLI's configuration. */
+import { homedir } from "node:os";
 import { S3Client, type S3ClientConfig } from "@aws-sdk/client-s3";
+import { getProfileName, parseKnownFiles } from "@smithy/core/config";
+import { RotatingCredentials } from "./credentials.ts";
+import { usePayloadDigests } from "./payload-digests.ts";
+import { Secrets } from "./s3-error.ts";
 import { S3Target } from "./s3-target.ts";
+import { loadTrustedCas, Transport } from "./transport.ts";
 
-/** A server that says nothing for so long is taken for gone. */
-const connectTimeoutMs = 10_000;
-const silenceTimeoutMs = 60_000;
+/** The settings of a profile in ~/.aws. Nested settings have keys such as `s3.addressing_style`. */
+type Profile = Readonly<Record<string, string | undefined>>;
 
 /**
- * Credentials, region, profile and endpoint come from where AWS's own tools take them: AWS_ACCESS_KEY_ID and so on, ~/.aws, the
- * roles of containers and machines. Nothing is asked of the server yet. Rejects with an Error if `place` names no bucket.
+ * Reads the environment and ~/.aws (docs/backup.md lists the settings). Sends no request to S3.
+ * @throws Error if `url` names no bucket or a setting is invalid.
  */
-export async function openS3Target(place: string): Promise<S3Target> {
-  const [, bucket, prefix] = /^s3:\/\/([^/?#]+)(?:\/+([^?#]*))?$/i.exec(place) ?? [];
-  if (bucket === undefined) {
-    throw new Error(`"${place}" is no place for backups: s3://bucket or s3://bucket/prefix was expected`);
+export async function openS3Target(url: string): Promise<S3Target> {
+  if (/^s3:\/\/[^/]*:.*@|^s3:\/\/[^/]*@/is.test(url)) {
+    throw new Error(
+      "an s3:// URL cannot contain credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+    );
   }
+  const [, bucket, prefix] = /^s3:\/\/([^/?#]+)(?:\/+([^?#]*))?$/i.exec(url) ?? [];
+  if (bucket === undefined) {
+    throw new Error(`"${url}" is not a backup target: s3://bucket or s3://bucket/prefix was expected`);
+  }
+  const secrets = new Secrets();
   return new S3Target({
-    client: await makeClient(),
+    client: await createClient(secrets),
+    secrets,
     bucket,
     prefix: prefix === undefined || prefix === "" ? "" : `${prefix.replace(/\/+$/, "")}/`,
-    place: place.replace(/\/+$/, ""),
+    place: url.replace(/\/+$/, ""),
   });
 }
 
-async function makeClient(): Promise<S3Client> {
-  const settings: S3ClientConfig = {
-    // AWS says which region a bucket is in; others do not care.
+async function createClient(secrets: Secrets): Promise<S3Client> {
+  const { AWS_CA_BUNDLE, REQUESTS_CA_BUNDLE, AWS_REGION, AWS_DEFAULT_REGION } = process.env;
+  const profile: Profile = (await parseKnownFiles({ ignoreCache: true }))[getProfileName({})] ?? {};
+  const bundlePath = AWS_CA_BUNDLE || profile["ca_bundle"] || REQUESTS_CA_BUNDLE || undefined;
+  const cas = await loadTrustedCas(bundlePath?.replace(/^~(?=\/)/, homedir));
+  const requestHandler = new Transport(cas, secrets);
+  const credentials = new RotatingCredentials({ clientConfig: { requestHandler } }, secrets);
+  const defaults = new S3Client({}).config;
+  const endpoint = await defaults.serviceConfiguredEndpoint?.();
+  if (endpoint !== undefined && !(/^https?:\/\/[^@]+$/i.test(endpoint) && URL.canParse(endpoint))) {
+    throw new Error(
+      "AWS_ENDPOINT_URL or endpoint_url is invalid: expected http(s)://host[:port] without credentials",
+    );
+  }
+  const client = new S3Client({
+    region: AWS_REGION || AWS_DEFAULT_REGION || (await defaults.region().catch(() => "us-east-1")),
     followRegionRedirects: true,
-    requestHandler: {
-      connectionTimeout: connectTimeoutMs,
-      socketTimeout: silenceTimeoutMs,
-      ...(await ownAuthority()),
-    },
-  };
-  const client = new S3Client(settings);
-  const region = await client.config.region().catch(() => "us-east-1");
-  // A server of one's own seldom has a name for each bucket.
-  const hasEndpoint = (await client.config.serviceConfiguredEndpoint?.()) !== undefined;
-  return new S3Client({ ...settings, region, forcePathStyle: hasEndpoint });
+    ...addressing(profile, endpoint !== undefined),
+    requestHandler,
+    credentials: credentials.provider,
+    requestChecksumCalculation: "WHEN_REQUIRED",
+    responseChecksumValidation: "WHEN_REQUIRED",
+    // With a custom agent the SDK would send the header without waiting for the response, and some proxies reject it.
+    expectContinueHeader: false,
+  });
+  usePayloadDigests(client);
+  credentials.retryAfterRotation(client);
+  return client;
 }
 
-/** AWS_CA_BUNDLE: who signs certificates besides those that everybody trusts. The client knows all variables but this one. */
-async function ownAuthority(): Promise<{ readonly httpsAgent?: Agent }> {
-  const path = process.env["AWS_CA_BUNDLE"];
-  if (path === undefined || path === "") return {};
-  const own = await readFile(path, "utf8").catch((error: Error) => {
-    throw new Error(`AWS_CA_BUNDLE cannot be read: ${error.message}`);
-  });
-  return { httpsAgent: new Agent({ keepAlive: true, ca: [...rootCertificates, own] }) };
+/** As in the AWS CLI, `auto` means virtual-hosted style for Amazon S3 and path style for a custom endpoint. */
+function addressing(profile: Profile, hasCustomEndpoint: boolean): S3ClientConfig {
+  const style = profile["s3.addressing_style"] ?? "auto";
+  if (!["auto", "path", "virtual"].includes(style)) {
+    throw new Error(`addressing_style in the AWS config is "${style}": expected auto, path or virtual`);
+  }
+  const isEnabled = (name: string): boolean => !hasCustomEndpoint && profile[name]?.toLowerCase() === "true";
+  return {
+    forcePathStyle: style === "path" || (style === "auto" && hasCustomEndpoint),
+    useAccelerateEndpoint: isEnabled("s3.use_accelerate_endpoint"),
+    ...(isEnabled("s3.use_dualstack_endpoint") ? { useDualstackEndpoint: true } : {}),
+  };
 }

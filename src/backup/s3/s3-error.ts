@@ -1,33 +1,67 @@
-/** What went wrong with a request to S3, in words that say where and what the server said. */
+/** Classifies errors of the AWS SDK and converts them to messages without credentials. */
 import { S3ServiceException } from "@aws-sdk/client-s3";
-import { BackupTargetError } from "../target.ts";
 
-/** The answer's HTTP status. Undefined if there was no answer. */
+/** The HTTP status of an S3 error response. Undefined if there was no such response. */
 export function statusOf(error: unknown): number | undefined {
-  return error instanceof S3ServiceException ? error.$metadata.httpStatusCode : undefined;
+  if (!(error instanceof Error)) return undefined;
+  // The SDK throws a plain Error with metadata if the response body is not XML, as from a proxy.
+  const status = (error as Partial<S3ServiceException>).$metadata?.httpStatusCode;
+  return status !== undefined && status >= 300 ? status : undefined;
 }
 
-/** `action` is what was tried: "write NAME". */
-export function s3Error(place: string, action: string, error: unknown): BackupTargetError {
-  const status = statusOf(error);
-  const isMissing = error instanceof Error && ["NoSuchKey", "NotFound"].includes(error.name);
-  return new BackupTargetError(`${place}: could not ${action}: ${reasonOf(error, status)}`, {
-    cause: error,
-    isMissing,
-  });
+/** The error code of an S3 error response, such as `AccessDenied`. Empty for other errors. */
+export const codeOf = (error: unknown): string => (error instanceof S3ServiceException ? error.name : "");
+
+/** Codes of status 400 that concern the payload, the credentials or the connection. */
+const unrelatedToHeaders = /Digest|Mismatch|Token|Timeout|Incomplete|InvalidPart|EntityToo|Authorization|KMS/;
+
+/** Whether the server may have rejected a header that it does not implement. Providers do not agree on a code for that. */
+export function mayBeUnsupportedHeader(error: unknown): boolean {
+  const [status, code] = [statusOf(error), codeOf(error)];
+  return status === 501 || code === "NotImplemented" || (status === 400 && !unrelatedToHeaders.test(code));
 }
 
-function reasonOf(error: unknown, status: number | undefined): string {
+export function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
+  const [status, code] = [statusOf(error), codeOf(error)];
   if (status !== undefined) {
-    // The server's own code, such as AccessDenied, is the error's name.
-    const text = error.message === "" || error.message === error.name ? "" : `: ${error.message}`;
-    return `the server answered ${status} ${error.name}${text}`;
+    const detail = code === "" || ["", code].includes(error.message) ? "" : `: ${error.message}`;
+    return `the server responded ${status} ${code}${detail}`.trimEnd();
   }
-  if (error.name === "CredentialsProviderError") {
-    return `no credentials: neither AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are set, nor a profile or a role (${error.message})`;
+  // On some runtimes an AggregateError has no message.
+  if (error instanceof AggregateError && error.errors.length > 0) return reasonOf(error.errors[0]);
+  return error.message.split("\n")[0] || error.name;
+}
+
+/** Enough for the proxy password and many generations of rotated credentials. */
+const secretsMax = 64;
+/** A shorter secret is redacted only as a complete word, so that it does not garble unrelated text. */
+const unambiguousLength = 8;
+
+/** The most recently used credentials. Servers and proxies quote request headers in their error messages. */
+export class Secrets {
+  readonly #values = new Set<string>();
+
+  add(...values: readonly (string | undefined)[]): void {
+    for (const value of values) {
+      if (!value) continue;
+      this.#values.delete(value);
+      this.#values.add(value);
+      if (this.#values.size > secretsMax) this.#values.delete(this.#values.values().next().value!);
+    }
   }
-  // On some runtimes an error that stands for several has no words of its own.
-  if (error instanceof AggregateError && error.errors.length > 0) return reasonOf(error.errors[0], status);
-  return error.message || error.name;
+
+  redact(text: string): string {
+    const patterns = [...this.#values]
+      .flatMap((value) => [value, encodeURIComponent(value)])
+      .sort((a, b) => b.length - a.length)
+      .map((value) => {
+        const literal = value.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+        return value.length < unambiguousLength ? `(?<!\\w)${literal}(?!\\w)` : literal;
+      });
+    return text.replace(
+      new RegExp([...patterns, "(?<=Signature=)[0-9a-f]{64}"].join("|"), "g"),
+      "[redacted]",
+    );
+  }
 }

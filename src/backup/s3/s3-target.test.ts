@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, it } from "node:test";
+import { branchId, formatName } from "../names.ts";
 import { openTarget } from "../open-target.ts";
 import { type BackupTarget, BackupTargetError, readWhole } from "../target.ts";
 import { SmallS3 } from "../testing/small-s3.ts";
@@ -44,9 +45,10 @@ describe("backups in S3", () => {
   it("removes the parts that killed processes have left", async () => {
     const target = await fresh();
     const dir = `prefix/${prefixes}`;
+    const file = formatName({ kind: "branch", branch: branchId(0, 1) });
     const begun = { uploadId: undefined, parts: new Map() };
-    s3.multiparts.set("old", { ...begun, key: `${dir}/a`, beginMs: Date.now() - 7_200_000 });
-    s3.multiparts.set("new", { ...begun, key: `${dir}/b`, beginMs: Date.now() });
+    s3.multiparts.set("old", { ...begun, key: `${dir}/${file}`, beginMs: Date.now() - 7_200_000 });
+    s3.multiparts.set("new", { ...begun, key: `${dir}/${file}`, beginMs: Date.now() });
     s3.multiparts.set("other", { ...begun, key: "elsewhere/c", beginMs: 0 });
     await target.removeUnfinished(3_600_000);
     assert.deepEqual([...s3.multiparts.keys()], ["new", "other"]);
@@ -96,7 +98,7 @@ describe("backups in S3", () => {
     s3.fault = () => ({ status: 503, code: "SlowDown" });
     await assert.rejects(
       target.list(),
-      /could not list files: the server answered 503 SlowDown: no: SlowDown/,
+      /could not list files: the server responded 503 SlowDown: no: SlowDown/,
     );
   });
 
@@ -114,10 +116,10 @@ describe("backups in S3", () => {
     await rejects("gs://bucket", /a folder or s3:\/\/bucket\/prefix was expected/);
     await rejects(
       "s3://other/x/",
-      /^s3:\/\/other\/x: could not write a\/b: the server answered 404 NoSuchBucket/,
+      /^s3:\/\/other\/x: could not write a\/b: the server responded 404 NoSuchBucket/,
     );
     process.env["AWS_ACCESS_KEY_ID"] = "wrong";
-    await rejects(`s3://${s3.bucket}`, /the server answered 403 AccessDenied/);
+    await rejects(`s3://${s3.bucket}`, /the server responded 403 AccessDenied/);
     process.env["AWS_ACCESS_KEY_ID"] = variables.AWS_ACCESS_KEY_ID;
     process.env["AWS_ENDPOINT_URL_S3"] = "http://127.0.0.1:1";
     await rejects(`s3://${s3.bucket}`, /could not write a\/b: .*(ECONNREFUSED|refused|connect)/i);

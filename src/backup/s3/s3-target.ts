@@ -1,45 +1,49 @@
-/** Backups in a bucket of S3, or of a server that speaks like it. */
+/** A backup target in Amazon S3 or a compatible server. See DESIGN.md. */
 import {
   AbortMultipartUploadCommand,
   DeleteObjectCommand,
-  GetObjectCommand,
-  HeadObjectCommand,
   ListMultipartUploadsCommand,
-  ListObjectsV2Command,
   type S3Client,
-  S3ServiceException,
 } from "@aws-sdk/client-s3";
+import { parseName } from "../names.ts";
 import {
   type BackupContent,
   type BackupTarget,
+  BackupTargetError,
   checkedContent,
   type ListedFile,
   NameTakenError,
 } from "../target.ts";
-import { s3Error, statusOf } from "./s3-error.ts";
-import { KeyTakenError, type ObjectKey, Upload } from "./upload.ts";
+import { download, head, type ObjectKey } from "./download.ts";
+import { listPages } from "./listing.ts";
+import { codeOf, reasonOf, type Secrets, statusOf } from "./s3-error.ts";
+import { KeyTakenError, type ServerFeatures, Upload } from "./upload.ts";
 
-export interface S3Place {
+export interface S3TargetOptions {
   readonly client: S3Client;
+  /** Redacted from error messages. */
+  readonly secrets: Secrets;
   readonly bucket: string;
-  /** Before each name; empty, or with a slash at its end. */
+  /** Prepended to each name. Empty, or ends with a slash. */
   readonly prefix: string;
-  /** What it is called in messages. */
+  /** The target's name in messages. */
   readonly place: string;
 }
 
-/** So often a file is read on from where the connection broke, if not a byte comes in between. */
-const readAttempts = 5;
+const byName = (a: ListedFile, b: ListedFile): number => (a.name < b.name ? -1 : 1);
 
 export class S3Target implements BackupTarget {
   readonly place: string;
   readonly #client: S3Client;
+  readonly #secrets: Secrets;
   readonly #bucket: string;
   readonly #prefix: string;
+  readonly #features: ServerFeatures = { conditionalWrites: true };
 
-  constructor({ client, bucket, prefix, place }: S3Place) {
+  constructor({ client, secrets, bucket, prefix, place }: S3TargetOptions) {
     this.place = place;
     this.#client = client;
+    this.#secrets = secrets;
     this.#bucket = bucket;
     this.#prefix = prefix;
   }
@@ -47,7 +51,7 @@ export class S3Target implements BackupTarget {
   async list(prefix = ""): Promise<readonly ListedFile[]> {
     const files: ListedFile[] = [];
     for await (const page of this.scan(prefix)) files.push(...page);
-    return files;
+    return files.sort(byName);
   }
 
   async *scan(prefix: string): AsyncGenerator<readonly ListedFile[], void, undefined> {
@@ -57,7 +61,7 @@ export class S3Target implements BackupTarget {
         bytes: Size,
       }));
       // Some tools create an empty object to represent a directory.
-      yield files.filter(({ name }) => name !== "" && !name.endsWith("/"));
+      yield files.filter(({ name }) => name !== "" && !name.endsWith("/")).sort(byName);
     }
   }
 
@@ -77,42 +81,19 @@ export class S3Target implements BackupTarget {
     return [...found].sort();
   }
 
-  async *#pages(query: { Prefix: string; Delimiter?: string }) {
-    for (let next: { ContinuationToken?: string } | undefined = {}; next !== undefined; ) {
-      const command: ListObjectsV2Command = new ListObjectsV2Command({
-        Bucket: this.#bucket,
-        ...query,
-        ...next,
-      });
-      const page = await this.#tryTo("list files", () => this.#client.send(command));
-      yield page;
-      next = page.NextContinuationToken ? { ContinuationToken: page.NextContinuationToken } : undefined;
+  async *#pages(query: { readonly Prefix: string; readonly Delimiter?: string }) {
+    try {
+      yield* listPages(this.#client, { Bucket: this.#bucket, ...query });
+    } catch (error) {
+      throw this.#error("list files", error);
     }
   }
 
   async *read(name: string): AsyncGenerator<Uint8Array, void, undefined> {
-    const key = this.#key(name);
-    let at = 0;
-    let totalBytes: number | undefined;
-    for (let attempt = 1; at !== totalBytes; attempt++) {
-      try {
-        const range = at === 0 ? {} : { Range: `bytes=${at}-` };
-        const { Body, ContentLength = 0 } = await this.#client.send(
-          new GetObjectCommand({ ...key, ...range }),
-        );
-        totalBytes = at + ContentLength;
-        for await (const piece of Body as AsyncIterable<Uint8Array>) {
-          at += piece.length;
-          attempt = 0;
-          yield piece;
-        }
-        if (at < totalBytes) throw new Error(`the connection ended after ${at} of ${totalBytes} bytes`);
-      } catch (error) {
-        // The client has tried again already where the server itself had refused.
-        if (attempt >= readAttempts || error instanceof S3ServiceException) {
-          throw s3Error(this.place, `read ${name}`, error);
-        }
-      }
+    try {
+      yield* download(this.#client, this.#key(name));
+    } catch (error) {
+      throw this.#error(`read ${name}`, error);
     }
   }
 
@@ -122,7 +103,7 @@ export class S3Target implements BackupTarget {
     totalBytes: number,
     signal?: AbortSignal,
   ): Promise<void> {
-    // What the content throws is not the server's fault and comes out as it is.
+    // Errors of `content` are not the target's and propagate unchanged.
     let contentError: unknown;
     const watched = async function* (): AsyncGenerator<Uint8Array> {
       try {
@@ -133,49 +114,53 @@ export class S3Target implements BackupTarget {
       }
     };
     try {
-      await new Upload(this.#client, this.#key(name), signal).send(watched(), totalBytes);
+      await new Upload(this.#client, this.#features, this.#key(name), signal).send(watched(), totalBytes);
     } catch (error) {
       signal?.throwIfAborted();
       if (error === contentError) throw error;
       if (error instanceof KeyTakenError) throw new NameTakenError(this.place, name);
-      throw s3Error(this.place, `write ${name}`, error);
+      throw this.#error(`write ${name}`, error);
     }
   }
 
   async remove(name: string): Promise<void> {
-    await this.#tryTo(`remove ${name}`, () => this.#client.send(new DeleteObjectCommand(this.#key(name))));
+    await this.#tryTo(`remove ${name}`, () =>
+      this.#client.send(new DeleteObjectCommand(this.#key(name))).catch((error: unknown) => {
+        // Amazon S3 responds 204 for a missing key; Google Cloud Storage responds 404.
+        if (codeOf(error) !== "NoSuchKey") throw error;
+      }),
+    );
   }
 
   async has(name: string): Promise<boolean> {
-    return this.#tryTo(`look for ${name}`, async () => {
-      try {
-        await this.#client.send(new HeadObjectCommand(this.#key(name)));
-        return true;
-      } catch (error) {
-        if (statusOf(error) !== 404) throw error;
-        return false;
-      }
-    });
+    return (await this.#tryTo(`look for ${name}`, () => head(this.#client, this.#key(name)))) !== undefined;
   }
 
+  /** Aborts only uploads of backup files directly below the prefix: other applications and clusters may share the bucket. */
   async removeUnfinished(olderThanMs: number): Promise<void> {
-    const where = { Bucket: this.#bucket, Prefix: this.#prefix };
-    // One page has a thousand, and the next call takes what is left.
-    const { Uploads = [] } = await this.#tryTo("list unfinished files", () =>
-      this.#client.send(new ListMultipartUploadsCommand(where)),
-    );
-    for (const { Key, UploadId, Initiated } of Uploads) {
-      if (Initiated === undefined || Date.now() - Initiated.getTime() <= olderThanMs) continue;
-      const command = new AbortMultipartUploadCommand({ Bucket: this.#bucket, Key, UploadId });
-      await this.#tryTo(`remove the unfinished ${Key}`, async () => {
-        try {
-          await this.#client.send(command);
-        } catch (error) {
-          // Finished or removed meanwhile.
-          if (statusOf(error) !== 404) throw error;
-        }
-      });
+    const Bucket = this.#bucket;
+    const visited = new Set<string>();
+    let markers = {};
+    while (!visited.has(JSON.stringify(markers))) {
+      visited.add(JSON.stringify(markers));
+      const command = new ListMultipartUploadsCommand({ Bucket, Prefix: this.#prefix, ...markers });
+      const page = await this.#tryTo("list multipart uploads", () => this.#client.send(command));
+      for (const { Key = "", UploadId, Initiated } of page.Uploads ?? []) {
+        const isOwn = Key.startsWith(this.#prefix) && parseName(Key.slice(this.#prefix.length)) !== undefined;
+        if (!isOwn || Initiated === undefined || Date.now() - Initiated.getTime() <= olderThanMs) continue;
+        await this.#tryTo(`abort the multipart upload of ${Key}`, () =>
+          this.#client
+            .send(new AbortMultipartUploadCommand({ Bucket, Key, UploadId }))
+            .catch((error: unknown) => {
+              // It was completed or aborted meanwhile.
+              if (statusOf(error) !== 404) throw error;
+            }),
+        );
+      }
+      if (!page.IsTruncated) return;
+      markers = { KeyMarker: page.NextKeyMarker, UploadIdMarker: page.NextUploadIdMarker };
     }
+    throw this.#error("list multipart uploads", "the listing may be incomplete: the markers do not advance");
   }
 
   #key(name: string): ObjectKey {
@@ -186,7 +171,21 @@ export class S3Target implements BackupTarget {
     try {
       return await run();
     } catch (error) {
-      throw s3Error(this.place, action, error);
+      throw this.#error(action, error);
     }
+  }
+
+  /** The SDK's error is not kept as the cause: it references the signed request and the raw response. */
+  #error(action: string, error: unknown): BackupTargetError {
+    const code = codeOf(error);
+    const isArchived = code === "InvalidObjectState";
+    const reason = this.#secrets.redact(reasonOf(error));
+    const hint = isArchived
+      ? "the object is archived and must be restored from its storage class first; "
+      : "";
+    return new BackupTargetError(`${this.place}: could not ${action}: ${hint}${reason}`, {
+      isMissing: code === "NoSuchKey" || code === "NotFound",
+      isArchived,
+    });
   }
 }

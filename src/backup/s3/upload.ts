@@ -1,71 +1,97 @@
-/** Sends one file to S3: in one request, or in parts when it is large. It never replaces another one. */
-import { randomUUID } from "node:crypto";
+/** Uploads one object, in a single request or in parts, without replacing an existing object. */
+import { createHash, randomUUID } from "node:crypto";
 import {
   AbortMultipartUploadCommand,
   type CompletedPart,
   CompleteMultipartUploadCommand,
   CreateMultipartUploadCommand,
-  HeadObjectCommand,
+  DeleteObjectCommand,
+  type HeadObjectCommandOutput,
   PutObjectCommand,
   type S3Client,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
 import { joined } from "../../lib/joined.ts";
-import { inParts, partBytesFor } from "./parts.ts";
-import { statusOf } from "./s3-error.ts";
+import { download, head, type ObjectKey } from "./download.ts";
+import { digest } from "./payload-digests.ts";
+import { mayBeUnsupportedHeader } from "./s3-error.ts";
 
-/** Parts that are on their way at the same time. One more is being filled meanwhile. */
-const partsAtOnce = 2;
-/** What a file carries to be known again by who sent it. */
+const mebibyte = 1024 * 1024;
+/** S3 requires at least 5 MiB, except for the last part. */
+const partBytesMin = 8 * mebibyte;
+/** S3's limit per object. */
+const partsMax = 10_000;
+/** Parts in flight. One more part is buffered meanwhile. */
+const concurrentParts = 2;
+/** The metadata key that identifies the upload that created an object. */
 const idKey = "etclite-upload";
 
-export interface ObjectKey {
-  readonly Bucket: string;
-  readonly Key: string;
+/** What the uploads to one server have learned about it. */
+export interface ServerFeatures {
+  conditionalWrites: boolean;
 }
 
-/** Another file has the name. */
+type Stored = Pick<HeadObjectCommandOutput, "ETag" | "ServerSideEncryption">;
+type Condition = { readonly IfNoneMatch?: "*" };
+
+/** Another object has the key. */
 export class KeyTakenError extends Error {}
 
 export class Upload {
   readonly #client: S3Client;
+  readonly #features: ServerFeatures;
   readonly #key: ObjectKey;
-  readonly #signal: AbortSignal | undefined;
-  readonly #id = randomUUID();
+  readonly #options: { readonly abortSignal?: AbortSignal };
+  readonly #metadata = { [idKey]: randomUUID() };
+  /** The MD5 of each part in order, in hexadecimal. */
+  readonly #partMd5s: string[] = [];
+  #hasEtagMismatch = false;
 
-  constructor(client: S3Client, key: ObjectKey, signal: AbortSignal | undefined) {
+  constructor(client: S3Client, features: ServerFeatures, key: ObjectKey, signal: AbortSignal | undefined) {
     this.#client = client;
+    this.#features = features;
     this.#key = key;
-    this.#signal = signal;
+    this.#options = signal === undefined ? {} : { abortSignal: signal };
   }
 
-  /** Rejects with `KeyTakenError`, with the content's own errors, and with the client's. */
+  /** @throws `KeyTakenError`, the errors of `content` and of the client, or an Error if the server stored other bytes. */
   async send(content: AsyncIterable<Uint8Array>, totalBytes: number): Promise<void> {
-    const partBytes = partBytesFor(totalBytes);
-    if (totalBytes > partBytes) return this.#sendInParts(inParts(content, partBytes));
-    const pieces: Uint8Array[] = [];
-    for await (const piece of content) pieces.push(piece);
-    const put = { ...this.#key, ...this.#mark, Body: joined(pieces) };
-    await this.#store((condition) =>
-      this.#client.send(new PutObjectCommand({ ...put, ...condition }), this.#options),
+    const partBytes = Math.max(partBytesMin, Math.ceil(totalBytes / partsMax / mebibyte) * mebibyte);
+    if (totalBytes > partBytes) await this.#sendMultipart(inParts(content, partBytes));
+    else await this.#sendSingle(content);
+    if (this.#hasEtagMismatch) await this.#verifyOrDelete(partBytes);
+  }
+
+  async #sendSingle(content: AsyncIterable<Uint8Array>): Promise<void> {
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of content) chunks.push(chunk);
+    const input = { ...this.#key, Metadata: this.#metadata };
+    await this.#sendBody(1, joined(chunks), (body) =>
+      this.#commit((condition) =>
+        this.#client.send(new PutObjectCommand({ ...input, ...body, ...condition }), this.#options),
+      ),
     );
   }
 
-  async #sendInParts(parts: AsyncIterable<Uint8Array>): Promise<void> {
-    const begin = new CreateMultipartUploadCommand({ ...this.#key, ...this.#mark });
-    const { UploadId } = await this.#client.send(begin, this.#options);
+  async #sendMultipart(parts: AsyncIterable<Uint8Array>): Promise<void> {
+    const create = new CreateMultipartUploadCommand({ ...this.#key, Metadata: this.#metadata });
+    const { UploadId } = await this.#client.send(create, this.#options);
+    if (!UploadId) throw new Error("the response to CreateMultipartUpload has no upload ID");
     const upload = { ...this.#key, UploadId };
     const sent: Promise<CompletedPart>[] = [];
     try {
       for await (const part of parts) {
-        await sent.at(-partsAtOnce);
-        const sending = this.#sendPart(upload, sent.length + 1, part);
-        // Whoever waits for it gets the error, which may be later.
+        await sent.at(-concurrentParts);
+        const PartNumber = sent.length + 1;
+        const sending = this.#sendBody(PartNumber, part, (body) =>
+          this.#client.send(new UploadPartCommand({ ...upload, ...body, PartNumber }), this.#options),
+        ).then(({ ETag }) => ({ PartNumber, ETag }));
+        // A rejection is handled when the part is awaited, which may be later.
         sending.catch(() => {});
         sent.push(sending);
       }
       const MultipartUpload = { Parts: await Promise.all(sent) };
-      await this.#store((condition) =>
+      await this.#commit((condition) =>
         this.#client.send(
           new CompleteMultipartUploadCommand({ ...upload, ...condition, MultipartUpload }),
           this.#options,
@@ -73,53 +99,96 @@ export class Upload {
       );
     } catch (error) {
       await Promise.allSettled(sent);
-      // If this fails too, `removeUnfinished` finds the parts later.
+      // If the abort fails too, `removeUnfinished` aborts the upload later.
       await this.#client.send(new AbortMultipartUploadCommand(upload)).catch(() => {});
       throw error;
     }
   }
 
-  async #sendPart(
-    upload: ObjectKey & { readonly UploadId: string | undefined },
-    PartNumber: number,
+  /** Sends an object or a part with its MD5, and compares the ETag with it in case the server ignores request digests. */
+  async #sendBody(
+    partNumber: number,
     Body: Uint8Array,
-  ): Promise<CompletedPart> {
-    const command = new UploadPartCommand({ ...upload, PartNumber, Body });
-    const { ETag, ChecksumCRC32 } = await this.#client.send(command, this.#options);
-    return { PartNumber, ETag, ...(ChecksumCRC32 === undefined ? {} : { ChecksumCRC32 }) };
+    request: (body: { readonly Body: Uint8Array; readonly ContentMD5: string }) => Promise<Stored>,
+  ): Promise<Stored> {
+    const md5 = await digest("md5", Body);
+    this.#partMd5s[partNumber - 1] = md5.toString("hex");
+    const stored = await request({ Body, ContentMD5: md5.toString("base64") });
+    // With SSE-KMS the ETag only looks like an MD5.
+    if (!stored.ServerSideEncryption?.startsWith("aws:kms")) {
+      const reported = /^"?([0-9a-f]{32})"?$/i.exec(stored.ETag ?? "")?.[1]?.toLowerCase();
+      if (reported !== undefined && reported !== md5.toString("hex")) this.#hasEtagMismatch = true;
+    }
+    return stored;
   }
 
-  /** The request that makes the file visible. */
-  async #store(request: (condition: { readonly IfNoneMatch?: "*" }) => Promise<unknown>): Promise<void> {
+  /** Reads the object back: a mismatching ETag means corruption, or a server whose ETags are not MD5s. */
+  async #verifyOrDelete(partBytes: number): Promise<void> {
     try {
-      await request({ IfNoneMatch: "*" });
+      const md5s: string[] = [];
+      for await (const part of inParts(download(this.#client, this.#key, this.#options), partBytes)) {
+        md5s.push((await digest("md5", part)).toString("hex"));
+      }
+      if ((md5s.join() || createHash("md5").digest("hex")) !== this.#partMd5s.join()) {
+        throw new Error("the stored object is corrupt: its MD5 differs from that of the uploaded bytes");
+      }
     } catch (error) {
-      this.#signal?.throwIfAborted();
-      // The client sends a request again when the answer is lost, and then finds the name taken by its own file.
-      const holder = await this.#holder();
-      if (holder === this.#id) return;
-      if (holder !== undefined) throw new KeyTakenError();
-      // Some servers do not know the condition. Names have a random part, so that a look before is as good.
-      if (statusOf(error) !== 501) throw error;
-      await request({});
+      await this.#client.send(new DeleteObjectCommand(this.#key));
+      throw error;
     }
   }
 
-  /** The id of the upload that made the file of this name, "" if it has none. Undefined if there is none, or it is not known. */
-  async #holder(): Promise<string | undefined> {
-    try {
-      const { Metadata } = await this.#client.send(new HeadObjectCommand(this.#key), this.#options);
-      return Metadata?.[idKey] ?? "";
-    } catch {
-      return undefined;
+  /** Sends the request that makes the object visible. */
+  async #commit(request: (condition: Condition) => Promise<Stored>): Promise<Stored> {
+    if (this.#features.conditionalWrites) {
+      try {
+        return await request({ IfNoneMatch: "*" });
+      } catch (error) {
+        if (!mayBeUnsupportedHeader(error)) return this.#recover(error);
+      }
+    }
+    // Checking first is not atomic. That suffices because each writer's keys contain a random ID.
+    const stored =
+      (await this.#findOwnObject()) ?? (await request({}).catch((error: unknown) => this.#recover(error)));
+    this.#features.conditionalWrites = false;
+    return stored;
+  }
+
+  /** If a response is lost, the client repeats the request, which then conflicts with the upload's own object. */
+  async #recover(error: unknown): Promise<Stored> {
+    const own = await this.#findOwnObject().catch((headError: unknown) => {
+      throw headError instanceof KeyTakenError ? headError : error;
+    });
+    if (own === undefined) throw error;
+    return own;
+  }
+
+  /** Returns undefined if the key does not exist. @throws `KeyTakenError` if another upload created it. */
+  async #findOwnObject(): Promise<Stored | undefined> {
+    const object = await head(this.#client, this.#key, this.#options);
+    if (object !== undefined && object.Metadata?.[idKey] !== this.#metadata[idKey]) throw new KeyTakenError();
+    return object;
+  }
+}
+
+/** Regroups `content` into parts of `partBytes`. The last part may be shorter. */
+async function* inParts(
+  content: AsyncIterable<Uint8Array>,
+  partBytes: number,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  let buffered: Uint8Array[] = [];
+  let missingBytes = partBytes;
+  for await (const chunk of content) {
+    for (let offset = 0; offset < chunk.length; ) {
+      const taken = chunk.subarray(offset, offset + missingBytes);
+      buffered.push(taken);
+      offset += taken.length;
+      missingBytes -= taken.length;
+      if (missingBytes > 0) continue;
+      yield joined(buffered);
+      buffered = [];
+      missingBytes = partBytes;
     }
   }
-
-  get #mark(): { readonly Metadata: Record<string, string> } {
-    return { Metadata: { [idKey]: this.#id } };
-  }
-
-  get #options(): { readonly abortSignal?: AbortSignal } {
-    return this.#signal === undefined ? {} : { abortSignal: this.#signal };
-  }
+  if (buffered.length > 0) yield joined(buffered);
 }

@@ -1,0 +1,78 @@
+/** Selects the HTTP proxy for a request from `http_proxy`, `https_proxy` and `no_proxy`, by the AWS CLI's rules. */
+import { BlockList, isIP } from "node:net";
+import { unescape as percentDecode } from "node:querystring";
+
+export interface HttpProxy {
+  readonly protocol: string;
+  /** An IPv6 address has no brackets. */
+  readonly hostname: string;
+  readonly port: number;
+  /** `Proxy-Authorization`, if the proxy URL has a user name. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** Values that must not appear in an error message. */
+  readonly secrets: readonly string[];
+}
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+export const withoutBrackets = (host: string): string => host.replace(/^\[(.*)\]$/, "$1");
+
+export const defaultPort = (protocol: string): number => (protocol === "https:" ? 443 : 80);
+
+/**
+ * Returns the proxy for a destination, or undefined for a direct connection. Lower-case variables take precedence.
+ * @param protocol `http:` or `https:`.
+ * @throws Error if the variable is not an HTTP or HTTPS URL. The message omits the value, which may contain a password.
+ */
+export function proxyFor(
+  env: Environment,
+  protocol: string,
+  hostname: string,
+  port: number,
+): HttpProxy | undefined {
+  const read = (name: string): string => (env[name] ?? env[name.toUpperCase()] ?? "").trim();
+  const variable = protocol === "https:" ? "https_proxy" : "http_proxy";
+  const value = read(variable);
+  const exclusions = read("no_proxy")
+    .toLowerCase()
+    .split(/[\s,]+/);
+  const host = withoutBrackets(hostname).toLowerCase();
+  if (value === "" || exclusions.some((exclusion) => matches(exclusion, host, port))) return undefined;
+
+  const url = URL.parse(value.includes("://") ? value : `http://${value}`);
+  // An unescaped "/", "?" or "#" in the password would turn the user name and password into the host and port.
+  if (url === null || !/^https?:$/.test(url.protocol) || /@/.test(url.pathname + url.search + url.hash)) {
+    throw new Error(
+      `${variable.toUpperCase()} is invalid: expected http(s)://[user:password@]host[:port] with a percent-encoded password`,
+    );
+  }
+  const password = percentDecode(url.password);
+  const basic = Buffer.from(`${percentDecode(url.username)}:${password}`).toString("base64");
+  return {
+    protocol: url.protocol,
+    hostname: withoutBrackets(url.hostname),
+    port: Number(url.port) || defaultPort(url.protocol),
+    headers: url.username === "" ? {} : { "proxy-authorization": `Basic ${basic}` },
+    secrets: url.username === "" ? [] : [password, basic],
+  };
+}
+
+/** An exclusion is `*`, a CIDR range, or a domain (including its subdomains) or address with an optional port. */
+function matches(exclusion: string, host: string, port: number): boolean {
+  if (exclusion === "*") return true;
+  const [, network, bits] = /^(.+)\/(\d+)$/.exec(exclusion) ?? [];
+  if (network !== undefined) return isInSubnet(host, network, Number(bits));
+  const [, name = exclusion, onlyPort] = /^(\[.*\]|[^:]*):(\d+)$/.exec(exclusion) ?? [];
+  if (onlyPort !== undefined && Number(onlyPort) !== port) return false;
+  const domain = withoutBrackets(name).replace(/^\*?\./, "");
+  return domain !== "" && (host === domain || host.endsWith(`.${domain}`));
+}
+
+function isInSubnet(host: string, network: string, bits: number): boolean {
+  const version = isIP(host);
+  if (version === 0 || version !== isIP(network) || bits > (version === 4 ? 32 : 128)) return false;
+  const family = version === 4 ? "ipv4" : "ipv6";
+  const subnet = new BlockList();
+  subnet.addSubnet(network, bits, family);
+  return subnet.check(host, family);
+}

@@ -1,0 +1,138 @@
+/** The HTTP transport for S3 and STS: trusted CAs, proxies and timeouts. The AWS SDK for JavaScript reads none of these settings. */
+import { readFile } from "node:fs/promises";
+import http from "node:http";
+import https from "node:https";
+import { isIP } from "node:net";
+import type { Duplex } from "node:stream";
+import tls, { type SecureContext } from "node:tls";
+import { HttpRequest } from "@smithy/core/protocols";
+import { NodeHttpHandler } from "@smithy/node-http-handler";
+import { defaultPort, type HttpProxy, proxyFor } from "./proxy.ts";
+import type { Secrets } from "./s3-error.ts";
+
+const connectTimeoutMs = 10_000;
+const idleTimeoutMs = 60_000;
+const pooling = { keepAlive: true, maxSockets: 50 };
+
+/**
+ * Trusts the runtime's CAs, the system CA store (including `SSL_CERT_FILE` and `SSL_CERT_DIR`) and the PEM file at `bundlePath`.
+ * @throws Error if that file is unreadable or contains no certificate.
+ */
+export async function loadTrustedCas(bundlePath: string | undefined): Promise<SecureContext> {
+  const ca = new Set([...tls.getCACertificates("default"), ...tls.getCACertificates("system")]);
+  if (bundlePath !== undefined) {
+    const subject = `the CA bundle ${bundlePath} (AWS_CA_BUNDLE or ca_bundle)`;
+    const bundle = await readFile(bundlePath, "utf8").catch((error: Error) => {
+      throw new Error(`${subject} cannot be read: ${error.message}`);
+    });
+    if (!bundle.includes("CERTIFICATE-----")) throw new Error(`${subject} contains no PEM certificate`);
+    ca.add(bundle);
+  }
+  return tls.createSecureContext({ ca: [...ca] });
+}
+
+/** A request handler for the AWS SDK. It selects the route per request, because S3 and STS may need different routes. */
+export class Transport {
+  readonly #env = { ...process.env };
+  readonly #secureContext: SecureContext;
+  readonly #secrets: Secrets;
+  readonly #handlers = new Map<"direct" | "forward" | "tunnel", NodeHttpHandler>();
+
+  constructor(secureContext: SecureContext, secrets: Secrets) {
+    this.#secureContext = secureContext;
+    this.#secrets = secrets;
+  }
+
+  async handle(
+    ...[request, options]: Parameters<NodeHttpHandler["handle"]>
+  ): ReturnType<NodeHttpHandler["handle"]> {
+    const { protocol, hostname, port, path } = request;
+    const secureContext = this.#secureContext;
+    const proxy = proxyFor(this.#env, protocol, hostname, port ?? defaultPort(protocol));
+    if (proxy === undefined) {
+      const direct = this.#handler("direct", () => new https.Agent({ ...pooling, secureContext }));
+      return direct.handle(request, options);
+    }
+    this.#secrets.add(...proxy.secrets);
+    if (protocol === "https:") {
+      return this.#handler("tunnel", () => new TunnelAgent(proxy, secureContext)).handle(request, options);
+    }
+    // Plain HTTP goes to the proxy with an absolute URL (RFC 9112, 3.2.2): many proxies allow CONNECT only to port 443.
+    const forwarded = Object.assign(HttpRequest.clone(request), {
+      protocol: proxy.protocol,
+      hostname: proxy.hostname,
+      port: proxy.port,
+      path: `http://${hostname}${port === undefined ? "" : `:${port}`}${path}`,
+      headers: { ...request.headers, ...proxy.headers },
+    });
+    return this.#handler("forward", () => tlsAgentFor(proxy, secureContext)).handle(forwarded, options);
+  }
+
+  #handler(route: "direct" | "forward" | "tunnel", createHttpsAgent: () => https.Agent): NodeHttpHandler {
+    let handler = this.#handlers.get(route);
+    if (handler === undefined) {
+      handler = new NodeHttpHandler({
+        connectionTimeout: connectTimeoutMs,
+        socketTimeout: idleTimeoutMs,
+        httpAgent: new http.Agent(pooling),
+        httpsAgent: createHttpsAgent(),
+      });
+      this.#handlers.set(route, handler);
+    }
+    return handler;
+  }
+}
+
+/** Verifies the proxy's certificate against the proxy's name. The default is the Host header, which names the destination. */
+function tlsAgentFor({ hostname }: HttpProxy, secureContext: SecureContext): https.Agent {
+  return new https.Agent({ ...pooling, secureContext, servername: isIP(hostname) === 0 ? hostname : "" });
+}
+
+/** Runs TLS with the destination inside a CONNECT tunnel (RFC 9110, 9.3.6). */
+class TunnelAgent extends https.Agent {
+  readonly #proxy: HttpProxy;
+  readonly #proxyAgent: http.Agent;
+
+  constructor(proxy: HttpProxy, secureContext: SecureContext) {
+    super({ ...pooling, secureContext });
+    this.#proxy = proxy;
+    this.#proxyAgent = proxy.protocol === "https:" ? tlsAgentFor(proxy, secureContext) : new http.Agent();
+  }
+
+  override createConnection(
+    options: https.RequestOptions,
+    done: (error: Error | null, socket: Duplex) => void,
+  ): undefined {
+    this.#openTunnel(`${isIP(options.host!) === 6 ? `[${options.host}]` : options.host}:${options.port}`)
+      .then((socket) => super.createConnection({ ...options, socket } as https.RequestOptions)!)
+      .then((socket) => done(null, socket), done as (error: Error) => void);
+  }
+
+  #openTunnel(authority: string): Promise<Duplex> {
+    const { protocol, hostname, port, headers } = this.#proxy;
+    return new Promise((resolve, reject) => {
+      const request = (protocol === "https:" ? https : http).request({
+        host: hostname,
+        port,
+        method: "CONNECT",
+        path: authority,
+        headers: { ...headers, host: authority },
+        agent: this.#proxyAgent,
+      });
+      const fail = (reason: string): void => {
+        clearTimeout(timer);
+        request.destroy();
+        reject(new Error(`the proxy ${hostname}:${port} did not open a tunnel to ${authority}: ${reason}`));
+      };
+      const timer = setTimeout(() => fail(`no response within ${connectTimeoutMs} ms`), connectTimeoutMs);
+      request.on("error", (error: NodeJS.ErrnoException) => fail(error.message || String(error.code)));
+      request.once("connect", ({ statusCode }, socket) => {
+        clearTimeout(timer);
+        if (statusCode === 200) return resolve(socket);
+        socket.destroy();
+        fail(`status ${statusCode}`);
+      });
+      request.end();
+    });
+  }
+}
