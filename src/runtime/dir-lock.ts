@@ -28,7 +28,7 @@ export interface DirLock {
 export class DirInUseError extends Error {
   readonly dir: string;
   constructor(dir: string) {
-    super(`the folder ${dir} is in use by another server`);
+    super(`the directory ${dir} is in use by another server`);
     this.name = "DirInUseError";
     this.dir = dir;
   }

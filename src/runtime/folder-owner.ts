@@ -3,9 +3,10 @@
  * belongs to the folder's owner. Where root may not give files away, they stay root's.
  */
 import { fchownSync, lchownSync, lstatSync, readdirSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import type { Disk } from "../lib/disk.ts";
 import { nodeDisk } from "./disk.ts";
+import { existingFolder } from "./exists.ts";
 
 /** What mkfs puts at the top of a disk. */
 const filesOfDisk = "lost+found";
@@ -28,10 +29,19 @@ export function giveFileToOwner(folder: string, descriptor: number): void {
   if (owner !== undefined) unlessForbidden(() => fchownSync(descriptor, owner.uid, owner.gid));
 }
 
-/** Gives `path`, and all that is in it, to the owner of `folder`. */
-export function giveTreeToOwner(folder: string, path: string): void {
+/** Transfers what root owns at `path`, including the contents of a directory by default, to the owner of `folder`. */
+export function giveTreeToOwner(folder: string, path: string, { recursive = true } = {}): void {
   const owner = otherOwner(folder);
-  if (owner !== undefined) unlessForbidden(() => give(path, owner));
+  if (owner !== undefined) unlessForbidden(() => give(path, owner, recursive));
+}
+
+/** Creates `dir` and its missing parents. They belong to the owner of the closest directory that already exists. */
+export async function makeDirForOwner(dir: string): Promise<void> {
+  const existing = resolve(await existingFolder(dir));
+  await nodeDisk.makeDir(dir);
+  for (let created = resolve(dir); created !== existing; created = dirname(created)) {
+    giveTreeToOwner(existing, created, { recursive: false });
+  }
 }
 
 /** The disk, for writing in `folder`: its owner gets each file that is made. */
@@ -47,9 +57,9 @@ export function diskForOwner(folder: string): Disk {
 }
 
 /** From the inside out: as long as a folder is root's nobody can exchange what is in it. */
-function give(path: string, owner: Owner): void {
+function give(path: string, owner: Owner, recursive = true): void {
   const found = lstatSync(path);
-  if (found.isDirectory()) {
+  if (recursive && found.isDirectory()) {
     for (const name of readdirSync(path)) if (name !== filesOfDisk) give(join(path, name), owner);
   }
   if (found.uid === 0) lchownSync(path, owner.uid, owner.gid);

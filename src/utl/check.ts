@@ -1,10 +1,8 @@
 /** `etclite utl check`: verifies a data folder, changes nothing, and says what is wrong with which file. */
-import { join } from "node:path";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { progressBar } from "../lib/progress-bar.ts";
 import { type FolderReport, inspectFolder } from "./data-folder/inspect.ts";
-import { lockWhenFree, storeOf } from "./data-folder/open-stopped.ts";
-import { placesIn } from "./data-folder/places.ts";
+import { lockStopped } from "./data-folder/open-stopped.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 
 export async function check({ flags, output }: CommandCall): Promise<number> {
@@ -14,19 +12,20 @@ export async function check({ flags, output }: CommandCall): Promise<number> {
     return failWith(output, ExitCode.badFeature, `${format} not supported as output format`);
   }
   try {
-    const member = join(dataDir, "member");
-    const store = await storeOf(dataDir);
-    const lock = await lockWhenFree(member, flags.durationMs("timeout"));
+    const { store, paths, release } = await lockStopped(
+      dataDir,
+      walDir || undefined,
+      flags.durationMs("timeout"),
+    );
     try {
-      const { log } = await placesIn(dataDir, walDir || undefined);
       const bar = progressBar({ isTerminal: process.stderr.isTTY === true, err: output.err }, "checking");
-      const report = await inspectFolder({ store, log }, (what, done, total) =>
+      const report = await inspectFolder({ store, ...paths }, (what, done, total) =>
         bar.at(done, total, what),
       ).finally(() => bar.end());
       output.out(format === "json" ? `${JSON.stringify(report)}\n` : textOf(report));
       return report.problems.length === 0 ? ExitCode.success : ExitCode.error;
     } finally {
-      lock.release();
+      release();
     }
   } catch (error) {
     return failWith(output, ExitCode.error, error);

@@ -1,6 +1,7 @@
 /** Makes the data folder of a member of a new cluster from a snapshot. */
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { DatabaseFile } from "../bbolt/database-file.ts";
+import { goQuote } from "../lib/go-quote.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import { membershipBuckets } from "../membership/cluster.ts";
@@ -9,12 +10,8 @@ import { nodeDisk } from "../runtime/disk.ts";
 import { firstTerm } from "../server/members/founding-members.ts";
 import type { Imported } from "../server/snapshot/import-database.ts";
 import { makeStore } from "./data-folder/make-store.ts";
-import {
-  clusterRows,
-  makeMemberFolder,
-  type NewMemberOptions,
-  refuseExisting,
-} from "./data-folder/new-member.ts";
+import { clusterRows, makeMemberFolder, type NewMemberOptions } from "./data-folder/new-member.ts";
+import { stagingDirOf } from "./data-folder/staging.ts";
 import { goFileError } from "./go-file-error.ts";
 import { verifyHash } from "./hash-trailer.ts";
 
@@ -28,7 +25,7 @@ export interface RestoreOptions extends NewMemberOptions {
 /** Rejects with an Error that says what to tell. */
 export async function restoreDataFolder(options: RestoreOptions, logger: Logger): Promise<Imported> {
   const { snapshotPath, dataDir, bumpRevision } = options;
-  await refuseExisting(options);
+  await rejectNonEmpty(dataDir);
   const places = {
     path: snapshotPath,
     "wal-dir": options.walDir ?? join(dataDir, "member", "log"),
@@ -36,13 +33,13 @@ export async function restoreDataFolder(options: RestoreOptions, logger: Logger)
     "store-dir": join(dataDir, "member", "store"),
   };
   logger.info("restoring snapshot", places);
-  const file = await openSnapshot(options);
-  try {
-    let imported: Imported | undefined;
-    const local = await makeMemberFolder(options, logger, async (dir, makeCluster) => {
-      const cluster = makeCluster();
+  let imported: Imported | undefined;
+  const local = await makeMemberFolder(options, logger, async (dir, makeCluster) => {
+    const cluster = makeCluster();
+    const file = await openSnapshot(options);
+    try {
       imported = await makeStore(dir, file, {
-        // The log begins behind one entry for each member, as if they had just been added.
+        // The log starts after one entry per member, as if they had just been added.
         index: cluster.members.length as RaftIndex,
         term: firstTerm,
         leaveOut: new Set([membershipBuckets.members, membershipBuckets.removed]),
@@ -50,15 +47,25 @@ export async function restoreDataFolder(options: RestoreOptions, logger: Logger)
         bumpRevision,
       });
       return { ...imported, cluster };
-    });
-    const { revision, compactRevision, versions, ignoredBuckets } = imported!;
-    if (ignoredBuckets.length > 0) logger.warn("ignored unknown buckets", { buckets: ignoredBuckets });
-    const reached = { revision, "compact-revision": compactRevision, versions };
-    logger.info("restored snapshot", { ...places, ...reached, "member-id": formatId(local.id) });
-    return imported!;
-  } finally {
-    await file.close();
-  }
+    } finally {
+      await file.close();
+    }
+  });
+  const { revision, compactRevision, versions, ignoredBuckets } = imported!;
+  if (ignoredBuckets.length > 0) logger.warn("ignored unknown buckets", { buckets: ignoredBuckets });
+  const reached = { revision, "compact-revision": compactRevision, versions };
+  logger.info("restored snapshot", { ...places, ...reached, "member-id": formatId(local.id) });
+  return imported!;
+}
+
+/** etcdutl requires an empty directory. A fresh volume, a home directory and an interrupted restore count as empty here. */
+async function rejectNonEmpty(dataDir: string): Promise<void> {
+  const ignored = ["lost+found", basename(stagingDirOf(dataDir, "restore"))];
+  const isEmpty = await nodeDisk.list(dataDir).then(
+    (names) => names.every((name) => name.startsWith(".") || ignored.includes(name)),
+    (error: NodeJS.ErrnoException) => error.code === "ENOENT",
+  );
+  if (!isEmpty) throw new Error(`data-dir ${goQuote(dataDir)} not empty or could not be read`);
 }
 
 async function openSnapshot({ snapshotPath, skipHashCheck }: RestoreOptions): Promise<DatabaseFile> {

@@ -12,6 +12,11 @@ export const defaultClusterToken = "etcd-cluster";
 
 /** Which folder is made, and for which member of which cluster. */
 const newMemberFlags: readonly Flag[] = [
+  text(
+    "config-file",
+    "",
+    "The member's configuration file. Supplies the name, peer URLs, initial cluster and token, and the data and WAL directories; flags override it",
+  ),
   text("data-dir", "", "Path to the output data directory"),
   text("wal-dir", "", "Path to the WAL directory (use --data-dir if none given)"),
   text(
@@ -70,7 +75,11 @@ export const fromFlag: Flag = {
 
 /** Of `etclite utl restore`. */
 export const backupRestoreFlags: readonly Flag[] = [
-  fromFlag,
+  text(
+    "from",
+    "",
+    "The backup target: a directory, or s3://bucket/prefix (default: backup-to in --config-file)",
+  ),
   {
     name: "to-revision",
     kind: "uint",

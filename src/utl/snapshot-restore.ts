@@ -1,12 +1,13 @@
 /** `etcdutl snapshot restore`: checks what it is told, then makes the folder (restore-data-folder.ts). */
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
-import { initialClusterOf } from "./initial-cluster.ts";
 import { loggerTo } from "./log-lines.ts";
 import { type RestoreOptions, restoreDataFolder } from "./restore-data-folder.ts";
+import { restoreMemberOf } from "./restore-member.ts";
 import { defaultClusterToken } from "./snapshot-restore-flags.ts";
 
-export async function snapshotRestore({ flags, args, output }: CommandCall): Promise<number> {
+export async function snapshotRestore(call: CommandCall): Promise<number> {
+  const { flags, args, output } = call;
   const [snapshotPath] = args;
   if (snapshotPath === undefined || args.length !== 1) {
     return failWith(output, ExitCode.badArguments, "snapshot restore requires exactly one argument");
@@ -17,21 +18,17 @@ export async function snapshotRestore({ flags, args, output }: CommandCall): Pro
   }
   try {
     if (bumpRevision > BigInt(Number.MAX_SAFE_INTEGER) / 2n) throw new Error("--bump-revision is too large");
-    const name = flags.string("name");
-    const walDir = flags.string("wal-dir");
     const options: RestoreOptions = {
       snapshotPath,
-      dataDir: flags.string("data-dir") || `${name}.etcd`,
-      walDir: walDir === "" ? undefined : walDir,
-      name,
-      initialCluster: await initialClusterOf(flags, loggerTo(output, "lib/host-names.ts")),
-      initialClusterToken: flags.string("initial-cluster-token"),
+      ...(await restoreMemberOf(call)),
       skipHashCheck: flags.bool("skip-hash-check"),
       bumpRevision: Number(bumpRevision),
     };
     const logger = loggerTo(output, "utl/snapshot-restore.ts");
     await restoreDataFolder(options, logger);
-    if (options.initialCluster.size > 1 && options.initialClusterToken === defaultClusterToken) {
+    const mayReuseToken =
+      !flags.isGiven("initial-cluster-token") || options.initialClusterToken === defaultClusterToken;
+    if (options.initialCluster.size > 1 && mayReuseToken) {
       logger.warn(
         "a running cluster with the same members and token takes this member for its own, whatever data it has: " +
           "stop all members, and restore the same file on each with a new --initial-cluster-token",

@@ -234,8 +234,8 @@ describe("etcdutl snapshot restore", () => {
       walDir,
     );
     assert.equal(status, 0, err);
-    assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["snap", "store"]);
-    assert.equal(readdirSync(walDir).length, 1);
+    assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["id", "lock", "snap", "store"]);
+    assert.equal(readdirSync(walDir).filter((name) => name.endsWith(".wal")).length, 1);
   });
 
   it("bumps the revision when told to", async () => {
@@ -272,6 +272,7 @@ describe("etcdutl snapshot restore", () => {
     const damaged = saved(bytes);
     const full = newFolder();
     mkdirSync(join(full, "member"), { recursive: true });
+    writeFileSync(join(full, "0000000000000000-0000000000000000.wal"), "");
     const fresh = newFolder();
     const to = ["--data-dir", fresh];
     const cases: [string[], string][] = [

@@ -196,7 +196,7 @@ describe("utl check", () => {
     const busy = await utl("check", "--data-dir", dir, "--timeout", "60ms");
     lock.release();
     assert.equal(busy.status, 1);
-    assert.match(busy.err, /^Error: the folder .* is in use by another server\n$/);
+    assert.match(busy.err, /^Error: the directory .* is in use by another server\n$/);
     const none = await utl("check", "--data-dir", join(folder, "none"));
     assert.deepEqual([none.status, none.out], [1, ""]);
     assert.match(none.err, /^Error: stat .*store\.db: no such file or directory\n$/);
@@ -236,7 +236,7 @@ describe("utl defrag", () => {
     assert.equal(busy.status, 1);
     assert.match(
       busy.err,
-      /^Error: Failed to defragment etcd data\[.*\] \(the folder .* in use by another server\)$/m,
+      /^Error: Failed to defragment etcd data\[.*\] \(the directory .* in use by another server\)$/m,
     );
     assert.match((await utl("defrag")).err, /^Error: required flag\(s\) "data-dir" not set\nUsage:/);
     const etcd = join(folder, "etcd");

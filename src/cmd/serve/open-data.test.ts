@@ -78,6 +78,7 @@ describe("a data folder", () => {
     await close(data);
     assert.equal(data.logDir, join(dir, "member", "wal", "etclite"));
     assert.ok(existsSync(join(dir, "member", "store", "store.db")));
+    rmSync(join(disk, "etclite"), { recursive: true });
     mkdirSync(join(dir, "member", "log"));
     // A log that is there stays where it is.
     const second = await open(dir);

@@ -13,7 +13,9 @@ import { systemClock } from "../../runtime/system-clock.ts";
 import { DiskRoom } from "../../server/disk/disk-room.ts";
 import { MemorySlots, type StoreSlots } from "../../server/snapshot/store-slots.ts";
 import { databaseIn, isBeingAdopted, isEtcdMember, putNotice } from "../../utl/data-folder/etcd-notice.ts";
-import { placesIn } from "../../utl/data-folder/places.ts";
+import { type DataPlaces, placesIn } from "../../utl/data-folder/places.ts";
+import { rejectIncomplete } from "../../utl/data-folder/staging.ts";
+import { bindWal, lockWalDir, unbindWal, verifyWalBinding } from "../../utl/data-folder/wal-binding.ts";
 import { damageLog } from "./damage-log.ts";
 import { makeAccessible } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
@@ -32,6 +34,8 @@ export interface DataFolder {
   readonly fixturesDir: string;
   /** Where the password of a root user is put that the server makes for itself. */
   readonly passwordFile: string;
+  /** Binds the WAL to this data directory. Call it after the WAL is opened and before anything is written to it. */
+  bindWal(): Promise<void>;
   release(): void;
 }
 
@@ -52,21 +56,16 @@ export async function openData(config: Config, logger: Logger): Promise<DataFold
       snapshotDir,
       fixturesDir: join(snapshotDir, "fixtures"),
       passwordFile: join(snapshotDir, passwordName),
+      bindWal: async () => {},
       release: () => rmSync(snapshotDir, { recursive: true, force: true }),
     };
   }
   const dir = resolve(config.dataDir);
   const walDir = config.walDir === "" ? undefined : resolve(config.walDir);
-  await makeAccessible("data", dir, logger);
-  const member = join(dir, "member");
-  await makeAccessible("member", member, logger);
-  const lock: DirLock = await lockDir(member);
+  const { places, release } = await lockDataDir(dir, walDir, logger);
   let room: DiskRoom | undefined;
   try {
-    await adoptEtcdData(dir, walDir, logger);
-    const places = await placesIn(dir, walDir);
-    if (!(await exists(join(places.stores, "store")))) await refuseLostDatabase(member);
-    await turnEtcdAway(member, logger);
+    await turnEtcdAway(join(dir, "member"), logger);
     await nodeDisk.makeDir(places.stores);
     const disks = await dataDisksOf(places);
     room = new DiskRoom(systemClock, logger.at("server/disk/disk-room.ts"), disks);
@@ -91,16 +90,57 @@ export async function openData(config: Config, logger: Logger): Promise<DataFold
       snapshotDir: join(places.stores, "snapshots"),
       fixturesDir: join(dir, "fixtures"),
       passwordFile: join(dir, passwordName),
+      bindWal: () => bindOrWarn(places, logger),
       release: () => {
         room?.stop();
-        lock.release();
+        release();
       },
     };
   } catch (error) {
     room?.stop();
-    lock.release();
+    release();
     throw error;
   }
+}
+
+/** Creates and locks the data and WAL directories. Rejects if they are in use, incomplete, or do not belong together. */
+async function lockDataDir(
+  dir: string,
+  walDir: string | undefined,
+  logger: Logger,
+): Promise<DirLock & { readonly places: DataPlaces }> {
+  const member = join(dir, "member");
+  await makeAccessible("data", dir, logger);
+  await rejectIncomplete(dir);
+  await makeAccessible("member", member, logger);
+  const locks = [await lockDir(member)];
+  const release = () => {
+    for (const lock of locks) lock.release();
+  };
+  try {
+    // A restore may have started before `member` existed.
+    await rejectIncomplete(dir);
+    await adoptEtcdData(dir, walDir, logger);
+    const places = await placesIn(dir, walDir);
+    if (!(await exists(join(places.stores, "store")))) await refuseLostDatabase(member);
+    await nodeDisk.makeDir(places.log);
+    locks.push(await lockWalDir(places.log, member));
+    if ((await verifyWalBinding(places)) === "new") await unbindWal(places);
+    return { places, release };
+  } catch (error) {
+    release();
+    throw error;
+  }
+}
+
+/** A member whose disk is full must still start, so that an operator can compact it. The next start binds its WAL. */
+async function bindOrWarn(places: DataPlaces, logger: Logger): Promise<void> {
+  await bindWal(places).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== "ENOSPC" && error.code !== "EDQUOT") throw error;
+    logger
+      .at("cmd/serve/open-data.ts")
+      .warn("failed to bind the WAL to the data directory", { error: error.message });
+  });
 }
 
 /** A folder that etcd itself wrote becomes ours first. The code for it is rarely needed, so it is loaded when it is. */
@@ -108,7 +148,13 @@ async function adoptEtcdData(dir: string, walDir: string | undefined, logger: Lo
   const member = join(dir, "member");
   if (!(await isEtcdMember(member)) && !(await isBeingAdopted(member))) return;
   const { adoptEtcdFolder } = await import("../../utl/data-folder/adopt-etcd.ts");
-  await adoptEtcdFolder(dir, walDir, logger.at("utl/data-folder/adopt-etcd.ts"));
+  // Two copies of a data directory must not import into one WAL directory at the same time.
+  const lock = walDir !== undefined && (await exists(walDir)) ? await lockWalDir(walDir, member) : undefined;
+  try {
+    await adoptEtcdFolder(dir, walDir, logger.at("utl/data-folder/adopt-etcd.ts"));
+  } finally {
+    lock?.release();
+  }
 }
 
 /** Where etcd's log is and no database, a disk is missing: to start anew would look as if all had been deleted. */

@@ -237,7 +237,7 @@ async function bootstrapOptions(
     hasLog: logDir !== undefined && (await walExists(logDir)),
     openLog: async (metadata, from) => {
       if (logDir === undefined) return memoryLog(metadata);
-      return openWal(
+      const opened = await openWal(
         {
           dir: logDir,
           metadata,
@@ -249,6 +249,11 @@ async function bootstrapOptions(
         },
         from,
       );
+      await data.bindWal().catch(async (error) => {
+        await opened.wal.close();
+        throw error;
+      });
+      return opened;
     },
     initialClusterState: config.initialClusterState === "existing" ? "existing" : "new",
     initialCluster: async () => {

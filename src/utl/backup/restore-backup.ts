@@ -22,7 +22,6 @@ import {
   makeMemberFolder,
   type NewCluster,
   type NewMemberOptions,
-  refuseExisting,
 } from "../data-folder/new-member.ts";
 import { applyEntries, type Reached } from "./apply-entries.ts";
 import { fetchFirst } from "./fetch-snapshot.ts";
@@ -45,19 +44,18 @@ export interface Restored extends Reached {
 /** Rejects with an Error that says what to tell. */
 export async function restoreBackup(options: BackupRestoreOptions, logger: Logger): Promise<Restored> {
   const { target, goal, branch } = options;
-  await refuseExisting(options);
-  const branches = await readCatalog(target);
-  if (branch !== undefined && !branches.some(({ id }) => id === branch)) {
-    throw new Error(`${target.place} has no branch ${branch}: \`etclite utl backups\` lists them`);
-  }
-  const windows = windowsOf(branches, branch);
-  if (windows.length === 0) {
-    throw new Error(`${target.place} has nothing that can be restored: is that the place of --backup-to?`);
-  }
-  // What the backup does not have is said before anything is made.
-  planRestore(windows, goal);
   let restored: Restored | undefined;
   await makeMemberFolder(options, logger, async (dir, makeCluster) => {
+    const branches = await readCatalog(target);
+    if (branch !== undefined && !branches.some(({ id }) => id === branch)) {
+      throw new Error(`${target.place} has no branch ${branch}: \`etclite utl backups\` lists them`);
+    }
+    const windows = windowsOf(branches, branch);
+    if (windows.length === 0) {
+      throw new Error(`${target.place} has nothing that can be restored: is that the place of --backup-to?`);
+    }
+    // Report a recovery point that does not exist before any download.
+    planRestore(windows, goal);
     const path = `${dir}.db`;
     const plan = await fetchFirst(target, windows, goal, path, logger);
     await importSnapshot(path, plan, dir);

@@ -7,15 +7,16 @@ import type { Revision } from "../../lib/ids.ts";
 import { timeFrom, timeWords } from "../../lib/when.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
-import { initialClusterOf } from "../initial-cluster.ts";
 import { loggerTo } from "../log-lines.ts";
+import { restoreMemberOf } from "../restore-member.ts";
 import { type Restored, restoreBackup } from "./restore-backup.ts";
 
 /** Programs that watch, Kubernetes for one, remember revisions. After a restore to an older state new ones have to be higher
  * than any that they have seen. */
 const revisionsBumped = 1_000_000_000;
 
-export async function restore({ flags, args, output }: CommandCall): Promise<number> {
+export async function restore(call: CommandCall): Promise<number> {
+  const { flags, args, output } = call;
   if (args.length > 0) {
     return failWith(
       output,
@@ -25,10 +26,9 @@ export async function restore({ flags, args, output }: CommandCall): Promise<num
   }
   const logger = loggerTo(output, "utl/backup/restore.ts");
   try {
-    const name = flags.string("name");
-    const walDir = flags.string("wal-dir");
-    const dataDir = flags.string("data-dir") || `${name}.etcd`;
-    const from = flags.string("from");
+    const member = await restoreMemberOf(call);
+    const from = flags.string("from") || member.backupTo;
+    if (from === "") throw new Error('required flag(s) "from" not set, and no --config-file sets backup-to');
     if (await isFile(from)) {
       throw new Error(`${from} is a file: \`etclite utl snapshot restore\` restores a single snapshot`);
     }
@@ -39,15 +39,11 @@ export async function restore({ flags, args, output }: CommandCall): Promise<num
         goal,
         branch: flags.string("branch") || undefined,
         bumpRevision: flags.bool("keep-revisions") ? 0 : revisionsBumped,
-        dataDir,
-        walDir: walDir === "" ? undefined : walDir,
-        name,
-        initialCluster: await initialClusterOf(flags, loggerTo(output, "lib/host-names.ts")),
-        initialClusterToken: flags.string("initial-cluster-token"),
+        ...member,
       },
       logger,
     );
-    output.out(textOf(restored, dataDir, goal));
+    output.out(textOf(restored, member.dataDir, goal));
     return ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);

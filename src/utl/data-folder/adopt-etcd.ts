@@ -26,6 +26,7 @@ import {
 import { type EtcdPlaces, importEtcd, isUnused } from "./import-etcd.ts";
 import { amongEtcds, placesIn } from "./places.ts";
 import { refuseWithoutRoom } from "./room.ts";
+import { idFileOfWal } from "./wal-binding.ts";
 
 interface Takeover {
   readonly from: EtcdPlaces;
@@ -98,6 +99,8 @@ async function settle({ from: { member }, stores, log }: Takeover): Promise<void
   if (!isOurs) {
     for (const path of [log, stores === member ? join(stores, "store") : stores, notice]) {
       if (!(await exists(path))) continue;
+      // A server has used this WAL, so it is not the leftover of an import: another data directory shares --wal-dir.
+      if (path === log && (await exists(idFileOfWal(log)))) continue;
       await rm(path, { recursive: true, force: true });
       // Before the mark is gone: who finds them without it takes them for data of ours.
       await nodeDisk.syncDir(dirname(path));

@@ -60,11 +60,11 @@ async function beginOf(path: string, length: number): Promise<Uint8Array> {
 
 /** Turns away every etcd from a `member` folder of ours, in which there is no database of one. Durable when it resolves; does
  * nothing when the notice is there, whole. */
-export async function putNotice(member: string): Promise<void> {
+export async function putNotice(member: string, text = notice): Promise<void> {
   const path = databaseIn(member);
-  if ((await exists(path)) && Buffer.compare(await beginOf(path, noticeBytesMax), notice) === 0) return;
+  if ((await exists(path)) && Buffer.compare(await beginOf(path, noticeBytesMax), text) === 0) return;
   await nodeDisk.makeDir(join(member, "snap"));
-  await nodeDisk.rename(await writeNoticeBeside(path), path);
+  await nodeDisk.rename(await writeNoticeBeside(path, text), path);
   await nodeDisk.syncDir(join(member, "snap"));
 }
 
@@ -72,11 +72,11 @@ export async function putNotice(member: string): Promise<void> {
 export const noticeBeside = (path: string): string => `${path}.notice`;
 
 /** Durable but for its name, which it gives. */
-export async function writeNoticeBeside(path: string): Promise<string> {
+export async function writeNoticeBeside(path: string, text = notice): Promise<string> {
   const beside = noticeBeside(path);
   const file = await nodeDisk.open(beside, "create");
   try {
-    await file.write(notice, 0);
+    await file.write(text, 0);
     await file.sync();
   } finally {
     await file.close();

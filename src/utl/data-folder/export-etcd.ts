@@ -1,10 +1,10 @@
 /**
- * Makes a data folder for etcd from one of ours: the store becomes the database, and what the log holds beyond it becomes
- * etcd's log. The member stays who it was.
+ * Converts a data directory to etcd's format: the backend becomes the bbolt database, and the entries that it has not applied
+ * become etcd's WAL. The member keeps its identity.
  */
 import { chmod, rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { Backend } from "../../backend/backend.ts";
+import type { Backend, BackendPosition } from "../../backend/backend.ts";
 import { openBackend } from "../../backend/open.ts";
 import { planDatabase } from "../../bbolt/plan-database.ts";
 import { writeDatabase } from "../../bbolt/write-database.ts";
@@ -16,72 +16,108 @@ import type { ConfState } from "../../lib/raft-entry.ts";
 import { finish, isPause } from "../../lib/steps.ts";
 import { storedConfState } from "../../membership/conf-state-row.ts";
 import { withoutV2 } from "../../requests/from-v2.ts";
-import { lockDir } from "../../runtime/dir-lock.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
+import { exists } from "../../runtime/exists.ts";
 import { diskForOwner, giveTreeToOwner } from "../../runtime/folder-owner.ts";
 import { encodeRaftData } from "../../server/snapshot/raft-data.ts";
 import { bucketsAt, copyPlainBuckets } from "../../server/snapshot/store-buckets.ts";
 import { missingEntries } from "../../wal/missing-entries.ts";
 import { openWal, walExists } from "../../wal/open.ts";
 import type { WalContents } from "../../wal/wal.ts";
-import { storeOf } from "./open-stopped.ts";
-import { placesIn } from "./places.ts";
+import { databaseIn, isEtcdMember, putNotice } from "./etcd-notice.ts";
+import { lockStopped } from "./open-stopped.ts";
+import { clearStagingDir, lockStagingDir, stagingDirOf } from "./staging.ts";
+import { verifyWalBinding } from "./wal-binding.ts";
 
 export interface ExportOptions {
-  /** Ours, whose server does not run. */
+  /** etclite's data directory. Its server must be stopped. */
   readonly dataDir: string;
-  /** What `--wal-dir` named, if anything. */
+  /** The server's `--wal-dir`, if any. */
   readonly walDir: string | undefined;
-  /** The data folder for etcd, which does not exist. */
+  /** The data directory to create for etcd. */
   readonly to: string;
 }
 
-/** etcd's own modes. */
-const folderMode = 0o700;
+/** The mode that etcd gives its directories. */
+const dirMode = 0o700;
 
-/** Rejects with an Error that says what is wrong with our folder. Durable when it resolves. */
+/** etcd ignores the staging directory and would start empty. It fails on this text, which the database replaces last. */
+const incompleteNotice = new TextEncoder().encode(
+  "`etclite utl export` was interrupted or is still running, so this data directory is incomplete. Repeat the export.\n",
+);
+
+/** Durable when it resolves. Rejects if the source is in use or corrupt, or if `to` already holds a member's data. */
 export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logger: Logger): Promise<void> {
-  const storeDir = await storeOf(dataDir);
-  const { log } = await placesIn(dataDir, walDir);
-  if (!(await walExists(log))) throw new Error(`there is no log in ${log}`);
-  const lock = await lockDir(join(dataDir, "member"));
-  // etcd takes a database without a log for that of a new member, so it finds all of the folder or nothing.
-  const unfinished = join(to, "member.exporting");
-  let backend: Backend | undefined;
+  const [member, staging] = [join(to, "member"), stagingDirOf(to, "export")];
+  const isRetry =
+    (await exists(staging)) && !(await isEtcdMember(member)) && !(await exists(join(member, "lock")));
+  if (!isRetry && (await exists(member))) throw new Error(`${member} exists already`);
+  const source = await lockStopped(dataDir, walDir, undefined);
   try {
-    await rm(unfinished, { recursive: true, force: true });
-    backend = await openBackend({ kind: "sqlite", dir: storeDir });
+    await verifyWalBinding(source.paths);
+    if (!(await walExists(source.paths.log))) throw new Error(`there is no WAL in ${source.paths.log}`);
+    const lock = await lockStagingDir(to, "export");
+    try {
+      await putNotice(member, incompleteNotice);
+      await clearStagingDir(staging);
+      await rm(join(member, "wal"), { recursive: true, force: true });
+      const { revision, appliedIndex } = await convert(source.store, source.paths.log, staging);
+      await publish(staging, to);
+      logger.info("exported to etcd", { "data-dir": to, revision, "applied-index": appliedIndex });
+    } catch (error) {
+      await rm(member, { recursive: true, force: true });
+      throw error;
+    } finally {
+      lock.release();
+      await rm(staging, { recursive: true, force: true });
+    }
+    await nodeDisk.syncDir(to);
+  } finally {
+    source.release();
+  }
+}
+
+/** Writes `snap` and `wal` in etcd's format into `staging`. Returns the position of the database. */
+async function convert(storeDir: string, log: string, staging: string): Promise<BackendPosition> {
+  const backend = await openBackend({ kind: "sqlite", dir: storeDir });
+  try {
     const contents = await readOwnLog(log, backend.position.appliedIndex);
     const missing = missingEntries(contents, backend.position);
     if (missing !== undefined) throw new Error(missing);
-    const snap = join(unfinished, "snap");
+    const snap = join(staging, "snap");
     await nodeDisk.makeDir(snap);
     const data = await writeFileOf(backend, join(snap, "db"));
     const { appliedIndex: index, appliedTerm: term } = backend.position;
     const mark = { index, term, confState: votersOf(backend) };
     await writeSnapshotFile(nodeDisk, snap, { metadata: mark, data });
-    await nodeDisk.syncDir(snap);
     const hardState = contents.hardState;
     if (!hardState) throw new Error(`the log in ${log} does not say what is committed`);
-    await writeEtcdLog(nodeDisk, join(unfinished, "wal"), {
+    await writeEtcdLog(nodeDisk, join(staging, "wal"), {
       metadata: contents.metadata,
       hardState: { ...hardState, commit: Math.max(hardState.commit, index) as RaftIndex },
       snapshot: mark,
       entries: contents.entries.map(withoutV2),
     });
-    for (const path of [to, unfinished, snap, join(unfinished, "wal")]) await chmod(path, folderMode);
-    giveTreeToOwner(to, unfinished);
-    await nodeDisk.rename(unfinished, join(to, "member"));
-    await nodeDisk.syncDir(to);
-    const { revision } = backend.position;
-    logger.info("exported to etcd", { "data-dir": to, revision, "applied-index": index });
-  } catch (error) {
-    await rm(unfinished, { recursive: true, force: true });
-    throw error;
+    return backend.position;
   } finally {
-    await backend?.close();
-    lock.release();
+    await backend.close();
   }
+}
+
+/** Moves the staged files into `to/member`. Replacing the notice with the database is the commit point. */
+async function publish(staging: string, to: string): Promise<void> {
+  const member = join(to, "member");
+  const snap = join(member, "snap");
+  for (const name of await nodeDisk.list(snap)) if (name !== "db") await nodeDisk.remove(join(snap, name));
+  for (const name of await nodeDisk.list(join(staging, "snap"))) {
+    if (name !== "db") await nodeDisk.rename(join(staging, "snap", name), join(snap, name));
+  }
+  await nodeDisk.rename(join(staging, "wal"), join(member, "wal"));
+  for (const path of [to, member, snap, join(member, "wal")]) await chmod(path, dirMode);
+  for (const path of [databaseIn(staging), member]) giveTreeToOwner(to, path);
+  for (const path of [snap, member]) await nodeDisk.syncDir(path);
+  await nodeDisk.rename(databaseIn(staging), databaseIn(member));
+  await nodeDisk.syncDir(snap);
 }
 
 /** What the log holds beyond the store. */

@@ -2,7 +2,7 @@
  * Looks a stopped member's folder over: the log and the store each by themselves, then whether they belong together, then
  * whether what the store keeps beside the keys can be read by those whose it is.
  */
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { AuthState, authBuckets } from "../../auth/auth-state.ts";
 import { checkStore, type OnCheckProgress, type StoreReport } from "../../backend/sqlite/check.ts";
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
@@ -15,13 +15,15 @@ import { confStateFromJson, confStateKey, metaBucket } from "../../membership/co
 import { formatId } from "../../membership/member.ts";
 import { rowFaults } from "../../membership/raft-members.ts";
 import { Alarms, alarmBucket } from "../../requests/alarm/alarms.ts";
+import { lockFileName } from "../../runtime/dir-lock.ts";
 import { exists } from "../../runtime/exists.ts";
 import { verifyWal, type WalReport } from "../../wal/verify.ts";
+import type { DataPlaces } from "./places.ts";
+import { idFileOfWal, verifyWalBinding } from "./wal-binding.ts";
 
-export interface FolderPlaces {
+export interface FolderPlaces extends DataPlaces {
   /** The folder of the store. */
   readonly store: string;
-  readonly log: string;
 }
 
 export interface FolderReport {
@@ -54,11 +56,12 @@ export interface FolderReport {
 }
 
 export async function inspectFolder(
-  { store, log }: FolderPlaces,
+  { store, stores, log }: FolderPlaces,
   onProgress?: OnCheckProgress,
 ): Promise<FolderReport> {
   const problems: string[] = [];
   const notes: string[] = [];
+  await verifyWalBinding({ stores, log }).catch((error: Error) => problems.push(error.message));
   const wal = await inspectLog(log, problems, notes);
   const file = join(store, "store.db");
   const found = await checkStore(store, undefined, onProgress);
@@ -76,7 +79,9 @@ export async function inspectFolder(
 async function inspectLog(dir: string, problems: string[], notes: string[]): Promise<WalReport | undefined> {
   try {
     const report = await verifyWal(dir);
-    const { tornTail, otherFiles } = report;
+    const { tornTail } = report;
+    const expected = [lockFileName, basename(idFileOfWal(dir))];
+    const otherFiles = report.otherFiles.filter((name) => !expected.includes(name));
     if (tornTail) {
       const where = `${join(dir, tornTail.file)} at offset ${tornTail.offset}`;
       notes.push(`${where}: ${tornTail.what}, as a crash leaves it; the next start cuts it off`);

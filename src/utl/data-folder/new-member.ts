@@ -1,9 +1,4 @@
-/**
- * Makes the data folder of a member of a new cluster, whose store somebody else fills: a log that begins behind it, and the
- * cluster's members. All of it is made beside the place where a server looks for it, and moved there when it is whole.
- */
-import { rm } from "node:fs/promises";
-import { join } from "node:path";
+/** Creates the data directory of a member of a new cluster: the caller fills the database, and this adds the WAL. */
 import type { MetaChange } from "../../backend/backend.ts";
 import { encodeLogMetadata } from "../../codec/log-metadata.ts";
 import { goQuote } from "../../lib/go-quote.ts";
@@ -13,18 +8,12 @@ import { type ConfState, emptyConfState } from "../../lib/raft-entry.ts";
 import { membershipBuckets } from "../../membership/cluster.ts";
 import { confStateRow } from "../../membership/conf-state-row.ts";
 import { computeClusterId, formatId, type Member, memberToJson, utf8 } from "../../membership/member.ts";
-import { nodeDisk } from "../../runtime/disk.ts";
-import { giveTreeToOwner } from "../../runtime/folder-owner.ts";
 import { foundingMembers, sha1 } from "../../server/members/founding-members.ts";
-import { putNotice } from "./etcd-notice.ts";
 import { makeLog } from "./make-log.ts";
+import { type MemberDirs, stageMember } from "./staging.ts";
 
-export interface NewMemberOptions {
-  /** Empty or missing. */
-  readonly dataDir: string;
-  /** Missing. Undefined: inside the data folder. */
-  readonly walDir: string | undefined;
-  /** Of the member whose folder this will be. */
+export interface NewMemberOptions extends MemberDirs {
+  /** Name of the member that will use the data directory. */
   readonly name: string;
   /** The new cluster: each member's peer URLs by its name, sorted. */
   readonly initialCluster: ReadonlyMap<string, readonly string[]>;
@@ -49,60 +38,24 @@ export interface FilledStore {
  * do not take each other for members. */
 export type MakeCluster = (data?: string) => NewCluster;
 
-/** Where a folder is made before it is whole. */
-const unfinishedName = "member.restoring";
-
-/** Rejects if there is something where the folder will be. */
-export async function refuseExisting({
-  dataDir,
-  walDir,
-}: Pick<NewMemberOptions, "dataDir" | "walDir">): Promise<void> {
-  const held = await entriesOf(dataDir);
-  if (held !== "missing" && held !== 0) {
-    throw new Error(`data-dir ${goQuote(dataDir)} not empty or could not be read`);
-  }
-  if (walDir !== undefined && (await entriesOf(walDir)) !== "missing") {
-    throw new Error(`wal-dir ${goQuote(walDir)} exists`);
-  }
-}
-
-/** How many names are in a folder. */
-async function entriesOf(dir: string): Promise<number | "missing" | "unreadable"> {
-  try {
-    return (await nodeDisk.list(dir)).length;
-  } catch (error) {
-    return (error as { code?: unknown }).code === "ENOENT" ? "missing" : "unreadable";
-  }
-}
-
-/** `fillStore` makes the store in the folder that it is given, with the new cluster's members. Gives the member. What is left
- * when it rejects is removed. */
-export async function makeMemberFolder(
+/**
+ * `fillStore` creates the database, with the new cluster's members, in the directory that it is given. All slow work belongs
+ * in it, because only then is the data directory marked as incomplete (staging.ts). Returns the local member.
+ */
+export function makeMemberFolder(
   options: NewMemberOptions,
   logger: Logger,
   fillStore: (storeDir: string, makeCluster: MakeCluster) => Promise<FilledStore>,
 ): Promise<Member> {
-  const { dataDir, walDir } = options;
-  const unfinished = join(dataDir, unfinishedName);
-  try {
-    await nodeDisk.makeDir(unfinished);
-    const makeCluster = (data?: string) => newCluster(options, data);
-    // What is wrong with the flags is said before the long work.
+  const makeCluster = (data?: string) => newCluster(options, data);
+  return stageMember(options, "restore", async ({ store, log }) => {
+    // Report invalid flags before the slow work.
     makeCluster();
-    const store = await fillStore(join(unfinished, "store"), makeCluster);
-    announceMembers(store.cluster, logger);
-    await makeLogOf(walDir ?? join(unfinished, "log"), store);
-    await putNotice(unfinished);
-    for (const made of walDir === undefined ? [unfinished] : [walDir, unfinished])
-      giveTreeToOwner(dataDir, made);
-    await nodeDisk.rename(unfinished, join(dataDir, "member"));
-    await nodeDisk.syncDir(dataDir);
-    return store.cluster.local;
-  } catch (error) {
-    await rm(unfinished, { recursive: true, force: true });
-    if (walDir !== undefined) await rm(walDir, { recursive: true, force: true });
-    throw error;
-  }
+    const filled = await fillStore(store, makeCluster);
+    announceMembers(filled.cluster, logger);
+    await makeLogOf(log, filled);
+    return filled.cluster.local;
+  });
 }
 
 function newCluster(

@@ -1,25 +1,27 @@
-/** Opens what a stopped server left in its data folder. */
+/** Opens the data directory of a stopped server for the offline tools. */
 import { join } from "node:path";
 import type { Backend } from "../../backend/backend.ts";
 import { openBackend } from "../../backend/open.ts";
 import { DirInUseError, type DirLock, lockDir } from "../../runtime/dir-lock.ts";
 import { exists } from "../../runtime/exists.ts";
-import { isEtcdMember } from "./etcd-notice.ts";
-import { placesIn } from "./places.ts";
+import { isBeingAdopted, isEtcdMember } from "./etcd-notice.ts";
+import { type DataPlaces, placesIn } from "./places.ts";
+import { rejectIncomplete } from "./staging.ts";
+import { lockWalDir } from "./wal-binding.ts";
 
 export interface StoppedFolder {
   readonly backend: Backend;
   close(): Promise<void>;
 }
 
-const lookEveryMs = 50;
+const pollIntervalMs = 50;
 
 /** Rejects with an Error that says what is wrong with the folder, or that a server still uses it after `timeoutMs` (0:
  * waits for as long as it does). */
 export async function openStopped(dataDir: string, timeoutMs: number): Promise<StoppedFolder> {
   const member = join(dataDir, "member");
   const dir = await storeOf(dataDir);
-  const lock = await lockWhenFree(member, timeoutMs);
+  const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
   try {
     const backend = await openBackend({ kind: "sqlite", dir });
     return {
@@ -35,8 +37,50 @@ export async function openStopped(dataDir: string, timeoutMs: number): Promise<S
   }
 }
 
+export interface LockedDataDir extends DirLock {
+  /** The directory of the database. */
+  readonly store: string;
+  readonly paths: DataPlaces;
+}
+
+/**
+ * Locks the data directory and the WAL directory, for tools that read both.
+ * @param timeoutMs How long to wait for each lock: 0 is forever, undefined is not at all.
+ * @throws DirInUseError if a server holds either lock.
+ */
+export async function lockStopped(
+  dataDir: string,
+  walDir: string | undefined,
+  timeoutMs: number | undefined,
+): Promise<LockedDataDir> {
+  const member = join(dataDir, "member");
+  const store = await storeOf(dataDir);
+  const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
+  try {
+    const paths = await placesIn(dataDir, walDir);
+    const walLock = (await exists(paths.log))
+      ? await whenUnlocked(() => lockWalDir(paths.log, member), timeoutMs)
+      : undefined;
+    const release = () => {
+      walLock?.release();
+      lock.release();
+    };
+    return { store, paths, release };
+  } catch (error) {
+    lock.release();
+    throw error;
+  }
+}
+
 /** The folder of the store. Rejects with an Error if there is none, or two. */
 export async function storeOf(dataDir: string): Promise<string> {
+  await rejectIncomplete(dataDir);
+  const member = join(dataDir, "member");
+  if ((await isBeingAdopted(member)) && (await isEtcdMember(member))) {
+    throw new Error(
+      `data directory ${dataDir} is incomplete: the import from etcd was interrupted or is still running. Start the server to repeat it`,
+    );
+  }
   const { stores } = await placesIn(dataDir, undefined);
   const dir = join(stores, "store");
   const second = join(stores, "store.2");
@@ -47,22 +91,21 @@ export async function storeOf(dataDir: string): Promise<string> {
     );
   }
   for (const store of [dir, second]) if (await exists(join(store, "store.db"))) return store;
-  if (await isEtcdMember(join(dataDir, "member"))) {
+  if (await isEtcdMember(member)) {
     throw new Error(`${dataDir} holds the data of an etcd: use etcdutl, or \`etclite utl import\` it first`);
   }
   throw new Error(`stat ${join(dir, "store.db")}: no such file or directory`);
 }
 
-/** Locks a `member` folder. Rejects with a DirInUseError when a server has it for longer than `timeoutMs`. */
-export async function lockWhenFree(member: string, timeoutMs: number): Promise<DirLock> {
+async function whenUnlocked(lock: () => Promise<DirLock>, timeoutMs: number | undefined): Promise<DirLock> {
   const started = performance.now();
   for (;;) {
     try {
-      return await lockDir(member);
+      return await lock();
     } catch (error) {
-      const isOver = timeoutMs > 0 && performance.now() - started >= timeoutMs;
+      const isOver = timeoutMs === undefined || (timeoutMs > 0 && performance.now() - started >= timeoutMs);
       if (!(error instanceof DirInUseError) || isOver) throw error;
     }
-    await new Promise((resolve) => setTimeout(resolve, lookEveryMs));
+    await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
   }
 }

@@ -104,7 +104,13 @@ export async function folderChecks({ program, folder, report }: MoveSuite): Prom
     await theirs.stop();
     await turnsEtcdAway("own", flags);
     assert.ok(readdirSync(join(walDir, "etclite")).length > 0);
-    assert.deepEqual(readdirSync(join(data("own"), "member")).sort(), ["lock", "snap", "snapshots", "store"]);
+    assert.deepEqual(readdirSync(join(data("own"), "member")).sort(), [
+      "id",
+      "lock",
+      "snap",
+      "snapshots",
+      "store",
+    ]);
   });
 }
 
