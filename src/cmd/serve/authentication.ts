@@ -21,6 +21,7 @@ const threadsMax = Math.min(4, Math.max(1, Math.floor(availableParallelism() / 2
 export async function openAuthentication(
   config: Config,
   logger: Logger,
+  onEnabled?: () => void,
 ): Promise<AuthenticationOptions & { close(): void }> {
   const makeTokens = await openTokens({
     authToken: config.authToken,
@@ -50,6 +51,7 @@ export async function openAuthentication(
     fingerprint: (token) => createHash("sha256").update(token).digest("hex").slice(0, 12),
     startsEnabled: config.enableAuthorization,
     takesOnlyPasswords: takesOnlyPasswords(config),
+    onEnabled,
     close: () => hasher.close(),
   };
 }

@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
 
-const isLoopback = (address: string): boolean => /^127\.|^::1$|^::ffff:127\./i.test(address);
+export const isLoopback = (address: string): boolean => /^127\.|^::1$|^::ffff:127\./i.test(address);
 const isUnspecified = (address: string): boolean => /^0\.0\.0\.0$|^::$/.test(address);
 
 /** The first of the addresses under which this member is known, if it is one of a network. Undefined: the system chooses. */

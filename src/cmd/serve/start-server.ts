@@ -33,6 +33,7 @@ import { enableAuthorization, givenPassword } from "./enable-authorization.ts";
 import { openPorts, type Ports } from "./listen.ts";
 import { localAddressOf } from "./local-address.ts";
 import type { DataFolder } from "./open-data.ts";
+import { openPeerPortWarning } from "./open-peer-port-warning.ts";
 import type { PeerPort } from "./peer-port.ts";
 import { makeServed } from "./served.ts";
 import { settingsOf } from "./settings.ts";
@@ -134,7 +135,7 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
   const surroundings = { ...options, metrics: serverMetrics, peerPort, backups: await backupsOf(config) };
   const advertiseClientUrls = config.advertiseClientUrls.map(({ href }) => href);
   const given = await givenPassword(config);
-  const authentication = await openAuthentication(config, logger);
+  const authentication = await openAuthentication(config, logger, openPeerPortWarning(options, tls));
   closers.push(() => authentication.close());
   const audit = config.auditLog === "" ? undefined : (await import("./audit.ts")).openAudit(config, metrics);
   closers.push(() => audit?.close());

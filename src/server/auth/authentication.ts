@@ -19,6 +19,8 @@ export interface AuthenticationOptions {
   readonly startsEnabled?: boolean;
   /** Neither certificates nor tokens from elsewhere speak for a user: who has no password cannot come in. */
   readonly takesOnlyPasswords?: boolean;
+  /** Called when authentication is found enabled at startup, and whenever it is enabled later. */
+  readonly onEnabled?: (() => void) | undefined;
 }
 
 /** The server that it is part of. */
@@ -63,7 +65,7 @@ export class Authentication {
     this.#options = options;
     this.#host = host;
     this.#hasBegun = !options.startsEnabled || state.enabled;
-    if (state.enabled) this.tokens.enable();
+    if (state.enabled) this.turnedOn();
   }
 
   /** Milliseconds since 1970: the time by which tokens are judged. */
@@ -93,6 +95,7 @@ export class Authentication {
 
   turnedOn(): void {
     this.tokens.enable();
+    this.#options.onEnabled?.();
     if (this.#hasBegun) return;
     this.#hasBegun = true;
     this.#host.onBegun();
