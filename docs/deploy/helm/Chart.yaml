@@ -1,8 +1,8 @@
 apiVersion: v2
 name: etclite
-description: A drop-in etcd v3, as a cluster of its own for applications
+description: An etcd v3-compatible key-value store, deployed as a cluster for applications
 type: application
-# The chart and the program have one version.
+# The chart has the same version as the binary.
 version: 0.1.0
 appVersion: 0.1.0
 keywords: [etcd, key-value]

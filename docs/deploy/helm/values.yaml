@@ -1,90 +1,153 @@
-# Every setting with its default. The table in README.md is made from this file.
+# All values with their defaults. The table in README.md and the descriptions in values.schema.json are generated from this file.
 
 image:
-  # Required: the image of a release (docs/deploy/README.md) in a registry of yours.
+  # Required. Repository that holds a release image (see docs/deploy/README.md).
   repository: null
-  # The chart's appVersion if empty.
+  # Image tag. Defaults to the chart's appVersion.
   tag: ""
+  # Image digest, such as sha256:.... Takes precedence over the tag.
+  digest: ""
   # Always, IfNotPresent or Never.
   pullPolicy: IfNotPresent
-  # Secrets with which the registry is asked: [{name: ...}].
+  # Image pull Secrets: [{name: ...}].
   pullSecrets: []
 
-# Members: 3 go on when one fails, 5 when two fail. After the installation it changes by one at a time: see README.md.
+# Number of members: 3 tolerate one failure, 5 tolerate two. After installation, change it by one at a time.
 replicas: 3
-# `auto`: members join, and come back after they have lost their data, by themselves. `new` and `existing` are as in etcd.
+# With `auto`, members join, and rejoin after losing their data, automatically. `new` and `existing` behave as in etcd.
 initialClusterState: auto
-# More flags of the server, such as --quota-backend-bytes=8589934592.
-extraArgs: []
-# Takes the place of the name that is made of the release's and the chart's.
+# Token that distinguishes this cluster from others. Defaults to NAMESPACE.NAME. Do not change it after installation.
+initialClusterToken: ""
+# Replaces the object name that is derived from the release name and the chart name.
 fullnameOverride: ""
+# Namespace of all objects. Defaults to the release namespace.
+namespaceOverride: ""
 
 auth:
-  # The Secret with the password of the user root. Authentication is on from the first moment if it is set.
+  # Secret with the password of the root user. If set, authentication is enabled before the first client is served.
   rootPasswordSecret: ""
-  # The key of the password in it.
+  # Key of the password in that Secret.
   rootPasswordKey: password
 
 tls:
   clients:
-    # A Secret with tls.crt, tls.key and ca.crt: the clients' port speaks TLS.
+    # Secret with tls.crt, tls.key and ca.crt. Enables TLS on the client port.
     secretName: ""
-    # Turn away clients without a certificate that ca.crt has signed.
+    # Reject clients that do not present a certificate signed by ca.crt.
     requireCertificate: false
   members:
-    # A Secret with tls.crt, tls.key and ca.crt: members speak TLS with each other. Cannot change after the installation.
+    # Require mutual TLS on the peer port. Without it, any Pod that reaches the port can read all data. Cannot change after installation.
+    enabled: true
+    # Secret with tls.crt, tls.key and ca.crt for the peer port. If empty, cert-manager or the chart generates one.
     secretName: ""
   certManager:
-    # An issuer of cert-manager's, such as {name: ca, kind: ClusterIssuer}: makes the Secrets that are not named above.
+    # cert-manager issuer, such as {name: ca, kind: ClusterIssuer}. It issues the certificates whose secretName is empty.
     issuerRef: {}
-    # More DNS names by which clients call.
+    # Additional DNS names for the certificate of the client port.
     dnsNames: []
 
-persistence:
-  # Without it a member loses its data with its Pod, and gets a copy from the others. If most Pods go at one time, all is lost.
+networkPolicy:
+  # Create a NetworkPolicy that admits only members to the peer port.
   enabled: true
-  # Of each member's volume. Cannot change after the installation.
+  # NetworkPolicy peers that may reach the client port. Empty admits all sources.
+  clientsFrom: []
+  # NetworkPolicy peers that may reach the metrics port. Empty admits all sources.
+  metricsFrom: []
+
+backup:
+  # Target of continuous backups: s3://bucket/prefix, or the path of a shared volume. Empty disables backups.
+  to: ""
+  # Maximum backup lag (RPO) while the target is reachable. Defaults to 10s.
+  delay: ""
+  # Interval between snapshots. Defaults to 24h.
+  snapshotInterval: ""
+  # How long recovery points are kept. Defaults to 168h.
+  retention: ""
+  s3:
+    # Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Leave it empty to use the role of the service account.
+    credentialsSecret: ""
+    # Region of the bucket.
+    region: ""
+    # Endpoint URL of an S3-compatible server. Leave it empty for Amazon S3.
+    endpoint: ""
+
+restore:
+  # Restore each member from a backup before it starts, and suspend backups. Follow the procedure in README.md.
+  enabled: false
+  # Backup to restore from. Defaults to backup.to.
+  from: ""
+  # Additional flags of `etclite utl restore`, such as --to-revision=1234. Without them, the latest recovery point is restored.
+  args: []
+
+serviceAccount:
+  # Create a ServiceAccount for the members. It has no permissions in the Kubernetes API.
+  create: true
+  # Name of the ServiceAccount. Defaults to the name of the StatefulSet if create is true.
+  name: ""
+  # Annotations of the created ServiceAccount, such as eks.amazonaws.com/role-arn.
+  annotations: {}
+
+persistence:
+  # Give each member a PersistentVolumeClaim. Without one, all data is lost if a majority of the Pods is deleted at once.
+  enabled: true
+  # Size of each volume. Cannot change after installation.
   size: 8Gi
-  # The cluster's default class if empty. Cannot change after the installation.
+  # Storage class. Defaults to the cluster's default class. Cannot change after installation.
   storageClassName: ""
 
+# Name of the data directory on each member's volume. Change it only as part of a restore.
+dataDirectory: data
+
 service:
-  # Of the Service for clients: ClusterIP, NodePort or LoadBalancer.
+  # Type of the client Service: ClusterIP, NodePort or LoadBalancer.
   type: ClusterIP
-  # Its annotations.
+  # Annotations of the client Service.
   annotations: {}
 
 metrics:
   # Annotate the Pods with prometheus.io/scrape, port and path.
   annotations: false
   serviceMonitor:
-    # For the Prometheus Operator.
+    # Create a ServiceMonitor for the Prometheus Operator.
     enabled: false
-    # By which a Prometheus picks it.
+    # Labels by which Prometheus selects the ServiceMonitor.
     labels: {}
 
-# An empty member takes about 50 MiB.
+# Container resources. An empty member uses about 50 MiB of memory.
 resources:
   requests: { cpu: 100m, memory: 128Mi }
   limits: { memory: 1Gi }
 
 spread:
-  # Members on different nodes: DoNotSchedule insists, ScheduleAnyway tries.
+  # Spread members across nodes: DoNotSchedule requires it, ScheduleAnyway prefers it.
   nodes: ScheduleAnyway
-  # Members in different zones.
+  # Spread members across zones: DoNotSchedule or ScheduleAnyway.
   zones: ScheduleAnyway
 
-# Annotations of the Pods.
+# Additional server flags, such as --quota-backend-bytes=8589934592. A flag replaces the chart's variable for the same setting.
+extraArgs: []
+# Additional environment variables, as in a container's `env`. A variable replaces the chart's variable of the same name.
+extraEnv: []
+# Additional Secrets and ConfigMaps with environment variables, as in a container's `envFrom`.
+extraEnvFrom: []
+# Additional Pod volumes, for example a ConfigMap with a CA bundle.
+extraVolumes: []
+# Mounts of the additional volumes.
+extraVolumeMounts: []
+
+# Additional Pod labels.
+podLabels: {}
+# Additional Pod annotations.
 podAnnotations: {}
-# Labels of the nodes that may have members.
+# Node selector of the Pods.
 nodeSelector: {}
-# Taints of nodes that members put up with.
+# Tolerations of the Pods.
 tolerations: []
-# Where Pods go, beyond nodeSelector and spread.
+# Affinity rules of the Pods.
 affinity: {}
-# Who goes last when a node is short of something.
+# Priority class of the Pods.
 priorityClassName: ""
-# Who the program runs as. Where the platform gives out user numbers (OpenShift), set runAsUser, runAsGroup and fsGroup to null.
+# Pod security context. On platforms that assign user IDs (OpenShift), set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -92,5 +155,5 @@ podSecurityContext:
   fsGroup: 65532
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
-# How long a member may take to hand over and stop; it takes about a second.
+# Time allowed for leadership transfer and shutdown, which normally take about a second.
 terminationGracePeriodSeconds: 30

@@ -66,7 +66,7 @@ export class Seaweed {
 }
 
 /** The one on the path, as from conda-forge, spares a long build. */
-async function weed(): Promise<string> {
+export async function weed(): Promise<string> {
   const found = await exec("weed", ["version"]).catch(() => undefined);
   return found?.status === 0 ? "weed" : tool("weed");
 }

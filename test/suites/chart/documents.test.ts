@@ -1,13 +1,13 @@
-/** The chart's README.md, its schema and its version say what values.yaml and package.json say. WRITE_TABLES=1 writes the table anew. */
+/** The chart's README.md, schema and version agree with values.yaml and package.json. WRITE_TABLES=1 regenerates the first two. */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { isMap, parse, parseDocument, type Scalar, type YAMLMap } from "yaml";
 import { repository } from "../../support/paths.ts";
-import { chartFolder } from "./helm.ts";
+import { chartDir } from "./helm.ts";
 
-const read = (name: string): string => readFileSync(join(chartFolder, name), "utf8");
+const read = (name: string): string => readFileSync(join(chartDir, name), "utf8");
 const begin = "<!-- table: begin -->\n";
 const end = "<!-- table: end -->";
 
@@ -38,14 +38,25 @@ describe("the Helm chart", () => {
     const rows = settings.map(
       ({ path, byDefault, comment }) => `| \`${path}\` | \`${byDefault}\` | ${comment} |`,
     );
-    const table = `${["| value | default | what it is |", "| --- | --- | --- |", ...rows].join("\n")}\n`;
+    const table = `${["| value | default | description |", "| --- | --- | --- |", ...rows].join("\n")}\n`;
     const text = read("README.md");
     const from = text.indexOf(begin) + begin.length;
     const to = text.indexOf(end);
     assert.ok(from >= begin.length && to >= from, "the marks are missing");
     if (process.env["WRITE_TABLES"] === "1")
-      writeFileSync(join(chartFolder, "README.md"), text.slice(0, from) + table + text.slice(to));
+      writeFileSync(join(chartDir, "README.md"), text.slice(0, from) + table + text.slice(to));
     else assert.equal(text.slice(from, to), table);
+  });
+
+  it("describes each value in its schema as values.yaml does", () => {
+    const schema = JSON.parse(read("values.schema.json"));
+    for (const { path, comment } of settings) {
+      const property = path.split(".").reduce((parent, key) => parent.properties[key], schema);
+      if (process.env["WRITE_TABLES"] === "1") property.description = comment;
+      assert.equal(property.description, comment, path);
+    }
+    if (process.env["WRITE_TABLES"] === "1")
+      writeFileSync(join(chartDir, "values.schema.json"), `${JSON.stringify(schema, null, 2)}\n`);
   });
 
   it("says what each value is", () => {
@@ -58,7 +69,7 @@ describe("the Helm chart", () => {
     }
     const compare = (values: unknown, { properties }: Schema, path: string): void => {
       if (properties === undefined) return;
-      const known = Object.keys(properties).filter((name) => name !== "global"); // Helm's own
+      const known = Object.keys(properties).filter((name) => name !== "global" && path + name !== "enabled"); // set by a parent chart
       const given = values as Record<string, unknown>;
       // What a map holds is for its users to say, if it is empty by default.
       if (Object.keys(given).length === 0) return;

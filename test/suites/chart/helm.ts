@@ -6,7 +6,7 @@ import type { KubeObject } from "../../kubernetes/kube-client.ts";
 import { type ExecResult, exec } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
 
-export const chartFolder = join(repository, "docs", "deploy", "helm");
+export const chartDir = join(repository, "docs", "deploy", "helm");
 
 /** As in values.yaml. */
 export type Values = Readonly<Record<string, unknown>>;
@@ -32,12 +32,12 @@ export class Helm {
   }
 
   lint(values: Values): Promise<ExecResult> {
-    return this.run(["lint", "--strict", chartFolder], values);
+    return this.run(["lint", "--strict", chartDir], values);
   }
 
-  /** The objects of the chart, in the namespace `default`. */
-  async objects(values: Values): Promise<KubeObject[]> {
-    const { status, stdout, stderr } = await this.run(["template", "etclite", chartFolder], values);
+  /** The objects that `helm template ARGS` renders; by default, the release `etclite` in the namespace `default`. */
+  async objects(values: Values, args: readonly string[] = ["etclite", chartDir]): Promise<KubeObject[]> {
+    const { status, stdout, stderr } = await this.run(["template", ...args], values);
     assert.equal(status, 0, stderr);
     // Go's YAML, and so Kubernetes', still takes 0440 for an octal number.
     return parseAllDocuments(stdout, { version: "1.1" }).flatMap((document) => {
@@ -49,7 +49,7 @@ export class Helm {
 
   /** What Helm tells whoever installs. */
   async notes(values: Values): Promise<string> {
-    const words = ["install", "etclite", chartFolder, "--dry-run=client"];
+    const words = ["install", "etclite", chartDir, "--dry-run=client"];
     const { status, stdout, stderr } = await this.run(words, values);
     assert.equal(status, 0, stderr);
     return stdout.slice(stdout.indexOf("\nNOTES:\n") + 8);

@@ -32,7 +32,7 @@ export function imageOfProgram(program: string, folder: string): Image {
     rootfs,
     mounts: [
       ...system.map((path) => bind(path, path)),
-      ...["etcd", "etcdctl"].map((name) => bind(program, `/usr/local/bin/${name}`)),
+      ...["etcd", "etcdctl", "etcdutl"].map((name) => bind(program, `/usr/local/bin/${name}`)),
     ],
     environment: ["PATH=/usr/local/bin"],
   };

@@ -8,7 +8,7 @@ import type { KubeClient, KubeObject } from "../../kubernetes/kube-client.ts";
 import { type KubePrograms, kubePrograms, stopStore, World } from "../../kubernetes/world.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import { goModule, tool } from "../../support/tools.ts";
-import { chartFolder, type Helm, type Values } from "./helm.ts";
+import { chartDir, type Helm, type Values } from "./helm.ts";
 import { valueSets } from "./values.ts";
 
 /** What needs the Internet, or takes long. */
@@ -106,7 +106,7 @@ async function installs(context: Context, namespace: string, values: Values): Pr
     ["enforce", "warn"].map((what) => [`pod-security.kubernetes.io/${what}`, "restricted"]),
   );
   await context.client.create("/api/v1/namespaces", { metadata: { name: namespace, labels } });
-  await run(context, namespace, ["install", "etclite", chartFolder], values);
+  await run(context, namespace, ["install", "etclite", chartDir], values);
   const size = (values["replicas"] as number | undefined) ?? 3;
   const names = Array.from({ length: size }, (_, i) => `etclite-${i}`).join();
   let last = "";
@@ -124,19 +124,19 @@ async function goesOver(context: Context): Promise<void> {
   const name = "two members as etcd has them";
   const namespace = `set-${Object.keys(valueSets).indexOf(name)}`;
   const upgradeTo = (values: Values): Promise<string> =>
-    run(context, namespace, ["upgrade", "etclite", chartFolder], { ...valueSets[name]!.values, ...values });
+    run(context, namespace, ["upgrade", "etclite", chartDir], { ...valueSets[name]!.values, ...values });
   const auto = { initialClusterState: "auto" };
   await assert.rejects(
     upgradeTo({ ...auto, replicas: 3 }),
-    /run without initialClusterState=auto take in nobody/,
+    /run without initialClusterState=auto cannot admit a new member/,
   );
   await upgradeTo(auto);
-  await assert.rejects(upgradeTo({ ...auto, replicas: 1 }), /one of two members is no majority/);
+  await assert.rejects(upgradeTo({ ...auto, replicas: 1 }), /one of two members is not a quorum/);
   await upgradeTo({ ...auto, replicas: 3 });
 }
 
 const upgrade = (context: Context, values: Values): Promise<string> =>
-  run(context, "set-0", ["upgrade", "etclite", chartFolder], {
+  run(context, "set-0", ["upgrade", "etclite", chartDir], {
     ...valueSets["three members"]!.values,
     ...values,
   });
@@ -146,8 +146,8 @@ async function refusals(context: Context): Promise<void> {
   await assert.rejects(upgrade(context, { replicas: 5 }), /3 members cannot become 5 in one step/);
   const alone = { replicas: 4, initialClusterState: "new" };
   await assert.rejects(upgrade(context, alone), /with initialClusterState=new no member can join/);
-  const tls = { members: { secretName: "a" } };
-  await assert.rejects(upgrade(context, { tls }), /members know each other by URLs with or without TLS/);
+  const tls = { members: { enabled: false } };
+  await assert.rejects(upgrade(context, { tls }), /tls.members.enabled cannot change/);
 }
 
 async function resizes(context: Context): Promise<void> {
@@ -200,9 +200,7 @@ async function evictions({ client }: Context): Promise<void> {
 }
 
 async function uninstalls(context: Context): Promise<void> {
-  const label = /kubectl delete pvc -l (\S+?)`/.exec(
-    readFileSync(join(chartFolder, "README.md"), "utf8"),
-  )?.[1];
+  const label = /kubectl delete pvc -l (\S+?)`/.exec(readFileSync(join(chartDir, "README.md"), "utf8"))?.[1];
   assert.ok(label);
   const where = [`--kubeconfig=${context.kubeconfig}`, "--namespace=set-0"];
   const { status, stderr } = await context.helm.plain(["uninstall", "etclite", ...where]);

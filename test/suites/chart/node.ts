@@ -3,7 +3,7 @@
  * probes. runc runs the containers. Only for a process that has a network and mounts of its own.
  */
 import assert from "node:assert/strict";
-import { chmodSync, chownSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, chownSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Daemon } from "../../kubernetes/daemon.ts";
 import type { KubeObject } from "../../kubernetes/kube-client.ts";
@@ -14,7 +14,7 @@ import { find } from "./helm.ts";
 import { bind, type Image } from "./image.ts";
 
 const subnet = "10.244.0";
-const gateway = `${subnet}.1`;
+export const gateway = `${subnet}.1`;
 const domain = "cluster.local";
 
 /** By name, and then by key. */
@@ -24,7 +24,7 @@ interface Container {
   readonly command: readonly string[];
   readonly args?: readonly string[];
   readonly env: readonly { readonly name: string; readonly value?: string }[];
-  readonly envFrom: readonly { readonly configMapRef: { readonly name: string } }[];
+  readonly envFrom: readonly { configMapRef?: { name: string }; secretRef?: { name: string } }[];
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
   readonly securityContext: KubeObject;
   readonly volumeMounts: readonly { name: string; mountPath: string; readOnly?: boolean }[];
@@ -90,10 +90,23 @@ export class Pod {
     this.#node = node;
     const set = statefulSetOf(source);
     this.#container = set["spec"].template.spec.containers[0];
-    const bundle = join(node.folder, id);
-    mkdirSync(bundle);
-    writeFileSync(join(bundle, "config.json"), JSON.stringify(this.#config(source, set, bundle)));
-    this.process = new Daemon("runc", [...this.#runc, "run", "--bundle", bundle, id], join(bundle, "log"));
+    const directory = join(node.folder, id);
+    const { initContainers = [] } = set["spec"].template.spec;
+    const commands = [...initContainers, this.#container].map((container: Container, index) => {
+      const bundle = join(directory, `container${index}`);
+      mkdirSync(bundle, { recursive: true });
+      writeFileSync(join(bundle, "config.json"), JSON.stringify(this.#config(source, container, directory)));
+      return ["runc", ...this.#runc, "run", "--bundle", bundle, id].map((word) => `'${word}'`).join(" ");
+    });
+    // Init containers run to completion first; a failure ends the Pod.
+    const script = [...commands.slice(0, -1), `exec ${commands.at(-1)}`].join(" && ");
+    this.process = new Daemon("sh", ["-c", script], join(directory, "log"));
+  }
+
+  /** Rewrites the Secret volumes of the running Pod, as the kubelet does some time after a Secret has changed. */
+  syncSecrets(source: PodSource): void {
+    for (const { name } of this.#container.volumeMounts)
+      this.#volume(source, statefulSetOf(source), name, join(this.#node.folder, this.#id));
   }
 
   get #runc(): string[] {
@@ -101,9 +114,11 @@ export class Pod {
   }
 
   /** For runc: https://github.com/opencontainers/runtime-spec */
-  #config(source: PodSource, set: KubeObject, bundle: string): object {
+  #config(source: PodSource, container: Container, bundle: string): object {
+    const set = statefulSetOf(source);
+    const variables = environmentOf(source, container);
     const { runAsUser, runAsGroup, fsGroup } = set["spec"].template.spec.securityContext;
-    const { securityContext, command, args = [] } = this.#container;
+    const { securityContext, command, args = [] } = container;
     assert.deepEqual(securityContext["capabilities"], { drop: ["ALL"] });
     const resolv = join(bundle, "resolv.conf");
     const search = ["default.svc", "svc"].map((part) => `${part}.${domain}`).join(" ");
@@ -115,8 +130,8 @@ export class Pod {
       root: { path: rootfs, readonly: securityContext["readOnlyRootFilesystem"] },
       process: {
         user: { uid: runAsUser, gid: runAsGroup, additionalGids: [fsGroup] },
-        args: [...command, ...args],
-        env: [...environment, ...environmentOf(source, this.#container)],
+        args: [...command, ...args].map((word) => expand(word, variables)),
+        env: [...environment, ...[...variables].map(([name, value]) => `${name}=${value}`)],
         cwd: "/",
         capabilities: {},
         noNewPrivileges: securityContext["allowPrivilegeEscalation"] === false,
@@ -126,7 +141,7 @@ export class Pod {
         { destination: "/dev", type: "tmpfs", source: "tmpfs", options: ["mode=755"] },
         ...mounts,
         bind(resolv, "/etc/resolv.conf"),
-        ...this.#container.volumeMounts.map(({ name, mountPath, readOnly }) =>
+        ...container.volumeMounts.map(({ name, mountPath, readOnly }) =>
           bind(this.#volume(source, set, name, bundle), mountPath, readOnly ? "ro" : "rw"),
         ),
       ],
@@ -153,9 +168,11 @@ export class Pod {
     assert.ok(secret, `there is no Secret ${secretName}`);
     for (const { key, path } of items ?? Object.keys(secret).map((key) => ({ key, path: key }))) {
       const file = join(folder, path);
-      writeFileSync(file, secret[key]!);
-      chownSync(file, 0, securityContext.fsGroup);
-      chmodSync(file, defaultMode);
+      const temporary = `${file}.new`;
+      writeFileSync(temporary, secret[key]!);
+      chownSync(temporary, 0, securityContext.fsGroup);
+      chmodSync(temporary, defaultMode ?? 0o644);
+      renameSync(temporary, file);
     }
     return folder;
   }
@@ -201,17 +218,23 @@ export function statefulSetOf({ objects }: Pick<PodSource, "objects">): KubeObje
   return find(objects, "StatefulSet", "etclite");
 }
 
-/** `NAME=value`, with `$(OTHER)` replaced by those that came before. */
-function environmentOf({ objects, name }: PodSource, { env, envFrom }: Container): string[] {
-  const values = new Map<string, string>();
-  for (const { configMapRef } of envFrom) {
-    const { data } = find(objects, "ConfigMap", configMapRef.name);
-    for (const [key, value] of Object.entries(data as Record<string, string>)) values.set(key, value);
+/** Replaces `$(NAME)` as the kubelet does. */
+const expand = (text: string, variables: ReadonlyMap<string, string>): string =>
+  text.replace(/\$\((\w+)\)/g, (reference, name) => variables.get(name) ?? reference);
+
+function environmentOf(
+  { objects, secrets, name }: PodSource,
+  { env, envFrom }: Container,
+): Map<string, string> {
+  const variables = new Map<string, string>();
+  for (const { configMapRef, secretRef } of envFrom) {
+    const data = configMapRef
+      ? find(objects, "ConfigMap", configMapRef.name)["data"]
+      : secrets[secretRef!.name];
+    for (const [key, value] of Object.entries(data as Record<string, string>)) variables.set(key, value);
   }
-  for (const { name: key, value } of env) {
-    // The one variable that has no value is made of the Pod's name.
-    const text = value?.replace(/\$\((\w+)\)/g, (whole, other) => values.get(other) ?? whole) ?? name;
-    values.set(key, text);
-  }
-  return [...values].map(([key, value]) => `${key}=${value}`);
+  // The only variable without a literal value is the Pod's name.
+  for (const { name: key, value } of env)
+    variables.set(key, value === undefined ? name : expand(value, variables));
+  return variables;
 }

@@ -5,9 +5,11 @@ import { join } from "node:path";
 import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import { commandsOf } from "../../support/script-run.ts";
+import { backupChecks } from "./backups.ts";
 import type { Helm } from "./helm.ts";
 import type { Image } from "./image.ts";
 import { Node, type Secrets } from "./node.ts";
+import { assertOnlyMembersReachPeerPort } from "./peer-port.ts";
 import { Release } from "./release.ts";
 import { valueSets } from "./values.ts";
 
@@ -37,6 +39,12 @@ export async function podChecks({ helm, image, folder, report }: PodSuite): Prom
   await olderChecks(report, () => install("two members as etcd has them"));
   const secrets = await makeSecrets();
   await secureChecks(report, () => install("TLS and a password", secrets));
+  await backupChecks({
+    node,
+    directory: folder,
+    report,
+    install: (secrets) => install("backups to S3", secrets),
+  });
 }
 
 async function plainChecks(report: Report, install: () => Promise<Release>): Promise<void> {
@@ -54,6 +62,23 @@ async function plainChecks(report: Report, install: () => Promise<Release>): Pro
     release!.command(`kubectl exec etclite-0 -- etcdctl ${words}`);
 
   await inRelease("three members come up, and the commands of the notes work", commandsOfNotes);
+  await inRelease(
+    "the peer port rejects clients without the peer certificate",
+    assertOnlyMembersReachPeerPort,
+  );
+  await inRelease("a regenerated peer certificate is adopted without a restart", async (release) => {
+    await release.render();
+    const pod = await release.replacePod("etclite-2");
+    await eventually("the new Pod is live", () => pod.probe("livenessProbe"), { everyMs: 50 });
+    // Only the new Pod has the new certificate so far.
+    await release.insist("kubectl exec etclite-0 -- etcdctl put rotation during");
+    assert.equal(await pod.probe("readinessProbe"), false);
+    release.syncSecrets();
+    await release.ready();
+    const local = await pod.exec(["etcdctl", "get", "rotation", "--print-value-only"]);
+    assert.equal(local.stdout, "during\n");
+    await assertOnlyMembersReachPeerPort(release);
+  });
   await inRelease("a member keeps its data in a new Pod", async (release) => {
     await ctl("put a kept");
     const pod = await release.replacePod("etclite-2");
@@ -160,7 +185,8 @@ async function secureChecks(report: Report, install: () => Promise<Release>): Pr
   );
   await report.check("nobody comes in without a certificate, or without a password", async () => {
     await assert.rejects(ctl("--user=root:secret get a"), /certificate required|connection|handshake/i);
-    await assert.rejects(ctl(`${pair} get a`), /user name is empty/);
+    // As in etcd, a certificate without a common name authenticates as an unknown user.
+    await assert.rejects(ctl(`${pair} get a`), /permission denied/);
     await assert.rejects(ctl(`${pair} --user=root:wrong get a`), /invalid user ID or password/);
     assert.equal(await ctl(`${pair} --user=root:secret put a kept`), "OK\n");
   });

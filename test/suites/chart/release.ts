@@ -7,7 +7,7 @@ import type { KubeObject } from "../../kubernetes/kube-client.ts";
 import type { ExecResult } from "../../support/exec.ts";
 import { eventually } from "../../support/report.ts";
 import { find, type Helm, type Values } from "./helm.ts";
-import { type Node, type Pod, type Secrets, statefulSetOf } from "./node.ts";
+import { type Node, type Pod, type PodSource, type Secrets, statefulSetOf } from "./node.ts";
 
 export interface ReleaseOptions {
   readonly helm: Helm;
@@ -43,12 +43,38 @@ export class Release {
     for (const pod of this.pods.values()) await pod.ready();
   }
 
-  /** Starts and ends Pods as their number says. The others are restarted if their template has changed. */
+  /** Renders the chart again. As under Argo CD, `lookup` finds nothing, so the generated peer certificate changes. */
+  async render(values: Values = {}): Promise<void> {
+    this.#values = { ...this.#values, ...values };
+    this.#objects = await this.#options.helm.objects(this.#values);
+  }
+
+  /** The Secrets of the test and those that the chart rendered, decoded. */
+  get secrets(): Secrets {
+    const decode = (data: Record<string, string>) =>
+      Object.fromEntries(Object.entries(data).map(([key, value]) => [key, atob(value)]));
+    const rendered = this.#objects.filter(({ kind }) => kind === "Secret");
+    return {
+      ...this.#options.secrets,
+      ...Object.fromEntries(rendered.map((secret) => [secret.metadata.name, decode(secret["data"])])),
+    };
+  }
+
+  #source(name: string): PodSource {
+    return { objects: this.#objects, secrets: this.secrets, name };
+  }
+
+  /** Delivers the current Secrets to all running Pods. */
+  syncSecrets(): void {
+    for (const pod of this.pods.values()) pod.syncSecrets(this.#source(pod.name));
+  }
+
+  /** Starts and stops Pods to match `replicas`, and restarts the others if their template has changed. */
   async upgrade(values: Values): Promise<void> {
     const template = this.#objects.length > 0 ? this.#spec.template : undefined;
     const old = [...this.pods.keys()];
-    this.#values = { ...this.#values, ...values };
-    this.#objects = await this.#options.helm.objects(this.#values);
+    await this.render(values);
+    this.syncSecrets();
     const names = Array.from({ length: this.#spec.replicas }, (_, i) => `etclite-${i}`);
     for (const name of names) if (!old.includes(name)) await this.start(name);
     for (const name of old) if (!names.includes(name)) await this.end(name);
@@ -60,8 +86,7 @@ export class Release {
 
   /** DNS tells the new address at once, unless it is to remember the old one. */
   async start(name: string, dns: "knows" | "remembers" = "knows"): Promise<Pod> {
-    const { node, secrets = {} } = this.#options;
-    const pod = await node.run({ objects: this.#objects, secrets, name });
+    const pod = await this.#options.node.run(this.#source(name));
     this.pods.set(name, pod);
     if (dns === "knows") this.tellDns(pod);
     return pod;
@@ -118,9 +143,7 @@ export class Release {
       .split(/\s+/);
     const [program, verb] = words;
     if (program === "helm" && verb === "upgrade") {
-      const set = words.flatMap((word, at) => (words[at - 1] === "--set" ? [word.split("=")] : []));
-      const values = set.map(([key, value = ""]) => [key, /^\d+$/.test(value) ? Number(value) : value]);
-      await this.upgrade(Object.fromEntries(values));
+      await this.upgrade(valuesOf(words, this.#values));
     } else if (program === "kubectl" && verb === "exec") {
       const end = words.indexOf("--");
       const pod = this.pod(words.slice(0, end).find((word) => word.startsWith("etclite-")) ?? "");
@@ -132,6 +155,8 @@ export class Release {
     } else if (program === "kubectl" && verb === "wait") {
       // `upgrade` has waited for it.
       assert.ok(!this.pods.has(words.at(-1)!.split("/")[1]!), line);
+    } else if (program === "kubectl" && verb === "delete" && words[2]!.startsWith("statefulset/")) {
+      for (const name of [...this.pods.keys()]) await this.end(name);
     } else if (program === "kubectl" && verb === "delete") {
       const [volume, pod] = words.slice(2).map((word) => word.split("/")[1]!);
       if (pod !== undefined) await this.end(pod);
@@ -175,4 +200,21 @@ export class Release {
     });
     return output;
   }
+}
+
+/** `previous` with the `--set` options of a Helm command applied: booleans, integers, strings, `[]` and `{lists}`. */
+function valuesOf(words: readonly string[], previous: Values): Values {
+  const values = structuredClone(previous) as Record<string, unknown>;
+  for (const option of words.filter((_, index) => words[index - 1]?.startsWith("--set"))) {
+    const [, path = "", text = ""] = /^'?([^=]+)=(.*?)'?$/.exec(option) ?? [];
+    const keys = path.split(".");
+    let parent = values;
+    for (const key of keys.slice(0, -1)) {
+      parent[key] ??= {};
+      parent = parent[key] as Record<string, unknown>;
+    }
+    const scalar = /^(\d+|true|false|\[\])$/.test(text) ? JSON.parse(text) : text;
+    parent[keys.at(-1)!] = text.startsWith("{") ? text.slice(1, -1).split(",") : scalar;
+  }
+  return values;
 }

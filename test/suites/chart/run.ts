@@ -8,10 +8,12 @@ import { exec, mustExec, tie } from "../../support/exec.ts";
 import { Report } from "../../support/report.ts";
 import { beginSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
+import { weed } from "../backup/seaweed.ts";
 import { Helm } from "./helm.ts";
 import { imageOfProgram, imageOfRelease } from "./image.ts";
 import { installationChecks, prepareKubernetes } from "./installations.ts";
 import { podChecks } from "./pods.ts";
+import { renderingChecks } from "./rendering.ts";
 import { valueChecks } from "./values.ts";
 
 const parts = ["values", "pods", "kubernetes"];
@@ -35,13 +37,17 @@ const filter = options.run === undefined ? undefined : new RegExp(options.run);
 const helmProgram = await tool("helm");
 const kubernetes = only.includes("kubernetes") ? await prepareKubernetes() : undefined;
 const missing = await whyNoPods();
+if (missing === undefined && only.includes("pods")) await weed();
 if (missing === undefined && process.env[insideVariable] === undefined) process.exit(await again());
 
 if (missing === undefined) await mustExec("ip", ["link", "set", "lo", "up"]);
 const helm = new Helm(helmProgram, join(folder, "helm"));
 const reports = parts.map((prefix) => new Report({ prefix, filter }));
 const [values, pods, installations] = reports as [Report, Report, Report];
-if (only.includes("values")) await valueChecks(helm, values);
+if (only.includes("values")) {
+  await valueChecks(helm, values);
+  await renderingChecks(helm, folder, values);
+}
 if (only.includes("pods")) {
   if (missing === undefined) {
     const image = options.image

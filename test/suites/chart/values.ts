@@ -2,21 +2,23 @@
 import assert from "node:assert/strict";
 import type { KubeObject } from "../../kubernetes/kube-client.ts";
 import type { Report } from "../../support/report.ts";
-import { chartFolder, find, type Helm, type Values } from "./helm.ts";
+import { chartDir, find, type Helm, type Values } from "./helm.ts";
 
 const image = { repository: "registry.example.com/etclite" };
+const budget = "PodDisruptionBudget etclite";
+const generated = "Secret etclite-members-generated-tls";
 
 /** Ways to install it, each with the objects that it makes besides those of all. */
 export const valueSets: Readonly<
   Record<string, { readonly values: Values; readonly more: readonly string[] }>
 > = {
-  "three members": { values: { image }, more: ["PodDisruptionBudget etclite"] },
-  "one member": { values: { image, replicas: 1 }, more: [] },
+  "three members": { values: { image }, more: [budget, generated] },
+  "one member": { values: { image, replicas: 1 }, more: [generated] },
   "two members as etcd has them": {
-    values: { image, replicas: 2, initialClusterState: "new" },
-    more: ["PodDisruptionBudget etclite"],
+    values: { image, replicas: 2, initialClusterState: "new", tls: { members: { enabled: false } } },
+    more: [budget],
   },
-  "no persistence": { values: { image, replicas: 1, persistence: { enabled: false } }, more: [] },
+  "no persistence": { values: { image, replicas: 1, persistence: { enabled: false } }, more: [generated] },
   "TLS and a password": {
     values: {
       image,
@@ -26,7 +28,7 @@ export const valueSets: Readonly<
         members: { secretName: "for-members" },
       },
     },
-    more: ["PodDisruptionBudget etclite"],
+    more: [budget],
   },
   "cert-manager and the Prometheus Operator": {
     values: {
@@ -34,12 +36,7 @@ export const valueSets: Readonly<
       tls: { certManager: { issuerRef: { name: "ca", kind: "ClusterIssuer" }, dnsNames: ["etcd.example"] } },
       metrics: { annotations: true, serviceMonitor: { enabled: true, labels: { release: "prometheus" } } },
     },
-    more: [
-      "PodDisruptionBudget etclite",
-      "Certificate etclite-clients",
-      "Certificate etclite-members",
-      "ServiceMonitor etclite",
-    ],
+    more: [budget, "Certificate etclite-clients", "Certificate etclite-members", "ServiceMonitor etclite"],
   },
   "everything that is passed on": {
     values: {
@@ -54,13 +51,35 @@ export const valueSets: Readonly<
       affinity: { nodeAffinity: {} },
       priorityClassName: "system-cluster-critical",
       terminationGracePeriodSeconds: 60,
+      podLabels: { team: "shop" },
+      networkPolicy: { clientsFrom: [{ podSelector: {} }], metricsFrom: [{ namespaceSelector: {} }] },
+      serviceAccount: { annotations: { "eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/backup" } },
+      extraEnvFrom: [{ configMapRef: { name: "proxy" } }],
     },
-    more: ["PodDisruptionBudget etclite"],
+    more: [budget, generated],
+  },
+  "backups to S3": {
+    values: {
+      image,
+      backup: {
+        to: "s3://backups/etclite",
+        delay: "1s",
+        snapshotInterval: "12h",
+        retention: "48h",
+        s3: { credentialsSecret: "s3", region: "us-east-1", endpoint: "https://s3.storage.svc:9000" },
+      },
+      extraEnv: [{ name: "AWS_CA_BUNDLE", value: "/etc/s3-ca/ca.crt" }],
+      extraVolumes: [{ name: "s3-ca", secret: { secretName: "s3-ca" } }],
+      extraVolumeMounts: [{ name: "s3-ca", mountPath: "/etc/s3-ca", readOnly: true }],
+    },
+    more: [budget, generated],
   },
 };
 
 const ofAll = [
   "ConfigMap etclite-cluster",
+  "NetworkPolicy etclite",
+  "ServiceAccount etclite",
   "Service etclite",
   "Service etclite-members",
   "StatefulSet etclite",
@@ -81,7 +100,13 @@ const refusals: readonly (readonly [Values, string])[] = [
     "at '/tls/clients': additional properties 'secret' not allowed",
   ],
   [{ image, tls: { certManager: { issuerRef: { kind: "Issuer" } } } }, "properties 'name' required"],
-  [{ image, tls: { clients: { requireCertificate: true } } }, "clients show certificates only over TLS"],
+  [{ image, tls: { clients: { requireCertificate: true } } }, "client certificates require TLS"],
+  [{ image, tls: { members: { enabled: false, secretName: "a" } } }, "tls.members.enabled is false"],
+  [{ image, backup: { to: "bucket/prefix" } }, "at '/backup/to'"],
+  [{ image, backup: { retention: "7d" } }, "at '/backup/retention'"],
+  [{ image, restore: { enabled: true } }, "requires restore.from or backup.to"],
+  [{ image, dataDirectory: "../data" }, "at '/dataDirectory'"],
+  [{ image, serviceAccount: { create: false, annotations: { a: "b" } } }, "requires serviceAccount.create"],
   [{ image, extraArgs: ["quota=1"] }, "at '/extraArgs/0': 'quota=1' does not match pattern '^--[a-z]'"],
   [{ image, persistence: { size: "8 GB" } }, "at '/persistence/size': '8 GB' does not match pattern"],
   [{ image, spread: { nodes: true } }, "value must be one of 'DoNotSchedule', 'ScheduleAnyway'"],
@@ -95,12 +120,13 @@ export async function valueChecks(helm: Helm, report: Report): Promise<void> {
       const objects = await helm.objects(values);
       const names = objects.map(({ kind, metadata }) => `${kind} ${metadata.name}`);
       assert.deepEqual(names.toSorted(), [...ofAll, ...more].toSorted());
+      for (const { metadata } of objects) assert.equal(metadata.namespace, "default", metadata.name);
       for (const service of objects.filter(({ kind }) => kind === "Service")) assertLeads(service, objects);
     });
   }
   for (const [values, words] of refusals) {
     await report.check(`refuses ${JSON.stringify({ ...values, image: undefined })}`, async () => {
-      const { status, stderr } = await helm.run(["template", "etclite", chartFolder], values);
+      const { status, stderr } = await helm.run(["template", "etclite", chartDir], values);
       assert.notEqual(status, 0);
       assert.ok(stderr.includes(words), stderr);
     });

@@ -1,10 +1,10 @@
 {{- if gt (int .Values.replicas) 1 }}
-# Nodes are emptied one member at a time.
+# A node drain evicts one member at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "etclite.name" . }}
-  labels: {{- include "etclite.labels" . | nindent 4 }}
+  {{- include "etclite.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:

@@ -3,8 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ include "etclite.name" . }}
-  labels:
-    {{- include "etclite.labels" . | nindent 4 }}
+  {{- include "etclite.metadata" . | nindent 2 }}
     {{- with .Values.metrics.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   selector:

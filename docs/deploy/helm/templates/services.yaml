@@ -1,11 +1,10 @@
 {{- $selector := include "etclite.selector" . }}
-{{- $labels := include "etclite.labels" . }}
-# For clients: leads to members that are ready.
+# Routes clients to ready members.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "etclite.name" . }}
-  labels: {{- $labels | nindent 4 }}
+  {{- include "etclite.metadata" . | nindent 2 }}
   {{- with .Values.service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -15,13 +14,12 @@ spec:
   ports:
     - {name: clients, port: 2379, targetPort: clients}
 ---
-# Gives each member a name. Members have to find each other before they can be ready.
+# Gives each member a DNS name. Members must resolve each other before they can become ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "etclite.name" . }}-members
-  labels:
-    {{- $labels | nindent 4 }}
+  {{- include "etclite.metadata" . | nindent 2 }}
     app.kubernetes.io/component: members
 spec:
   clusterIP: None
