@@ -18,6 +18,7 @@ import type { Entry } from "../lib/raft-entry.ts";
 import type { EntryRun } from "../wal/entry-runs.ts";
 import { entryOverheadBytes, RecordKind, writeEntry } from "../wal/records.ts";
 import type { Moment } from "./names.ts";
+import { redactEntries } from "./redact-entries.ts";
 
 const magic = new TextEncoder().encode("etclbak\n");
 const version = 1;
@@ -89,8 +90,9 @@ export class EntriesWriter {
     this.#add(record.subarray(0, writeEntry(record, 0, entry)));
   }
 
-  /** Adds entries as the log has them. They are copied. */
-  addRun({ records, firstIndex, lastIndex }: EntryRun): void {
+  /** Copies entries from the WAL, without their credentials. Every entry of a backup passes through here. */
+  addRun(run: EntryRun): void {
+    const { records, firstIndex, lastIndex } = redactEntries(run);
     this.#goOn(firstIndex, lastIndex);
     this.#add(records);
   }

@@ -13,7 +13,6 @@ import { put } from "../requests/kv/put.ts";
 import { proposalOf } from "../requests/message-kind.ts";
 import { entryOverheadBytes, writeEntry } from "../wal/records.ts";
 import { EntriesWriter, readEntriesFile } from "./entries-file.ts";
-import { redactEntries } from "./redact-entries.ts";
 
 const header = { id: 7n, username: "root", authRevision: 3 };
 
@@ -24,7 +23,7 @@ function recordOf({ kind, bytes }: { kind: { field: number }; bytes: Uint8Array 
   return record.subarray(0, writeEntry(record, 0, entry));
 }
 
-describe("redactEntries", () => {
+describe("redaction of archived entries", () => {
   it("clears tokens and plaintext passwords and keeps everything that a restore applies", () => {
     const write = { kind: put, bytes: Uint8Array.of(0x0a, 1, 0x6b) };
     const user = { name: "alice", hashedPassword: "aGFzaA==" };
@@ -47,7 +46,7 @@ describe("redactEntries", () => {
     const records = Buffer.concat(given.map(recordOf));
     const lastIndex = given.length as RaftIndex;
     const writer = new EntriesWriter();
-    writer.addRun(redactEntries({ records, firstIndex: 1 as RaftIndex, lastIndex }));
+    writer.addRun({ records, firstIndex: 1 as RaftIndex, lastIndex });
     writer.addMoment({ atMs: 1, index: lastIndex, revision: 4 as Revision });
     const read = [...readEntriesFile("file", new Uint8Array(Buffer.concat(writer.finish().pieces)))];
     assert.deepEqual(

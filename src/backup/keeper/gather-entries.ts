@@ -2,7 +2,6 @@
 import type { LogFollower } from "../../wal/log-follower.ts";
 import { type EntriesFile, EntriesWriter } from "../entries-file.ts";
 import type { Moment } from "../names.ts";
-import { redactEntries } from "../redact-entries.ts";
 import type { Moments } from "./moments.ts";
 
 /** Looks without anything new after which the memory of large files is given back. */
@@ -67,7 +66,7 @@ export class EntriesGatherer {
     const moment = this.#moments.after(reader.index);
     if (moment === undefined) return false;
     try {
-      await reader.read(moment, (run) => writer.addRun(redactEntries(run)), fileBytesMax - writer.bytes);
+      await reader.read(moment, (run) => writer.addRun(run), fileBytesMax - writer.bytes);
     } finally {
       const { index } = reader;
       if (index > this.#last.index) {
