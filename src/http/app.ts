@@ -3,7 +3,7 @@
  * can be tried without a socket (`app.request("/version")`).
  */
 import { type Context, Hono, type MiddlewareHandler } from "hono";
-import type { ServiceTable } from "../codec/message-table.ts";
+import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { type MemberVersions, versionPage } from "../lib/versions.ts";
@@ -40,7 +40,7 @@ export interface HttpOptions {
   readonly variables?: Variables;
   /** `--enable-pprof`: how profiles are taken. */
   readonly profiles?: (() => Promise<Profiles>) | undefined;
-  /** `--enable-grpc-gateway`. */
+  /** `--enable-grpc-gateway`: JSON, Connect, gRPC-web and WebSockets. Without it, gRPC is the only way to the API. */
   readonly gateway: boolean;
   /** `--enable-console`. */
   readonly console?: boolean;
@@ -61,8 +61,8 @@ export function createHttpHandler(options: HttpOptions): FetchHandler {
   addHealth(app, options.health, options.metrics, options.logger);
   addVariables(app, options.variables ?? {});
   if (options.profiles) addPprof(app, options.profiles);
-  if (options.console) addConsole(app);
-  addServices(app, options, answerUnknown);
+  if (options.console) addConsole(app, options.gateway);
+  if (options.gateway) addServices(app, options, answerUnknown);
   const handler = finish(app, options.logger);
   return options.gateway ? Object.assign(handler, { webSockets: createGuard(options) }) : handler;
 }
@@ -81,6 +81,9 @@ function guardedApp(options: HttpOptions): Hono {
     };
     app.use("/v3/*", refuseNames);
     app.use("/v3beta/*", refuseNames);
+  } else {
+    // Ahead of the CORS middleware, so that a browser's preflight for these paths fails too.
+    for (const { path } of options.services.flatMap(methodsOf)) app.all(path, gatewayDisabled);
   }
   app.use(async (context, next) => {
     if (context.req.method === "OPTIONS") return allowOrigin(context, options.cors, wholeText("", 200));
@@ -122,6 +125,14 @@ export function createMetricsHandler(
   addScrape(app, options.metrics);
   addHealth(app, options.health, options.metrics, options.logger);
   return finish(app, options.logger);
+}
+
+/** A Connect error, which a console that is still open displays. */
+function gatewayDisabled(): Response {
+  const message = "Connect and gRPC-web are disabled by --enable-grpc-gateway=false";
+  return wholeText(JSON.stringify({ code: "unimplemented", message }), 404, {
+    "Content-Type": "application/json",
+  });
 }
 
 function refuseCommonName(): Response {

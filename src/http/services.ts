@@ -11,8 +11,6 @@ export interface ServicesOptions {
   readonly services: readonly ServiceTable[];
   readonly routes: GrpcRoutes;
   readonly records?: CallRecords | undefined;
-  /** `--enable-grpc-gateway`. */
-  readonly gateway: boolean;
   readonly maxReceiveBytes: number;
 }
 
@@ -41,7 +39,6 @@ export function addServices(app: Hono, options: ServicesOptions, finish: (part: 
     await loadConnect(into, { ...options, peerOf });
   });
   for (const { path } of options.services.flatMap(methodsOf)) app.all(path, connect);
-  if (!options.gateway) return;
   const gateway = part(async (into) => {
     const { addGateway } = await import("./json/gateway.ts");
     addGateway(into, { ...options, peerOf });

@@ -134,7 +134,7 @@ export const memberOptions = {
   }),
   enableGrpcGateway: bool("enable-grpc-gateway", {
     default: true,
-    help: "Serve the JSON gateway (POST /v3/kv/put and so on).",
+    help: "Serve the API over HTTP: the JSON gateway (/v3/), WebSockets, Connect and gRPC-web. The console needs it.",
   }),
   /** At least 5000. */
   raftReadTimeoutMs: duration("raft-read-timeout", {

@@ -20,12 +20,29 @@ const securityPolicy = [
   "frame-ancestors 'none'",
 ].join("; ");
 
-/** Adds the console's paths to `app`. */
-export function addConsole(app: Hono): void {
+const gatewayDisabledPage = `<!doctype html>
+<html lang="en">
+<head><meta charset="utf-8"><meta name="color-scheme" content="light dark"><title>etclite console</title></head>
+<body>
+<h1>The console is unavailable</h1>
+<p>This member was started with <code>--enable-grpc-gateway=false</code>, which disables every API that a browser can use:
+JSON, Connect, gRPC-web and WebSockets.</p>
+<p>Use <code>etcdctl</code> or another gRPC client, or restart the member without that flag.</p>
+</body>
+</html>
+`;
+
+/** Adds the console's paths to `app`. Without the gateway the console cannot call the API, and its page explains why. */
+export function addConsole(app: Hono, hasGateway: boolean): void {
   // Programs find nothing there, as in etcd. A browser says that it wants a page.
   // A proxy may serve all of this below a path of its own: addresses are relative.
   app.get("/", (context, next) => (wantsPage(context) ? context.redirect("console", 302) : next()));
   app.get("/console/", (context) => context.redirect("../console", 308));
+  if (!hasGateway) {
+    const headers = { "Cache-Control": "no-cache", "Content-Security-Policy": securityPolicy };
+    app.get("/console", (context) => context.html(gatewayDisabledPage, 200, headers));
+    return;
+  }
   for (const name of Object.keys(consoleAssets)) {
     const path = name === "index.html" ? "/console" : `/console/${name}`;
     app.get(path, serverOf(name));
