@@ -16,6 +16,8 @@ export interface ApplyState extends MembershipState {
     readonly state: AuthState;
     /** Authentication was turned on. */
     turnedOn(): void;
+    /** Ends the open streams that the current users and roles no longer permit. */
+    readonly streams: { recheck(): void };
     readonly tokens: {
       assign(grant: TokenGrant): void;
       forgetUser(username: string): void;

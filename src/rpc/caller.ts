@@ -39,12 +39,12 @@ export type CallerCall = CallerSource & Pick<GrpcCall, "cancelled" | "fail">;
 
 /** A stream that begins now, for the functions below. However often they are asked for it, the token is judged as it was at
  * the beginning. */
-export function streamBegun({ auth }: AuthSource, call: CallerCall): CallerCall {
+export function streamBegun({ auth }: AuthSource, call: CallerCall, actsFor = call.actsFor): CallerCall {
   return {
     path: call.path,
     metadata: call.metadata,
     peer: call.peer,
-    actsFor: call.actsFor,
+    actsFor,
     beganMs: auth.wallMs(),
     get cancelled() {
       return call.cancelled;
@@ -158,20 +158,6 @@ export function asCaller<T>(
 /** What users and roles are at the end of a read must be what they were when it was allowed. */
 export function checkNotStale({ auth }: AuthSource, caller: Caller | undefined): void {
   if (caller !== undefined && caller.authRevision !== auth.state.revision) throw errors.authOldRevision();
-}
-
-/** The same at the end of an answer whose beginning has left: it cannot be read again, but `check` be asked as of now. */
-export function checkAgain(
-  server: AuthSource,
-  call: CallerCall,
-  caller: Caller | undefined,
-  check: (caller: Caller | undefined) => void,
-): void {
-  if (caller === undefined || caller.authRevision === server.auth.state.revision) return;
-  const now = callerOf(server, call);
-  // Its token would have to be verified first.
-  if (now instanceof Promise) throw errors.authOldRevision();
-  check(now);
 }
 
 interface Proposing extends AuthSource {

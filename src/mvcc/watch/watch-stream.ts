@@ -1,7 +1,7 @@
 /** The watchers of one client stream. */
 import type { KeySpan } from "../../backend/backend.ts";
 import { errors } from "../../errors/table.ts";
-import { toBinaryKey } from "../../lib/binary-key.ts";
+import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { spanOf } from "../read/read-view.ts";
 import type { WatchCreated, WatchOptions, WatchSink } from "./types.ts";
@@ -49,6 +49,13 @@ export class WatchStream implements WatcherStream {
   /** Watchers, those included that ended by compaction and were not cancelled by the client. */
   get size(): number {
     return this.#watchers.size;
+  }
+
+  /** The range of each watcher, as `key` and `range_end` of a request. */
+  *ranges(): Generator<{ id: bigint; key: Uint8Array; rangeEnd: Uint8Array }> {
+    for (const { id, from, to, single } of this.#watchers.values()) {
+      yield { id, key: fromBinaryKey(from), rangeEnd: fromBinaryKey(single ? "" : (to ?? "\0")) };
+    }
   }
 
   /** Adds a watcher. Its events come later, out of `WatchHub.deliver`: the client can be told its id first. */

@@ -64,6 +64,7 @@ export function authChange<Desc extends DescMessage>({
       if (changes.length > 0) {
         logger.at("requests/auth/auth-kinds.ts").info(done, fields(request));
         changed?.(auth, request);
+        auth.streams.recheck();
       }
       return { result: undefined };
     },

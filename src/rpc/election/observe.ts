@@ -73,7 +73,7 @@ class Observer {
     const prefix = this.#prefix;
     const client = this.#client ?? this.#places.clientFor(this.#call);
     const { responses, header } = await client.txn({ success: [{ request_range: oldest(prefix) }] });
-    this.#client ??= await this.#places.lastingClientFor(this.#call);
+    this.#client ??= (await this.#places.lastingClientFor(this.#call, prefix)).client;
     const revision = Number(header!.revision);
     const kv = firstOf(responses[0]);
     if (kv) return { header: header!, kv, revision };

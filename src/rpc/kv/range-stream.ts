@@ -12,8 +12,9 @@ import type { Revision } from "../../lib/ids.ts";
 import { checkRangeStream } from "../../mvcc/check/check-request.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { AnswerGate, runRead } from "../answer-room.ts";
-import { checkAgain, withCaller } from "../caller.ts";
+import { withCaller } from "../caller.ts";
 import { answeringStream, statusOf } from "../handler.ts";
+import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcMethod } from "../method.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
@@ -41,19 +42,14 @@ function rangeStreamHandler(server: RpcServer): SingleRequestHandler {
         const check = (asking: Caller | undefined) =>
           checkRange(server.auth.state, asking, request.key, request.rangeEnd);
         check(caller);
-        streamRows(server, call, request, { caller, check });
+        streamRows(server, call, request, keepAuthorized(server, call, caller, check));
       });
     if (request.serializable) start();
     else server.linearizable(start, (error) => call.fail(error));
   });
 }
 
-function streamRows(
-  server: RpcServer,
-  call: GrpcCall,
-  request: RangeRequest,
-  { caller, check }: { caller: Caller | undefined; check: (asking: Caller | undefined) => void },
-): void {
+function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, release: () => void): void {
   const gate = new AnswerGate(call, request.key.length + request.rangeEnd.length);
   const batches = server.store.encodedRange(request, batchRows, batchBytes, (bytes) => gate.add(bytes));
   /** Read, and not yet sent, since it may be the last. */
@@ -63,7 +59,7 @@ function streamRows(
     for (;;) {
       const batch = batches.next();
       if (batch.done) {
-        checkAgain(server, call, caller, check);
+        release();
         // Reading may have begun later than the call: the header is of the revision that was read.
         const header = server.headerAt(batch.value.revision);
         call.write(encodeRangeStreamEnd(header, waiting, batch.value));

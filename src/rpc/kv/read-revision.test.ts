@@ -15,6 +15,7 @@ import {
 } from "../../gen/etcdserverpb/rpc_pb.ts";
 import { finish, type Steps } from "../../lib/steps.ts";
 import { storeFixture } from "../../mvcc/testing/fixture.ts";
+import { OpenStreams } from "../../server/auth/open-streams.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
 import type { RpcMethod, ServiceParts } from "../method.ts";
 import type { RpcServer } from "../rpc-server.ts";
@@ -30,7 +31,7 @@ const everything = toBinary(
 /** What a call answers when reading begins only after one more key was written, and `meanwhile`: other reads had the turn. */
 function answerOfLateRead(
   method: RpcMethod,
-  auth: object = { enabled: false, state: { enabled: false } },
+  auth: object = { enabled: false, state: { enabled: false }, streams: new OpenStreams(new AuthState()) },
   meanwhile = () => {},
 ): Uint8Array {
   const { store, put } = storeFixture();
@@ -104,9 +105,12 @@ describe("A range that is read later than it was asked for", () => {
       grantRole(state, "alice", "r");
       enableAuth(state);
       const identify = () => ({ username: "alice", authRevision: state.revision });
-      const auth = { enabled: true, state, identify };
+      const auth = { enabled: true, state, identify, streams: new OpenStreams(state) };
       assert.ok(answerOfLateRead(method, auth, () => addRole(state, "other")).length > 0);
-      const revoke = () => revokePermission(state, "r", all);
+      const revoke = () => {
+        revokePermission(state, "r", all);
+        auth.streams.recheck();
+      };
       assert.throws(() => answerOfLateRead(method, auth, revoke), { message: /permission denied/ });
     }
   });

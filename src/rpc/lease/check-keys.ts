@@ -12,22 +12,23 @@ const oneKey = new Uint8Array(0);
 const keysPerStep = 256;
 
 /**
- * Rejects if there is no user who makes the call, or `check` refuses it. Keys are what needs rights: a signed token from before a
+ * Resolves to the caller. Rejects if there is no user who makes the call, or `check` refuses it. Keys are what needs rights: a signed token from before a
  * change of users or roles does for leases without keys, and for all leases if it is root's.
  */
 export function checkLeases(
   server: LeaseSource,
   call: CallerCall,
   check: (caller: Caller) => Steps<void>,
-): Promise<void> {
+): Promise<Caller | undefined> {
   const { state } = server.auth;
   return asCaller(server, call, async (caller) => {
     checkUser(state, caller);
-    if (caller === undefined || isAdmin(state, caller)) return;
+    if (caller === undefined || isAdmin(state, caller)) return caller;
     const { revision } = state;
     await stepped(server, call, check(caller));
     // Some keys were judged by what users and roles were before.
     if (state.revision !== revision) throw errors.authOldRevision();
+    return caller;
   });
 }
 

@@ -1,10 +1,13 @@
 /** Lease.LeaseKeepAlive: each request on the stream renews one lease and is answered, in order. */
+import type { Caller } from "../../auth/caller.ts";
 import { decodeLeaseId, encodeLeaseKeepAliveResponse } from "../../codec/lease.ts";
+import { errors } from "../../errors/table.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../transport/grpc.ts";
 import { StreamRoom } from "../answer-room.ts";
 import { streamBegun } from "../caller.ts";
 import { statusOf, statusOfStream } from "../handler.ts";
+import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcStreamMethod } from "../method.ts";
 import type { LeaseSource } from "../rpc-server.ts";
 import { checkLeases, checkWritable } from "./check-keys.ts";
@@ -37,6 +40,10 @@ class KeepAliveStream {
   /** The client does not read its answers. */
   #full = false;
   readonly #room: StreamRoom;
+  /** The lease of the latest renewal. */
+  #latest: LeaseId | undefined;
+  /** Set once the stream is registered for permission changes. */
+  #release: (() => void) | undefined;
 
   constructor(server: LeaseSource, call: GrpcCall) {
     this.#server = server;
@@ -77,7 +84,9 @@ class KeepAliveStream {
       this.#paused = false;
       this.#call.resume();
     }
-    if (this.#halfClosed && !this.#busy && this.#waiting.length === 0) this.#call.end();
+    if (!this.#halfClosed || this.#busy || this.#waiting.length > 0) return;
+    this.#release?.();
+    this.#call.end();
   }
 
   #renew(id: LeaseId): void {
@@ -86,6 +95,7 @@ class KeepAliveStream {
     const header = this.#server.header();
     let returned = false;
     this.#busy = true;
+    this.#latest = id;
     const renew = () =>
       this.#server.leases.keepAlive(id, (error, ttlSeconds) => {
         this.#busy = false;
@@ -99,13 +109,31 @@ class KeepAliveStream {
       });
     if (this.#server.auth.enabled) {
       this.#check(id).then(renew, (error: unknown) => this.#call.fail(statusOf(error)));
-    } else renew();
+    } else {
+      this.#register(undefined);
+      renew();
+    }
     returned = true;
   }
 
   /** Rejects if the client may not renew this lease. Asked for each renewal: a stream lives long. */
   #check(id: LeaseId): Promise<void> {
     const server = this.#server;
-    return checkLeases(server, this.#begun, (caller) => checkWritable(server, caller, id));
+    return checkLeases(server, this.#begun, (caller) => checkWritable(server, caller, id)).then((caller) => {
+      // A signed token outlives its user. A certificate may name someone who never was a user, which etcd accepts here.
+      const isDeleted = caller !== undefined && !server.auth.state.user(caller.username);
+      if (isDeleted && caller.username !== this.#call.peer.certificateCommonName)
+        throw errors.permissionDenied();
+      this.#register(caller);
+    });
+  }
+
+  /** A revocation ends the stream at once if it concerns the latest lease, and otherwise at the lease's next renewal. */
+  #register(caller: Caller | undefined): void {
+    const server = this.#server;
+    this.#release ??= keepAuthorized(server, this.#call, caller, async ({ username }) => {
+      const call = streamBegun(server, this.#call, username);
+      await checkLeases(server, call, (current) => checkWritable(server, current, this.#latest!));
+    });
   }
 }

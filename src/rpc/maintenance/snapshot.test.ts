@@ -2,11 +2,13 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { describe, it } from "node:test";
 import { fromBinary } from "@bufbuild/protobuf";
+import { AuthState } from "../../auth/auth-state.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import { type SnapshotResponse, SnapshotResponseSchema } from "../../gen/etcdserverpb/rpc_pb.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { finish, type Steps } from "../../lib/steps.ts";
+import { OpenStreams } from "../../server/auth/open-streams.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../server/snapshot/database-snapshot.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
 import type { ServiceParts } from "../method.ts";
@@ -93,6 +95,7 @@ function sourceOf(count: number, failure?: { readonly at: number; readonly error
   test.source = {
     versions: { server: "3.7.4", storage: "3.7.0" },
     logger: silentLogger,
+    auth: { enabled: false, state: new AuthState(), streams: new OpenStreams(new AuthState()) },
     monotonicMs: () => 0,
     openSnapshot: async (reader: SnapshotReader) => {
       test.reader = reader;

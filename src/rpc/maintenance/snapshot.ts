@@ -3,6 +3,7 @@
  * next piece is made when the last has left, so a slow reader costs no memory.
  */
 import { createHash } from "node:crypto";
+import { checkAdmin } from "../../auth/permission.ts";
 import { encodeUtf8 } from "../../codec/protowire-write.ts";
 import { encodeSnapshotResponse } from "../../codec/snapshot.ts";
 import { SnapshotRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
@@ -13,7 +14,9 @@ import { type DiskSteps, isPause } from "../../lib/steps.ts";
 import type { DatabaseSnapshot } from "../../server/snapshot/database-snapshot.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { AnswerGate, runRead } from "../answer-room.ts";
+import { withCaller } from "../caller.ts";
 import { answeringStream, parse, statusOf } from "../handler.ts";
+import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcMethod } from "../method.ts";
 import type { MaintenanceSource } from "../rpc-server.ts";
 
@@ -31,10 +34,15 @@ function snapshotHandler(server: MaintenanceSource): SingleRequestHandler {
       isCancelled: () => call.cancelled,
       onGivenUp: (error: Error) => call.fail(statusOf(error)),
     };
-    server.openSnapshot(reader).then(
-      (snapshot) => new SnapshotCall(server, call, snapshot).start(),
-      (error: unknown) => call.fail(statusOf(error)),
-    );
+    const { state } = server.auth;
+    withCaller(server, call, (caller) => {
+      checkAdmin(state, caller);
+      const release = keepAuthorized(server, call, caller, (current) => checkAdmin(state, current));
+      server.openSnapshot(reader).then(
+        (snapshot) => new SnapshotCall(server, call, snapshot, release).start(),
+        (error: unknown) => call.fail(statusOf(error)),
+      );
+    });
   });
 }
 
@@ -46,11 +54,13 @@ class SnapshotCall {
   readonly #hash = createHash("sha256");
   readonly #startMs: number;
   readonly #gate: AnswerGate;
+  readonly #release: () => void;
   #sentBytes = 0;
   #running = false;
   #ended = false;
 
-  constructor(server: MaintenanceSource, call: GrpcCall, snapshot: DatabaseSnapshot) {
+  constructor(server: MaintenanceSource, call: GrpcCall, snapshot: DatabaseSnapshot, release: () => void) {
+    this.#release = release;
     this.#server = server;
     this.#call = call;
     this.#gate = new AnswerGate(call, 0);
@@ -112,6 +122,7 @@ class SnapshotCall {
     });
     this.#call.write(encodeSnapshotResponse(0, checksum, this.#version));
     this.#call.end();
+    this.#release();
     const took = formatGoDuration(this.#server.monotonicMs() - this.#startMs);
     this.#logger.info("successfully sent database snapshot to client", { ...this.#logFields(), took });
   }

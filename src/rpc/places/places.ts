@@ -1,5 +1,8 @@
 /** Takes places for calls, waits until it is their turn, and gives up the places of those that went away. */
+import { type Caller, rootName } from "../../auth/caller.ts";
+import { checkRange, checkWrite } from "../../auth/permission.ts";
 import { before } from "../../client/concurrency/place.ts";
+import { prefixEnd } from "../../client/prefix-end.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { ResponseHeader } from "../../gen/plain/etcdserverpb/rpc.ts";
@@ -8,6 +11,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { GrpcCall, GrpcRoutes } from "../../transport/grpc.ts";
 import { type AuthSource, callerOf } from "../caller.ts";
+import { keepAuthorized } from "../keep-authorized.ts";
 import { KeyWatch } from "./key-watch.ts";
 import { OwnClient } from "./own-client.ts";
 import { firstOf, leavePlace, type Place, read, takePlace } from "./place.ts";
@@ -33,6 +37,14 @@ export interface Turn {
   readonly header: ResponseHeader;
 }
 
+export interface Lasting {
+  readonly client: OwnClient;
+  release(): void;
+}
+
+/** How the audit log names the server when it cleans up after a caller. */
+const internalPeer = { address: "internal", secure: true };
+
 export class Places {
   readonly #server: PlacesServer;
   readonly #routes: GrpcRoutes;
@@ -50,10 +62,21 @@ export class Places {
   /**
    * The same for a call that goes on for long: who makes it was asked once, and a token that ends meanwhile does not end it.
    * What the user may do is asked each time. For calls whose token was good for a request already.
+   *
+   * Until `release` is called, `call` fails as soon as its user may no longer read `prefix` or write `ownKey`.
    */
-  async lastingClientFor(call: GrpcCall): Promise<OwnClient> {
-    const caller = await callerOf(this.#server, call);
-    return new OwnClient(this.#routes, call, caller?.username);
+  async lastingClientFor(call: GrpcCall, prefix: Uint8Array, ownKey?: Uint8Array): Promise<Lasting> {
+    const server = this.#server;
+    const { state } = server.auth;
+    const caller = await callerOf(server, call);
+    const check = (current: Caller | undefined) => {
+      checkRange(state, current, prefix, prefixEnd(prefix));
+      if (ownKey !== undefined) checkWrite(state, current, ownKey);
+    };
+    // Permissions may have changed since the call's first request.
+    check(caller && { ...caller, authRevision: state.revision });
+    const client = new OwnClient(this.#routes, call, caller?.username);
+    return { client, release: keepAuthorized(server, call, caller, check) };
   }
 
   watchFor(call: GrpcCall): KeyWatch {
@@ -78,16 +101,34 @@ export class Places {
     if (!isOwnLease) await client.keepAlive(lease).catch(() => {});
     // Not given up when the call is cancelled: what it did has to be known, to be undone.
     const place = await takePlace(client, { ...asked, lease });
-    const lasting = await this.lastingClientFor(call).catch(() => client);
+    let lasting: Lasting | undefined;
     try {
-      const header = place.isFirst ? place.header : await this.#wait(lasting, call, place, ended);
+      if (!place.isFirst || call.cancelled)
+        lasting = await this.lastingClientFor(call, place.prefix, place.key);
+      const header =
+        lasting && !place.isFirst ? await this.#wait(lasting.client, call, place, ended) : place.header;
       if (call.cancelled) throw errors.contextCanceled();
       return { place, header };
     } catch (error) {
       // A place that was there before, and had its turn, is somebody's lock.
-      if (isOwnLease) void this.#undo(() => lasting.revoke(lease));
-      else if (place.isNew || !place.isFirst) void this.#undo(() => leavePlace(lasting, place));
+      if (isOwnLease || place.isNew || !place.isFirst) {
+        const own = lasting?.client ?? client;
+        // A caller that has lost its permissions cannot remove its key, which would block every later waiter.
+        const root = new OwnClient(
+          this.#routes,
+          { path: call.path, metadata: new Map(), peer: internalPeer },
+          rootName,
+        );
+        const leave = () =>
+          (isOwnLease ? own.revoke(lease) : leavePlace(own, place)).catch((cause: unknown) => {
+            if (EtcdError.from(cause).code === GrpcCode.unavailable) throw cause;
+            return leavePlace(root, place);
+          });
+        void this.#undo(leave);
+      }
       throw error;
+    } finally {
+      lasting?.release();
     }
   }
 
@@ -148,8 +189,6 @@ export class Places {
       await attempt();
     } catch (error) {
       const { message } = EtcdError.from(error);
-      // Its lease has ended, and the place with it.
-      if (message === errors.leaseNotFound.text) return;
       if (left > 1) this.#server.after(leaveAgainMs, () => void this.#undo(attempt, left - 1));
       else this.#server.logger.warn("failed to give up a place in a queue", { error: message });
     }

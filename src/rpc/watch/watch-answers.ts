@@ -77,8 +77,8 @@ export class WatchAnswers implements WatchSink {
     this.#tell(refusal, this.#server.store.revision);
   }
 
-  canceled(watchId: bigint): void {
-    this.#tell({ watchId, canceled: true }, this.#server.store.revision);
+  canceled(watchId: bigint, cancelReason = ""): void {
+    this.#tell({ watchId, canceled: true, cancelReason }, this.#server.store.revision);
   }
 
   compacted(watchId: bigint, compactRevision: Revision): boolean {

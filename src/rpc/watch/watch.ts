@@ -1,6 +1,6 @@
 /** Watch.Watch: any number of watches on one stream. */
 import type { Caller } from "../../auth/caller.ts";
-import { checkRange } from "../../auth/permission.ts";
+import { checkRange, isAdmin, mayRead } from "../../auth/permission.ts";
 import { encode } from "../../codec/messages.ts";
 import { decodeWatchRequest, type WatchCreateRequest, WatchFilter } from "../../codec/watch.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
@@ -11,6 +11,7 @@ import type { WatchStream } from "../../mvcc/watch/watch-stream.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../transport/grpc.ts";
 import { callerOf, streamBegun, tellRefusal } from "../caller.ts";
 import { statusOfStream } from "../handler.ts";
+import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcStreamMethod } from "../method.ts";
 import type { WatchService } from "../rpc-server.ts";
 import { WatchAnswers } from "./watch-answers.ts";
@@ -48,6 +49,8 @@ class WatchHandler {
   readonly #stream: WatchStream;
   /** Who asked for the latest watch, for the audit log. */
   #username: string | undefined;
+  /** Whether the stream is registered for permission changes. */
+  #isRegistered = false;
   #progressTimer: Timer | undefined;
   /** Requests that came while the one before them waits to know who the client is. */
   #waiting: Uint8Array[] | undefined;
@@ -104,10 +107,9 @@ class WatchHandler {
     if (this.#answers.isFull || !this.#answers.hasRoom()) this.#call.pause();
   }
 
-  /** Asked once, as in etcd: a watch goes on when its user loses the right to it. */
   #createIfAllowed(create: WatchCreateRequest): void {
     if (!this.#server.auth.enabled) {
-      this.#create(create);
+      this.#create(create, undefined);
       return;
     }
     try {
@@ -139,21 +141,45 @@ class WatchHandler {
     this.#username = caller?.username;
     const key = create.key.length === 0 ? smallestKey : create.key;
     if (create.startRevision >= 0) checkRange(this.#server.auth.state, caller, key, create.rangeEnd);
-    this.#create(create);
+    this.#create(create, caller);
   }
 
-  #refuse({ key, rangeEnd }: WatchCreateRequest, error: unknown): void {
-    if (this.#stream.closed) return;
-    if (this.#server.audit !== undefined) {
-      const { path, metadata, peer } = this.#call;
-      const request = encode(WatchRequestSchema, { create_request: { key, range_end: rangeEnd } });
-      tellRefusal(this.#server, { path, metadata, peer, request }, this.#username, EtcdError.from(error));
+  /**
+   * Cancels the watches that `caller` may no longer read; the others on the stream continue.
+   * @throws EtcdError `permissionDenied` if none is left, which ends the stream.
+   */
+  #cancelDenied(caller: Caller): void {
+    const { state } = this.#server.auth;
+    if (isAdmin(state, caller)) return;
+    const denied = [...this.#stream.ranges()].filter(
+      ({ key, rangeEnd }) => !mayRead(state, caller, key, rangeEnd),
+    );
+    if (denied.length === 0) return;
+    const error = errors.permissionDenied();
+    if (denied.length === this.#stream.size) throw error;
+    this.#username = caller.username;
+    for (const range of denied) {
+      this.#stream.cancel(range.id);
+      this.#auditDenial(range, error);
+      this.#answers.canceled(range.id, goStatusText(error));
     }
+  }
+
+  #auditDenial({ key, rangeEnd }: Pick<WatchCreateRequest, "key" | "rangeEnd">, error: unknown): void {
+    if (this.#server.audit === undefined) return;
+    const { path, metadata, peer } = this.#call;
+    const request = encode(WatchRequestSchema, { create_request: { key, range_end: rangeEnd } });
+    tellRefusal(this.#server, { path, metadata, peer, request }, this.#username, EtcdError.from(error));
+  }
+
+  #refuse(create: WatchCreateRequest, error: unknown): void {
+    if (this.#stream.closed) return;
+    this.#auditDenial(create, error);
     const known = error instanceof EtcdError && refusals.has(error.message);
     this.#answers.refused(goStatusText(known ? error : errors.permissionDenied()));
   }
 
-  #create(create: WatchCreateRequest): void {
+  #create(create: WatchCreateRequest, caller: Caller | undefined): void {
     const { filters } = create;
     const created = this.#stream.create({
       ...create,
@@ -165,6 +191,10 @@ class WatchHandler {
       return;
     }
     this.#answers.created(created.id);
+    if (!this.#isRegistered) {
+      this.#isRegistered = true;
+      keepAuthorized(this.#server, this.#call, caller, (current) => this.#cancelDenied(current));
+    }
     if (create.progressNotify) this.#tickLater();
   }
 

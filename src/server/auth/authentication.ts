@@ -5,6 +5,7 @@ import { errors } from "../../errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { TokenIdentity } from "../../requests/auth/authenticate.ts";
+import { OpenStreams } from "./open-streams.ts";
 import type { MakeTokenProvider, PasswordHasher, TokenHost, TokenProvider } from "./token-provider.ts";
 
 /** What authentication is made with. */
@@ -48,6 +49,7 @@ export interface Credentials {
 export class Authentication {
   readonly state: AuthState;
   readonly tokens: TokenProvider;
+  readonly streams: OpenStreams;
   readonly hasher: PasswordHasher;
   readonly logger: Logger;
   readonly #options: AuthenticationOptions;
@@ -58,6 +60,7 @@ export class Authentication {
   constructor(parts: AuthenticationParts, host: AuthenticationHost) {
     const { auth: state, authentication: options, logger } = parts;
     this.state = state;
+    this.streams = new OpenStreams(state);
     this.#clock = parts.clock;
     this.logger = logger.at("server/auth/authentication.ts");
     this.hasher = options.hasher;
@@ -91,6 +94,7 @@ export class Authentication {
   restored(): void {
     this.tokens.disable();
     if (this.state.enabled) this.turnedOn();
+    this.streams.recheck();
   }
 
   turnedOn(): void {

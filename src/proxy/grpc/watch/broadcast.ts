@@ -7,7 +7,7 @@ import type { WatchSession } from "./watch-session.ts";
 export class Broadcast {
   readonly group: WatchGroup;
   readonly receivers = new Set<Receiver>();
-  session: WatchSession;
+  readonly session: WatchSession;
   /** The server's name for it; undefined until the server has said that it is there. */
   watchId: bigint | undefined;
   /** All events before this revision have come. */

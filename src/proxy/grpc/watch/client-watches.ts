@@ -154,7 +154,7 @@ export class ClientWatches {
       noPut: filters.includes(WatchFilter.noPut),
       noDelete: filters.includes(WatchFilter.noDelete),
       prevKv,
-      requireLeader: this.session.options.requireLeader,
+      session: this.session.options.name,
     });
     const fromNow = group.startFromNow(header.revision);
     const receiver = new Receiver({

@@ -1,5 +1,5 @@
 /**
- * All watches of clients on one range with the same filters: they share one watch on a server. One that begins further
+ * All watches of clients with one token, on one range and with the same filters: they share one watch on a server. One that begins further
  * back has a watch of its own until it has caught up with the others.
  */
 import { Broadcast } from "./broadcast.ts";
@@ -14,14 +14,15 @@ export interface GroupOptions {
   readonly noPut: boolean;
   readonly noDelete: boolean;
   readonly prevKv: boolean;
-  readonly requireLeader: boolean;
+  /** The name of the clients' session. Watches of different tokens are never shared, so the server authorizes each one. */
+  readonly session: string;
 }
 
 export function groupName(options: GroupOptions): string {
-  const { key, rangeEnd, noPut, noDelete, prevKv, requireLeader } = options;
+  const { key, rangeEnd, noPut, noDelete, prevKv, session } = options;
   const text = (bytes: Uint8Array) => Buffer.from(bytes).toString("latin1");
-  const flags = [noPut, noDelete, prevKv, requireLeader].map(Number).join("");
-  return `${flags} ${key.length} ${text(key)}${text(rangeEnd)}`;
+  const flags = [noPut, noDelete, prevKv].map(Number).join("");
+  return `${session} ${flags} ${key.length} ${text(key)}${text(rangeEnd)}`;
 }
 
 export class WatchGroup {
@@ -105,12 +106,10 @@ export class WatchGroup {
     broadcast.receivers.clear();
     this.#drop(broadcast);
     for (const receiver of receivers) {
-      // Refused for somebody whose rights or token it was begun with: the others go on with their own.
-      const isOthers = answer.created && receiver.owner.session !== broadcast.session;
       // The range was quiet for this one, which needs none of what is gone.
       const isBehind = compactRevision > 0 && receiver.nextRevision > compactRevision;
       if (isBehind) receiver.from = Math.max(receiver.from, compactRevision + 1);
-      if (isOthers || isBehind) this.#hub.join(receiver);
+      if (isBehind) this.#hub.join(receiver);
       else receiver.takeEnd(answer);
     }
   }

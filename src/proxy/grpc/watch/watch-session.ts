@@ -70,7 +70,7 @@ export class WatchSession {
     this.#open();
   }
 
-  /** Without clients it ends; what others share goes on with their tokens. */
+  /** The session closes with its last client. */
   removeClient(client: ClientWatches): void {
     this.clients.delete(client);
     this.#wantProgress.delete(client);
@@ -81,12 +81,6 @@ export class WatchSession {
     clearInterval(this.#progressTimer);
     this.#call?.cancel();
     this.#reset();
-    for (const broadcast of this.#broadcasts) {
-      const [heir] = broadcast.receivers;
-      if (heir === undefined) continue;
-      broadcast.session = heir.owner.session;
-      broadcast.session.create(broadcast);
-    }
     this.#broadcasts.clear();
   }
 

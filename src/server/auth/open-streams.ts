@@ -1,0 +1,45 @@
+/** The long-running calls of this member, by user, so that a change of permissions reaches the calls that it affects. */
+import type { AuthState } from "../../auth/auth-state.ts";
+
+interface UserStreams {
+  /** What the user's permissions derive from. Rows are immutable, so they are compared by identity. */
+  grants: readonly unknown[];
+  readonly rechecks: Set<() => void>;
+}
+
+export class OpenStreams {
+  readonly #state: AuthState;
+  /** `undefined` is the key of the streams that were opened while authentication was disabled. */
+  readonly #byUser = new Map<string | undefined, UserStreams>();
+
+  constructor(state: AuthState) {
+    this.#state = state;
+  }
+
+  /** Calls `recheck` whenever the permissions of `username` may have changed. Returns the function that unregisters it. */
+  add(username: string | undefined, recheck: () => void): () => void {
+    const streams = this.#byUser.get(username) ?? { grants: this.#grantsOf(username), rechecks: new Set() };
+    this.#byUser.set(username, streams);
+    streams.rechecks.add(recheck);
+    return () => {
+      if (streams.rechecks.delete(recheck) && streams.rechecks.size === 0) this.#byUser.delete(username);
+    };
+  }
+
+  /** Runs synchronously after a change of the auth store, so no later entry is applied before the streams are checked. */
+  recheck(): void {
+    for (const [username, streams] of [...this.#byUser]) {
+      const before = streams.grants;
+      const grants = this.#grantsOf(username);
+      streams.grants = grants;
+      const isSame = grants.length === before.length && grants.every((row, at) => row === before[at]);
+      if (!isSame && this.#state.enabled) for (const recheck of [...streams.rechecks]) recheck();
+    }
+  }
+
+  #grantsOf(username: string | undefined): unknown[] {
+    const state = this.#state;
+    const user = username === undefined ? undefined : state.user(username);
+    return [state.enabled, user, ...(user?.roles ?? []).map((role) => state.role(role))];
+  }
+}

@@ -1,0 +1,52 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { decode, encode } from "../../../src/codec/messages.ts";
+import { ctl } from "../../../src/ctl/testing/run-ctl.ts";
+import {
+  AuthenticateRequestSchema,
+  AuthenticateResponseSchema,
+  WatchRequestSchema,
+} from "../../../src/gen/tables/etcdserverpb/rpc.ts";
+import { waitFor } from "../../../src/transport/testing/wait-for.ts";
+import { GrpcClient } from "../../support/grpc-client.ts";
+import { withProxy } from "./with-proxy.ts";
+
+describe("watches of different users through the proxy", () => {
+  it("end for the user that is deleted and continue for the other", { timeout: 120_000 }, () =>
+    withProxy([], async ({ etcd, proxy }) => {
+      const admin = (...args: string[]) => ctl([...args, "--user=root:pw", "--endpoints", etcd.endpoint]);
+      for (const name of ["root", "alice"]) {
+        await admin("user", "add", `${name}:pw`);
+        await admin("user", "grant-role", name, "root");
+      }
+      await admin("auth", "enable");
+      const client = new GrpcClient(`http://127.0.0.1:${proxy.port}`);
+      const watchAs = async (name: string) => {
+        const login = encode(AuthenticateRequestSchema, { name, password: "pw" });
+        const { token } = decode(
+          AuthenticateResponseSchema,
+          await client.unary("/etcdserverpb.Auth/Authenticate", login),
+        );
+        const responses: Uint8Array[] = [];
+        const call = client.call("/etcdserverpb.Watch/Watch", (message) => responses.push(message), {
+          token,
+        });
+        call.send(encode(WatchRequestSchema, { create_request: { key: Buffer.from("k") } }));
+        await waitFor("the watch", () => responses.length === 1);
+        return { call, responses };
+      };
+      try {
+        const [root, alice] = [await watchAs("root"), await watchAs("alice")];
+        await admin("put", "k", "before");
+        await waitFor("the first event", () => alice.responses.length === 2);
+        await admin("user", "delete", "alice");
+        await admin("put", "k", "after");
+        await assert.rejects(alice.call.ended, /permission denied/);
+        await waitFor("the second event", () => root.responses.length === 3);
+        assert.equal(alice.responses.length, 2);
+      } finally {
+        client.close();
+      }
+    }),
+  );
+});
