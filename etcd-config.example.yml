@@ -78,7 +78,7 @@ grpc-keepalive-interval: '2h0m0s'
 # A connection that leaves a ping unanswered for so long is closed (0: never).
 grpc-keepalive-timeout: '20s'
 
-# Serve the JSON gateway (POST /v3/kv/put and so on).
+# Serve the API over HTTP: the JSON gateway (/v3/), WebSockets, Connect and gRPC-web. The console needs it.
 enable-grpc-gateway: true
 
 # A peer connection that brings nothing for so long is closed. At least 5s. (etclite only)
@@ -363,7 +363,8 @@ log-rotation-config-json: '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "local
 # A call that takes longer is logged as a warning.
 warning-unary-request-duration: '300ms'
 
-# A file for a line of JSON about each change and each refusal: when, who, from where, which keys. (etclite only)
+# File that gets a line of JSON for each change: time, user, address, keys. Denials go to NAME.denied.EXT beside it.
+# (etclite only)
 audit-log: ''
 
 # MB after which the audit log begins a new file. (etclite only)

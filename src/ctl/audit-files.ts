@@ -7,7 +7,7 @@ import type { Client } from "../client/client.ts";
 import { auditLines } from "../client/methods/explore.ts";
 import { systemWords } from "../lib/system-words.ts";
 import { gzipped, withOlder } from "../runtime/rotated-files.ts";
-
+import { currentRecords, parseRecord, type TimelineRecord } from "../server/audit/timelines.ts";
 import type { CtlCall } from "./call.ts";
 
 /** A line of the log that tells of a change. */
@@ -37,23 +37,40 @@ export interface KeyChange {
   readonly what: "put" | "delete" | "range";
 }
 
-const hasChanges = '"changes":';
-
-/** By revision. `paths` are the logs of members, each with its older files. Rejects with the system's error. */
+/**
+ * Returns the key's changes in the current history, by revision. Rejects with the system's error.
+ * @param paths One log per member; rotated files are found beside it.
+ */
 export async function changesOf(
   paths: readonly string[],
   key: Uint8Array,
 ): Promise<ReadonlyMap<bigint, KeyChange>> {
-  const found = new Map<bigint, KeyChange>();
-  for (const path of paths) {
-    for (const file of await withOlder(path)) {
-      for await (const text of linesIn(file)) {
-        const change = text.includes(hasChanges) ? changeIn(text, key) : undefined;
-        if (change !== undefined) found.set(BigInt(change.line.revision), change);
+  const logs: KeyRecord[][] = [];
+  for (const path of paths) logs.push(await recordsOf(path, key));
+  return new Map(currentRecords(logs).map(({ change }) => [BigInt(change!.line.revision), change!]));
+}
+
+interface KeyRecord extends TimelineRecord {
+  readonly change?: KeyChange;
+}
+
+/** The key's changes, the timeline markers, and the last revision before each marker. */
+async function recordsOf(path: string, key: Uint8Array): Promise<KeyRecord[]> {
+  const records: KeyRecord[] = [];
+  let revision = 0;
+  for (const file of await withOlder(path)) {
+    for await (const text of linesIn(file)) {
+      const record = parseRecord(text);
+      if (record?.timeline_start !== undefined) {
+        records.push({ revision }, record);
+        revision = 0;
       }
+      revision = record?.revision ?? revision;
+      const change = changeIn(record, key);
+      if (change !== undefined) records.push({ ...record, change });
     }
   }
-  return found;
+  return [...records, { revision }];
 }
 
 async function* linesIn(file: string): AsyncGenerator<string> {
@@ -85,7 +102,7 @@ export async function askedChanges(
       // Who knows nothing of the newest has no log, and would be asked in vain a hundred times for a long history.
       if (lines.length === 0) return found;
       for (const line of lines) {
-        const change = changeIn(line, key);
+        const change = changeIn(parseRecord(line), key);
         if (change !== undefined) found.set(BigInt(change.line.revision), change);
       }
     } catch {
@@ -95,14 +112,9 @@ export async function askedChanges(
   return found;
 }
 
-function changeIn(text: string, key: Uint8Array): KeyChange | undefined {
-  let line: AuditLine;
-  try {
-    line = JSON.parse(text) as AuditLine;
-  } catch {
-    // The last line of a log that is being written, or of a member that lost its power.
-    return undefined;
-  }
+function changeIn(record: TimelineRecord | undefined, key: Uint8Array): KeyChange | undefined {
+  if (record?.changes === undefined) return undefined;
+  const line = record as AuditLine;
   let what: KeyChange["what"] | undefined;
   for (const change of line.changes) what = effectOn(key, change) ?? what;
   return what && { line, what };

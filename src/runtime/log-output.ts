@@ -22,6 +22,8 @@ export interface LogOutput extends LogSink {
   flush(): Promise<void>;
   /** The same at once, holding up everything else. For the end of the process. */
   flushSync(): void;
+  /** Starts a new file in each output that rotates. Call it only while no write is in progress. */
+  rotate(): void;
   /** Flushes, and closes files. */
   close(): Promise<void>;
 }
@@ -58,6 +60,9 @@ export function openLogOutput(
     },
     flushSync() {
       for (const queue of queues) queue.flushSync();
+    },
+    rotate() {
+      for (const queue of queues) queue.rotate();
     },
     async close() {
       await Promise.all(queues.map((queue) => queue.close()));
@@ -140,6 +145,10 @@ class FileQueue {
   async close(): Promise<void> {
     await this.flush();
     this.closeSync();
+  }
+
+  rotate(): void {
+    if (this.#file instanceof RotatingFile) this.#file.rotate();
   }
 
   closeSync(): void {

@@ -33,6 +33,7 @@ import { alarmBucket } from "../requests/alarm/alarms.ts";
 import { compaction } from "../requests/kv/compaction.ts";
 import type { ProposedRequest } from "../requests/request-kind.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
+import { currentLines } from "./audit/timelines.ts";
 import type { NearQuotaOptions } from "./auto-compaction/near-quota.ts";
 import { CorruptionChecks } from "./corruption/corruption-checks.ts";
 import type { Belonging, JoinAnswer, JoinRequest } from "./members/auto/standing.ts";
@@ -208,7 +209,7 @@ export class EtcdServer extends ServerCore {
       ...others.map((member) => peers.auditLines(member, revisions)),
     ];
     const answers = await Promise.allSettled(asked);
-    return answers.flatMap((answer) => (answer.status === "fulfilled" ? answer.value : []));
+    return currentLines(answers.map((answer) => (answer.status === "fulfilled" ? answer.value : [])));
   }
 
   /** Resolves when this member has its place in the cluster: with `--initial-cluster-state auto`, when it votes. */

@@ -17,7 +17,7 @@ import type { MvccStore } from "../mvcc/store.ts";
 import { WatchHub } from "../mvcc/watch/watch-hub.ts";
 import type { SoftState } from "../raft/ready.ts";
 import type { ProposalDone, ProposedRequest } from "../requests/request-kind.ts";
-import { Applier } from "./apply/applier.ts";
+import { Applier, isPermitted } from "./apply/applier.ts";
 import type { ApplyContext } from "./apply/apply-context.ts";
 import { ApplyLoop } from "./apply/apply-loop.ts";
 import { ApplyTimer } from "./apply/apply-timer.ts";
@@ -93,7 +93,13 @@ export class ServerCore {
     this.watchHub = new WatchHub(parts.store);
     this.leadership = new Leadership(parts);
     this.slowTraces = new SlowTraces({ ...parts, revision: () => this.store.revision });
-    this.#proposals = makeProposals(parts, this.turnClock, this.slowTraces, () => this.store.revision);
+    this.#proposals = makeProposals(
+      parts,
+      this.turnClock,
+      this.slowTraces,
+      () => this.store.revision,
+      (request) => isPermitted(this.#applyContext!, request),
+    );
     this.storage = this.#makeStorage();
     this.auth = new Authentication(parts, {
       appliedIndex: () => this.#applyLoop.applied,

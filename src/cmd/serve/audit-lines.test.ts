@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { Prng } from "../../lib/prng.ts";
+import { currentLines } from "../../server/audit/timelines.ts";
 import { auditLinesAt } from "./audit-lines.ts";
 
 describe("the lines of an audit log", () => {
@@ -44,7 +45,7 @@ describe("the lines of an audit log", () => {
       revision + 1,
       ...Array.from({ length: 150 }, () => random.below(revision)),
     ];
-    const found = await auditLinesAt(path, asked);
+    const found = currentLines([await auditLinesAt(path, asked)]);
     const wanted = [...new Set(asked)].flatMap((each) => byRevision.get(each) ?? []);
     assert.deepEqual(found.toSorted(), wanted.toSorted(), `seed ${seed}`);
   });

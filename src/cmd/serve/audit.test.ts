@@ -7,7 +7,7 @@ import { ConfigError } from "../../config/config.ts";
 import { loadGood } from "../../config/testing/load.ts";
 import { errors } from "../../errors/table.ts";
 import { Metrics } from "../../lib/metrics.ts";
-import { openAudit } from "./audit.ts";
+import { denialPathOf, openAudit } from "./audit.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "etclite-audit-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
@@ -20,11 +20,12 @@ async function open(...args: string[]) {
   const { log, close } = openAudit((await loadGood({ args })).config, metrics)!;
   /** Lines of about a kilobyte. */
   const write = (count: number) => {
-    for (let i = 0; i < count; i++) log.refused(call, "n".repeat(900), errors.permissionDenied());
+    for (let i = 0; i < count; i++)
+      log.did({ ...call, peer: { address: "n".repeat(900) } }, new Uint8Array(0));
   };
   const metric = (name: string): number =>
     Number(new RegExp(`^etclite_audit_log_${name} (\\d+)$`, "m").exec(metrics.expose())?.[1]);
-  return { write, close, metric };
+  return { log, write, close, metric };
 }
 
 describe("the file of --audit-log", () => {
@@ -56,10 +57,38 @@ describe("the file of --audit-log", () => {
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
     await close();
-    const files = () => readdirSync(folder);
+    const files = () => readdirSync(folder).filter((name) => !name.includes("denied"));
     while (files().length > 3) await new Promise((resolve) => setTimeout(resolve, 10));
     assert.equal(files().length, 3);
     assert.ok(statSync(path).size <= 1024 * 1024);
+  });
+
+  it("keeps every change record during a flood of denials, whose disk space is bounded", async () => {
+    const own = join(folder, "flood", "audit.log");
+    const { log, write, close } = await open(
+      `--audit-log=${own}`,
+      "--audit-log-maxsize=1",
+      "--audit-log-maxbackup=1",
+    );
+    write(1);
+    for (let i = 0; i < 10_000; i++) log.refused(call, "n".repeat(900), errors.permissionDenied());
+    write(1);
+    await close();
+    assert.match(readFileSync(own, "utf8"), /^(\{.*"address":"n+".*\}\n){2}$/);
+    assert.match(readFileSync(denialPathOf(own), "utf8"), /"refused":"etcdserver: permission denied"/);
+    assert.ok(statSync(denialPathOf(own)).size <= 1024 * 1024);
+  });
+
+  it("starts one new file for a restore, however often the member restarts", async () => {
+    const own = join(folder, "restore", "audit.log");
+    for (let start = 0; start < 4; start++) {
+      const { log, write, close } = await open(`--audit-log=${own}`);
+      if (start === 0) write(1);
+      else log.timelineStarts(7);
+      await close();
+    }
+    assert.equal(readdirSync(join(folder, "restore")).filter((name) => name.startsWith("audit-")).length, 1);
+    assert.equal(JSON.parse(readFileSync(own, "utf8")).timeline_start, 7);
   });
 
   it("is named when it cannot be had", async () => {

@@ -35,7 +35,7 @@ export const loggingOptions = {
   auditLog: text("audit-log", {
     default: "",
     ours: true,
-    help: "A file for a line of JSON about each change and each refusal: when, who, from where, which keys.",
+    help: "File that gets a line of JSON for each change: time, user, address, keys. Denials go to NAME.denied.EXT beside it.",
   }),
   auditLogMaxMegabytes: integer("audit-log-maxsize", "uint32", {
     default: 100,

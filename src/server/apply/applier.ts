@@ -150,6 +150,17 @@ export class Applier {
   }
 }
 
+/** Whether the caller of a request passes the immediate permission checks in the current state. Changes nothing. */
+export function isPermitted(context: ApplyContext, { kind, request, caller }: ProposedRequest): boolean {
+  try {
+    if (context.auth.enabled) kind.authorize(context, request, caller);
+    return true;
+  } catch (error) {
+    if (error instanceof EtcdError) return false;
+    throw error;
+  }
+}
+
 /** A request that is being applied. */
 interface Applying {
   readonly entry: EntryPosition;

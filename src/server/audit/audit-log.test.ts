@@ -42,6 +42,17 @@ describe("a line of the audit log", () => {
     assert.deepEqual(told(), [{ ...who, request: { key: "k" }, uncertain: "etcdserver: request timed out" }]);
   });
 
+  it("goes to the denials if it timed out and its caller has no permission", () => {
+    const lines = { changes: 0, denials: 0 };
+    const log = new AuditLog({
+      write: () => lines.changes++,
+      writeDenial: () => lines.denials++,
+      wallMs: () => 0,
+    });
+    log.ended(world().asked, errors.timeout(), undefined, 7, () => false);
+    assert.deepEqual(lines, { changes: 0, denials: 1 });
+  });
+
   it("tells of a change that was answered with an error, and of no other that was", () => {
     const { log, asked, told } = world();
     log.ended(asked, errors.noSpace(), undefined, 7);

@@ -40,6 +40,10 @@ import { requestJson } from "./request-facts.ts";
 export interface AuditLogOptions {
   /** Takes a line with its line feed, and holds nobody up. */
   readonly write: (line: string) => void;
+  /** The same for denials, which have their own output so that they cannot evict change records. Default: `write`. */
+  readonly writeDenial?: (line: string) => void;
+  /** Prepares a new file for a timeline that starts at `revision`. Returns whether it needs a marker. */
+  readonly startFile?: (revision: number) => boolean;
   /** Milliseconds since 1970. */
   readonly wallMs: () => number;
   /** Finds the lines of changes again, where they can be found. Rejects with the system's error. */
@@ -72,6 +76,9 @@ const unspoken: ReadonlySet<string> = new Set([
   "clusterVersionSet",
 ]);
 
+/** The description of a denied request is omitted beyond this length: the caller chooses its size. */
+const deniedRequestCharsMax = 2048;
+
 export class AuditLog {
   /** Written so far, those included that were dropped later. */
   lines = 0;
@@ -95,12 +102,33 @@ export class AuditLog {
     if (username !== undefined) this.#callers.set(call, username);
   }
 
-  /** The end of a request that this member has put through the log. `revision` is the newest now. */
-  ended(asked: ProposedRequest, error: EtcdError | undefined, result: unknown, revision: number): void {
+  /** Records that this member starts on a new data directory at `revision`, or at `unknownStart`. See timelines.ts. */
+  timelineStarts(revision: number): void {
+    if (this.#options.startFile?.(revision)) this.#write(`"timeline_start":${revision}`);
+  }
+
+  /**
+   * Records the outcome of a request that this member proposed.
+   * @param revision The store's current revision.
+   * @param isPermitted Whether the caller may make a request; consulted for one that timed out before it was authorized.
+   */
+  ended(
+    asked: ProposedRequest,
+    error: EtcdError | undefined,
+    result: unknown,
+    revision: number,
+    isPermitted: (request: ProposedRequest) => boolean = () => true,
+  ): void {
     const { kind, by } = asked;
     // What was applied and answered with an error has a result, too.
     if (error !== undefined && result === undefined) {
-      if (by !== undefined && isUncertain(error)) this.#uncertain(asked, by, error);
+      if (by === undefined || !isUncertain(error) || unspoken.has(kind.name)) return;
+      const who = this.#who(by, asked.caller?.username);
+      const request = requestText(schemaOf(kind), asked.bytes);
+      // The request may have been applied, or may still be.
+      const outcome = `,"uncertain":${textJson(error.message)}`;
+      if (isPermitted(asked)) this.#write(who + request + outcome);
+      else this.#writeDenial(who + bounded(request) + outcome);
       return;
     }
     const what = whatChanged(asked, result);
@@ -116,9 +144,8 @@ export class AuditLog {
 
   /** A call was refused because of who made it. */
   refused(call: AuditedCall, username: string | undefined, { message }: EtcdError): void {
-    this.#write(
-      `${this.#who(call, username)}${requestOf(call.path, call.request)},"refused":${textJson(message)}`,
-    );
+    const request = bounded(requestOf(call.path, call.request));
+    this.#writeDenial(`${this.#who(call, username)}${request},"refused":${textJson(message)}`);
   }
 
   /** So many lines were dropped, because the disk was full or too slow. */
@@ -126,24 +153,27 @@ export class AuditLog {
     this.#write(`"dropped_lines":${lines}`);
   }
 
-  /** Nobody waited long enough to know: it may have been done, or may be done yet. */
-  #uncertain(asked: ProposedRequest, by: RequestOrigin, { message }: EtcdError): void {
-    const what = requestText(schemaOf(asked.kind), asked.bytes);
-    this.#write(`${this.#who(by, asked.caller?.username)}${what},"uncertain":${textJson(message)}`);
+  /** The same for the output of denials. */
+  droppedDenials(lines: number): void {
+    this.#writeDenial(`"dropped_lines":${lines}`);
   }
 
   #who(call: RequestOrigin, username = this.#callers.get(call)): string {
     return whoAsked(call, username);
   }
 
-  #write(members: string): void {
+  #writeDenial(members: string): void {
+    this.#write(members, this.#options.writeDenial);
+  }
+
+  #write(members: string, write = this.#options.write): void {
     const nowMs = Math.floor(this.#options.wallMs());
     if (nowMs !== this.#timeMs) {
       this.#timeMs = nowMs;
       this.#time = new Date(nowMs).toISOString();
     }
     this.lines++;
-    this.#options.write(`{"time":"${this.#time}",${members}}\n`);
+    write(`{"time":"${this.#time}",${members}}\n`);
   }
 }
 
@@ -187,6 +217,9 @@ function requestText(schema: MessageTable | undefined, bytes: Uint8Array | undef
   const text = schema && bytes && requestJson(schema, bytes);
   return text === undefined ? "" : `,"request":${text}`;
 }
+
+const bounded = (request: string): string =>
+  request.length <= deniedRequestCharsMax ? request : `,"request":{"omitted_characters":${request.length}}`;
 
 const requestOf = (path: string, request: Uint8Array | undefined): string =>
   requestText(inputs().get(path), request);

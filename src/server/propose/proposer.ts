@@ -38,11 +38,12 @@ export function makeProposals(
   turnClock: TurnClock,
   slowTraces: SlowTraces,
   revision: () => number,
+  isPermitted: (request: ProposedRequest) => boolean,
 ): Proposals {
   const { cluster, metrics, audit } = parts;
   return new Proposals(cluster.localId, parts.random64(), ({ asked, startMs }, error, result) => {
     if (asked === undefined) return;
-    audit?.ended(asked, error, result, revision());
+    audit?.ended(asked, error, result, revision(), isPermitted);
     const nowMs = turnClock.now();
     metrics.requestSeconds.of(asked.kind, error === undefined).observe(Math.max(0, nowMs - startMs) / 1000);
     if (nowMs - startMs > traceAfterMs && !error) slowTraces.proposal(asked, startMs, nowMs);

@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { currentRecords, type TimelineRecord, unknownStart } from "./timelines.ts";
+
+/** Each step is `MEMBER restore REVISION`, `MEMBER join` or `MEMBER AUTHOR REVISION`, one second after the one before. */
+function authors(...steps: string[]): string {
+  const logs = new Map<string, TimelineRecord[]>();
+  for (const [at, step] of steps.entries()) {
+    const [member = "", word, number] = step.split(" ");
+    const time = new Date(at * 1000).toISOString();
+    const revision = word === "join" ? unknownStart : Number(number);
+    const isMarker = word === "join" || word === "restore";
+    const record = isMarker ? { time, timeline_start: revision } : { time, revision, changes: word };
+    logs.set(member, [...(logs.get(member) ?? []), record]);
+  }
+  return currentRecords([...logs.values()])
+    .map(({ revision, changes }) => `${revision}:${changes}`)
+    .sort()
+    .join(" ");
+}
+
+describe("currentRecords", () => {
+  it("keeps the authors up to the restored revision and discards the abandoned ones", () => {
+    assert.equal(authors("a old 2", "a old 3", "a old 4", "a restore 2", "a new 3"), "2:old 3:new");
+  });
+
+  it("discards the abandoned records of a member that rejoined a restored cluster", () => {
+    assert.equal(authors("b old 2", "b old 3", "b old 4", "a restore 2", "b join", "b new 3"), "2:old 3:new");
+  });
+
+  it("keeps the records written before the last restored member started", () => {
+    assert.equal(authors("b old 3", "a restore 2", "a new 3", "b restore 2"), "3:new");
+  });
+
+  it("keeps the records of a member that lost its data directory and rejoined", () => {
+    assert.equal(authors("a one 2", "b two 3", "b join", "b three 4"), "2:one 3:two 4:three");
+  });
+
+  it("follows a second restore back to the original timeline", () => {
+    const original = ["a old 2", "a old 3", "a old 4", "a old 5"];
+    assert.equal(
+      authors(...original, "a restore 2", "a mistake 3", "a restore 4", "a new 5"),
+      "2:old 3:old 4:old 5:new",
+    );
+  });
+
+  it("follows a second restore from the restored timeline, which another member extended", () => {
+    const first = ["a old 3", "a old 4", "a restore 2", "b restore 2", "a new 3", "b new 4"];
+    assert.equal(authors(...first, "a restore 4", "b restore 4"), "3:new 4:new");
+  });
+});

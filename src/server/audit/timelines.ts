@@ -1,0 +1,111 @@
+/**
+ * Selects the audit records that describe the cluster's current history. A restore makes revisions repeat, so a log can hold
+ * several records for one revision. A member writes a `timeline_start` marker when it first starts on a new data directory;
+ * the markers divide its log into segments, and each segment continues an earlier one from the marker's revision.
+ */
+
+/** The `timeline_start` of a member that joins a running cluster and cannot know whether that cluster was restored. */
+export const unknownStart = 0;
+
+/** The fields of a parsed line that matter here. A line with a revision and no `changes` only shows how far a segment got. */
+export interface TimelineRecord {
+  readonly time?: string;
+  readonly revision?: number;
+  readonly timeline_start?: number;
+  readonly changes?: unknown;
+}
+
+interface Segment<Record> {
+  readonly start: number;
+  /** ISO 8601, so that times compare as strings. */
+  readonly startTime: string;
+  readonly records: Record[];
+  lastRevision: number;
+}
+
+/**
+ * Returns at most one change record per revision.
+ * @param logs The records of each member in the order written. Order decides within a log; time only between logs.
+ */
+export function currentRecords<Record extends TimelineRecord>(
+  logs: readonly (readonly Record[])[],
+): Record[] {
+  const members = logs.map(segmentsOf);
+  const all = members.flat();
+  const lineages = members.map((segments) => lineageOf(segments, all));
+  const current = new Map<number, Record>();
+  for (const lineage of lineages) {
+    const foreign = lineages.filter((other) => other !== lineage).flat();
+    const own = new Map<number, Record>();
+    for (const segment of lineage) {
+      // Members of one restore have the same marker, whenever each of them starts.
+      const restores = foreign.filter(({ start }) => start !== unknownStart && start !== segment.start);
+      if (segment.start !== unknownStart) {
+        for (const revision of own.keys()) if (revision > segment.start) own.delete(revision);
+      }
+      for (const record of segment.records) {
+        const { revision = 0, time = "" } = record;
+        const isAbandoned = restores.some(({ start, startTime }) => start < revision && startTime > time);
+        if (!isAbandoned) own.set(revision, record);
+      }
+    }
+    for (const [revision, record] of own) {
+      if ((record.time ?? "") >= (current.get(revision)?.time ?? "")) current.set(revision, record);
+    }
+  }
+  return [...current.values()];
+}
+
+/** `currentRecords` for lines of JSON. */
+export function currentLines(logs: readonly (readonly string[])[]): string[] {
+  const parsed = logs.map((lines) => lines.flatMap((text) => ({ ...parseRecord(text), text })));
+  return currentRecords(parsed).map(({ text }) => text);
+}
+
+/** Undefined for a torn line: the last one of a file that is being written, or one cut by a power failure. */
+export function parseRecord(text: string): TimelineRecord | undefined {
+  try {
+    return JSON.parse(text) as TimelineRecord;
+  } catch {
+    return undefined;
+  }
+}
+
+function segmentsOf<Record extends TimelineRecord>(log: readonly Record[]): Segment<Record>[] {
+  const segments: Segment<Record>[] = [{ start: 1, startTime: "", records: [], lastRevision: 0 }];
+  for (const record of log) {
+    const { timeline_start: start, time = "", revision = 0 } = record;
+    if (start !== undefined) segments.push({ start, startTime: time, records: [], lastRevision: start });
+    const segment = segments.at(-1)!;
+    segment.lastRevision = Math.max(segment.lastRevision, revision);
+    if (record.changes !== undefined) segment.records.push(record);
+  }
+  return segments;
+}
+
+/**
+ * The last segment and its ancestors, oldest first. A segment's parent is the latest earlier one that contains its start
+ * revision, which skips a short-lived timeline when an operator restores a second time from the original one.
+ */
+function lineageOf<Record>(
+  segments: readonly Segment<Record>[],
+  all: readonly Segment<Record>[],
+): Segment<Record>[] {
+  const contains = (segment: Segment<Record>, revision: number): boolean => {
+    if (segment.start === unknownStart) return true;
+    const isSameTimeline = ({ start, startTime }: Segment<Record>) =>
+      start === segment.start || (start === unknownStart && startTime >= segment.startTime);
+    return (
+      segment.start <= revision &&
+      all.some((other) => isSameTimeline(other) && other.lastRevision >= revision)
+    );
+  };
+  const lineage: Segment<Record>[] = [];
+  for (let at = segments.length - 1; at >= 0; ) {
+    const segment = segments[at]!;
+    lineage.unshift(segment);
+    const parent = segments.slice(0, at).findLastIndex((earlier) => contains(earlier, segment.start));
+    at = segment.start === unknownStart || parent < 0 ? at - 1 : parent;
+  }
+  return lineage;
+}

@@ -1,0 +1,55 @@
+/** Revisions repeat after a restore; `history` must name the author of the version that exists now. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { it } from "node:test";
+import { ctl } from "../../../src/ctl/testing/run-ctl.ts";
+import { runUtl } from "../../../src/utl/main.ts";
+import { startFromSource } from "../../support/source-server.ts";
+
+it("history names the authors of the current timeline after a restore", { timeout: 120_000 }, async () => {
+  const folder = mkdtempSync(join(tmpdir(), "etclite-audit-restore-"));
+  const log = join(folder, "audit.log");
+  const snapshot = join(folder, "snapshot.db");
+  const options = { folder, flags: [`--audit-log=${log}`] };
+  let server = await startFromSource(options);
+  const run = (...args: string[]) => ctl([...args, "--endpoints", server.url]);
+  /** The method tells the authors apart. */
+  const write = (method: "put" | "txn") => {
+    const put = { key: btoa("k"), value: btoa("v") };
+    const body = JSON.stringify(method === "put" ? put : { success: [{ request_put: put }] });
+    return fetch(`${server.url}/v3/kv/${method}`, { method: "POST", body }).then((response) =>
+      response.text(),
+    );
+  };
+  try {
+    await write("put");
+    await run("snapshot", "save", snapshot);
+    for (let i = 0; i < 3; i++) await write("put");
+    await server.stop();
+    rmSync(server.dataFolder, { recursive: true });
+    const { peerPort } = server;
+    const peer = `http://127.0.0.1:${peerPort}`;
+    const member = [
+      "--name=suite",
+      `--initial-cluster=suite=${peer}`,
+      `--initial-advertise-peer-urls=${peer}`,
+    ];
+    const restore = ["snapshot", "restore", snapshot, `--data-dir=${server.dataFolder}`, ...member];
+    assert.equal(await runUtl(restore, { out() {}, err() {} }), 0);
+    server = await startFromSource({ ...options, peerPort });
+    await write("txn");
+    for (const source of [[], ["--audit-log", log]]) {
+      const calls = async () =>
+        (await run("history", "k", "-w", "json", ...source)).out.match(/KV\/\w+/g) ?? [];
+      // The record is written asynchronously; an abandoned one must never fill in for it.
+      let found = await calls();
+      while (found.length < 2) found = await calls();
+      assert.deepEqual(found, ["KV/Put", "KV/Txn"]);
+    }
+  } finally {
+    await server.kill();
+    rmSync(folder, { recursive: true, force: true });
+  }
+});
