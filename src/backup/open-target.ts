@@ -7,6 +7,12 @@ import type { BackupTarget } from "./target.ts";
  * with `place` or, for S3, with the settings in the environment and in ~/.aws.
  */
 export async function openTarget(place: string): Promise<BackupTarget> {
+  // The target's name appears in logs and error messages.
+  if (/^[a-z][a-z0-9+.-]+:\/\/[^/@]*:[^@]*@/i.test(place)) {
+    throw new Error(
+      "a backup URL must not contain credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+    );
+  }
   const scheme = /^([a-z][a-z0-9+.-]+):\/\//i.exec(place)?.[1]?.toLowerCase();
   // "s3:/bucket" is a slip, and would be a folder on the disk that is to be backed up.
   const isFolder = scheme === undefined && place !== "" && !/^s3:/i.test(place);

@@ -3,11 +3,12 @@ import { readFileSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import type { Config, LoggingSettings, Notice } from "../config/config.ts";
 import { loadConfig } from "../config/load.ts";
+import { redactArgs } from "../config/redact.ts";
 import { createLogger, type Logger } from "../lib/logger.ts";
 import { defaultHost } from "../runtime/default-host.ts";
 import { type LogOutput, openLogOutput } from "../runtime/log-output.ts";
 import { localZone, preciseWallMs } from "../runtime/wall-clock.ts";
-import { withoutSecret } from "./command-line.ts";
+
 import { banner, consoleUrl } from "./serve/banner.ts";
 
 const caller = "cmd/run-server.ts";
@@ -120,6 +121,6 @@ function mustOpen({ level, format, outputs, rotation }: LoggingSettings): OpenLo
 }
 
 function announce(logger: Logger, args: readonly string[], notices: readonly Notice[]): void {
-  logger.info("Running: ", { args: [process.argv0, ...args.map(withoutSecret)] });
+  logger.info("Running: ", { args: [process.argv0, ...redactArgs(args)] });
   for (const { level, caller: from, message, fields } of notices) logger.at(from)[level](message, fields);
 }

@@ -54,10 +54,10 @@ describe("ETCD_ variables", () => {
     assert.deepEqual(
       unknown.map(({ level, fields }) => [level, fields]),
       [
-        ["warn", { "environment-variable": "ETCD_NOPE=a" }],
+        ["warn", { "environment-variable": "ETCD_NOPE=..." }],
         [
           "warn",
-          { "environment-variable": "ETCD_ENABLE_V2=true", advice: "the v2 API is no more; remove it" },
+          { "environment-variable": "ETCD_ENABLE_V2=...", advice: "the v2 API is no more; remove it" },
         ],
       ],
     );

@@ -4,6 +4,7 @@ import { put } from "./command-line.ts";
 import { ConfigError, entries, type FieldName, fieldOfFlag, type Notice, options } from "./config.ts";
 import { variableOf } from "./option.ts";
 import { type Plain, parseValue } from "./parse-value.ts";
+import { redacted, redactValue } from "./redact.ts";
 import { adviceFor, ignoredFlags, type OldSetting, replacedFlags, replacementOf } from "./removed-flags.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -46,14 +47,14 @@ export function readEnvironment(env: Environment, onCommandLine: ReadonlySet<str
     if (text === "") continue;
     const field = fieldOfFlag(flag);
     const replacement = replacementOf(flag);
-    const fields = { "variable-name": variable, "variable-value": shown(field, text) };
+    const fields = { "variable-name": variable, "variable-value": redactValue(flag, text) };
     try {
       const kind = field ? options[field].kind : replacement?.kind;
       const value = kind && parseValue(kind, text);
       if (field && value !== undefined) put(values, field, value);
       if (replacement && value !== undefined) old.set(variable, { replacement, value });
     } catch (cause) {
-      const quoted = field && options[field].secret ? '"..."' : goQuote(text);
+      const quoted = goQuote(redactValue(flag, text));
       faults.push(`invalid value ${quoted} for ${variable}: ${(cause as Error).message}`);
       continue;
     }
@@ -84,9 +85,6 @@ export class ShadowedVariable extends ConfigError {
 const flagNames = (): string[] =>
   [...entries.map(([, option]) => option.flag), ...replacedFlags, ...ignoredFlags].sort();
 
-const shown = (field: FieldName | undefined, text: string): string =>
-  field && options[field].secret ? "..." : text;
-
 /** Variables of images that others have made of etcd, and that leave the server open if nobody says so. */
 const foreignAdvice: Readonly<Record<string, string>> = {
   ETCD_ROOT_PASSWORD:
@@ -99,9 +97,9 @@ function unknownVariables(env: Environment, known: ReadonlySet<string>): Notice[
     .map((variable) => {
       const flag = variable.slice(prefix.length).toLowerCase().replaceAll("_", "-");
       const advice = foreignAdvice[variable] ?? adviceFor(flag);
-      const value = /PASSWORD|SECRET/.test(variable) ? "..." : (env[variable] ?? "");
+      // The value of an unknown variable may be a credential under a misspelled name.
       const fields = {
-        "environment-variable": `${variable}=${value}`,
+        "environment-variable": `${variable}=${redacted}`,
         ...(advice === undefined ? {} : { advice }),
       };
       return { level: "warn", caller, message: "unrecognized environment variable", fields };

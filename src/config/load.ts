@@ -26,6 +26,7 @@ import {
 } from "./environment.ts";
 import { UsageError } from "./go-flags.ts";
 import type { Plain } from "./parse-value.ts";
+import { redactArgs, redactMessage } from "./redact.ts";
 import { flagOfToday, type OldSetting, replacedFlags, replacedMessage } from "./removed-flags.ts";
 
 export interface ConfigSources {
@@ -59,13 +60,20 @@ export async function loadConfig(sources: ConfigSources): Promise<Loaded> {
     line = readCommandLine(sources.args);
   } catch (cause) {
     if (!(cause instanceof UsageError)) throw cause;
-    return { kind: "usage", message: cause.message, advice: adviceOn(cause, sources.args) };
+    return {
+      kind: "usage",
+      message: redactMessage(cause.message, sources.args),
+      advice: adviceOn(cause, sources.args),
+    };
   }
   if (line.help) return { kind: "help" };
   const notices: Notice[] = [];
   let logging: LoggingSettings | undefined;
   try {
-    if (line.rest.length > 0) throw new ConfigError(`${JSON.stringify(line.rest[0])} is not a valid flag`);
+    if (line.rest.length > 0) {
+      const stray = redactArgs(sources.args).at(-line.rest.length);
+      throw new ConfigError(`${JSON.stringify(stray)} is not a valid flag`);
+    }
     if (line.version) return { kind: "version" };
     const config = await fromSources(sources, line, notices, (settled) => {
       logging = settled;

@@ -55,7 +55,7 @@ export interface Option<Value = unknown> {
   readonly status: Status;
   /** Not etcd's: ours alone. */
   readonly ours: boolean;
-  /** Never logged. */
+  /** The value is a credential: logs, error messages and debug endpoints never show it (redact.ts). */
   readonly secret: boolean;
   /** 0 stands for the default. */
   readonly zeroIsDefault: boolean;

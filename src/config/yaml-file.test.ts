@@ -308,7 +308,7 @@ describe("YAML that is none", () => {
       assert.match(await error(text), /^c\.yml:\d+:\d+: ./, JSON.stringify(text));
     }
     assert.match(await error("- a"), /^c\.yml:1:1: expected keys with values, found a list$/);
-    assert.match(await error("a"), /^c\.yml:1:1: expected keys with values, found the text "a"$/);
+    assert.match(await error("a"), /^c\.yml:1:1: expected keys with values, found a text$/);
     assert.match(await error("? [a]\n: 5"), /a key has to be a text$/);
   });
 

@@ -41,6 +41,8 @@ for (const [field, { yaml }] of entries) {
     sections.add(yaml.slice(0, dot));
 }
 
+const secretKeys = entries.flatMap(([, { yaml, secret }]) => (secret && yaml !== undefined ? [yaml] : []));
+
 /** Throws a `ConfigError` whose text says where: `name:line:column: ...`. */
 export function readYamlSettings(text: string, name: string): FromFile {
   const reader = new SettingsReader(name);
@@ -50,7 +52,13 @@ export function readYamlSettings(text: string, name: string): FromFile {
     if (root) reader.root(root);
   } catch (cause) {
     if (!(cause instanceof YamlError)) throw cause;
-    reader.fault(cause.at, cause.message);
+    // The parser's messages can quote the source.
+    const line = text.split("\n")[cause.at.line - 1] ?? "";
+    const secret = secretKeys.find((key) => line.includes(`${key.split(".").at(-1)}:`));
+    reader.fault(
+      cause.at,
+      secret === undefined ? cause.message : `${secret}: invalid YAML; put the value in quotes`,
+    );
   }
   return reader.result();
 }
@@ -89,7 +97,7 @@ class SettingsReader {
 
   root(root: YamlNode): void {
     if (root.kind === "map") for (const pair of oldFirst(root.pairs)) this.#pair(pair, "");
-    else if (!isNothing(root)) this.fault(root.at, `expected keys with values, found ${found(root)}`);
+    else if (!isNothing(root)) this.fault(root.at, `expected keys with values, found ${found(root, true)}`);
   }
 
   #place(at: Position): string {
@@ -111,12 +119,16 @@ class SettingsReader {
   #section(key: string, { value }: YamlPair): void {
     if (value.kind === "map") for (const pair of value.pairs) this.#pair(pair, key);
     else if (!isNothing(value)) {
-      this.fault(value.at, `${key}: expected a section with keys of its own, found ${found(value)}`);
+      const isSecret = secretKeys.some((secret) => secret.startsWith(`${key}.`));
+      this.fault(
+        value.at,
+        `${key}: expected a section with keys of its own, found ${found(value, isSecret)}`,
+      );
     }
   }
 
   #setting(field: FieldName, key: string, { at, value }: YamlPair, replacement?: Replacement): void {
-    const { flag, kind: kindOfToday } = options[field];
+    const { flag, kind: kindOfToday, secret } = options[field];
     const kind = replacement?.kind ?? kindOfToday;
     this.#given.push(flag);
     this.#places[field] = `${this.#place(value.at)}: ${key}`;
@@ -129,7 +141,9 @@ class SettingsReader {
       this.#values.set(field, finishValue(kindOfToday, this.#plain.get(field)));
     } catch (cause) {
       const why =
-        cause instanceof Mismatch ? `${expectation(kind)}, found ${found(cause.node)}` : reason(cause);
+        cause instanceof Mismatch
+          ? `${expectation(kind)}, found ${found(cause.node, secret)}`
+          : reason(cause);
       this.fault(value.at, `${key}: ${why}${hintFor(field, value)}`);
     }
   }
@@ -215,9 +229,12 @@ const isEmptyText = (node: YamlNode): boolean => node.kind === "scalar" && node.
 const emptyIsDefault = ({ type }: Kind): boolean =>
   type === "urls" || type === "origins" || type === "set" || type === "choice" || type === "gates";
 
-function found(node: YamlNode): string {
+/** Describes a value for an error message; a secret one only by its type. */
+function found(node: YamlNode, isSecret: boolean): string {
   if (node.kind !== "scalar") return `a ${node.kind}`;
   const scalar = scalarValue(node);
+  if (isSecret && scalar.type === "text") return "a text";
+  if (isSecret && (scalar.type === "integer" || scalar.type === "float")) return "a number";
   switch (scalar.type) {
     case "nothing":
       return "nothing";
@@ -236,7 +253,8 @@ function hintFor(field: FieldName, node: YamlNode): string {
   if (field === "initialClusterState" && node.text === "standby") return `; ${standby}`;
   const { type } = options[field].kind;
   const unquoted = type === "text" && node.plain && scalarValue(node).type !== "text";
-  return unquoted ? `; put it in quotes: '${node.text}'` : "";
+  if (!unquoted) return "";
+  return options[field].secret ? "; put it in quotes" : `; put it in quotes: '${node.text}'`;
 }
 
 const reason = (cause: unknown): string => (cause instanceof Error ? cause.message : String(cause));

@@ -38,8 +38,9 @@ export class CtlCall {
     const { applyContext } = await import("./context-file.ts");
     await applyContext(flags, this.#inherited, io);
     if (flags.bool("debug")) {
-      for (const { name } of this.#inherited.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
-        if (name !== "context") io.err(`${variableOf(name)}=${flags.text(name)}\n`);
+      for (const { name, isSecret } of this.#inherited.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
+        const value = isSecret && flags.text(name) !== "" ? "..." : flags.text(name);
+        if (name !== "context") io.err(`${variableOf(name)}=${value}\n`);
       }
     }
   }

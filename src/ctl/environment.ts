@@ -54,6 +54,8 @@ export async function applyEnvironment(
       );
       throw new QuietExit(1);
     }
-    logger.warn("unrecognized environment variable", { "environment-variable": `${name}=${value}` });
+    // etcdctl prints the value. That of a misspelled ETCDCTL_USER or ETCDCTL_PASSWORD is a credential.
+    const shown = /USER|PASS|TOKEN|SECRET/.test(name) ? "..." : value;
+    logger.warn("unrecognized environment variable", { "environment-variable": `${name}=${shown}` });
   }
 }

@@ -55,11 +55,17 @@ const flags: readonly Flag[] = [
     "max-request-bytes",
     "client-side request send limit in bytes (if 0, it defaults to 2.0 MiB (2 * 1024 * 1024).)",
   ),
-  text(
-    "password",
-    "password for authentication (if this option is used, --user option shouldn't include password)",
-  ),
-  text("user", "username[:password] for authentication (prompt if password is not supplied)"),
+  {
+    ...text(
+      "password",
+      "password for authentication (if this option is used, --user option shouldn't include password)",
+    ),
+    isSecret: true,
+  },
+  {
+    ...text("user", "username[:password] for authentication (prompt if password is not supplied)"),
+    isSecret: true,
+  },
   {
     name: "write-out",
     short: "w",

@@ -1,7 +1,7 @@
 /** What the runtime knows of where its time and memory go. Loaded only when somebody asks. */
 import { Session } from "node:inspector";
-import { Readable } from "node:stream";
 import { getHeapSnapshot } from "node:v8";
+import { redactHeapSnapshot } from "./redact-heap-snapshot.ts";
 
 /** A sample is taken this often. */
 const samplingMicros = 1_000;
@@ -35,9 +35,16 @@ export async function cpuProfile(durationMs: number, signal: AbortSignal): Promi
   }
 }
 
-/** All objects in memory, as a `.heapsnapshot`. The whole process stands still while it is taken. */
+/** All objects in memory as a `.heapsnapshot`, without the contents of strings. The process pauses while it is taken. */
 export function heapSnapshot(): ReadableStream<Uint8Array> {
-  return Readable.toWeb(getHeapSnapshot()) as ReadableStream<Uint8Array>;
+  return new ReadableStream({
+    async start(controller) {
+      const chunks: Buffer[] = [];
+      for await (const chunk of getHeapSnapshot()) chunks.push(Buffer.from(chunk));
+      for (const chunk of redactHeapSnapshot(Buffer.concat(chunks.splice(0)))) controller.enqueue(chunk);
+      controller.close();
+    },
+  });
 }
 
 function post(session: Session, method: string, parameters: object = {}): Promise<unknown> {

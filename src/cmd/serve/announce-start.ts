@@ -1,6 +1,7 @@
 /** What a member is about to run with, as one line of the log: the first thing that anybody who helps asks for. */
 import type { Config } from "../../config/config.ts";
 import { changedGates } from "../../config/feature-gates.ts";
+import { redactValue } from "../../config/redact.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -105,7 +106,7 @@ const discoveryFields = (config: Config) => ({
   "discovery-cert": config.discoveryCert,
   "discovery-key": config.discoveryKey,
   "discovery-cacert": config.discoveryCacert,
-  "discovery-user": config.discoveryUser.replace(/:.*/s, ":..."),
+  "discovery-user": redactValue("discovery-user", config.discoveryUser),
 });
 
 function retentionText({ autoCompaction }: Config): string {

@@ -1,10 +1,12 @@
 /** What /debug/ shows of this process. */
+import { redactArgs } from "../../config/redact.ts";
 import type { Profiles } from "../../http/debug/pprof.ts";
 import type { Variables } from "../../http/debug/vars.ts";
 import { formatId } from "../../membership/member.ts";
 import { processStats } from "../../runtime/process-stats.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
-import { commandLine } from "../command-line.ts";
+
+const commandLine = (): string[] => [process.argv0, ...redactArgs(process.argv.slice(2))];
 
 export function variablesOf(server: EtcdServer): Variables {
   return {

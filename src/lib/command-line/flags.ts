@@ -16,6 +16,8 @@ interface FlagBase {
   readonly isHidden?: boolean;
   /** The command is refused without the flag. */
   readonly isRequired?: boolean;
+  /** The value is a credential, and diagnostic output omits it. */
+  readonly isSecret?: boolean;
   /** What a shell offers for its value. */
   readonly choices?: readonly string[];
 }

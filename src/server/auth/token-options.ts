@@ -28,17 +28,20 @@ export function parseTokenOptions(text: string, logger: Logger): TokenOptions {
   for (const option of rest) {
     const [name, value, ...more] = option.split("=");
     if (name === undefined || value === undefined || more.length > 0) {
-      logger.error("invalid token option", { option: text });
+      logger.error("invalid token option", { option: redactedOptions(kind) });
       throw new TokenOptionsError(tokenFaults.invalidOptions);
     }
     if (settings.has(name)) {
-      logger.error("invalid token option", { option: text, "duplicate-parameter": name });
+      logger.error("invalid token option", { option: redactedOptions(kind), "duplicate-parameter": name });
       throw new TokenOptionsError(tokenFaults.invalidOptions);
     }
     settings.set(name, value);
   }
   return { kind, settings };
 }
+
+/** `--auth-token` is a secret option: a malformed one may hold key material instead of a path. */
+const redactedOptions = (kind: string): string => `${kind},...`;
 
 const known = new Set(["sign-method", "pub-key", "priv-key", "ttl"]);
 

@@ -9,10 +9,10 @@ import { runUtl } from "../../../src/utl/main.ts";
 import { startFromSource } from "../../support/source-server.ts";
 
 it("history names the authors of the current timeline after a restore", { timeout: 120_000 }, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "etclite-audit-restore-"));
-  const log = join(folder, "audit.log");
-  const snapshot = join(folder, "snapshot.db");
-  const options = { folder, flags: [`--audit-log=${log}`] };
+  const dir = mkdtempSync(join(tmpdir(), "etclite-audit-restore-"));
+  const log = join(dir, "audit.log");
+  const snapshot = join(dir, "snapshot.db");
+  const options = { folder: dir, flags: [`--audit-log=${log}`] };
   let server = await startFromSource(options);
   const run = (...args: string[]) => ctl([...args, "--endpoints", server.url]);
   /** The method tells the authors apart. */
@@ -50,6 +50,6 @@ it("history names the authors of the current timeline after a restore", { timeou
     }
   } finally {
     await server.kill();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   }
 });
