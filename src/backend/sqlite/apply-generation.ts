@@ -12,6 +12,7 @@ import type { GenerationReader } from "./generation-buffer.ts";
 import { defaultKeysMax, ImportWriter, type Link } from "./import-writer.ts";
 import type { KeyCollector } from "./known-keys.ts";
 import { type CurRow, isMilestone } from "./schema.ts";
+import type { SealWriter } from "./seal.ts";
 import type { State } from "./state.ts";
 import { keyName, verifyCur } from "./verify-row.ts";
 
@@ -31,10 +32,18 @@ export class GenerationWriter {
   readonly #insertLeased: SqliteStatement;
   readonly #deleteLeased: SqliteStatement;
   readonly #insertMilestone: SqliteStatement;
+  readonly #seal: SealWriter;
+  readonly #findMeta: SqliteStatement<{ row_check: number }>;
   readonly #putMeta: SqliteStatement;
   readonly #deleteMeta: SqliteStatement;
 
-  constructor(db: SqliteDatabase, file: string, keys: KeyCollector, importKeysMax = defaultKeysMax) {
+  constructor(
+    db: SqliteDatabase,
+    file: string,
+    keys: KeyCollector,
+    seal: SealWriter,
+    importKeysMax = defaultKeysMax,
+  ) {
     this.#keys = keys;
     this.#importKeysMax = importKeysMax;
     this.#db = db;
@@ -50,6 +59,8 @@ export class GenerationWriter {
     this.#insertLeased = db.prepare("INSERT INTO leased VALUES (?, ?, ?)");
     this.#deleteLeased = db.prepare("DELETE FROM leased WHERE lease = +? AND key = +?");
     this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?)");
+    this.#seal = seal;
+    this.#findMeta = db.prepare("SELECT row_check FROM meta WHERE bucket = +? AND key = +?");
     this.#putMeta = db.prepare(`INSERT INTO meta VALUES (?, ?, ?, ?)
       ON CONFLICT DO UPDATE SET value = excluded.value, row_check = excluded.row_check`);
     this.#deleteMeta = db.prepare("DELETE FROM meta WHERE bucket = +? AND key = +?");
@@ -71,8 +82,10 @@ export class GenerationWriter {
     if (this.#import === undefined) this.#applyRows(generation, state.next_seq);
     else this.#importRows(this.#import, generation, state.next_seq, rest);
     for (const { bucket, key, value } of generation.changes()) {
+      const check = value === undefined ? 0 : metaCheck(bucket, key, value);
+      this.#seal.replaceMeta(this.#findMeta.get(bucket, key)?.row_check ?? 0, check);
       if (value === undefined) this.#deleteMeta.run(bucket, key);
-      else this.#putMeta.run(bucket, key, value, metaCheck(bucket, key, value));
+      else this.#putMeta.run(bucket, key, value, check);
     }
     return {
       ...state,

@@ -3,7 +3,7 @@
  * same story. For a store that is not open elsewhere, and for tests. Reads everything; changes nothing.
  */
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import {
   type SqliteDatabase,
@@ -12,8 +12,9 @@ import {
   sqliteDriver,
 } from "../../runtime/sqlite.ts";
 import type { BinaryKey } from "../backend.ts";
+import { BackendCorruptError } from "../errors.ts";
 import { curRow, headCheck, leasedCheck, metaCheck, valueCheck } from "./checks.ts";
-import { openReader, verify } from "./connection.ts";
+import { openReader, pragmaValue, refuseWithoutRoom, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
 import { headerProblems } from "./header.ts";
 import {
@@ -25,6 +26,7 @@ import {
   type LogRow,
   type MetaRow,
 } from "./schema.ts";
+import { isCopy, sealBucket, sealProblems } from "./seal.ts";
 import { readState, type State } from "./state.ts";
 import { keyName } from "./verify-row.ts";
 
@@ -76,6 +78,33 @@ export async function checkStore(
   return { problems, versions, keys, state, meta };
 }
 
+/**
+ * Runs `checkStore` on a database that was not closed and has been copied since. A copy made after a crash, or from a file
+ * system snapshot, passes. Call it before the database is opened for writing: that would merge the two files.
+ * @throws BackendCorruptError if the files are inconsistent.
+ */
+export async function verifyIfCopied(file: string, driver: SqliteDriverName | undefined): Promise<void> {
+  if (!existsSync(file) || !existsSync(`${file}-wal`)) return;
+  refuseWithoutRoom(file);
+  let db: SqliteDatabase | undefined;
+  try {
+    db = openReader(await sqliteDriver(driver), file, cacheBytes);
+    if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file)) return;
+  } catch (error) {
+    // The writer reports I/O errors.
+    if (!(toBackendError(error, file) instanceof BackendCorruptError)) return;
+  } finally {
+    db?.close();
+  }
+  const [problem] = (await checkStore(dirname(file), driver)).problems;
+  if (problem === undefined) return;
+  throw new BackendCorruptError(
+    file,
+    problem,
+    "the database is corrupt or was copied while the server was running; restore from a snapshot or backup",
+  );
+}
+
 class StoreCheck {
   readonly #db: SqliteDatabase;
   readonly #file: string;
@@ -89,6 +118,8 @@ class StoreCheck {
   keys = 0;
   /** Rows of the log that another row names as the one before it. */
   #linked = 0;
+  /** Sum, modulo 2^32, of the seqs in `log` less those that `cur` or a link refers to. Each row has exactly one reference. */
+  #unreferenced = 0;
   #milestones = 0;
   /** Keys attached to a lease. */
   #leased = 0;
@@ -119,7 +150,11 @@ class StoreCheck {
     if (this.versions !== this.keys + this.#linked) {
       const extra = this.versions - this.keys - this.#linked;
       this.#wrong(`log: ${Math.abs(extra)} rows ${extra > 0 ? "belong to no key" : "are linked twice"}`);
+    } else if (this.#unreferenced !== 0 && this.#problems.length === 0) {
+      this.#wrong("cur: a key points to a superseded version");
     }
+    if (this.#problems.length > 0) return;
+    for (const problem of sealProblems(this.#db, this.#file, state)) this.#wrong(problem);
   }
 
   #wrong(problem: string): void {
@@ -150,6 +185,7 @@ class StoreCheck {
       .get(state.compact_revision)?.seq;
     for (const row of this.#db.prepare<LogRow>("SELECT * FROM log ORDER BY seq").iterate()) {
       if (++this.versions % rowsPerReport === 0) this.#onProgress("versions", row.seq, state.next_seq);
+      this.#unreferenced = (this.#unreferenced + row.seq) >>> 0;
       this.#checkLogRow(row, state, before);
       this.#checkLink(row, state, firstKept ?? state.next_seq);
       before = row;
@@ -199,6 +235,7 @@ class StoreCheck {
       return;
     }
     this.#linked++;
+    this.#unreferenced = (this.#unreferenced - row.prev) >>> 0;
     if (wasVisited) this.#wrong(`log row ${row.prev}: a superseded version that compaction left behind`);
     if (Buffer.compare(previous.key, row.key) !== 0) this.#wrong(`${name}: linked to another key's version`);
     if (previous.chain !== row.chain - 1) this.#wrong(`${name}: its place in the chain does not follow`);
@@ -210,6 +247,7 @@ class StoreCheck {
       if (++this.keys % rowsPerReport === 0) this.#onProgress("keys", this.keys, this.versions);
       const name = `cur ${keyName(row.key)}`;
       if (headCheck(row, curRow, row.key) !== row.head_check) this.#wrong(`${name}: fails its checksum`);
+      this.#unreferenced = (this.#unreferenced - row.seq) >>> 0;
       if (row.lease !== null) this.#leased++;
       if (row.seq >= state.next_seq) this.#wrong(`${name}: points beyond the log`);
       const version = this.#logHead.get(row.seq);
@@ -242,6 +280,7 @@ class StoreCheck {
         this.#wrong(`meta ${row.bucket} ${keyName(row.key)}: fails its checksum`);
         continue;
       }
+      if (row.bucket === sealBucket) continue;
       const bucket = this.meta.get(row.bucket) ?? new Map<BinaryKey, Uint8Array>();
       this.meta.set(row.bucket, bucket.set(toBinaryKey(row.key), row.value));
     }

@@ -72,7 +72,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
 /** SQLite maps the -shm file into memory. Where the disk has no room for it, the process is killed at the first touch. */
 const sharedBytesMin = 128 * 1024;
 
-function refuseWithoutRoom(file: string): void {
+export function refuseWithoutRoom(file: string): void {
   const isThere = (statSync(`${file}-shm`, { throwIfNoEntry: false })?.size ?? 0) > 0;
   const left = isThere ? undefined : availableBytes(file);
   if (left !== undefined && left < sharedBytesMin) {

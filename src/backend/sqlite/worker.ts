@@ -3,6 +3,7 @@ import { parentPort, workerData } from "node:worker_threads";
 import { collectNow } from "../../runtime/garbage.ts";
 import { sqliteDriver } from "../../runtime/sqlite.ts";
 import { answer, standingOf } from "./answer.ts";
+import { verifyIfCopied } from "./check.ts";
 import { toBackendError, toFailure } from "./failures.ts";
 import type { Reply, Request, WorkerStart } from "./protocol.ts";
 import { SqliteWriter } from "./writer.ts";
@@ -82,8 +83,9 @@ function atLeisure(action: () => void): void {
 port.on("message", handle);
 
 sqliteDriver(start.driver).then(
-  (driver) => {
+  async (driver) => {
     try {
+      await verifyIfCopied(start.file, start.driver);
       writer = new SqliteWriter(driver, start.file, start.options);
     } catch (error) {
       send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });

@@ -18,6 +18,7 @@ import { Filling } from "./filling.ts";
 import { GenerationReader } from "./generation-buffer.ts";
 import { KeyCollector } from "./known-keys.ts";
 import { LogToucher, type Touched } from "./read-ahead.ts";
+import { SealWriter } from "./seal.ts";
 import { prepareStateUpdate, readState, type State, values } from "./state.ts";
 
 export interface WriterOptions extends ConnectionOptions {
@@ -43,6 +44,7 @@ export class SqliteWriter {
   readonly #options: WriterOptions;
   readonly #db: SqliteDatabase;
   readonly #generations: GenerationWriter;
+  readonly #seal: SealWriter;
   readonly #compactor: Compactor;
   readonly #keys: KeyCollector;
   readonly #toucher: LogToucher;
@@ -71,7 +73,8 @@ export class SqliteWriter {
       this.#state = readState(db, file);
       this.#durable = this.#state;
       this.#keys = new KeyCollector(db, file);
-      this.#generations = new GenerationWriter(db, file, this.#keys, options.importKeysMax);
+      this.#seal = new SealWriter(db, file, this.#state);
+      this.#generations = new GenerationWriter(db, file, this.#keys, this.#seal, options.importKeysMax);
       this.#compactor = new Compactor(db, file);
       this.#toucher = new LogToucher(db);
       this.#updateState = prepareStateUpdate(db);
@@ -118,6 +121,7 @@ export class SqliteWriter {
     this.#transaction(() => {
       const { state, ...progress } = this.#compactor.slice(this.#state, request);
       result = progress;
+      this.#seal.removeRows(progress.removed);
       return state;
     });
     return result;
@@ -147,6 +151,8 @@ export class SqliteWriter {
     let pages = 16;
     while (performance.now() - start < budgetMs) {
       if (this.#freePages() === 0) return true;
+      // The -wal file starts with a seal, which names the database file that it applies to.
+      if (this.#walBytes() === 0) this.#transaction(() => this.#state);
       const before = performance.now();
       this.#movePages(pages);
       if (performance.now() - before < budgetMs / 4) pages *= 2;
@@ -163,6 +169,7 @@ export class SqliteWriter {
   checkpoint(): void {
     if (this.#broken || this.#walBytes() === 0 || !mayBringHome(this.#db, this.file)) return;
     this.#guard(() => {
+      this.#announceCheckpoint();
       try {
         const [row] = this.#checkpoint.all();
         // Busy only if a reader of another process holds it up; the next checkpoint will do it.
@@ -220,6 +227,15 @@ export class SqliteWriter {
     this.#broken ??= toBackendError(error, this.file);
   }
 
+  /** Without this, the start after a crash during the checkpoint would take the modified file for a copy and check all of it. */
+  #announceCheckpoint(): void {
+    try {
+      this.#seal.write(this.#state, { beforeCheckpoint: true });
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+    }
+  }
+
   /** The store is whole: from now on it is like any other. */
   #endFilling(): void {
     const filling = this.#filling;
@@ -261,7 +277,9 @@ export class SqliteWriter {
       this.#begin.run();
       const next = change();
       this.#updateState.run(...values(next));
+      this.#seal.write(next);
       this.#commit.run();
+      this.#seal.commit();
       this.#state = next;
     } catch (error) {
       this.#rollBack();
@@ -283,6 +301,7 @@ export class SqliteWriter {
   }
 
   #rollBack(): void {
+    this.#seal.rollBack();
     try {
       this.#db.exec("ROLLBACK");
     } catch {

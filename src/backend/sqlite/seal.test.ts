@@ -1,0 +1,80 @@
+/** Database files that were copied at different times are rejected; consistent copies are not. */
+import assert from "node:assert/strict";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, it } from "node:test";
+import { sqliteDriver } from "../../runtime/sqlite.ts";
+import type { Backend } from "../backend.ts";
+import { HistoryMaker } from "../testing/history-maker.ts";
+import { checkStore } from "./check.ts";
+import { openReader } from "./connection.ts";
+import { isCopy } from "./seal.ts";
+import { openSqliteBackend } from "./sqlite-backend.ts";
+
+const root = mkdtempSync(join(tmpdir(), "etclite-seal-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+const timeout = 60_000;
+const rejected = /copied while the server was running/;
+
+const keyOf = (n: number): string => `key/${String(n).padStart(4, "0")}`;
+const open = (dir: string) => openSqliteBackend({ dir, sync: false });
+
+type Change = (history: HistoryMaker, backend: Backend) => Promise<void>;
+
+/** Returns an open database with a transaction in its -wal file, and its file as it was before `change` was checkpointed. */
+async function changed(name: string, change: Change) {
+  const dir = join(root, name);
+  const history = new HistoryMaker();
+  for (let n = 0; n < 400; n++) history.put(keyOf(n), "old").meta("authUsers", keyOf(n), "old".repeat(20));
+  let backend = await open(dir);
+  await backend.write(history.generation());
+  await backend.close();
+  const staleFile = readFileSync(join(dir, "store.db"));
+  backend = await open(dir);
+  await change(history, backend);
+  await backend.close();
+  backend = await open(dir);
+  await backend.write(history.put(keyOf(399), "latest").generation());
+  return { dir, backend, staleFile };
+}
+
+const changes: Record<string, Change> = {
+  "an overwritten key": (history, backend) => backend.write(history.put(keyOf(7), "new").generation()),
+  "a changed user": (history, backend) =>
+    backend.write(history.meta("authUsers", keyOf(7), "new".repeat(20)).generation()),
+  "a deleted and compacted key": async (history, backend) => {
+    history.delete(keyOf(7)).put(keyOf(398), "new");
+    const generation = history.compactTo(history.revision).generation();
+    await backend.write(generation);
+    await backend.compact(generation.revision);
+  },
+};
+
+for (const [name, change] of Object.entries(changes)) {
+  it(`rejects a copy whose database file lacks ${name}`, { timeout }, async () => {
+    const { dir, backend, staleFile } = await changed(name, change);
+    const [intact, mixed] = [`${dir} intact`, `${dir} mixed`];
+    for (const copy of [intact, mixed]) cpSync(dir, copy, { recursive: true });
+    await backend.close();
+    await (await open(intact)).close();
+    writeFileSync(join(mixed, "store.db"), staleFile);
+    await assert.rejects(open(mixed), rejected);
+    // The first attempt must not have merged the files.
+    await assert.rejects(open(mixed), rejected);
+    assert.notDeepEqual((await checkStore(mixed)).problems, []);
+  });
+}
+
+it("recognizes the original files, and rejects them once overwritten in place", { timeout }, async () => {
+  const { dir, backend, staleFile } = await changed("in place", changes["an overwritten key"]!);
+  const file = join(dir, "store.db");
+  const db = openReader(await sqliteDriver(), file, 1024 * 1024);
+  assert.equal(isCopy(db, file), false);
+  db.close();
+  const wal = readFileSync(`${file}-wal`);
+  await backend.close();
+  writeFileSync(file, staleFile);
+  writeFileSync(`${file}-wal`, wal);
+  await assert.rejects(open(dir), rejected);
+});

@@ -1,0 +1,128 @@
+/**
+ * The seal: a row of `meta`, rewritten in every transaction, that detects a database assembled from different points in time.
+ *
+ * SQLite cannot tell whether a -wal file belongs to the database file beside it. If the files are copied while a checkpoint
+ * runs, or with a checkpoint between them, the copy mixes old and new pages, and every row still passes its checksum.
+ * The seal records which file it was written to, so that a copy is recognized without reading it (`isCopy`), and totals that
+ * `checkStore` compares with the tables.
+ */
+import { statSync } from "node:fs";
+import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
+import { metaCheck, stateCheck } from "./checks.ts";
+import type { MetaRow } from "./schema.ts";
+import type { State } from "./state.ts";
+
+/** Not one of etcd's buckets: it is never hashed, exported or sent to peers. */
+export const sealBucket = "sqlite";
+const sealKey = new TextEncoder().encode("seal");
+
+interface Totals {
+  /** Sum of the checksums of all other rows of `meta`, modulo 2^32. */
+  metaSum: number;
+  /** Rows of `log` that compaction has removed. */
+  removedRows: number;
+}
+
+interface Seal extends Totals {
+  /** Checksum of the `state` row of the same transaction. */
+  readonly state: number;
+  /** Inode number and creation time of the database file. */
+  readonly fileId: string;
+  /** Modification time of the database file. Absent if a checkpoint, which changes it, follows. */
+  readonly mtimeNs?: string;
+}
+
+export class SealWriter {
+  readonly #file: string;
+  readonly #put: SqliteStatement;
+  #committed: Totals;
+  #pending: Totals;
+
+  constructor(db: SqliteDatabase, file: string, state: State) {
+    this.#file = file;
+    this.#put = db.prepare("INSERT OR REPLACE INTO meta VALUES (?, ?, ?, ?)");
+    const seal = readSeal(db);
+    // Earlier versions write the database without updating the seal.
+    const { metaSum, removedRows } = seal?.state === stateCheck(state) ? seal : countTotals(db, state);
+    this.#committed = { metaSum, removedRows };
+    this.#pending = { ...this.#committed };
+  }
+
+  /** Records a change to a row of `meta` by its checksums; 0 stands for no row. */
+  replaceMeta(oldCheck: number, newCheck: number): void {
+    this.#pending.metaSum = (this.#pending.metaSum - oldCheck + newCheck) >>> 0;
+  }
+
+  removeRows(count: number): void {
+    this.#pending.removedRows += count;
+  }
+
+  /** Writes the seal in the open transaction. The caller then calls `commit` or `rollBack`. */
+  write(state: State, { beforeCheckpoint = false } = {}): void {
+    const { fileId, mtimeNs } = identify(this.#file);
+    const seal: Seal = {
+      ...this.#pending,
+      state: stateCheck(state),
+      fileId,
+      ...(!beforeCheckpoint && { mtimeNs }),
+    };
+    const value = new TextEncoder().encode(JSON.stringify(seal));
+    this.#put.run(sealBucket, sealKey, value, metaCheck(sealBucket, sealKey, value));
+  }
+
+  commit(): void {
+    this.#committed = { ...this.#pending };
+  }
+
+  rollBack(): void {
+    this.#pending = { ...this.#committed };
+  }
+}
+
+/** Whether the database file may differ from the one that the last transaction was written against. */
+export function isCopy(db: SqliteDatabase, file: string): boolean {
+  const seal = readSeal(db);
+  const { fileId, mtimeNs } = identify(file);
+  if (seal?.fileId !== fileId) return true;
+  // Overwritten in place. Without frames in the -wal file, the seal predates the checkpoint at the last start.
+  const hasFrames = (statSync(`${file}-wal`, { throwIfNoEntry: false })?.size ?? 0) > 0;
+  return hasFrames && seal.mtimeNs !== undefined && seal.mtimeNs !== mtimeNs;
+}
+
+/** Compares the seal with the tables. Scans `log` and `meta`. */
+export function sealProblems(db: SqliteDatabase, file: string, state: State): string[] {
+  const seal = readSeal(db);
+  if (seal === undefined) return [];
+  if (seal.state !== stateCheck(state)) {
+    // In the original file, an earlier version has written after a rollback.
+    return seal.fileId === identify(file).fileId ? [] : ["state and meta are from different transactions"];
+  }
+  const { metaSum, removedRows } = countTotals(db, state);
+  const problems: string[] = [];
+  if (metaSum !== seal.metaSum) problems.push("meta: its rows are not those of the last transaction");
+  if (removedRows !== seal.removedRows) {
+    problems.push(`log: ${removedRows} rows are absent, but compaction has removed ${seal.removedRows}`);
+  }
+  return problems;
+}
+
+/** Returns undefined if the row is missing or fails its checksum. */
+function readSeal(db: SqliteDatabase): Seal | undefined {
+  const select = "SELECT value, row_check FROM meta WHERE bucket = +? AND key = +?";
+  const row = db.prepare<Omit<MetaRow, "key">>(select).get(sealBucket, sealKey);
+  if (!row || metaCheck(sealBucket, sealKey, row.value) !== row.row_check) return undefined;
+  return JSON.parse(new TextDecoder().decode(row.value)) as Seal;
+}
+
+function countTotals(db: SqliteDatabase, state: State): Totals {
+  const select = `SELECT (SELECT count(*) FROM log) AS count,
+    (SELECT coalesce(sum(row_check), 0) & 4294967295 FROM meta WHERE bucket != +?) AS sum`;
+  const { count, sum } = db.prepare<{ count: number; sum: number }>(select).get(sealBucket)!;
+  return { metaSum: sum, removedRows: state.next_seq - 1 - count };
+}
+
+function identify(file: string): { fileId: string; mtimeNs: string } {
+  const { ino, birthtimeNs, mtimeNs } = statSync(file, { bigint: true });
+  // File systems reuse inode numbers. An unstable creation time only causes an unnecessary check.
+  return { fileId: `${ino}:${birthtimeNs}`, mtimeNs: String(mtimeNs) };
+}
