@@ -1,6 +1,6 @@
 /**
  * `npm run suite -- deb`: installs the Debian package of a release in a fresh Debian, starts the server as its unit would,
- * installs it again over itself, removes and purges it.
+ * reinstalls it, executes the disaster recovery runbook, and removes and purges the package.
  */
 import assert from "node:assert/strict";
 import { copyFileSync, existsSync, lstatSync, readFileSync, writeFileSync } from "node:fs";
@@ -9,6 +9,7 @@ import { Debian } from "../../support/debian.ts";
 import { freePort } from "../../support/ports.ts";
 import { beginReleaseSuite, processor } from "../../support/release-suite.ts";
 import { eventually, Report } from "../../support/report.ts";
+import { checkRunbook } from "./runbook.ts";
 
 const { file, folder } = beginReleaseSuite("deb", {
   endings: [`_${processor}.deb`],
@@ -70,6 +71,7 @@ await report.check("a newer package keeps settings and data", async () => {
     assert.equal(await debian.must(["etcdctl", endpoint, "get", "a"]), "a\n1\n");
   });
 });
+await checkRunbook(debian, report, `127.0.0.1:${clientPort}`);
 await report.check("goes when it is removed, but for settings and data", async () => {
   await debian.must(["dpkg", "--remove", "etclite"]);
   assert.ok(!existsSync(inside("usr/bin/etclite")));
