@@ -14,7 +14,7 @@ import {
 import type { BinaryKey } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { curRow, headCheck, leasedCheck, metaCheck, valueCheck } from "./checks.ts";
-import { openReader, pragmaValue, refuseWithoutRoom, verify } from "./connection.ts";
+import { openReader, pragmaValue, requireDiskSpace, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
 import { headerProblems } from "./header.ts";
 import {
@@ -85,7 +85,7 @@ export async function checkStore(
  */
 export async function verifyIfCopied(file: string, driver: SqliteDriverName | undefined): Promise<void> {
   if (!existsSync(file) || !existsSync(`${file}-wal`)) return;
-  refuseWithoutRoom(file);
+  requireDiskSpace(file);
   let db: SqliteDatabase | undefined;
   try {
     db = openReader(await sqliteDriver(driver), file, cacheBytes);

@@ -36,7 +36,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
   }
   // SQLite gives the files beside it the rights of the database file. It is not open yet, so closing it is harmless.
   if (isNew) closeSync(openSync(file, "a", 0o600));
-  refuseWithoutRoom(file);
+  requireDiskSpace(file);
   const db = driver.open(file, { readOnly: false });
   try {
     const pragma = (text: string) => pragmaValue(db, text);
@@ -72,7 +72,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
 /** SQLite maps the -shm file into memory. Where the disk has no room for it, the process is killed at the first touch. */
 const sharedBytesMin = 128 * 1024;
 
-export function refuseWithoutRoom(file: string): void {
+export function requireDiskSpace(file: string): void {
   const isThere = (statSync(`${file}-shm`, { throwIfNoEntry: false })?.size ?? 0) > 0;
   const left = isThere ? undefined : availableBytes(file);
   if (left !== undefined && left < sharedBytesMin) {

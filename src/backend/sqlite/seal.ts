@@ -1,7 +1,7 @@
 /**
  * The seal: a row of `meta`, rewritten in every transaction, that detects a database assembled from different points in time.
  *
- * SQLite cannot tell whether a -wal file belongs to the database file beside it. If the files are copied while a checkpoint
+ * SQLite does not verify that a -wal file belongs to the database file beside it. If the files are copied while a checkpoint
  * runs, or with a checkpoint between them, the copy mixes old and new pages, and every row still passes its checksum.
  * The seal records which file it was written to, so that a copy is recognized without reading it (`isCopy`), and totals that
  * `checkStore` compares with the tables.
