@@ -36,6 +36,9 @@ export async function* listPages(
     if (Contents.some(({ Key, Size }) => !Key || Size === undefined)) {
       throw incomplete("has an object without a key or size");
     }
+    if ((page.KeyCount ?? 0) > Contents.length + CommonPrefixes.length) {
+      throw incomplete("has fewer entries than its KeyCount");
+    }
     const firstKey = Contents[0]?.Key ?? CommonPrefixes[0]?.Prefix;
     if (firstKey !== undefined) {
       if (firstKeys.has(firstKey)) throw incomplete("repeats an earlier page");

@@ -39,6 +39,8 @@ export class S3Target implements BackupTarget {
   readonly #bucket: string;
   readonly #prefix: string;
   readonly #features: ServerFeatures = { conditionalWrites: true };
+  /** When each multipart upload was first listed (ms since 1970), for servers such as SeaweedFS that omit its creation time. */
+  #firstListedMs = new Map<string | undefined, number>();
 
   constructor({ client, secrets, bucket, prefix, place }: S3TargetOptions) {
     this.place = place;
@@ -140,6 +142,7 @@ export class S3Target implements BackupTarget {
   async removeUnfinished(olderThanMs: number): Promise<void> {
     const Bucket = this.#bucket;
     const visited = new Set<string>();
+    const firstListedMs = new Map<string | undefined, number>();
     let markers = {};
     while (!visited.has(JSON.stringify(markers))) {
       visited.add(JSON.stringify(markers));
@@ -147,7 +150,10 @@ export class S3Target implements BackupTarget {
       const page = await this.#tryTo("list multipart uploads", () => this.#client.send(command));
       for (const { Key = "", UploadId, Initiated } of page.Uploads ?? []) {
         const isOwn = Key.startsWith(this.#prefix) && parseName(Key.slice(this.#prefix.length)) !== undefined;
-        if (!isOwn || Initiated === undefined || Date.now() - Initiated.getTime() <= olderThanMs) continue;
+        if (!isOwn) continue;
+        const createdMs = Initiated?.getTime() ?? this.#firstListedMs.get(UploadId) ?? Date.now();
+        firstListedMs.set(UploadId, createdMs);
+        if (Date.now() - createdMs <= olderThanMs) continue;
         await this.#tryTo(`abort the multipart upload of ${Key}`, () =>
           this.#client
             .send(new AbortMultipartUploadCommand({ Bucket, Key, UploadId }))
@@ -157,7 +163,10 @@ export class S3Target implements BackupTarget {
             }),
         );
       }
-      if (!page.IsTruncated) return;
+      if (!page.IsTruncated) {
+        this.#firstListedMs = firstListedMs;
+        return;
+      }
       markers = { KeyMarker: page.NextKeyMarker, UploadIdMarker: page.NextUploadIdMarker };
     }
     throw this.#error("list multipart uploads", "the listing may be incomplete: the markers do not advance");

@@ -15,7 +15,7 @@ const idleTimeoutMs = 60_000;
 const pooling = { keepAlive: true, maxSockets: 50 };
 
 /**
- * Trusts the runtime's CAs, the system CA store (including `SSL_CERT_FILE` and `SSL_CERT_DIR`) and the PEM file at `bundlePath`.
+ * Trusts the runtime's CAs, the system CA store (or `SSL_CERT_FILE`) and the PEM file at `bundlePath`.
  * @throws Error if that file is unreadable or contains no certificate.
  */
 export async function loadTrustedCas(bundlePath: string | undefined): Promise<SecureContext> {
