@@ -124,6 +124,29 @@ export async function mavenJar(artifact: string, sha256: string): Promise<string
   return file;
 }
 
+/** Runs `fill` unless an earlier call has completed `folder`. */
+export async function prepareOnce(what: string, folder: string, fill: () => Promise<void>): Promise<void> {
+  const marker = join(folder, "ready");
+  if (existsSync(marker)) return;
+  console.error(`preparing ${what}`);
+  rmSync(folder, { recursive: true, force: true });
+  mkdirSync(toolsFolder, { recursive: true });
+  await fill();
+  mkdirSync(marker);
+}
+
+/** Returns the interpreter of a virtual environment with the packages that `source`/requirements.txt pins. */
+export async function pythonEnvironment(name: string, source: string): Promise<string> {
+  const folder = join(toolsFolder, `${name}-${hashOf(source)}`);
+  const python = join(folder, "bin", "python");
+  await prepareOnce(name, folder, async () => {
+    await mustExec("python3", ["-m", "venv", folder], { timeoutMs: 120_000 });
+    const install = ["-m", "pip", "install", "--quiet", "-r", join(source, "requirements.txt")];
+    await mustExec(python, install, { timeoutMs: 600_000 });
+  });
+  return python;
+}
+
 /** The folder with etcd, etcdctl and etcdutl in it. */
 export async function etcdFolder(): Promise<string> {
   const etcd = await tool("etcd");

@@ -2,128 +2,265 @@ import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, it } from "node:test";
 import { branchId, formatName } from "../names.ts";
 import { openTarget } from "../open-target.ts";
-import { type BackupTarget, BackupTargetError, readWhole } from "../target.ts";
-import { SmallS3 } from "../testing/small-s3.ts";
+import { type BackupTarget, BackupTargetError, NameTakenError, readWhole } from "../target.ts";
+import { setS3Variables } from "../testing/aws-environment.ts";
+import { errorResponse, type S3Fault, SmallS3 } from "../testing/small-s3.ts";
 import { targetSuite } from "../testing/target-suite.ts";
 
-const variables = {
-  AWS_ACCESS_KEY_ID: "testkey",
-  AWS_SECRET_ACCESS_KEY: "testsecret",
-  AWS_CONFIG_FILE: "/dev/null",
-  AWS_SHARED_CREDENTIALS_FILE: "/dev/null",
-};
+/** Two parts. */
+const multipartBytes = 8 * 1024 * 1024 + 1000;
+const pattern = Buffer.from(Array.from({ length: 251 }, (_, index) => index));
+const contentOf = (bytes: number): Buffer => Buffer.alloc(bytes, pattern);
+const create = (target: BackupTarget, name: string, bytes: number): Promise<void> =>
+  target.create(name, [contentOf(bytes)], bytes);
 
-describe("backups in S3", () => {
+async function assertContent(target: BackupTarget, name: string, bytes: number): Promise<void> {
+  assert.ok(contentOf(bytes).equals(await readWhole(target, name)), `${name} has other content`);
+}
+
+describe("S3 target", () => {
   const s3 = new SmallS3();
+  const environment = { ...process.env };
   let prefixes = 0;
   const fresh = (): Promise<BackupTarget> => openTarget(`s3://${s3.bucket}/prefix/${++prefixes}`);
-  const before_ = { ...process.env };
 
-  before(async () => {
-    await s3.start();
-    Object.assign(process.env, variables, { AWS_ENDPOINT_URL_S3: s3.url });
-  });
+  before(() => s3.start());
   beforeEach(() => {
     s3.fault = () => undefined;
+    s3.objects.clear();
+    setS3Variables({
+      AWS_ACCESS_KEY_ID: "testkey",
+      AWS_SECRET_ACCESS_KEY: "testsecret",
+      AWS_CONFIG_FILE: "/dev/null",
+      AWS_SHARED_CREDENTIALS_FILE: "/dev/null",
+      AWS_REGION: "us-east-1",
+      AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${s3.port}`,
+    });
   });
   after(async () => {
-    for (const name of [...Object.keys(variables), "AWS_ENDPOINT_URL_S3"]) {
-      if (before_[name] === undefined) delete process.env[name];
-      else process.env[name] = before_[name];
-    }
+    setS3Variables(environment);
     await s3.close();
   });
 
-  const largeBytes = 20_000_000;
-  targetSuite({ fresh, largeBytes });
+  targetSuite({ fresh, largeBytes: 20_000_000 });
 
-  it("leaves no parts behind", async () => {
+  it("aborts the multipart uploads that failed", () => {
     assert.ok(prefixes > 0);
     assert.equal(s3.multiparts.size, 0);
   });
 
-  it("removes the parts that killed processes have left", async () => {
+  it("aborts only its own abandoned multipart uploads, on every page", async () => {
     const target = await fresh();
     const dir = `prefix/${prefixes}`;
     const file = formatName({ kind: "branch", branch: branchId(0, 1) });
-    const begun = { uploadId: undefined, parts: new Map() };
-    s3.multiparts.set("old", { ...begun, key: `${dir}/${file}`, beginMs: Date.now() - 7_200_000 });
-    s3.multiparts.set("new", { ...begun, key: `${dir}/${file}`, beginMs: Date.now() });
-    s3.multiparts.set("other", { ...begun, key: "elsewhere/c", beginMs: 0 });
+    const add = (id: string, key: string, beginMs = 0) =>
+      s3.multiparts.set(id, { key, beginMs, uploadId: undefined, parts: new Map() });
+    add("1 other application", `${dir}/dump.sql`);
+    add("2 nested cluster", `${dir}/edge/${file}`);
+    add("3 other prefix", `${dir}0/${file}`);
+    add("4 recent", `${dir}/${file}`, Date.now());
+    const kept = [...s3.multiparts.keys()];
+    add("5 abandoned", `${dir}/${file}`);
     await target.removeUnfinished(3_600_000);
-    assert.deepEqual([...s3.multiparts.keys()], ["new", "other"]);
+    assert.deepEqual([...s3.multiparts.keys()], kept);
     s3.multiparts.clear();
   });
 
-  it("knows its own file when the answer was lost", async () => {
+  it("recognizes its own object after a lost response", async () => {
     const target = await fresh();
-    for (const bytes of [5, largeBytes]) {
-      const left = new Set(["PUT", "POST"]);
-      s3.fault = ({ method, query }) => {
-        const stores = !query.has("uploads") && !query.has("partNumber") && left.delete(method);
-        return stores ? "lose answer" : undefined;
-      };
-      const name = `a/${bytes}`;
-      await target.create(name, [new Uint8Array(bytes)], bytes);
-      assert.equal(left.size, 1, "an answer was lost");
-      assert.equal((await target.list(name))[0]!.bytes, bytes);
+    for (const bytes of [5, multipartBytes]) {
+      let commits = 0;
+      s3.fault = ({ headers }) =>
+        "if-none-match" in headers && commits++ === 0 ? "lose response" : undefined;
+      await create(target, `a/${bytes}`, bytes);
+      assert.equal(commits, 2);
+      await assertContent(target, `a/${bytes}`, bytes);
     }
   });
 
-  it("reads on where the connection broke", async () => {
+  for (const [header, status, code] of [
+    [/^x-amz-(sdk-)?checksum|^x-amz-trailer/, 400, "InvalidArgument"],
+    [/^if-none-match/, 501, "NotImplemented"],
+    [/^if-none-match|^content-md5|checksum/, 400, "InvalidRequest"],
+  ] as const) {
+    it(`works with a server that rejects ${header} with ${status}`, async () => {
+      const target = await fresh();
+      let rejections = 0;
+      s3.fault = ({ headers }) => {
+        if (!Object.keys(headers).some((name) => header.test(name))) return undefined;
+        rejections++;
+        return errorResponse(status, code);
+      };
+      await create(target, "a/large", multipartBytes);
+      await assertContent(target, "a/large", multipartBytes);
+      rejections = 0;
+      await create(target, "a/small", 5);
+      await assert.rejects(create(target, "a/small", 6), NameTakenError);
+      await assertContent(target, "a/small", 5);
+      assert.equal(rejections, 0, "the target remembers what the server rejects");
+    });
+  }
+
+  it("does not write unconditionally if it cannot check that the key is free", async () => {
     const target = await fresh();
-    const bytes = new Uint8Array(3_000_000).map((_, at) => at * 7);
-    await target.create("a", [bytes], bytes.length);
-    let broken = 0;
-    s3.fault = ({ method }) => (method === "GET" && broken++ < 3 ? "half an answer" : undefined);
-    assert.ok(Buffer.from(await readWhole(target, "a")).equals(bytes));
-    assert.equal(broken, 4);
+    await create(target, "a", 5);
+    s3.fault = ({ method, headers }) => {
+      if (method === "HEAD") return { status: 403 };
+      return "if-none-match" in headers ? errorResponse(501, "NotImplemented") : undefined;
+    };
+    await assert.rejects(create(target, "a", 6), /responded 403/);
+    await assertContent(target, "a", 5);
   });
 
-  it("writes where the server knows no conditions", async () => {
+  it("sends Content-MD5 with every body, also after a digest was rejected", async () => {
     const target = await fresh();
-    let refused = 0;
+    const hasMd5: boolean[] = [];
+    s3.fault = ({ method, headers }) =>
+      method === "PUT" && hasMd5.push("content-md5" in headers) === 1
+        ? errorResponse(400, "BadDigest")
+        : undefined;
+    await assert.rejects(create(target, "a", 5), /BadDigest/);
+    await create(target, "a", multipartBytes);
+    assert.deepEqual(hasMd5, [true, true, true]);
+  });
+
+  it("deletes an object that the server stored with other content", async () => {
+    const target = await fresh();
+    s3.fault = ({ method }) => (method === "PUT" ? "corrupt" : undefined);
+    for (const bytes of [5, multipartBytes]) {
+      await assert.rejects(create(target, "a", bytes), /the stored object is corrupt/);
+      assert.deepEqual(await target.list(), []);
+    }
+  });
+
+  it("accepts an intact object whose ETag is not its MD5", async () => {
+    const target = await fresh();
+    s3.fault = () => (response) => ({ ...response, headers: { etag: `"${"0".repeat(32)}"` } });
+    for (const bytes of [0, 5]) {
+      await create(target, `${bytes}`, bytes);
+      await assertContent(target, `${bytes}`, bytes);
+    }
+  });
+
+  const fileBytes = 300_000;
+  const unframed = { "content-length": undefined };
+  const downloadFaults: Record<string, readonly S3Fault[]> = {
+    "closed connections": ["half a response", "half a response", "half a response"],
+    "a response without Content-Length": [(response) => ({ ...response, headers: unframed })],
+    "a truncated response without Content-Length": [
+      { status: 200, headers: unframed, body: contentOf(1000) },
+    ],
+    "an ignored range": ["half a response", { status: 200, body: contentOf(fileBytes) }],
+    "a shortened range": [
+      { status: 200, headers: unframed, body: contentOf(251) },
+      { status: 206, headers: { "content-range": `bytes 251-260/${fileBytes}` }, body: contentOf(10) },
+    ],
+  };
+  for (const [name, faults] of Object.entries(downloadFaults)) {
+    it(`completes a download after ${name}`, async () => {
+      const target = await fresh();
+      await create(target, "a", fileBytes);
+      const pending = [...faults];
+      s3.fault = ({ method }) => (method === "GET" ? pending.shift() : undefined);
+      await assertContent(target, "a", fileBytes);
+      assert.equal(pending.length, 0);
+    });
+  }
+
+  it("fails a download that stays truncated or whose object is replaced", async () => {
+    const target = await fresh();
+    await create(target, "a", fileBytes);
+    const truncated = { status: 200, headers: unframed, body: contentOf(1000) };
+    s3.fault = ({ method }) => (method === "GET" ? truncated : undefined);
+    await assert.rejects(readWhole(target, "a"), /could not read a: received 1000 of 300000 bytes/);
+    let responses = 0;
     s3.fault = ({ method }) =>
-      method === "PUT" && refused++ === 0 ? { status: 501, code: "NotImplemented" } : undefined;
-    await target.create("a", [new Uint8Array(3)], 3);
-    assert.equal((await target.list()).length, 1);
+      method === "GET" ? { ...truncated, headers: { ...unframed, etag: `"${responses++}"` } } : undefined;
+    await assert.rejects(readWhole(target, "a"), /replaced during the download/);
   });
 
-  it("tries again, and not for ever", async () => {
+  it("distinguishes an archived object from a missing one and from other errors", async () => {
     const target = await fresh();
-    let asked = 0;
-    s3.fault = () => (asked++ < 2 ? { status: 503, code: "SlowDown" } : undefined);
-    await target.create("a", [new Uint8Array(3)], 3);
-    assert.equal(asked, 3);
-    s3.fault = () => ({ status: 503, code: "SlowDown" });
+    for (const [code, isArchived] of [
+      ["InvalidObjectState", true],
+      ["AccessDenied", false],
+    ] as const) {
+      s3.fault = () => errorResponse(403, code);
+      const error = await readWhole(target, "a").catch((error: unknown) => error);
+      assert.ok(error instanceof BackupTargetError);
+      assert.deepEqual([error.isArchived, error.isMissing], [isArchived, false]);
+    }
+  });
+
+  const object = (name: string) => `<Contents><Key>${name}</Key><Size>1</Size></Contents>`;
+  const token = (value: string) => `<NextContinuationToken>${value}</NextContinuationToken>`;
+  const [more, last] = ["<IsTruncated>true</IsTruncated>", "<IsTruncated>false</IsTruncated>"];
+  const listing = (...elements: string[]) => `<ListBucketResult>${elements.join("")}</ListBucketResult>`;
+  const withPages = (pages: readonly string[]): Promise<BackupTarget> => {
+    let requests = 0;
+    s3.fault = () => ({ status: 200, body: pages[requests++ % pages.length]! });
+    return openTarget(`s3://${s3.bucket}`);
+  };
+
+  for (const [name, pages] of Object.entries({
+    "a truncated page without a token": [listing(more, object("a"))],
+    "a cycle of tokens": ["1", "2", "1"].map((value, index) =>
+      listing(more, token(value), object(`${index}`)),
+    ),
+    "the same page under a new token": ["1", "2"].map((value) => listing(more, token(value), object("a"))),
+    "a page without IsTruncated": [listing(object("a"))],
+    "an object without a size": [listing(last, "<Contents><Key>a</Key></Contents>")],
+    "an empty body": [""],
+    "an HTML page": ["<html><body>Sign in</body></html>"],
+    "XML that stops after an element": [`<ListBucketResult>${last}${object("a")}`],
+    "XML that stops inside an element": [`<ListBucketResult>${last}${object("a")}<Contents><Ke`],
+    "fewer objects than KeyCount": [listing(last, "<KeyCount>2</KeyCount>", object("a"))],
+  })) {
+    it(`rejects a listing with ${name}`, async () => {
+      await assert.rejects((await withPages(pages)).list(), /could not list files/);
+      await assert.rejects((await withPages(pages)).directories(), BackupTargetError);
+    });
+  }
+
+  it("continues a listing after empty pages and while there is a token", async () => {
+    const pages = [
+      listing(more, token("1")),
+      listing(last, token("2"), object("a")),
+      listing(last, object("b")),
+    ];
+    const files = await (await withPages(pages)).list();
+    assert.deepEqual(
+      files.map(({ name }) => name),
+      ["a", "b"],
+    );
+  });
+
+  it("retries a limited number of times", async () => {
+    const target = await fresh();
+    let requests = 0;
+    s3.fault = () => (requests++ < 2 ? errorResponse(500, "InternalError") : undefined);
+    await create(target, "a", 3);
+    assert.equal(requests, 3);
+    s3.fault = () => errorResponse(500, "InternalError", "try again");
     await assert.rejects(
       target.list(),
-      /could not list files: the server responded 503 SlowDown: no: SlowDown/,
+      /could not list files: the server responded 500 InternalError: try again/,
     );
   });
 
-  it("says what is wrong", async () => {
-    const rejects = async (place: string, pattern: RegExp): Promise<void> => {
-      await assert.rejects(
-        openTarget(place).then((target) => target.create("a/b", [new Uint8Array(1)], 1)),
-        (error: Error) => {
-          assert.match(error.message, pattern);
-          return true;
-        },
-      );
-    };
-    await rejects("s3://", /s3:\/\/bucket\/prefix was expected/);
-    await rejects("gs://bucket", /a folder or s3:\/\/bucket\/prefix was expected/);
-    await rejects(
-      "s3://other/x/",
-      /^s3:\/\/other\/x: could not write a\/b: the server responded 404 NoSuchBucket/,
-    );
+  it("names the target, the operation and the cause in errors", async () => {
+    const write = async (url: string) => create(await openTarget(url), "a/b", 1);
+    await assert.rejects(write("s3://"), /s3:\/\/bucket\/prefix was expected/);
+    await assert.rejects(write("gs://bucket"), /s3:\/\/bucket\/prefix was expected/);
+    await assert.rejects(write("s3://other/x/"), {
+      message: "s3://other/x: could not write a/b: the server responded 404 NoSuchBucket",
+    });
     process.env["AWS_ACCESS_KEY_ID"] = "wrong";
-    await rejects(`s3://${s3.bucket}`, /the server responded 403 AccessDenied/);
-    process.env["AWS_ACCESS_KEY_ID"] = variables.AWS_ACCESS_KEY_ID;
-    process.env["AWS_ENDPOINT_URL_S3"] = "http://127.0.0.1:1";
-    await rejects(`s3://${s3.bucket}`, /could not write a\/b: .*(ECONNREFUSED|refused|connect)/i);
-    process.env["AWS_ENDPOINT_URL_S3"] = s3.url;
-    assert.ok(new BackupTargetError("x") instanceof Error);
+    await assert.rejects(write(`s3://${s3.bucket}`), /the server responded 403 AccessDenied/);
+    Object.assign(process.env, { AWS_ENDPOINT_URL_S3: "http://127.0.0.1:1", AWS_MAX_ATTEMPTS: "1" });
+    await assert.rejects(
+      write(`s3://${s3.bucket}`),
+      /could not write a\/b: .*(ECONNREFUSED|refused|connect)/i,
+    );
   });
 });

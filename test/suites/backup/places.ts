@@ -62,8 +62,18 @@ const bucket = "backups";
 /** SeaweedFS, which is killed and started again. Members and this process find it by the environment. */
 async function openBucket(folder: string): Promise<Place> {
   const server = await Seaweed.start(folder);
+  return {
+    name: await createBucket(server.s3Port),
+    fail: () => server.kill(),
+    mend: () => server.start(),
+    close: () => server.kill(),
+  };
+}
+
+/** Points this process's environment at the S3 server on `port`, creates a bucket, and returns a value for `--backup-to`. */
+export async function createBucket(port: number): Promise<string> {
   Object.assign(process.env, {
-    AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${server.s3Port}`,
+    AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${port}`,
     AWS_ACCESS_KEY_ID: s3Keys.accessKey,
     AWS_SECRET_ACCESS_KEY: s3Keys.secretKey,
     AWS_REGION: "us-east-1",
@@ -71,10 +81,5 @@ async function openBucket(folder: string): Promise<Place> {
   const client = new S3Client({ forcePathStyle: true });
   await untilDone("the bucket is made", () => client.send(new CreateBucketCommand({ Bucket: bucket })));
   client.destroy();
-  return {
-    name: `s3://${bucket}/etcd`,
-    fail: () => server.kill(),
-    mend: () => server.start(),
-    close: () => server.kill(),
-  };
+  return `s3://${bucket}/etcd`;
 }

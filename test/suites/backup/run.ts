@@ -10,7 +10,6 @@ import { setTimeout as delay } from "node:timers/promises";
 import { hashKv, status } from "../../support/cluster/calls.ts";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { mustExec } from "../../support/exec.ts";
-import { repository } from "../../support/paths.ts";
 import { Random, seedFrom } from "../../support/random.ts";
 import { eventually, Report, skip } from "../../support/report.ts";
 import { keepScratchFolders } from "../../support/scratch.ts";
@@ -18,6 +17,7 @@ import { beginSuite } from "../../support/suite.ts";
 import { History } from "./history.ts";
 import { openPlace, type Place, type PlaceKind, placeKinds } from "./places.ts";
 import { listBackups, Restores } from "./restores.ts";
+import { checkClientSettings, checkLocalStack, checkServer } from "./s3-checks.ts";
 import { Trouble } from "./trouble.ts";
 import { Writers } from "./writers.ts";
 
@@ -25,13 +25,13 @@ const { options, program, folder } = beginSuite(
   "backup",
   {
     members: { type: "string", default: "3" },
-    only: { type: "string", default: "folder,disk,s3" },
+    only: { type: "string", default: "folder,disk,s3,localstack,s3-settings" },
     restores: { type: "string", default: "20" },
     seed: { type: "string" },
     verbose: { type: "boolean", short: "v", default: false },
   },
   `  --members N     how many there are (default 3)
-  --only LIST     of folder,disk,s3: where the backups go
+  --only LIST     of folder,disk,s3 (backup targets), localstack and s3-settings
   --restores N    how many moments are restored from each (default 20)
   --seed S        repeats the choices of a run, though not its timing
   --verbose, -v   shows each step`,
@@ -47,15 +47,17 @@ const restores = Number(options.restores);
 const delayMs = 2_000;
 const report = new Report();
 console.log(`seed ${seed}`);
-for (const kind of options.only.split(",") as PlaceKind[]) {
+const selected = options.only.split(",");
+if (selected.includes("localstack")) await checkLocalStack(report, program, join(folder, "localstack"));
+if (selected.includes("s3-settings")) await checkClientSettings(report, program, join(folder, "s3-settings"));
+for (const kind of selected.filter((name) => !["localstack", "s3-settings"].includes(name)) as PlaceKind[]) {
   const name = `${restores} random moments come back from ${placeKinds[kind]}`;
   if (kind === "disk" && process.getuid?.() !== 0) {
     await report.check(name, () => skip("only root can mount a disk"));
     continue;
   }
   const place = await openPlace(kind, join(folder, kind));
-  if (kind === "s3")
-    await report.check("SeaweedFS does what a backup needs", () => tryContract(place), 180_000);
+  if (kind === "s3") await checkServer(report, "SeaweedFS", program, join(folder, "seaweedfs"), place.name);
   await report.check(name, () => tryPlace(kind, place), 300_000 + restores * 20_000);
   await place.close();
 }
@@ -65,12 +67,6 @@ if (report.failures.length > 0) {
   keepScratchFolders();
 }
 process.exit();
-
-async function tryContract(place: Place): Promise<void> {
-  const words = ["test", "--timeout=60000", "./test/suites/backup/s3-contract.ts"];
-  const env = { ...process.env, BACKUP_PLACE: place.name };
-  await mustExec(process.execPath, words, { cwd: repository, env, timeoutMs: 180_000 });
-}
 
 async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
   const random = new Random(seed);

@@ -1,9 +1,9 @@
 /** The client programs that are not TypeScript: builds them, or fetches what they need, into the tools folder. */
-import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { existsSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { exec, mustExec } from "../../support/exec.ts";
 import { repository, toolsFolder } from "../../support/paths.ts";
-import { goProgram, hashOf } from "../../support/tools.ts";
+import { goProgram, hashOf, prepareOnce, pythonEnvironment } from "../../support/tools.ts";
 
 export interface ClientProgram {
   readonly program: string;
@@ -18,13 +18,7 @@ export async function goClient(): Promise<ClientProgram> {
 /** A virtual environment with the packages that requirements.txt pins. */
 export async function pythonClient(): Promise<ClientProgram> {
   const source = join(repository, "test", "suites", "clients", "python");
-  const folder = join(toolsFolder, `clients-python-${hashOf(source)}`);
-  const python = join(folder, "bin", "python");
-  await prepareOnce("Python's etcd3", folder, async () => {
-    await mustExec("python3", ["-m", "venv", folder], { timeoutMs: 120_000 });
-    const install = ["-m", "pip", "install", "--quiet", "-r", join(source, "requirements.txt")];
-    await mustExec(python, install, { timeoutMs: 300_000 });
-  });
+  const python = await pythonEnvironment("clients-python", source);
   return { program: python, args: ["-u", join(source, "checks.py")] };
 }
 
@@ -41,17 +35,6 @@ export async function patroniPrograms(): Promise<string | undefined> {
     await mustExec(join(folder, "bin", "python"), install, { timeoutMs: 300_000 });
   });
   return folder;
-}
-
-/** Fills a folder that has to be filled where it stays. One that was left half full is filled anew. */
-async function prepareOnce(what: string, folder: string, fill: () => Promise<void>): Promise<void> {
-  const marker = join(folder, "ready");
-  if (existsSync(marker)) return;
-  console.error(`preparing ${what}`);
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(toolsFolder, { recursive: true });
-  await fill();
-  mkdirSync(marker);
 }
 
 /** A jar of our checks and a folder with jetcd and all that it needs. */
