@@ -21,33 +21,27 @@ export async function digest(algorithm: "md5" | "sha256", bytes: Uint8Array): Pr
   return hash.digest();
 }
 
-const commandsWithMd5 = ["PutObjectCommand", "UploadPartCommand", "DeleteObjectsCommand"];
+const uploadCommands = ["PutObjectCommand", "UploadPartCommand"];
 
-/** Adds the digests to the requests of `client`. If the server accepts a request only without `Content-MD5`, later ones omit it. */
+/** Adds the SHA-256 to the uploads of `client`. If the server accepts one only without its `Content-MD5`, later ones omit that header. */
 export function usePayloadDigests(client: S3Client): void {
   let acceptsMd5 = true;
   client.middlewareStack.add(
     (next, { commandName = "" }) =>
       async (args) => {
         const { request } = args;
-        if (!HttpRequest.isInstance(request) || !commandsWithMd5.includes(commandName)) return next(args);
-        const body: Uint8Array = typeof request.body === "string" ? Buffer.from(request.body) : request.body;
-        const send = (headers: Record<string, string>) =>
-          next({ ...args, request: Object.assign(HttpRequest.clone(request), { headers }) });
+        if (!HttpRequest.isInstance(request) || !uploadCommands.includes(commandName)) return next(args);
         // The signer uses this header instead of hashing the body in one blocking call.
-        request.headers["x-amz-content-sha256"] = (await digest("sha256", body)).toString("hex");
-        const { "content-md5": knownMd5, ...headers } = request.headers;
+        request.headers["x-amz-content-sha256"] = (await digest("sha256", request.body)).toString("hex");
         if (acceptsMd5) {
-          // The SDK adds a CRC32 to DeleteObjects regardless of its configuration.
-          const portable = Object.entries(headers).filter(([name]) => !/^x-amz-(sdk-)?checksum-/i.test(name));
-          const md5 = knownMd5 ?? (await digest("md5", body)).toString("base64");
           try {
-            return await send({ ...Object.fromEntries(portable), "content-md5": md5 });
+            return await next(args);
           } catch (error) {
             if (!mayBeUnsupportedHeader(error)) throw error;
           }
         }
-        const result = await send(headers);
+        delete request.headers["content-md5"];
+        const result = await next(args);
         acceptsMd5 = false;
         return result;
       },

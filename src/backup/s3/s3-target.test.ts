@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, it } from "node:test";
-import { branchId, formatName } from "../names.ts";
 import { openTarget } from "../open-target.ts";
 import { type BackupTarget, BackupTargetError, NameTakenError, readWhole } from "../target.ts";
 import { setS3Variables } from "../testing/aws-environment.ts";
@@ -52,7 +51,7 @@ describe("S3 target", () => {
   it("aborts only its own abandoned multipart uploads, on every page", async () => {
     const target = await fresh();
     const dir = `prefix/${prefixes}`;
-    const file = formatName({ kind: "branch", branch: branchId(0, 1) });
+    const file = "20260101T000000Z-00000001/branch.json";
     const add = (id: string, key: string, beginMs = 0) =>
       s3.multiparts.set(id, { key, beginMs, uploadId: undefined, parts: new Map() });
     add("1 other application", `${dir}/dump.sql`);

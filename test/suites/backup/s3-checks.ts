@@ -19,7 +19,7 @@ import { createBucket } from "./places.ts";
 import { listBackups } from "./restores.ts";
 
 /** LocalStack validates requests more strictly than SeaweedFS. It keeps no data across restarts, so it is never killed. */
-export async function checkLocalStack(report: Report, program: string, dir: string): Promise<void> {
+export async function checkLocalStack(report: Report, binary: string, dir: string): Promise<void> {
   const python = await pythonEnvironment("localstack", join(repository, "test", "tools", "localstack"));
   const port = await freePort();
   mkdirSync(dir, { recursive: true });
@@ -43,7 +43,7 @@ export async function checkLocalStack(report: Report, program: string, dir: stri
   tie(server);
   const isReady = async () => /^Ready\./m.test(readFileSync(join(dir, "log"), "utf8"));
   await eventually("LocalStack is ready", isReady, { timeoutMs: 180_000, everyMs: 200 });
-  await checkServer(report, "LocalStack", program, dir, await createBucket(port));
+  await checkServer(report, "LocalStack", binary, dir, await createBucket(port));
   server.kill("SIGKILL");
 }
 
@@ -51,7 +51,7 @@ export async function checkLocalStack(report: Report, program: string, dir: stri
 export async function checkServer(
   report: Report,
   name: string,
-  program: string,
+  binary: string,
   dir: string,
   url: string,
 ): Promise<void> {
@@ -62,7 +62,7 @@ export async function checkServer(
     await mustExec(process.execPath, args, { cwd: repository, env, timeoutMs });
   };
   await report.check(`${name} passes the target contract`, contract, timeoutMs);
-  const roundTrip = () => backUpAndRestore(program, dir, `${url}-large`);
+  const roundTrip = () => backUpAndRestore(binary, dir, `${url}-large`);
   await report.check(`a multipart snapshot is restored from ${name}`, roundTrip, timeoutMs);
 }
 
@@ -76,10 +76,10 @@ async function put(server: ServerProcess, key: string, value: string): Promise<n
   return Number(header.revision);
 }
 
-async function backUpAndRestore(program: string, dir: string, url: string): Promise<void> {
+async function backUpAndRestore(binary: string, dir: string, url: string): Promise<void> {
   const values = Array.from({ length: 20 }, () => randomBytes(1_000_000).toString("base64"));
   const source = {
-    program,
+    program: binary,
     folder: join(dir, "source"),
     clientPort: await freePort(),
     peerPort: await freePort(),
@@ -91,18 +91,18 @@ async function backUpAndRestore(program: string, dir: string, url: string): Prom
 
   server = await ServerProcess.ready({ ...source, flags: [`--backup-to=${url}`] });
   const isBackedUp = async () =>
-    (await listBackups(program, url)).windows.some(({ to }) => to.revision >= revision);
+    (await listBackups(binary, url)).windows.some(({ to }) => to.revision >= revision);
   await eventually("the snapshot is in the bucket", isBackedUp, { timeoutMs: 120_000, everyMs: 500 });
   await server.stop();
   const snapshot = (await (await openTarget(url)).list()).find(({ name }) => name.endsWith(".db"))!;
   assert.ok(snapshot.bytes > 16 * 1024 * 1024, "the snapshot has at least three parts");
-  await mustExec(program, ["utl", "backups", "--from", url, "--verify"]);
+  await mustExec(binary, ["utl", "backups", "--from", url, "--verify"]);
 
-  const folder = join(dir, "restored");
+  const restored = join(dir, "restored");
   const peer = `http://127.0.0.1:${source.peerPort}`;
   const member = ["--name=suite", `--initial-cluster=suite=${peer}`, `--initial-advertise-peer-urls=${peer}`];
-  await mustExec(program, ["utl", "restore", "--from", url, "--data-dir", join(folder, "data"), ...member]);
-  server = await ServerProcess.ready({ ...source, folder });
+  await mustExec(binary, ["utl", "restore", "--from", url, "--data-dir", join(restored, "data"), ...member]);
+  server = await ServerProcess.ready({ ...source, folder: restored });
   for (const [index, value] of values.entries()) {
     const request = { key: btoa(`key-${index}`) };
     const { kvs } = await postJson<{ kvs: { value: string }[] }>(server.clientPort, "/v3/kv/range", request);
@@ -113,7 +113,7 @@ async function backUpAndRestore(program: string, dir: string, url: string): Prom
 }
 
 /** The binary bundles the SDK, which loads each credential source on demand, so the unit tests do not cover it. */
-export async function checkClientSettings(report: Report, program: string, dir: string): Promise<void> {
+export async function checkClientSettings(report: Report, binary: string, dir: string): Promise<void> {
   mkdirSync(dir, { recursive: true });
   const write = (name: string, text: string): string => {
     writeFileSync(join(dir, name), text);
@@ -166,12 +166,17 @@ export async function checkClientSettings(report: Report, program: string, dir: 
       const url = `s3://${s3.bucket}/${index}`;
       const flags = [`--backup-to=${url}`, "--backup-delay=1s", "--log-level=debug"];
       rotateTo("HIDDEN1");
-      const server = await ServerProcess.ready({ program, folder: join(dir, `${index}`), flags, env });
+      const server = await ServerProcess.ready({
+        program: binary,
+        folder: join(dir, `${index}`),
+        flags,
+        env,
+      });
       for (const id of ["HIDDEN1", "HIDDEN2"]) {
         rotateTo(id);
         const revision = await put(server, "key", "");
         const isBackedUp = async () => {
-          const { stdout } = await mustExec(program, ["utl", "backups", "--from", url, "-w", "json"], {
+          const { stdout } = await mustExec(binary, ["utl", "backups", "--from", url, "-w", "json"], {
             env,
           });
           return JSON.parse(stdout).windows.at(-1)?.to.revision >= revision;

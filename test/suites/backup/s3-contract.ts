@@ -7,7 +7,6 @@ import {
   PutObjectCommand,
   S3Client,
 } from "@aws-sdk/client-s3";
-import { branchId, formatName } from "../../../src/backup/names.ts";
 import { openTarget } from "../../../src/backup/open-target.ts";
 import { readWhole } from "../../../src/backup/target.ts";
 import { targetSuite } from "../../../src/backup/testing/target-suite.ts";
@@ -36,7 +35,7 @@ describe("a real S3 server", () => {
 
   it("aborts only its own multipart uploads", async () => {
     const Prefix = `${prefix}/uploads/`;
-    const [own, foreign] = [formatName({ kind: "branch", branch: branchId(0, 1) }), "dump.sql"];
+    const [own, foreign] = ["20260101T000000Z-00000001/branch.json", "dump.sql"];
     for (const name of [own, foreign]) {
       await client.send(new CreateMultipartUploadCommand({ Bucket, Key: Prefix + name }));
     }
