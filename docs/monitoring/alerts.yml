@@ -9,6 +9,9 @@ groups:
         expr: etcd_server_has_leader == 0
         for: 1m
         annotations: { summary: "{{ $labels.instance }} has no leader: writes and linearizable reads fail" }
+      - alert: SplitBrain
+        expr: etclite_split_brain == 1
+        annotations: { summary: "split brain: {{ $labels.instance }} and one of its peers serve separate clusters; see docs/clusters.md" }
       - alert: LeaderChangesOften
         expr: increase(etcd_server_leader_changes_seen_total[15m]) >= 4
         annotations: { summary: "elections: look for a slow disk, a slow network, or a busy processor" }

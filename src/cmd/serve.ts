@@ -5,11 +5,12 @@ import type { Logger } from "../lib/logger.ts";
 import { formatId } from "../membership/member.ts";
 import { giveBackWhenQuiet } from "../runtime/garbage.ts";
 import { notifySystemd } from "../runtime/notify-systemd.ts";
+import type { AutoStart } from "../server/members/auto/auto-bootstrap.ts";
 import { walExists } from "../wal/open.ts";
 import { announceServing, announceStart, type MemberPlace } from "./serve/announce-start.ts";
 import { probePorts } from "./serve/listen.ts";
 import { type DataFolder, openData } from "./serve/open-data.ts";
-import { type OwnPlaceParts, startServer } from "./serve/start-server.ts";
+import { startServer } from "./serve/start-server.ts";
 import { type Stop, untilStopped } from "./serve/until-stopped.ts";
 
 /**
@@ -26,12 +27,12 @@ export async function serve(
   try {
     await probePorts(config);
     if (config.initialClusterState === "auto") {
-      const { serveAuto } = await import("./serve/auto/serve-auto.ts");
+      const { serveAuto } = await import("./serve/auto/auto-host.ts");
       return await serveAuto({
         config,
         logger,
         stop,
-        run: (folder, ending, place) => run({ config, logger, data: folder, stop: ending, onReady, place }),
+        run: (folder, ending, auto) => run({ config, logger, data: folder, stop: ending, onReady, auto }),
       });
     }
     data = await openData(config, logger);
@@ -52,13 +53,13 @@ interface Run {
   readonly data: DataFolder;
   readonly stop: Stop;
   readonly onReady: (clientPorts: readonly number[]) => void;
-  readonly place?: OwnPlaceParts;
+  readonly auto?: AutoStart;
 }
 
-async function run({ config, logger, data, stop, onReady, place }: Run): Promise<number> {
+async function run({ config, logger, data, stop, onReady, auto }: Run): Promise<number> {
   const ends = { onFatal: stop.fatal, onRemoved: stop.end };
   announceStart(config, await placeOf(config, data), logger);
-  const running = await startServer({ config, logger, data, ends, peers: true, place });
+  const running = await startServer({ config, logger, data, ends, peers: true, auto });
   announceServing(config, formatId(running.server.cluster.localId), logger);
   const collector = giveBackWhenQuiet(running.activity);
   const started = running.started.then(() => true);

@@ -12,6 +12,8 @@ export interface HealthSource {
   isLearner(): boolean;
   /** Reads a key; rejects if that cannot be done in the time of a request. */
   tryRead(serializable: boolean): Promise<void>;
+  /** Describes a peer that serves a separate cluster, if there is one. Without this function `/readyz` has only etcd's checks. */
+  readonly splitBrain?: (() => string | undefined) | undefined;
 }
 
 type Check = () => Promise<void>;
@@ -48,6 +50,12 @@ export function addHealth(app: Hono, source: HealthSource, metrics: Metrics, log
       non_learner: async () => {
         if (source.isLearner()) throw new Error("not supported for learner");
       },
+      ...(source.splitBrain && {
+        split_brain: async () => {
+          const rival = source.splitBrain?.();
+          if (rival !== undefined) throw new Error(`split brain: ${rival}`);
+        },
+      }),
     },
     metrics,
   );
@@ -59,6 +67,7 @@ async function healthReason(context: Context, source: HealthSource): Promise<str
   const serializable = context.req.query("serializable") === "true";
   const alarm = source.alarms().find((name) => !excluded.has(name));
   if (alarm) return `ALARM ${alarm}`;
+  if (!serializable && source.splitBrain?.() !== undefined) return "SPLIT BRAIN";
   if (!serializable && !source.hasLeader()) return "RAFT NO LEADER";
   try {
     await source.tryRead(serializable);

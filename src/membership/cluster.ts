@@ -115,6 +115,10 @@ export class Cluster {
     return this.#members.get(id);
   }
 
+  get hasRemovedMembers(): boolean {
+    return this.#removed.size > 0;
+  }
+
   isRemoved(id: MemberId): boolean {
     return this.#removed.has(id);
   }

@@ -41,6 +41,12 @@ export function parseId(text: string): bigint | undefined {
   return /^[0-9a-fA-F]{1,16}$/.test(text) ? BigInt(`0x${text}`) : undefined;
 }
 
+/** Whether the request names a cluster other than the local one. etcd names its cluster only in Raft and hash requests. */
+export function isForOtherCluster(exchange: Exchange, local: LocalIdentity): boolean {
+  const clusterId = exchange.header("x-etcd-cluster-id");
+  return clusterId !== "" && clusterId !== formatId(local.clusterId);
+}
+
 /** False, and answered with 412, if whoever asks cannot be of this cluster. */
 export function checkCompatible(exchange: Exchange, local: LocalIdentity, logger: Logger): boolean {
   const serverText = exchange.header("x-server-version");

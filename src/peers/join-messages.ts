@@ -1,91 +1,112 @@
-/** What members with `--initial-cluster-state auto` tell each other, as bytes: see proto/etclitepb/join.proto. */
+/** Encodes the peer messages of `--initial-cluster-state auto`. See proto/etclitepb/join.proto. */
 import { create, fromBinary, toBinary } from "../codec/messages.ts";
 import type { Member as MemberMessage } from "../gen/tables/etcdserverpb/rpc.ts";
 import {
-  type Belonging as BelongingMessage,
-  JoinAnswerSchema,
+  BootstrapStatusSchema,
   JoinRequestSchema,
-  StandingSchema,
+  JoinResponseSchema,
 } from "../gen/tables/etclitepb/join.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import type { Member } from "../membership/member.ts";
-import type { Belonging, JoinAnswer, JoinRequest, Standing } from "../server/members/auto/standing.ts";
+import type { BootstrapStatus, JoinRequest, JoinResponse } from "../server/members/auto/protocol.ts";
 
-/** A GET gives a member's standing; the asker's id follows. */
-export const standingPath = "/etclite/standing/";
-/** A POST asks a member to have the leader take somebody in. */
+/** GET returns a member's bootstrap status. The caller's member ID follows, in hex. */
+export const statusPath = "/etclite/standing/";
+/** POST requests to be added; a follower forwards the request. */
 export const joinPath = "/etclite/join";
-/** The same, asked of the leader itself. */
+/** The same, without forwarding. */
 export const joinHerePath = "/etclite/join/here";
+/** The media type of all these messages. A web page cannot send it to another origin without a CORS preflight. */
+export const protobufType = "application/protobuf";
 
-export function encodeStanding(standing: Standing): Uint8Array {
-  const founding = (standing.founding ?? []).map((founder) => ({
-    ...founder,
-    peerUrls: [...founder.peerUrls],
-  }));
-  if (standing.kind === "waiting") {
-    const { name, initialCluster, ticket, hasData } = standing;
+export function encodeStatus(status: BootstrapStatus): Uint8Array {
+  const decision = (status.decision ?? []).map((member) => ({ ...member, peerUrls: [...member.peerUrls] }));
+  const { name, initialCluster, tokenDigest } = status;
+  if (status.kind === "unjoined") {
+    const { nonce, hasData } = status;
+    const claim = status.claim && { claim: { ...status.claim, lastIndex: BigInt(status.claim.lastIndex) } };
+    const unjoined = { name, initialCluster, nonce, hasData, ...claim };
     return toBinary(
-      StandingSchema,
-      create(StandingSchema, { founding, waiting: { name, initialCluster, ticket, hasData } }),
+      BootstrapStatusSchema,
+      create(BootstrapStatusSchema, { decision, tokenDigest, unjoined }),
     );
   }
-  const { clusterId, hasLeader, last, asker } = standing;
-  const { isRemoved, isHeard, matchIndex } = asker;
-  const members = standing.members.map(toMessage);
-  const about = { isRemoved, isHeard, matchIndex: BigInt(matchIndex) };
-  const end = { lastTerm: BigInt(last.term), lastIndex: BigInt(last.index) };
-  const belonging = { clusterId, members, hasLeader, ...about, ...end };
-  return toBinary(StandingSchema, create(StandingSchema, { founding, belonging }));
-}
-
-/** Throws for bytes that are no such message. */
-export function decodeStanding(bytes: Uint8Array): Standing {
-  const { waiting, belonging, founding: founders } = fromBinary(StandingSchema, bytes);
-  const plain = founders.map(({ name, ticket, peerUrls }) => ({ name, ticket, peerUrls }));
-  const founding = plain.length === 0 ? undefined : plain;
-  if (belonging) return { ...belongingOf(belonging), founding };
-  if (!waiting) throw new Error("a member that neither waits nor belongs to a cluster");
-  const { name, initialCluster, ticket, hasData } = waiting;
-  return { kind: "waiting", name, initialCluster, ticket, hasData, founding };
-}
-
-function belongingOf(message: BelongingMessage): Omit<Belonging, "founding"> {
-  const { clusterId, members, hasLeader, isRemoved, isHeard, matchIndex, lastTerm, lastIndex } = message;
-  return {
-    kind: "member",
-    clusterId: clusterId as ClusterId,
-    members: members.map(fromMessage),
+  const { clusterId, memberId, leaderId, hasLeader, last, caller } = status;
+  const joined = {
+    name,
+    initialCluster,
+    clusterId,
+    memberId,
+    leaderId,
     hasLeader,
-    last: { term: Number(lastTerm) as Term, index: Number(lastIndex) as RaftIndex },
-    asker: { isRemoved, isHeard, matchIndex: Number(matchIndex) as RaftIndex },
+    members: status.members.map(toMessage),
+    ...caller,
+    matchIndex: BigInt(caller.matchIndex),
+    lastTerm: BigInt(last.term),
+    lastIndex: BigInt(last.index),
   };
+  return toBinary(BootstrapStatusSchema, create(BootstrapStatusSchema, { decision, tokenDigest, joined }));
 }
 
-export const encodeJoinRequest = ({ name, peerUrls }: JoinRequest): Uint8Array =>
-  toBinary(JoinRequestSchema, create(JoinRequestSchema, { name, peerUrls: [...peerUrls] }));
+/** @throws Error if the bytes are not a status. */
+export function decodeStatus(bytes: Uint8Array): BootstrapStatus {
+  const { unjoined, joined, tokenDigest, ...message } = fromBinary(BootstrapStatusSchema, bytes);
+  const initial = message.decision.map(({ name, nonce, peerUrls }) => ({ name, nonce, peerUrls }));
+  const header = { tokenDigest, decision: initial.length === 0 ? undefined : initial };
+  if (joined) {
+    const { name, initialCluster, hasLeader, isRemoved, isConnected } = joined;
+    const members = joined.members.map(fromMessage);
+    // Older versions do not send their member ID.
+    const onlyId = members.length === 1 ? members[0]!.id : 0n;
+    return {
+      kind: "joined",
+      ...header,
+      name,
+      initialCluster,
+      clusterId: joined.clusterId as ClusterId,
+      memberId: (joined.memberId || onlyId) as MemberId,
+      members,
+      hasLeader,
+      leaderId: joined.leaderId as MemberId,
+      last: { term: Number(joined.lastTerm) as Term, index: Number(joined.lastIndex) as RaftIndex },
+      caller: { isRemoved, isConnected, matchIndex: Number(joined.matchIndex) as RaftIndex },
+    };
+  }
+  if (!unjoined) throw new Error("the bootstrap status is neither joined nor unjoined");
+  const { name, initialCluster, nonce, hasData } = unjoined;
+  const claim = unjoined.claim && {
+    clusterId: unjoined.claim.clusterId as ClusterId,
+    memberId: unjoined.claim.memberId as MemberId,
+    priority: unjoined.claim.priority,
+    lastIndex: Number(unjoined.claim.lastIndex) as RaftIndex,
+  };
+  return { kind: "unjoined", ...header, name, initialCluster, nonce, hasData, claim };
+}
 
-/** Throws for bytes that are no such message, and for a member without a name or without peer URLs. */
+export const encodeJoinRequest = (request: JoinRequest): Uint8Array =>
+  toBinary(JoinRequestSchema, create(JoinRequestSchema, { ...request, peerUrls: [...request.peerUrls] }));
+
+/** @throws Error if the bytes are not a join request, or it lacks a name or peer URLs. */
 export function decodeJoinRequest(bytes: Uint8Array): JoinRequest {
-  const { name, peerUrls } = fromBinary(JoinRequestSchema, bytes);
+  const { name, peerUrls, clusterId, tokenDigest } = fromBinary(JoinRequestSchema, bytes);
   if (name === "" || peerUrls.length === 0) throw new Error("expected a member's name and its peer URLs");
-  return { name, peerUrls };
+  return { name, peerUrls, clusterId: clusterId as ClusterId, tokenDigest };
 }
 
-export function encodeJoinAnswer(answer: JoinAnswer): Uint8Array {
+export function encodeJoinResponse(response: JoinResponse): Uint8Array {
   const fields =
-    answer.kind === "not yet"
-      ? { notYet: answer.why }
-      : { memberId: answer.id, clusterId: answer.clusterId, members: answer.members.map(toMessage) };
-  return toBinary(JoinAnswerSchema, create(JoinAnswerSchema, fields));
+    response.kind === "rejected"
+      ? { rejection: response.reason }
+      : { memberId: response.id, clusterId: response.clusterId, members: response.members.map(toMessage) };
+  return toBinary(JoinResponseSchema, create(JoinResponseSchema, fields));
 }
 
-/** Throws for bytes that are no such message. */
-export function decodeJoinAnswer(bytes: Uint8Array): JoinAnswer {
-  const { notYet, memberId, clusterId, members } = fromBinary(JoinAnswerSchema, bytes);
-  if (notYet !== "") return { kind: "not yet", why: notYet };
+/** @throws Error if the bytes are not a join response. */
+export function decodeJoinResponse(bytes: Uint8Array): JoinResponse {
+  const { rejection, memberId, clusterId, members } = fromBinary(JoinResponseSchema, bytes);
+  if (rejection !== "") return { kind: "rejected", reason: rejection };
   return {
-    kind: "joined",
+    kind: "added",
     id: memberId as MemberId,
     clusterId: clusterId as ClusterId,
     members: members.map(fromMessage),

@@ -8,7 +8,7 @@ import type { Message } from "../lib/raft-message.ts";
 import type { MemberVersions } from "../lib/versions.ts";
 import type { Cluster } from "../membership/cluster.ts";
 import type { Member } from "../membership/member.ts";
-import type { Belonging, JoinAnswer, JoinRequest } from "../server/members/auto/standing.ts";
+import type { Joined, JoinOrigin, JoinRequest, JoinResponse } from "../server/members/auto/protocol.ts";
 import type { MemberReport } from "../server/members/member-report.ts";
 import type { LeaseTimes, PeerHash } from "../server/peers.ts";
 import type { IncomingSnapshot } from "../server/snapshot/receive-snapshot.ts";
@@ -38,9 +38,9 @@ export interface LocalMember {
   /** What this member's audit log says of revisions. Rejects with the system's error. */
   auditLines(revisions: readonly number[]): Promise<readonly string[]>;
   /** For a member that starts: see `EtcdServer`. */
-  standing(asker: MemberId): Belonging | undefined;
-  join(request: JoinRequest): Promise<JoinAnswer> | undefined;
-  joinHere(request: JoinRequest): Promise<JoinAnswer> | undefined;
+  bootstrapStatus(caller: MemberId): Joined | undefined;
+  join(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined;
+  joinHere(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined;
 
   /** Calls `ready` once everything is applied that is committed now. */
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void;

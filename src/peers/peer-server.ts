@@ -8,6 +8,7 @@ import { parseListenUrl } from "../transport/listen/listen-url.ts";
 import { Listener } from "../transport/listen/listener.ts";
 import type { TlsGate } from "../transport/listen/tls-gate.ts";
 import { CoarseTimers } from "../transport/timers/coarse-timers.ts";
+import type { Exchange } from "./http1/exchange.ts";
 import { ServerConnection } from "./http1/server-connection.ts";
 import { defaultPeerLimits, type PeerLimits } from "./limits.ts";
 import type { PeerRoutes } from "./routes.ts";
@@ -18,6 +19,10 @@ export interface PeerServerOptions {
   readonly logger: Logger;
   readonly limits?: Partial<PeerLimits>;
 }
+
+/** Browsers add one of these headers to every POST and every cross-origin fetch, and scripts cannot remove them. Members send neither. */
+const isFromBrowser = ({ head }: Exchange): boolean =>
+  head.headers.has("origin") || head.headers.has("sec-fetch-site");
 
 export class PeerServer {
   readonly #options: PeerServerOptions;
@@ -92,7 +97,11 @@ export class PeerServer {
       remoteAddress: peer.address,
       limits: this.#limits.http,
       clock: this.#options.clock,
-      onRequest: this.#options.routes,
+      onRequest: (exchange) => {
+        if (isFromBrowser(exchange))
+          exchange.refuse(403, "the peer port does not accept requests from browsers");
+        else this.#options.routes(exchange);
+      },
       onClosed: (closed) => {
         this.#connections.delete(closed);
         if (this.#connections.size === 0) this.#onIdle?.();

@@ -11,21 +11,20 @@ import { type Message, MessageType } from "../lib/raft-message.ts";
 import type { MemberVersions } from "../lib/versions.ts";
 import { formatId, type Member } from "../membership/member.ts";
 import { messageName } from "../raft/message.ts";
-import type { JoinAnswer, JoinRequest } from "../server/members/auto/standing.ts";
+import type { JoinOrigin, JoinRequest, JoinResponse } from "../server/members/auto/protocol.ts";
 import type { MemberReport } from "../server/members/member-report.ts";
 import type { LeaseTimes, OutgoingSnapshot, PeerHash, Peers } from "../server/peers.ts";
 import type { IncomingSnapshot } from "../server/snapshot/receive-snapshot.ts";
 import { fetchAuditLines } from "./ask/audit-lines.ts";
 import type { AskOptions } from "./ask/cluster.ts";
 import { fetchHash } from "./ask/hash-kv.ts";
-import { askToJoin } from "./ask/join.ts";
+import { requestJoin } from "./ask/join.ts";
 import { fetchLeaseTimes, promote, renewLease } from "./ask/leader.ts";
 import { fetchReport } from "./ask/report.ts";
 import { fetchVersions } from "./ask/versions.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
 import { HttpClient } from "./http1/client.ts";
 import type { TlsSource } from "./http1/dial.ts";
-import { joinHerePath } from "./join-messages.ts";
 import { defaultPeerLimits, type PeerLimits } from "./limits.ts";
 import type { LocalMember } from "./local-member.ts";
 import { LostMessages } from "./lost-messages.ts";
@@ -84,7 +83,11 @@ export class PeerTransport implements Peers {
     };
     const client = new HttpClient({ clock, limits: this.limits.http, dialTimeoutMs, tls, localAddress });
     this.#client = client;
-    this.#asking = { client, logger, timeoutMs: this.limits.askTimeoutMs };
+    // Every request names this cluster, so that a foreign member at a reused address rejects it.
+    const clusterHeader = { "X-Etcd-Cluster-ID": formatId(options.clusterId) };
+    const request: HttpClient["request"] = (url, message, limits) =>
+      client.request(url, { ...message, headers: { ...message.headers, ...clusterHeader } }, limits);
+    this.#asking = { client: { request }, logger, timeoutMs: this.limits.askTimeoutMs };
     this.#metrics = new PeerMetrics(options.metrics, options.localId);
     this.#lost = new LostMessages((id) => {
       if (!this.#isStopped) this.#member?.reportUnreachable(id);
@@ -211,8 +214,8 @@ export class PeerTransport implements Peers {
     return promote(leader, id, this.#asking);
   }
 
-  join(leader: Member, request: JoinRequest): Promise<JoinAnswer> {
-    return askToJoin(leader.peerUrls, request, { ...this.#asking, timeoutMs: joinTimeoutMs }, joinHerePath);
+  join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> {
+    return requestJoin(leader.peerUrls, request, { ...this.#asking, timeoutMs: joinTimeoutMs }, origin);
   }
 
   /** How many members are reached. */

@@ -49,8 +49,8 @@ export function checkPostAnswer(
     throw new Error(text);
   }
   if (status === 412) throw new Error(`unhandled error ${JSON.stringify(text)} when precondition failed`);
-  // etcd answers 403 also when the message is for another member: then it is not this one that is gone.
-  if (status === 403 && !text.includes(toMismatchMember)) throw new LocalRemovedError();
+  // Status 403 alone proves nothing: etcd also uses it for a misaddressed message, and any web server or proxy may send it.
+  if (status === 403 && text.includes(fromRemovedMember)) throw new LocalRemovedError();
   throw new Error(
     `unexpected http status ${status} while posting to ${JSON.stringify(where)}: ${text.slice(0, 200)}`,
   );

@@ -1,10 +1,11 @@
 /** Which request on the members' port goes where. */
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
+import { clusterIdMismatch, isForOtherCluster } from "./cluster-headers.ts";
 import { auditLinesPath, handleAuditLines } from "./handlers/audit-lines.ts";
 import { downgradeEnabledPath, handleDowngradeEnabled } from "./handlers/downgrade-enabled.ts";
 import { handleHashKv, hashKvPath } from "./handlers/hash-kv.ts";
-import { handleJoin, handleStanding } from "./handlers/join.ts";
+import { handleJoin, handleStatus } from "./handlers/join.ts";
 import { handleLeases, leasesInternalPath, leasesPath } from "./handlers/leases.ts";
 import { handleMembers } from "./handlers/members.ts";
 import { handlePipeline } from "./handlers/pipeline.ts";
@@ -15,7 +16,7 @@ import { SnapshotHandler } from "./handlers/snapshot.ts";
 import { handleStream, streamPrefix } from "./handlers/stream.ts";
 import { handleVersion } from "./handlers/version.ts";
 import type { Exchange } from "./http1/exchange.ts";
-import { joinHerePath, joinPath, standingPath } from "./join-messages.ts";
+import { joinHerePath, joinPath, statusPath } from "./join-messages.ts";
 import type { LocalMember } from "./local-member.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { pipelinePath } from "./pipeline.ts";
@@ -46,16 +47,17 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
     if (path.startsWith(streamPrefix)) return handleStream(transport, exchange, streamLogger);
     if (path === snapshotPath) return snapshots.handle(exchange);
     if (path === probingPath) return handleProbing(exchange, clock);
+    if (path === hashKvPath) return handleHashKv(exchange, { member, local, limits, logger: hashLogger });
+    if (isForOtherCluster(exchange, local)) return exchange.refuse(412, clusterIdMismatch);
     if (path === "/members") return handleMembers(exchange, local, member);
     if (path === "/version") return handleVersion(exchange, member);
-    if (path === hashKvPath) return handleHashKv(exchange, { member, local, limits, logger: hashLogger });
     if (path === leasesPath || path === leasesInternalPath) {
       return handleLeases(exchange, { member, clock, limits });
     }
     if (path.startsWith(promotePath)) return handlePromote(exchange, local, member);
     if (path === auditLinesPath) return handleAuditLines(exchange, member);
     if (path === reportPath) return handleReport(exchange, member);
-    if (path.startsWith(standingPath)) return handleStanding(exchange, member);
+    if (path.startsWith(statusPath)) return handleStatus(exchange, member);
     if (path === joinPath || path === joinHerePath) return handleJoin(exchange, member);
     if (path === downgradeEnabledPath) return handleDowngradeEnabled(exchange, local, member);
     return exchange.refuse(404, "404 page not found");

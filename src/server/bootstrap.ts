@@ -29,7 +29,7 @@ import { type AuthenticationOptions, noTokens } from "./auth/authentication.ts";
 import { DiskRoom } from "./disk/disk-room.ts";
 import { EtcdServer, type EtcdServerSettings } from "./etcd-server.ts";
 import { type LoadedParts, loadState } from "./load-state.ts";
-import type { OwnLog } from "./members/auto/confirm.ts";
+import { type LocalState, localStateOf } from "./members/auto/validate-local-state.ts";
 import { forceNewCluster } from "./members/force-new-cluster.ts";
 import { firstTerm, foundingEntries, foundingMembers, sha1 } from "./members/founding-members.ts";
 import type { Identity } from "./members/identity.ts";
@@ -69,8 +69,8 @@ export interface BootstrapOptions {
   readonly initialClusterState: "new" | "existing";
   /** Who this member is, if that was settled before; else it is found out from the settings below. */
   readonly identity?: Identity | undefined;
-  /** Asked before a member with data takes part again. Rejects if it must not. */
-  readonly confirm?: ((own: OwnLog) => Promise<void>) | undefined;
+  /** Called before Raft starts on existing data. Rejects if it must not. */
+  readonly validate?: ((local: LocalState) => Promise<void>) | undefined;
   /** `--initial-cluster`, checked: each member's name and peer URLs. Asked for only when the log has nothing. */
   readonly initialCluster: () => Promise<ReadonlyMap<string, readonly string[]>>;
   readonly initialClusterToken: string;
@@ -132,8 +132,7 @@ async function bootstrapWith(
   const lessor = new Lessor({ minTtlSeconds: options.minLeaseTtlSeconds });
   const store = new MvccStore({ ...settings, backend, leases: lessor });
   const confState = await load(store, { cluster, alarms, lessor, auth }, options);
-  const last = { term: contents.lastTerm, index: contents.lastIndex };
-  if (!fresh) await options.confirm?.({ localId, clusterId, last, cluster });
+  if (!fresh) await options.validate?.(localStateOf(cluster, contents, backend.position.appliedIndex));
   if (settings.auto && !options.forceNewCluster) refuseRemoved(cluster);
 
   // A crash may have come between making the log and writing all of its first batch. What is in the log of that batch

@@ -36,7 +36,13 @@ import type { AuditLog } from "./audit/audit-log.ts";
 import { currentLines } from "./audit/timelines.ts";
 import type { NearQuotaOptions } from "./auto-compaction/near-quota.ts";
 import { CorruptionChecks } from "./corruption/corruption-checks.ts";
-import type { Belonging, JoinAnswer, JoinRequest } from "./members/auto/standing.ts";
+import {
+  type Joined,
+  type JoinOrigin,
+  type JoinRequest,
+  type JoinResponse,
+  statusHeader,
+} from "./members/auto/protocol.ts";
 import { Downgrades } from "./members/downgrade.ts";
 import { type MemberReport, statusFields } from "./members/member-report.ts";
 import { MemberStates } from "./members/member-states.ts";
@@ -214,7 +220,7 @@ export class EtcdServer extends ServerCore {
 
   /** Resolves when this member has its place in the cluster: with `--initial-cluster-state auto`, when it votes. */
   get settled(): Promise<void> {
-    return this.clusterParts.auto?.stay.settled ?? Promise.resolve();
+    return this.clusterParts.auto?.reconciler.reconciled ?? Promise.resolve();
   }
 
   /** Resolves when this member was taken out of its cluster. Its process ends a little later, by `onRemoved`. */
@@ -222,34 +228,37 @@ export class EtcdServer extends ServerCore {
     return this.clusterParts.departure.begun;
   }
 
-  /** What a member that starts is told. Undefined unless this one runs with `--initial-cluster-state auto`. */
-  standing(asker: MemberId): Belonging | undefined {
+  /** Undefined unless this member runs with `--initial-cluster-state auto`. */
+  bootstrapStatus(caller: MemberId): Joined | undefined {
     const { settings, cluster, node, peers } = this.parts;
     if (settings.auto === undefined) return undefined;
-    const known = this.isLeader ? node.status().progress.get(asker) : undefined;
+    const progress = this.isLeader ? node.status().progress.get(caller) : undefined;
     return {
-      kind: "member",
+      kind: "joined",
+      ...statusHeader(settings.auto),
       clusterId: cluster.id,
+      memberId: cluster.localId,
       members: cluster.members(),
       hasLeader: this.hasLeader,
+      leaderId: node.leader,
       last: { term: node.lastTerm, index: node.lastIndex },
-      founding: settings.auto.founding,
-      asker: {
-        isRemoved: cluster.isRemoved(asker),
-        isHeard: peers.activeSinceMs(asker) !== undefined,
-        matchIndex: known?.match ?? (0 as RaftIndex),
+      decision: settings.auto.decision,
+      caller: {
+        isRemoved: cluster.isRemoved(caller),
+        isConnected: peers.activeSinceMs(caller) !== undefined,
+        matchIndex: progress?.match ?? (0 as RaftIndex),
       },
     };
   }
 
   /** Has the leader take in a member. Undefined unless this one runs with `--initial-cluster-state auto`. Rejects with etcd's errors. */
-  join(request: JoinRequest): Promise<JoinAnswer> | undefined {
-    return this.clusterParts.auto?.admission.join(request);
+  join(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined {
+    return this.clusterParts.auto?.admission.join(request, origin);
   }
 
   /** The same, asked by a member that takes this one for the leader. */
-  joinHere(request: JoinRequest): Promise<JoinAnswer> | undefined {
-    return this.clusterParts.auto?.admission.joinHere(request);
+  joinHere(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined {
+    return this.clusterParts.auto?.admission.joinHere(request, origin);
   }
 
   /** Hands leadership to another member. Rejects with etcd's errors. */

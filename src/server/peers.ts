@@ -7,7 +7,7 @@ import type { Message } from "../lib/raft-message.ts";
 import type { Pause } from "../lib/steps.ts";
 import type { MemberVersions } from "../lib/versions.ts";
 import type { Member } from "../membership/member.ts";
-import type { JoinAnswer, JoinRequest } from "./members/auto/standing.ts";
+import type { JoinOrigin, JoinRequest, JoinResponse } from "./members/auto/protocol.ts";
 import type { MemberReport } from "./members/member-report.ts";
 
 /** A snapshot on its way to a member: a message of Raft, and the store as etcd's database file. */
@@ -69,7 +69,7 @@ export interface Peers {
    * leader says so, with anything else when it could not be asked. */
   promote(leader: Member, id: MemberId): Promise<Member[]>;
   /** Has the leader take in a member that asked here. Rejects when it could not be asked or does not lead. */
-  join(leader: Member, request: JoinRequest): Promise<JoinAnswer>;
+  join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse>;
 }
 
 const unreachable = (): Promise<never> => Promise.reject(new Error("there are no other members"));

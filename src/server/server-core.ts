@@ -466,7 +466,7 @@ export class ServerCore {
     this.#reads.tick(requestTimeoutMs(settings));
     this.leases.tick();
     this.members.retry();
-    this.clusterParts.auto?.stay.tick();
+    this.clusterParts.auto?.reconciler.tick();
     this.clusterParts.versions.tick(nowMs);
     this.clusterParts.stalledLog.tick(nowMs);
     this.storage.current.snapshots.tick(nowMs);

@@ -13,7 +13,7 @@ import type { AuditLog } from "./audit/audit-log.ts";
 import type { AuthenticationOptions } from "./auth/authentication.ts";
 import type { CorruptionSettings } from "./corruption/corruption-checks.ts";
 import type { DiskRoom } from "./disk/disk-room.ts";
-import type { Founding } from "./members/auto/standing.ts";
+import type { AutoFlags, BootstrapDecision } from "./members/auto/protocol.ts";
 import type { ServerMetrics } from "./metrics/server-metrics.ts";
 import type { Peers } from "./peers.ts";
 import type { StoreSlots } from "./snapshot/store-slots.ts";
@@ -60,16 +60,12 @@ export interface EtcdServerSettings {
   readonly logHold?: (() => LogHold) | undefined;
 }
 
-/** What a member needs that looks after its own place in the cluster. */
-export interface AutoSettings {
-  /** `--initial-advertise-peer-urls`. */
-  readonly peerUrls: readonly string[];
-  /** `--initial-cluster`: where the others may be found if their addresses have changed. */
-  readonly urlsByName: ReadonlyMap<string, readonly string[]>;
+/** The settings of a member that runs with `--initial-cluster-state auto`. */
+export interface AutoSettings extends AutoFlags {
   /** `--replace-damaged-data`: whether the server ends with an error that names the damage, so that it can be replaced. */
   readonly replacesDamagedData: boolean;
-  /** How the cluster began, for founders that do not know yet; undefined if it began otherwise. */
-  readonly founding: Founding | undefined;
+  /** For initial members that have not seen it yet; undefined if this member was not part of it. */
+  readonly decision: BootstrapDecision | undefined;
 }
 
 export interface EtcdServerParts {

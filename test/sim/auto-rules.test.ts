@@ -1,7 +1,8 @@
 /** Each rule that keeps a cluster safe whose members look after themselves is missed when it is taken out. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { rulesTakenOut } from "./auto-rules.ts";
+import { rulesTakenOut, startRulesTakenOut } from "./auto-rules.ts";
+import { startSimulations } from "./auto-starts.ts";
 import { planOf } from "./faults.ts";
 import type { PlantedBug } from "./planted-bug.ts";
 import { Simulation } from "./simulation.ts";
@@ -14,6 +15,19 @@ describe("a simulation notices when", () => {
   for (const rule of rulesTakenOut) {
     it(rule.name, { timeout: limitMs }, async () => assert.match(await firstFailure(rule), rule.found));
   }
+  for (const { name, simulate, found, bendAuto } of startRulesTakenOut) {
+    it(name, { timeout: limitMs }, () =>
+      assert.rejects(async () => {
+        for (let seed = 1; seed <= seedsMax; seed++) await simulate({ seed, bendAuto });
+      }, found),
+    );
+  }
+});
+
+it("foreign clusters, simultaneous starts and unmounted disks are safe with all rules in place", {
+  timeout: limitMs,
+}, async () => {
+  for (let seed = 1; seed <= 6; seed++) for (const simulate of startSimulations) await simulate({ seed });
 });
 
 async function firstFailure(bug: PlantedBug): Promise<string> {

@@ -4,39 +4,17 @@
  */
 
 import type { EtcdServer } from "../../src/server/etcd-server.ts";
-import { formatCluster } from "../../src/server/members/auto/standing.ts";
+import { type BootstrapStatus, statusHeader, tokenDigest } from "../../src/server/members/auto/protocol.ts";
 import type { Peers } from "../../src/server/peers.ts";
+import { foreignCluster, type StartSimulation, simultaneousStarts, unmountedDisks } from "./auto-starts.ts";
 import type { PlantedBug } from "./planted-bug.ts";
+import type { AutoParts } from "./world/sim-auto-host.ts";
 
 /** What a server keeps to itself. */
 const partsOf = (server: EtcdServer): { readonly peers: Peers } =>
   (server as unknown as { parts: { peers: Peers } }).parts;
 
 export const rulesTakenOut: readonly PlantedBug[] = [
-  {
-    name: "a cluster begins though not all members have said that their folders are empty",
-    faults: [],
-    autoFaults: ["disks not mounted"],
-    found: /safety|waited in vain|revision/,
-    firstSeed: 10,
-    bendAuto: (parts) => ({
-      ...parts,
-      callers: () => [],
-      ask: {
-        ...parts.ask,
-        standing: async (urls, asker) => {
-          try {
-            return await parts.ask.standing(urls, asker, 100);
-          } catch {
-            const [name, peerUrls] = [...parts.urlsByName].find(([, known]) => known.join() === urls.join())!;
-            const initialCluster = formatCluster(parts.urlsByName);
-            const ticket = `nobody at ${peerUrls.join()}`;
-            return { kind: "waiting", name, initialCluster, ticket, hasData: false, founding: undefined };
-          }
-        },
-      },
-    }),
-  },
   {
     name: "members are replaced while another one does not vote yet",
     size: 5,
@@ -55,7 +33,7 @@ export const rulesTakenOut: readonly PlantedBug[] = [
     faults: [],
     autoFaults: ["disk set back"],
     found: /safety|linearizable|revision|durable/,
-    bendAuto: (parts) => ({ ...parts, confirm: async () => {} }),
+    bendAuto: (parts) => ({ ...parts, bendStart: (start) => ({ ...start, validate: async () => {} }) }),
   },
   {
     name: "a member is taken out while it is there",
@@ -71,6 +49,106 @@ export const rulesTakenOut: readonly PlantedBug[] = [
     faults: [],
     autoFaults: ["other addresses"],
     found: /waited in vain/,
-    bendAuto: (parts) => ({ ...parts, urlsByName: new Map() }),
+    bendAuto: (parts) => ({ ...parts, flags: { ...parts.flags, urlsByName: new Map() } }),
+  },
+];
+
+/** A rule whose removal one of the simulations in auto-starts.ts must catch. */
+export interface StartRule {
+  readonly name: string;
+  readonly simulate: StartSimulation;
+  readonly found: RegExp;
+  readonly bendAuto: (parts: AutoParts) => AutoParts;
+}
+
+/** Rewrites each status before the member sees it. `expected` is the name that its flags give the address. */
+function bendStatus(
+  parts: AutoParts,
+  bend: (status: BootstrapStatus, expected: string) => BootstrapStatus,
+): AutoParts {
+  const { client, flags } = parts;
+  const status: typeof client.status = async (urls, ...rest) => {
+    const [expected = ""] = [...flags.urlsByName].find(([, known]) => known.join() === urls.join()) ?? [];
+    return bend(await client.status(urls, ...rest), expected);
+  };
+  return { ...parts, client: { ...client, status } };
+}
+
+export const startRulesTakenOut: readonly StartRule[] = [
+  {
+    name: "a cluster is bootstrapped although not every member has reported an empty data directory",
+    simulate: unmountedDisks,
+    found: /a second cluster/,
+    bendAuto: (parts) => ({
+      ...parts,
+      callers: () => [],
+      client: {
+        ...parts.client,
+        status: async (urls, caller) => {
+          try {
+            return await parts.client.status(urls, caller, 100);
+          } catch {
+            const [name] = [...parts.flags.urlsByName].find(([, known]) => known.join() === urls.join())!;
+            const header = statusHeader({ ...parts.flags, name });
+            return {
+              kind: "unjoined",
+              ...header,
+              nonce: name,
+              hasData: false,
+              decision: undefined,
+              claim: undefined,
+            };
+          }
+        },
+      },
+    }),
+  },
+  {
+    name: "the cluster token is not compared",
+    simulate: foreignCluster,
+    found: /different token was added/,
+    bendAuto: (parts) => {
+      const digest = tokenDigest("status", parts.flags.token);
+      const { client } = bendStatus(parts, (status) => ({ ...status, tokenDigest: digest }));
+      const join: typeof client.join = (urls, request, timeoutMs) =>
+        client.join(urls, { ...request, tokenDigest: tokenDigest("join", "sim") }, timeoutMs);
+      return { ...parts, client: { ...client, join } };
+    },
+  },
+  {
+    name: "the responder's name is not compared",
+    simulate: foreignCluster,
+    found: /different name was added/,
+    bendAuto: (parts) => bendStatus(parts, (status, name) => ({ ...status, name })),
+  },
+  {
+    name: "the names of the cluster's members are not compared",
+    simulate: foreignCluster,
+    found: /different members was added/,
+    bendAuto: (parts) =>
+      bendStatus(parts, (status) =>
+        status.kind === "joined"
+          ? { ...status, members: status.members.filter(({ name }) => parts.flags.urlsByName.has(name)) }
+          : status,
+      ),
+  },
+  {
+    name: "a single member starts although a peer does not respond",
+    simulate: simultaneousStarts,
+    found: /split brain/,
+    bendAuto: (parts) => ({
+      ...parts,
+      bendStart: (start) => ({
+        ...start,
+        validate: (local, client) => start.validate({ ...local, hasRemovedMembers: true }, client),
+      }),
+    }),
+  },
+  {
+    name: "members that start together ignore each other's claims",
+    simulate: simultaneousStarts,
+    found: /split brain/,
+    bendAuto: (parts) =>
+      bendStatus(parts, (status) => (status.kind === "unjoined" ? { ...status, claim: undefined } : status)),
   },
 ];

@@ -4,9 +4,9 @@ import type { Wal } from "../../src/wal/wal.ts";
 import type { AutoFaultKind } from "./auto-faults.ts";
 import type { FaultKind } from "./faults.ts";
 import type { DurableStore } from "./world/durable-store.ts";
+import type { AutoParts } from "./world/sim-auto-host.ts";
 import type { SimMember } from "./world/sim-member.ts";
 import type { NodeClass } from "./world/sim-node.ts";
-import type { AutoParts } from "./world/sim-own-place.ts";
 
 export interface PlantedBug {
   readonly name: string;

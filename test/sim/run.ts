@@ -4,6 +4,7 @@
  * Ends with status 1 at the first seed that fails, and says how to see it again.
  */
 import { parseArgs } from "node:util";
+import { startSimulations } from "./auto-starts.ts";
 import { findEtcdBugs } from "./etcd-bugs/run.ts";
 import { Simulation, type SimulationReport } from "./simulation.ts";
 
@@ -28,7 +29,7 @@ if (values.help) {
   --minutes N     for how long (1, unless there is --seeds)
   --seed N        the first seed (any)
   --seeds N       how many
-  --auto          clusters that look after their members, which lose disks, move, come and go
+  --auto          --initial-cluster-state auto: lost disks, moves, foreign clusters and simultaneous starts
   --keep-going    also after a seed that fails
   --verbose       what members log
   --bugs          puts in the bugs that etcd had, sees that each is found, and writes docs/reliability.md anew`);
@@ -70,6 +71,7 @@ for (let seed = firstSeed; totals.seeds < seedsMax && performance.now() < endMs;
   try {
     const log = values.verbose ? { log: (line: string) => console.log(line) } : {};
     add(await new Simulation({ seed, isAuto: values.auto, ...log }).run());
+    if (values.auto) for (const simulate of startSimulations) await simulate({ seed, ...log });
   } catch (error) {
     totals.failed++;
     console.error(error instanceof Error ? error.message : error);

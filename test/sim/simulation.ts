@@ -252,6 +252,8 @@ export class Simulation {
       if (this.#isOver) return;
       this.#check(() => this.#members.compare(this.#cluster.members));
       this.#check(() => this.#leases.look());
+      const alarm = this.#cluster.running.map(({ auto }) => auto.monitor?.splitBrain).find(Boolean);
+      if (alarm !== undefined) this.#fail(new Violation("no split brain", alarm));
       this.#lookOften();
     });
   }

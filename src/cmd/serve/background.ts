@@ -6,10 +6,7 @@ import { systemClock } from "../../runtime/system-clock.ts";
 import { watchQuota } from "../../server/auto-compaction/near-quota.ts";
 import { startAutoCompaction } from "../../server/auto-compaction/start.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
-import type { OtherMembers } from "../../server/members/auto/standing.ts";
-import { watchLeftBehind } from "./auto/watch-left-behind.ts";
 import { CertificateWatch } from "./certificate-watch.ts";
-import type { Ends, OwnPlaceParts } from "./start-server.ts";
 import type { ServerTls } from "./tls.ts";
 
 export interface BackgroundOptions {
@@ -18,14 +15,10 @@ export interface BackgroundOptions {
   readonly server: EtcdServer;
   readonly tls: ServerTls;
   readonly metrics: Metrics;
-  readonly place?: OwnPlaceParts | undefined;
-  /** Asks other members; undefined for a member that stays alone. */
-  readonly finder: OtherMembers | undefined;
-  readonly ends: Pick<Ends, "onFatal">;
 }
 
 export function startBackground(options: BackgroundOptions): { stop(): void } {
-  const { config, logger, server, tls, metrics, place, finder, ends } = options;
+  const { config, logger, server, tls, metrics } = options;
   const started = [
     startAutoCompaction(config.autoCompaction, {
       clock: systemClock,
@@ -47,16 +40,6 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
       logger: logger.at("cmd/serve/certificate-watch.ts"),
       metrics,
     }),
-    place &&
-      finder &&
-      watchLeftBehind({
-        server,
-        place,
-        finder,
-        clock: systemClock,
-        logger: logger.at("cmd/serve/auto/watch-left-behind.ts"),
-        onFatal: ends.onFatal,
-      }),
   ];
   return { stop: () => started.forEach((work) => void work?.stop()) };
 }

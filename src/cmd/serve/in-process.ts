@@ -1,8 +1,9 @@
 /** A server in a process that has other things to do too: the library's, and those of `etclite run` and `etclite dev`. */
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { AutoStart } from "../../server/members/auto/auto-bootstrap.ts";
 import { type DataFolder, openData } from "./open-data.ts";
-import { type OwnPlaceParts, type RunningServer, startServer } from "./start-server.ts";
+import { type RunningServer, startServer } from "./start-server.ts";
 
 export interface InProcessOptions {
   readonly config: Config;
@@ -31,12 +32,12 @@ export interface InProcessServer {
 export async function openInProcess(options: InProcessOptions): Promise<InProcessServer> {
   const { config, logger, signal } = options;
   if (config.initialClusterState === "auto") {
-    const { withOwnPlace } = await import("./auto/with-own-place.ts");
-    const server = await withOwnPlace({
+    const { startAuto } = await import("./auto/auto-host.ts");
+    const server = await startAuto({
       config,
       logger,
       isStopped: () => signal?.aborted === true,
-      begin: (data, place) => start(options, data, place),
+      start: (data, auto) => start(options, data, auto),
     });
     if (server === undefined) throw signal!.reason;
     return server;
@@ -53,10 +54,10 @@ export async function openInProcess(options: InProcessOptions): Promise<InProces
 async function start(
   { config, logger, peers, onFatal }: InProcessOptions,
   data: DataFolder,
-  place?: OwnPlaceParts,
+  auto?: AutoStart,
 ): Promise<InProcessServer> {
   const ends = { onFatal, onRemoved: () => {} };
-  const running = await startServer({ config, logger, data, ends, peers, place });
+  const running = await startServer({ config, logger, data, ends, peers, auto });
   return {
     running,
     endpoint: endpointOf(config, running),

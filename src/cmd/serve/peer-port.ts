@@ -13,7 +13,7 @@ import { nodeDisk } from "../../runtime/disk.ts";
 import { lookupHost } from "../../runtime/lookup-host.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
-import type { OtherMembers } from "../../server/members/auto/standing.ts";
+import type { AutoClient } from "../../server/members/auto/protocol.ts";
 import type { ClusterFinder } from "../../server/members/join-cluster.ts";
 import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 
@@ -40,7 +40,7 @@ const diallingOf = ({ config, logger, tls, localAddress }: Dialling) => ({
 });
 
 /** Asks the members that are there. */
-export function finderOf(dialling: Dialling): ClusterFinder & OtherMembers {
+export function finderOf(dialling: Dialling): ClusterFinder & AutoClient {
   const names = new HostNames({ lookup: lookupHost, logger: dialling.logger.at("lib/host-names.ts") });
   return clusterFinder({ ...diallingOf(dialling), names });
 }
@@ -64,7 +64,7 @@ export class PeerPort {
   }
 
   /** For a start: asks the members that are there. */
-  get finder(): ClusterFinder & OtherMembers {
+  get finder(): ClusterFinder & AutoClient {
     return finderOf(this.#options);
   }
 

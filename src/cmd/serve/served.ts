@@ -32,9 +32,17 @@ export interface ServedParts {
   readonly metrics: Metrics;
   /** For `--enable-distributed-tracing`. */
   readonly tracer?: CallTracer | undefined;
+  /** For `--initial-cluster-state auto`. */
+  readonly monitor?: { readonly splitBrain: string | undefined } | undefined;
 }
 
-export function makeServed({ config, logger, server, room, metrics, tracer }: ServedParts) {
+export function makeServed({ config, logger, server, room, metrics, tracer, monitor }: ServedParts) {
+  metrics.observed(
+    "gauge",
+    "etclite_split_brain",
+    "1 while a member of --initial-cluster serves a separate cluster.",
+    () => (monitor?.splitBrain === undefined ? 0 : 1),
+  );
   registerDiskMetrics(metrics, room);
   registerGauges(metrics, gaugesOf(server));
   registerWatchMetrics(metrics, server.watchHub);
@@ -61,7 +69,7 @@ export function makeServed({ config, logger, server, room, metrics, tracer }: Se
     isAuthEnabled: () => server.auth.enabled,
     metrics,
     logger: logger.at("http/app.ts"),
-    health: healthOf(server, health),
+    health: { ...healthOf(server, health), splitBrain: monitor && (() => monitor.splitBrain) },
     versions: () => server.versions,
     cors: config.cors,
     maxReceiveBytes: maxReceiveBytes(config),

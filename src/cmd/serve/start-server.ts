@@ -13,15 +13,11 @@ import { randomU64 } from "../../runtime/random.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { type BootstrapOptions, bootstrap } from "../../server/bootstrap.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
-import type { OwnLog } from "../../server/members/auto/confirm.ts";
-import { foundersOf, tokenOf } from "../../server/members/auto/founding.ts";
-import type { OwnCluster } from "../../server/members/auto/separate.ts";
-import type { OtherMembers } from "../../server/members/auto/standing.ts";
-import type { Identity } from "../../server/members/identity.ts";
+import type { AutoStart } from "../../server/members/auto/auto-bootstrap.ts";
+import { SplitBrainMonitor } from "../../server/members/auto/validate-local-state.ts";
 import type { ClusterFinder } from "../../server/members/join-cluster.ts";
 import { createServerMetrics, type ServerMetrics } from "../../server/metrics/server-metrics.ts";
 import { noPeers } from "../../server/peers.ts";
-import type { AutoSettings } from "../../server/server-parts.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import { MemoryWal } from "../../wal/memory-wal.ts";
 import { openWal, walExists } from "../../wal/open.ts";
@@ -38,7 +34,7 @@ import type { PeerPort } from "./peer-port.ts";
 import { makeServed } from "./served.ts";
 import { settingsOf } from "./settings.ts";
 import { defragmentIfWorthIt } from "./start-defragmentation.ts";
-import { openTls } from "./tls.ts";
+import { openTls, type ServerTls } from "./tls.ts";
 import { startTracing } from "./tracing.ts";
 
 /** How long running calls may go on when the server is told to stop. */
@@ -54,22 +50,6 @@ export interface Ends {
   readonly onRemoved: () => void;
 }
 
-/** For a member that looks after its own place in the cluster: `--initial-cluster-state auto`. */
-export interface OwnPlaceParts {
-  /** Who it is, if it has no data yet. */
-  readonly identity: Identity | undefined;
-  /** Asks the others before data is used. Rejects if it must not be. */
-  readonly confirm: (own: OwnLog, others: OtherMembers) => Promise<void>;
-  /** Why this member's data is of no use, if the others say so. */
-  readonly whyLeftBehind: (
-    own: Pick<OwnLog, "localId" | "clusterId">,
-    others: OtherMembers,
-  ) => Promise<string | undefined>;
-  /** Why a member that is alone is not the only one, if the others say so. */
-  readonly whySeparate: (own: OwnCluster, others: OtherMembers) => Promise<string | undefined>;
-  readonly settings: AutoSettings;
-}
-
 export interface StartOptions {
   readonly config: Config;
   readonly logger: Logger;
@@ -77,7 +57,7 @@ export interface StartOptions {
   readonly ends: Ends;
   /** Whether there are, or will be, other members: a port for them is opened. */
   readonly peers: boolean;
-  readonly place?: OwnPlaceParts | undefined;
+  readonly auto?: AutoStart | undefined;
 }
 
 export interface RunningServer {
@@ -119,17 +99,7 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
   const metrics = new Metrics();
   const serverMetrics = createServerMetrics(metrics);
   const tls = await openTls(config, logger, data.fixturesDir);
-  const localAddress = localAddressOf(config, logger);
-  const peerPort = options.peers
-    ? await (await import("./peer-port.ts")).PeerPort.make({
-        config,
-        logger,
-        metrics,
-        snapshotDir: data.snapshotDir,
-        tls: tls.peer,
-        localAddress,
-      })
-    : undefined;
+  const peerPort = await makePeerPort(options, metrics, tls);
   closers.push(() => peerPort?.stop(0));
   await defragmentIfWorthIt(config, logger, data);
   const surroundings = { ...options, metrics: serverMetrics, peerPort, backups: await backupsOf(config) };
@@ -146,13 +116,15 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
   if (parts.hasLog && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
   const tracer = await startTracing(config, logger);
   closers.push(() => tracer?.stop());
-  const { served, health } = makeServed({ config, logger, server, room: data.room, metrics, tracer });
+  const monitor = startMonitor(options, server, peerPort);
+  closers.push(() => monitor?.stop());
+  const { served, health } = makeServed({ ...options, server, room: data.room, metrics, tracer, monitor });
   const ports = untilRemoved(server, await openPorts(config, logger, served, tls.client));
   closers.push(() => ports.stop(0));
   fillInPorts(advertiseClientUrls, ports.clientPorts);
   await peerPort?.open(server);
   registerTransportMetrics(metrics, ports.clients);
-  const background = startBackground({ ...options, server, tls, metrics, finder: peerPort?.finder });
+  const background = startBackground({ ...options, server, tls, metrics });
   const keeper = await surroundings.backups?.start({ server, data, logger, metrics });
   let isStopping = false;
   const start = async () => {
@@ -174,6 +146,7 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
       isStopping = true;
       health.set(false);
       background.stop();
+      monitor?.stop();
       await ports.stop(shutdownGraceMs);
       await keeper?.stop();
       await server.stop();
@@ -183,6 +156,41 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
       await audit?.close();
     },
   };
+}
+
+/** Undefined for a server that never has peers. The peer transport is loaded only if it is needed. */
+async function makePeerPort(
+  { config, logger, data, peers }: StartOptions,
+  metrics: Metrics,
+  tls: ServerTls,
+): Promise<PeerPort | undefined> {
+  const localAddress = localAddressOf(config, logger);
+  if (!peers) return undefined;
+  const { PeerPort } = await import("./peer-port.ts");
+  return PeerPort.make({
+    config,
+    logger,
+    metrics,
+    snapshotDir: data.snapshotDir,
+    tls: tls.peer,
+    localAddress,
+  });
+}
+
+function startMonitor(
+  { auto, logger, ends }: StartOptions,
+  server: EtcdServer,
+  peerPort: PeerPort | undefined,
+): SplitBrainMonitor | undefined {
+  if (auto === undefined || peerPort === undefined) return undefined;
+  return new SplitBrainMonitor({
+    server,
+    flags: auto.settings,
+    client: peerPort.finder,
+    clock: systemClock,
+    logger: logger.at("server/members/auto/validate-local-state.ts"),
+    onFatal: ends.onFatal,
+  });
 }
 
 /** A member that was removed can do nothing for clients any more. The others can, so clients have to go there at once. */
@@ -210,7 +218,7 @@ interface Surroundings {
   readonly ends: Ends;
   /** Undefined for a member that stays alone. */
   readonly peerPort: PeerPort | undefined;
-  readonly place?: OwnPlaceParts | undefined;
+  readonly auto?: AutoStart | undefined;
   readonly backups: Backups | undefined;
 }
 
@@ -218,18 +226,17 @@ async function bootstrapOptions(
   around: Surroundings,
   advertiseClientUrls: readonly string[],
 ): Promise<BootstrapOptions> {
-  const { config, logger, data, metrics, ends, peerPort, place, backups } = around;
+  const { config, logger, data, metrics, ends, peerPort, auto, backups } = around;
   const { logDir } = data;
-  const founding = place?.settings.founding;
   return {
     settings: {
       ...settingsOf(config),
       advertiseClientUrls,
-      auto: place?.settings,
+      auto: auto?.settings,
       logHold: backups && (() => backups.backlog),
     },
-    identity: place?.identity,
-    confirm: place && peerPort && ((own) => place.confirm(own, peerPort.finder)),
+    identity: auto?.identity,
+    validate: auto && peerPort && ((local) => auto.validate(local, peerPort.finder)),
     clock: systemClock,
     logger,
     metrics,
@@ -258,11 +265,11 @@ async function bootstrapOptions(
     },
     initialClusterState: config.initialClusterState === "existing" ? "existing" : "new",
     initialCluster: async () => {
-      if (founding) return foundersOf(founding);
+      if (auto?.initialCluster) return auto.initialCluster.urlsByName;
       const cluster = await initialClusterOf(config, logger);
       return new Map([...cluster].map(([name, urls]) => [name, urls.map((url) => url.href)]));
     },
-    initialClusterToken: founding ? tokenOf(founding, config.initialClusterToken) : clusterTokenOf(config),
+    initialClusterToken: auto?.initialCluster?.token ?? clusterTokenOf(config),
     forceNewCluster: config.forceNewCluster,
     bootstrapTimeoutMs: 1000,
     finder: peerPort?.finder ?? noOthers,

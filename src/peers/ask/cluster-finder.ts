@@ -1,15 +1,15 @@
-/** What a member that starts asks the others, before it is one of them. */
+/** The requests of a member that has not joined its cluster yet. */
 import type { Clock } from "../../lib/clock.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { HostNames } from "../../lib/host-names.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { OtherMembers } from "../../server/members/auto/standing.ts";
+import type { AutoClient } from "../../server/members/auto/protocol.ts";
 import type { ClusterFinder } from "../../server/members/join-cluster.ts";
 import { HttpClient } from "../http1/client.ts";
 import type { TlsSource } from "../http1/dial.ts";
 import { defaultHttp1Limits } from "../http1/limits.ts";
 import { type AskOptions, fetchCluster } from "./cluster.ts";
-import { askToJoin, fetchStanding } from "./join.ts";
+import { fetchStatus, requestJoin } from "./join.ts";
 import { fetchVersions } from "./versions.ts";
 
 export interface ClusterFinderOptions {
@@ -22,21 +22,21 @@ export interface ClusterFinderOptions {
   readonly localAddress?: string | undefined;
 }
 
-export function clusterFinder(options: ClusterFinderOptions): ClusterFinder & OtherMembers {
+export function clusterFinder(options: ClusterFinderOptions): ClusterFinder & AutoClient {
   const { logger, names } = options;
-  const ask = async <T>(timeoutMs: number, question: (asking: AskOptions) => Promise<T>): Promise<T> => {
+  const call = async <T>(timeoutMs: number, send: (context: AskOptions) => Promise<T>): Promise<T> => {
     const client = new HttpClient({ ...options, limits: defaultHttp1Limits });
     try {
-      return await question({ client, logger, timeoutMs });
+      return await send({ client, logger, timeoutMs });
     } finally {
       client.close();
     }
   };
   return {
-    cluster: (peerUrls, timeoutMs) => ask(timeoutMs, (asking) => fetchCluster(peerUrls, asking)),
-    versions: (member, timeoutMs) => ask(timeoutMs, (asking) => fetchVersions(member, asking)),
-    standing: (urls, asker, timeoutMs) => ask(timeoutMs, (asking) => fetchStanding(urls, asker, asking)),
-    join: (urls, request, timeoutMs) => ask(timeoutMs, (asking) => askToJoin(urls, request, asking)),
+    cluster: (peerUrls, timeoutMs) => call(timeoutMs, (context) => fetchCluster(peerUrls, context)),
+    versions: (member, timeoutMs) => call(timeoutMs, (context) => fetchVersions(member, context)),
+    status: (urls, caller, timeoutMs) => call(timeoutMs, (context) => fetchStatus(urls, caller, context)),
+    join: (urls, request, timeoutMs) => call(timeoutMs, (context) => requestJoin(urls, request, context)),
     difference: (a, b) => names.difference(a.map(parseEtcdUrl), b.map(parseEtcdUrl)),
   };
 }

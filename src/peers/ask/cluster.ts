@@ -8,7 +8,7 @@ import type { HttpClient } from "../http1/client.ts";
 import type { HttpResponse } from "../http1/messages.ts";
 
 export interface AskOptions {
-  readonly client: HttpClient;
+  readonly client: Pick<HttpClient, "request">;
   readonly logger: Logger;
   /** For each URL that is asked. */
   readonly timeoutMs: number;

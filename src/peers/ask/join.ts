@@ -1,53 +1,67 @@
-/** What a member that starts with `--initial-cluster-state auto` asks the others. */
+/** The client side of `--initial-cluster-state auto`. */
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { formatId } from "../../membership/member.ts";
-import type { JoinAnswer, JoinRequest, Standing } from "../../server/members/auto/standing.ts";
-import type { HttpRequest, HttpResponse } from "../http1/messages.ts";
 import {
-  decodeJoinAnswer,
-  decodeStanding,
+  AutoUnsupportedError,
+  type BootstrapStatus,
+  type JoinOrigin,
+  type JoinRequest,
+  type JoinResponse,
+} from "../../server/members/auto/protocol.ts";
+import type { HttpRequest } from "../http1/messages.ts";
+import {
+  decodeJoinResponse,
+  decodeStatus,
   encodeJoinRequest,
+  joinHerePath,
   joinPath,
-  standingPath,
+  protobufType,
+  statusPath,
 } from "../join-messages.ts";
 import type { AskOptions } from "./cluster.ts";
 import { atFirstUrl, bodyOf } from "./first-url.ts";
 
-const answerBytesMax = 4 * 1024 * 1024;
+const responseBytesMax = 4 * 1024 * 1024;
 
-/** Undefined if the member does not know the question. Rejects if it does not answer. */
-export async function fetchStanding(
+/** @throws AutoUnsupportedError for status 404; another error if no URL responds with a status. */
+export async function fetchStatus(
   urls: readonly string[],
-  asker: MemberId,
+  caller: MemberId,
   options: AskOptions,
-): Promise<Standing | undefined> {
-  const request = { method: "GET", path: standingPath + formatId(asker), headers: {} };
-  const response = await askFirst(urls, request, options);
-  return response.status === 404 ? undefined : decodeStanding(bodyOf(response));
+): Promise<BootstrapStatus> {
+  return decodeStatus(
+    await send(urls, { method: "GET", path: statusPath + formatId(caller), headers: {} }, options),
+  );
 }
 
-/** Rejects if the member does not answer, or runs without `auto`. */
-export async function askToJoin(
+/**
+ * @param forwarded Set when a follower passes a request on to the leader.
+ * @throws as `fetchStatus` does.
+ */
+export async function requestJoin(
   urls: readonly string[],
   request: JoinRequest,
   options: AskOptions,
-  path = joinPath,
-): Promise<JoinAnswer> {
-  const body = encodeJoinRequest(request);
-  const headers = { "Content-Type": "application/protobuf" };
-  const asked = { method: "POST", path, headers, body, isOnce: true };
-  const response = await askFirst(urls, asked, options);
-  if (response.status === 404) throw new Error("the leader runs without --initial-cluster-state auto");
-  return decodeJoinAnswer(bodyOf(response));
+  forwarded?: JoinOrigin,
+): Promise<JoinResponse> {
+  const headers = {
+    "Content-Type": protobufType,
+    ...(forwarded && { "X-Forwarded-For": forwarded.address }),
+  };
+  const path = forwarded ? joinHerePath : joinPath;
+  const post = { method: "POST", path, headers, body: encodeJoinRequest(request), isOnce: true };
+  return decodeJoinResponse(await send(urls, post, options));
 }
 
-/** The answer of the first of a member's URLs at which there is one. */
-function askFirst(
+/** Returns the response body from the first URL that responds. */
+async function send(
   urls: readonly string[],
   request: HttpRequest,
   { client, timeoutMs }: AskOptions,
-): Promise<HttpResponse> {
-  const wait = { timeoutMs, maxBodyBytes: answerBytesMax };
-  return atFirstUrl(urls, (url) => client.request(parseEtcdUrl(url), request, wait));
+): Promise<Uint8Array> {
+  const limits = { timeoutMs, maxBodyBytes: responseBytesMax };
+  const response = await atFirstUrl(urls, (url) => client.request(parseEtcdUrl(url), request, limits));
+  if (response.status === 404) throw new AutoUnsupportedError();
+  return bodyOf(response);
 }

@@ -11,7 +11,7 @@ import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
 import type { LeaseTimes } from "../../server/peers.ts";
-import { leasesInternalPath, leasesPath } from "../handlers/leases.ts";
+import { leasesInternalPath, leasesPath, leaseTexts } from "../handlers/leases.ts";
 import { promotePath } from "../handlers/promote.ts";
 import type { HttpResponse } from "../http1/messages.ts";
 import { type AskOptions, parseMembers, textOf } from "./cluster.ts";
@@ -52,9 +52,10 @@ async function askAboutLease(
 ): Promise<Uint8Array> {
   const response = await post(leader, path, body, options);
   if (response.status === 200) return response.body;
-  if (response.status === 404) throw errors.leaseNotFound();
   if (response.status === 408) throw errors.timeoutWaitAppliedIndex();
   const text = new TextDecoder().decode(response.body.subarray(0, 200)).trim();
+  // The text tells the leader's 404 from that of an unrelated server. A client told "not found" gives up its lease.
+  if (response.status === 404 && text.includes(leaseTexts.notFound)) throw errors.leaseNotFound();
   throw new Error(`lease: unknown error(${text})`);
 }
 

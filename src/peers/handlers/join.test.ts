@@ -4,9 +4,14 @@ import { errors } from "../../errors/table.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
-import type { Belonging, JoinAnswer, JoinRequest } from "../../server/members/auto/standing.ts";
-import { askToJoin, fetchStanding } from "../ask/join.ts";
-import { joinPath, standingPath } from "../join-messages.ts";
+import {
+  AutoUnsupportedError,
+  type Joined,
+  type JoinRequest,
+  type JoinResponse,
+} from "../../server/members/auto/protocol.ts";
+import { fetchStatus, requestJoin } from "../ask/join.ts";
+import { joinPath, statusPath } from "../join-messages.ts";
 import { askOptions, TestMember } from "../testing/test-member.ts";
 
 const big = 0xfedc_ba98_7654_3210n;
@@ -19,32 +24,37 @@ const members: Member[] = [
     isLearner: false,
   },
 ];
-const standing: Belonging = {
-  kind: "member",
+const status: Joined = {
+  kind: "joined",
+  name: "n1",
+  tokenDigest: "d",
+  initialCluster: "n1=http://n1:2380",
+  memberId: big as MemberId,
+  leaderId: big as MemberId,
   clusterId: (big + 1n) as ClusterId,
   members,
   hasLeader: true,
   last: { term: 3 as Term, index: 9 as RaftIndex },
-  founding: [{ name: "n1", ticket: "a", peerUrls: ["http://n1:2380"] }],
-  asker: { isRemoved: false, isHeard: true, matchIndex: (2 ** 40) as RaftIndex },
+  decision: [{ name: "n1", nonce: "a", peerUrls: ["http://n1:2380"] }],
+  caller: { isRemoved: false, isConnected: true, matchIndex: (2 ** 40) as RaftIndex },
 };
 
 describe("a member that starts with --initial-cluster-state auto", () => {
   let auto: TestMember;
   let plain: TestMember;
-  const asked: unknown[] = [];
+  const received: unknown[] = [];
   before(async () => {
-    const join = async (request: JoinRequest): Promise<JoinAnswer> => {
-      asked.push(request);
-      if (request.name === "late") return { kind: "not yet", why: "n2 is on its way" };
+    const join = async (request: JoinRequest): Promise<JoinResponse> => {
+      received.push(request);
+      if (request.name === "late") return { kind: "rejected", reason: "n2 is on its way" };
       if (request.name === "lost") throw errors.noLeader();
-      return { kind: "joined", id: 7n as MemberId, clusterId: standing.clusterId, members };
+      return { kind: "added", id: 7n as MemberId, clusterId: status.clusterId, members };
     };
-    const known = (asker: MemberId) => {
-      asked.push(asker);
-      return standing;
+    const known = (caller: MemberId) => {
+      received.push(caller);
+      return status;
     };
-    auto = await TestMember.start({ id: 1, member: { standing: known, join } });
+    auto = await TestMember.start({ id: 1, member: { bootstrapStatus: known, join } });
     plain = await TestMember.start({ id: 2, member: {} });
   });
   after(async () => {
@@ -52,45 +62,67 @@ describe("a member that starts with --initial-cluster-state auto", () => {
     await plain.stop();
   });
 
-  it("is told of the cluster, and of itself", async () => {
-    assert.deepEqual(await fetchStanding([auto.url], big as MemberId, askOptions), standing);
-    assert.equal(asked.at(-1), big);
+  it("receives the cluster's status", async () => {
+    assert.deepEqual(await fetchStatus([auto.url], big as MemberId, askOptions), status);
+    assert.equal(received.at(-1), big);
   });
 
-  it("is taken in, or told why not", async () => {
-    const request = { name: "n3", peerUrls: ["http://n3:2380", "http://n3:2381"] };
-    assert.deepEqual(await askToJoin([auto.url], request, askOptions), {
-      kind: "joined",
+  it("is added, or receives the reason why not", async () => {
+    const request = {
+      clusterId: status.clusterId,
+      tokenDigest: "j",
+      name: "n3",
+      peerUrls: ["http://n3:2380", "http://n3:2381"],
+    };
+    assert.deepEqual(await requestJoin([auto.url], request, askOptions), {
+      kind: "added",
       id: 7n,
-      clusterId: standing.clusterId,
+      clusterId: status.clusterId,
       members,
     });
-    assert.deepEqual(asked.at(-1), request);
-    const late = await askToJoin([auto.url], { ...request, name: "late" }, askOptions);
-    assert.deepEqual(late, { kind: "not yet", why: "n2 is on its way" });
-    const lost = askToJoin([auto.url], { ...request, name: "lost" }, askOptions);
+    assert.deepEqual(received.at(-1), request);
+    const late = await requestJoin([auto.url], { ...request, name: "late" }, askOptions);
+    assert.deepEqual(late, { kind: "rejected", reason: "n2 is on its way" });
+    const lost = requestJoin([auto.url], { ...request, name: "lost" }, askOptions);
     await assert.rejects(lost, { message: errors.noLeader.text });
   });
 
-  it("notices a member that runs without auto, which does not know the questions", async () => {
-    assert.equal(await fetchStanding([plain.url], 1n as MemberId, askOptions), undefined);
-    const request = { name: "n3", peerUrls: ["http://n3:2380"] };
+  it("notices a member that runs without auto, which responds with 404", async () => {
+    await assert.rejects(fetchStatus([plain.url], 1n as MemberId, askOptions), AutoUnsupportedError);
+    const request = {
+      clusterId: status.clusterId,
+      tokenDigest: "j",
+      name: "n3",
+      peerUrls: ["http://n3:2380"],
+    };
     await assert.rejects(
-      askToJoin([plain.url], request, askOptions),
+      requestJoin([plain.url], request, askOptions),
       /runs without --initial-cluster-state auto/,
     );
   });
 
-  it("is refused with a reason when it asks for nonsense", async () => {
-    const send = async (method: string, path: string, body = "") => {
-      const request = { method, path, headers: {}, body: new TextEncoder().encode(body) };
+  it("is rejected if its request is malformed, from a browser or for another cluster", async () => {
+    const send = async (method: string, path: string, body = "", more = {}) => {
+      const headers = { "Content-Type": "application/protobuf", ...more };
+      const request = { method, path, headers, body: new TextEncoder().encode(body) };
       const options = { timeoutMs: 5_000, maxBodyBytes: 1000 };
-      const answer = await askOptions.client.request(parseEtcdUrl(auto.url), request, options);
-      return `${answer.status} ${new TextDecoder().decode(answer.body).trim()}`;
+      const response = await askOptions.client.request(parseEtcdUrl(auto.url), request, options);
+      return `${response.status} ${new TextDecoder().decode(response.body).trim()}`;
     };
-    assert.equal(await send("GET", `${standingPath}x`), "400 expected the id of a member, in hexadecimal");
+    assert.equal(await send("GET", `${statusPath}x`), "400 expected the id of a member, in hexadecimal");
     assert.equal(await send("POST", joinPath), "400 expected a member's name and its peer URLs");
     assert.match(await send("POST", joinPath, "\xff\xff"), /^400 /);
     assert.match(await send("GET", joinPath), /^405 /);
+    const valid = "\x0a\x02n3\x12\x0ehttp://n3:2380";
+    assert.match(await send("POST", joinPath, valid), /^200 /);
+    assert.match(await send("POST", joinPath, valid, { "Content-Type": "text/plain" }), /^415 /);
+    assert.match(await send("POST", joinPath, valid, { Origin: "null" }), /^403 /);
+    assert.match(await send("POST", "/members/promote/1", "", { "Sec-Fetch-Site": "cross-site" }), /^403 /);
+    for (const path of [joinPath, "/leases", "/version", "/etclite/audit"]) {
+      assert.equal(
+        await send("POST", path, valid, { "X-Etcd-Cluster-ID": "f00" }),
+        "412 cluster ID mismatch",
+      );
+    }
   });
 });

@@ -1,36 +1,35 @@
-/** What members that start with `--initial-cluster-state auto` ask. A member that runs without it does not know these paths. */
+/** The endpoints of `--initial-cluster-state auto`. A member that runs without it responds with 404. */
 import { EtcdError } from "../../errors/etcd-error.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import type { Standing } from "../../server/members/auto/standing.ts";
+import type { BootstrapStatus } from "../../server/members/auto/protocol.ts";
 import { parseId } from "../cluster-headers.ts";
 import type { Exchange } from "../http1/exchange.ts";
 import {
   decodeJoinRequest,
-  encodeJoinAnswer,
-  encodeStanding,
+  encodeJoinResponse,
+  encodeStatus,
   joinHerePath,
-  standingPath,
+  protobufType,
+  statusPath,
 } from "../join-messages.ts";
 import type { LocalMember } from "../local-member.ts";
 
 const requestBytesMax = 64 * 1024;
-const protobuf = { "Content-Type": "application/protobuf" };
+const protobuf = { "Content-Type": protobufType };
 
-/** Who is asked: a member, or one that does not know yet in which cluster it will be. */
-export interface Asked {
-  standing(asker: MemberId): Standing | undefined;
-}
-
-export function handleStanding(exchange: Exchange, asked: Asked): void {
+export function handleStatus(
+  exchange: Exchange,
+  member: { bootstrapStatus(caller: MemberId): BootstrapStatus | undefined },
+): void {
   if (!exchange.allows("GET")) return;
-  const asker = parseId(exchange.path.slice(standingPath.length));
-  if (asker === undefined) {
+  const caller = parseId(exchange.path.slice(statusPath.length));
+  if (caller === undefined) {
     exchange.refuse(400, "expected the id of a member, in hexadecimal");
     return;
   }
-  const standing = asked.standing(asker as MemberId);
-  if (standing === undefined) exchange.refuse(404, "404 page not found");
-  else exchange.respond(200, protobuf, encodeStanding(standing));
+  const status = member.bootstrapStatus(caller as MemberId);
+  if (status === undefined) exchange.refuse(404, "404 page not found");
+  else exchange.respond(200, protobuf, encodeStatus(status));
 }
 
 export async function handleJoin(
@@ -38,12 +37,20 @@ export async function handleJoin(
   member: Pick<LocalMember, "join" | "joinHere">,
 ): Promise<void> {
   if (!exchange.allows("POST")) return;
-  const bytes = await exchange.readBody(requestBytesMax);
+  if (exchange.header("content-type") !== protobufType) {
+    exchange.refuse(415, `expected Content-Type: ${protobufType}`);
+    return;
+  }
+  const origin = {
+    address: exchange.remoteAddress,
+    forwardedFor: exchange.header("x-forwarded-for") || undefined,
+  };
   try {
-    const request = decodeJoinRequest(bytes);
-    const answer = exchange.path === joinHerePath ? member.joinHere(request) : member.join(request);
-    if (answer === undefined) exchange.refuse(404, "404 page not found");
-    else exchange.respond(200, protobuf, encodeJoinAnswer(await answer));
+    const request = decodeJoinRequest(await exchange.readBody(requestBytesMax));
+    const response =
+      exchange.path === joinHerePath ? member.joinHere(request, origin) : member.join(request, origin);
+    if (response === undefined) exchange.refuse(404, "404 page not found");
+    else exchange.respond(200, protobuf, encodeJoinResponse(await response));
   } catch (error) {
     exchange.refuse(error instanceof EtcdError ? 412 : 400, (error as Error).message);
   }

@@ -15,7 +15,7 @@ export function quietMember(changes: Partial<LocalMember>): LocalMember {
     wasRemoved() {},
     report: () => ({ problem: "" }),
     auditLines: async () => [],
-    standing: () => undefined,
+    bootstrapStatus: () => undefined,
     join: () => undefined,
     joinHere: () => undefined,
     linearizable: (ready) => queueMicrotask(ready),

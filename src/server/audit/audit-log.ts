@@ -142,6 +142,17 @@ export class AuditLog {
     this.#write(`${this.#who(call)}${requestOf(call.path, request)}`);
   }
 
+  /**
+   * Records a membership change made by `--initial-cluster-state auto`.
+   * @param call The join request; undefined if a member changed its own entry.
+   * @param uncertain Set if the change timed out and may still be committed.
+   */
+  memberChanged(call: RequestOrigin | undefined, facts: object, uncertain?: EtcdError): void {
+    const who = call ? this.#who(call) : `"cause":"automatic membership"`;
+    const outcome = uncertain ? `,"uncertain":${textJson(uncertain.message)}` : "";
+    this.#write(`${who},"request":${JSON.stringify(facts)}${outcome}`);
+  }
+
   /** A call was refused because of who made it. */
   refused(call: AuditedCall, username: string | undefined, { message }: EtcdError): void {
     const request = bounded(requestOf(call.path, call.request));

@@ -38,7 +38,14 @@ describe("damage that a hash comes upon", () => {
 
 describe("members that look after themselves", () => {
   it("read all their data soon after each start, and then once a day", async () => {
-    const auto = { peerUrls: [], urlsByName: new Map(), replacesDamagedData: true, founding: undefined };
+    const auto = {
+      peerUrls: [],
+      urlsByName: new Map(),
+      replacesDamagedData: true,
+      decision: undefined,
+      name: "",
+      token: "",
+    };
     const test = await startTestServer({ settings: { ...testSettings, auto } });
     const { store } = test.server;
     const read = store.hashByRevision.bind(store);

@@ -7,8 +7,7 @@ import type { ProposedRequest } from "../../requests/request-kind.ts";
 import { LeaderCalls } from "../consensus/leader-calls.ts";
 import type { Proposals } from "../propose/proposal.ts";
 import { type EtcdServerParts, electionTimeoutMs, requestTimeoutMs } from "../server-parts.ts";
-import { Admission } from "./auto/admission.ts";
-import { StayMember } from "./auto/stay-member.ts";
+import { Admission, MembershipReconciler } from "./auto/membership.ts";
 import { ClusterVersions } from "./cluster-versions.ts";
 import { Departure } from "./departure.ts";
 import { LeaderTransfer } from "./leader-transfer.ts";
@@ -41,7 +40,7 @@ export interface ClusterParts {
   readonly versions: ClusterVersions;
   readonly stalledLog: StalledLog;
   /** With `--initial-cluster-state auto`. */
-  readonly auto: { readonly admission: Admission; readonly stay: StayMember } | undefined;
+  readonly auto: { readonly admission: Admission; readonly reconciler: MembershipReconciler } | undefined;
   /** This member leads now, and has applied what came before. */
   readonly begin: () => void;
 }
@@ -117,13 +116,15 @@ function makeAuto(
   changes: MemberChanges,
   leaderCalls: LeaderCalls,
 ): ClusterParts["auto"] {
-  const { settings, cluster, peers, clock, logger, node } = parts;
+  const { settings, cluster, peers, clock, logger, node, audit } = parts;
   if (settings.auto === undefined) return undefined;
   const admission = new Admission({
+    audit,
+    token: settings.auto.token,
     cluster,
     peers,
     clock,
-    logger: logger.at("server/members/auto/admission.ts"),
+    logger: logger.at("server/members/auto/membership.ts"),
     changes,
     leaderCalls,
     isLeader,
@@ -131,14 +132,15 @@ function makeAuto(
     tickMs: settings.tickMs,
     electionTimeoutMs: electionTimeoutMs(settings),
   });
-  const stay = new StayMember({
+  const reconciler = new MembershipReconciler({
+    audit,
     cluster,
     changes,
-    logger: logger.at("server/members/auto/stay-member.ts"),
+    logger: logger.at("server/members/auto/membership.ts"),
     hasLeader: () => node.leader !== noMember,
     peerUrls: settings.auto.peerUrls,
   });
-  return { admission, stay };
+  return { admission, reconciler };
 }
 
 function makeTransfer({ parts, transfer }: ClusterPartsOptions): LeaderTransfer {

@@ -1,9 +1,15 @@
 /** `--initial-cluster-state auto` in real processes. What must never happen is tested in test/sim/scenarios/auto.test.ts. */
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
+import { gunzipSync } from "node:zlib";
+import type { ClusterId } from "../../../src/lib/ids.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
+import { encodeJoinRequest } from "../../../src/peers/join-messages.ts";
+import { tokenDigest } from "../../../src/server/members/auto/protocol.ts";
+import { restoreDataFolder } from "../../../src/utl/restore-data-folder.ts";
 import { freePort } from "../../support/ports.ts";
 import { flagsOf, leaderOf, MemberProcess, until } from "./member-process.ts";
 
@@ -45,7 +51,7 @@ it("machines that were made from one image become one cluster", { timeout: 180_0
     for (const copy of [two, three]) cpSync(one.dataDir, copy.dataDir, { recursive: true });
     const flags = flagsOf(members, auto);
     two.start(flags);
-    await until("the copy waits", () => two.log().includes("this data is one's, which does not answer"));
+    await until("the copy waits", () => two.log().includes("this data is one's, which does not respond"));
     three.start(flags);
     one.start(flags);
     await Promise.all(members.map((member) => member.ready()));
@@ -122,7 +128,7 @@ it("a member without data is told which leader cannot take it in, and what helps
     rmSync(two.dataDir, { recursive: true });
     two.start(flags);
     const advice =
-      /"why":"plain leads, and runs without [^"]* etclite ctl move-leader ([0-9a-f]+) --endpoints=([^"]+)"/;
+      /"why":"plain is the leader and runs without [^"]* etclite ctl move-leader ([0-9a-f]+) --endpoints=([^"]+)"/;
     await until("it says what to do", () => advice.test(two.log()));
     const [, id, url] = advice.exec(two.log())!;
     assert.equal(url, plain.url);
@@ -131,5 +137,85 @@ it("a member without data is told which leader cannot take it in, and what helps
     assert.deepEqual(await votersOf(one), ["one", "plain", "three", "two"]);
   } finally {
     await Promise.all([...members, plain].map((member) => member.stop("SIGKILL")));
+  }
+});
+
+it("members that run separate clusters fail /readyz and report split brain", {
+  timeout: 180_000,
+}, async () => {
+  const [one, two] = await threeMembers("split");
+  const members = [one, two];
+  const get = async ({ url }: MemberProcess, path: string) => (await fetch(url + path)).text();
+  try {
+    for (const member of members) member.start(flagsOf([member], []));
+    await Promise.all(members.map((member) => member.ready().then(() => member.stop())));
+    for (const member of members) member.start(flagsOf(members, [...auto, "--force-new-cluster"]));
+    for (const member of members) {
+      await until("/readyz fails", async () =>
+        (await get(member, "/readyz")).includes("[-]split_brain failed"),
+      );
+      assert.match(await get(member, "/metrics"), /^etclite_split_brain 1$/m);
+      assert.match(await get(member, "/health"), /SPLIT BRAIN/);
+      assert.equal(await get(member, "/livez"), "ok\n");
+      await until("it is logged", () => /"level":"error".*"split brain: /.test(member.log()));
+    }
+  } finally {
+    await Promise.all(members.map((member) => member.stop("SIGKILL")));
+  }
+});
+
+it("one snapshot restored on two hosts without member flags gives one cluster, and joins are audited", {
+  timeout: 180_000,
+}, async () => {
+  const [one, two] = await threeMembers("restore");
+  const members = [one, two];
+  const auditLog = join(folder, "restore", "audit.log");
+  try {
+    const snapshotPath = join(folder, "restore", "snapshot.db");
+    writeFileSync(
+      snapshotPath,
+      gunzipSync(readFileSync(new URL("../../fixtures/0.1.0/backup.db.gz", import.meta.url))),
+    );
+    const identity = {
+      name: "default",
+      initialCluster: new Map([["default", ["http://localhost:2380"]]]),
+      initialClusterToken: "etcd-cluster",
+    };
+    for (const { dataDir } of members) {
+      await restoreDataFolder(
+        { ...identity, snapshotPath, dataDir, walDir: undefined, skipHashCheck: false, bumpRevision: 0 },
+        silentLogger,
+      );
+    }
+    one.start(flagsOf(members, [...auto, `--audit-log=${auditLog}`]));
+    two.start(flagsOf(members, auto));
+    await Promise.all(members.map((member) => member.ready()));
+    // The snapshot has authentication enabled, so the members are read from the peer port.
+    const listed = await fetch(`${two.peerUrl}/members`);
+    const names = ((await listed.json()) as { name: string }[]).map(({ name }) => name);
+    assert.deepEqual(names.toSorted(), ["one", "two"]);
+
+    const requestJoin = async (token: string, clusterId: bigint) => {
+      const request = {
+        name: "x",
+        peerUrls: ["http://x:1"],
+        clusterId: clusterId as ClusterId,
+        tokenDigest: tokenDigest("join", token),
+      };
+      const post = { method: "POST", headers: { "Content-Type": "application/protobuf" } };
+      return (
+        await fetch(`${one.peerUrl}/etclite/join`, { ...post, body: encodeJoinRequest(request).slice() })
+      ).text();
+    };
+    assert.match(
+      await requestJoin("staging", BigInt(`0x${listed.headers.get("x-etcd-cluster-id")}`)),
+      /--initial-cluster-token mismatch/,
+    );
+    assert.match(await requestJoin("etcd-cluster", 1n), /cluster ID mismatch/);
+    await one.stop();
+    const added = `"call":"/etclite/join","request":{"action":"add","name":"two","peerURLs":["${two.peerUrl}"]}`;
+    assert.ok(readFileSync(auditLog, "utf8").includes(added));
+  } finally {
+    await Promise.all(members.map((member) => member.stop("SIGKILL")));
   }
 });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LostDataError } from "../../../src/lib/lost-data-error.ts";
+import { runAlone } from "../auto-starts.ts";
 import { SimCluster } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { ClusterClient } from "./cluster-client.ts";
@@ -245,5 +246,44 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
       server?.cluster.member(server.cluster.localId)?.peerUrls.join() === peerUrl;
     await cluster.until("the new addresses to be recorded", () => cluster.members.every(isRecorded));
     assert.equal(await new ClusterClient(cluster).get(cluster.leader!, "a"), "1");
+  });
+});
+
+describe("members that each ran as a single-member cluster", { timeout: limitMs }, () => {
+  it("do not take over from the one that was serving when it restarts", async () => {
+    const cluster = new SimCluster({ seed: 1, size: 2, isAuto: true });
+    const [newcomer, serving] = cluster.members as [SimMember, SimMember];
+    // The newcomer has the longer log and the first name.
+    await runAlone(cluster, [newcomer, newcomer, newcomer, serving]);
+    const { initialCluster } = serving;
+    serving.initialCluster = new Map([[serving.name, [serving.peerUrl]]]);
+    cluster.startAll();
+    await cluster.run(3_000);
+    for (const member of cluster.members) member.crash("kill");
+    serving.initialCluster = initialCluster;
+    cluster.startAll();
+    await cluster.run(5_000);
+    assert.equal(newcomer.server, undefined);
+    assert.equal(await new ClusterClient(cluster).get(serving, "owner"), serving.name);
+  });
+
+  it("report split brain if both run anyway, until one is stopped", async () => {
+    const cluster = new SimCluster({
+      seed: 2,
+      size: 2,
+      isAuto: true,
+      hooks: {
+        bendAuto: (parts) => ({ ...parts, bendStart: (start) => ({ ...start, validate: async () => {} }) }),
+      },
+    });
+    const [kept, stopped] = cluster.members as [SimMember, SimMember];
+    await runAlone(cluster, cluster.members);
+    cluster.startAll();
+    await cluster.until("both to report it", () =>
+      cluster.members.every(({ auto }) => auto.monitor?.splitBrain !== undefined),
+    );
+    assert.match(kept.auto.monitor!.splitBrain!, /^m2 \(http:\/\/m2:2380\) has other data/);
+    stopped.crash("kill");
+    await cluster.until("the report to clear", () => kept.auto.monitor!.splitBrain === undefined);
   });
 });

@@ -61,6 +61,11 @@ export class SimCluster {
     return member;
   }
 
+  /** A member with `auto` and flags of its own, which the other members' flags do not list. */
+  outsider(name: string, initialCluster: ReadonlyMap<string, readonly string[]>): SimMember {
+    return this.#make(name, "auto", initialCluster);
+  }
+
   /** Gives all members other addresses. They have to be down. */
   moveAll(urlsByName: ReadonlyMap<string, string>): void {
     const initialCluster = new Map([...urlsByName].map(([name, url]) => [name, [url]]));

@@ -18,7 +18,7 @@ import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
 import { createRoutes } from "../../../src/rpc/services.ts";
 import { type BootstrapOptions, bootstrap } from "../../../src/server/bootstrap.ts";
 import type { EtcdServer, EtcdServerSettings } from "../../../src/server/etcd-server.ts";
-import type { Standing } from "../../../src/server/members/auto/standing.ts";
+import type { BootstrapStatus } from "../../../src/server/members/auto/protocol.ts";
 import { createServerMetrics } from "../../../src/server/metrics/server-metrics.ts";
 import type { GrpcRoutes } from "../../../src/transport/grpc.ts";
 import { openWal, walExists } from "../../../src/wal/open.ts";
@@ -27,7 +27,7 @@ import type { DurableStore } from "./durable-store.ts";
 import type { Events } from "./events.ts";
 import { MemberClock } from "./member-clock.ts";
 import type { Network, Station } from "./network.ts";
-import { type AutoParts, SimOwnPlace } from "./sim-own-place.ts";
+import { type AutoParts, SimAutoHost } from "./sim-auto-host.ts";
 import { SimPeers } from "./sim-peers.ts";
 import {
   emptySlots,
@@ -103,7 +103,7 @@ export class SimMember implements Station {
   stores: SimSlots | undefined;
   id: MemberId | undefined;
   /** With `auto`. */
-  readonly ownPlace: SimOwnPlace;
+  readonly auto: SimAutoHost;
   /** An older state of the disks, for one that is set back. */
   #image: { readonly disk: FaultDisk; readonly slots: SlotImages } | undefined;
   /** It was removed from the cluster, and is gone for good. */
@@ -126,7 +126,7 @@ export class SimMember implements Station {
     this.#random = new Prng(options.seed, 1);
     this.#keepEntries = 1 + this.#random.below(40);
     const { network, hooks, logger } = options;
-    this.ownPlace = new SimOwnPlace({ member: this, network, hooks, logger, random: this.#random });
+    this.auto = new SimAutoHost({ member: this, network, hooks, logger, random: this.#random });
   }
 
   get disk(): FaultDisk {
@@ -167,7 +167,7 @@ export class SimMember implements Station {
     const { initialClusterState } = this.#options;
     const server =
       initialClusterState === "auto"
-        ? await this.ownPlace.bootstrap(() => this.#bootstrapOptions())
+        ? await this.auto.bootstrap(() => this.#bootstrapOptions())
         : await bootstrap(await this.#bootstrapOptions());
     if (this.incarnation !== incarnation || !this.#isRunning) return;
     if (server === undefined) {
@@ -186,10 +186,10 @@ export class SimMember implements Station {
     return this.stop();
   }
 
-  standing(asker: MemberId): Standing {
-    const standing = this.server?.standing(asker) ?? this.ownPlace.waiting;
-    if (standing === undefined) throw new Error("connection refused");
-    return standing;
+  bootstrapStatus(caller: MemberId): BootstrapStatus {
+    const status = this.server?.bootstrapStatus(caller) ?? this.auto.status;
+    if (status === undefined) throw new Error("connection refused");
+    return status;
   }
 
   /** Transports connect to each other now and then, and whoever was removed is told. */
@@ -219,13 +219,13 @@ export class SimMember implements Station {
 
   /** The member cannot use its data any more, and its next process knows. */
   loseData(error: Error): void {
-    this.ownPlace.lost = error;
+    this.auto.lost = error;
     this.id = undefined;
   }
 
   /** Somebody puts an empty disk in. The member has to be down. */
   loseDisk(): void {
-    this.ownPlace.lost = undefined;
+    this.auto.lost = undefined;
     this.replaceDisk();
   }
 
@@ -249,7 +249,7 @@ export class SimMember implements Station {
   /** Its own disks are there again, and hide what was written meanwhile. The member has to be down. */
   mount(): void {
     if (this.#unmounted === undefined) return;
-    this.ownPlace.lost = undefined;
+    this.auto.lost = undefined;
     this.#disk = this.#unmounted.disk;
     this.#slots = this.#unmounted.slots;
     this.#unmounted = undefined;

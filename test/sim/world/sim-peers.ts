@@ -5,7 +5,7 @@ import type { Message } from "../../../src/lib/raft-message.ts";
 import { isPause } from "../../../src/lib/steps.ts";
 import type { MemberVersions } from "../../../src/lib/versions.ts";
 import type { Member } from "../../../src/membership/member.ts";
-import type { JoinAnswer, JoinRequest } from "../../../src/server/members/auto/standing.ts";
+import type { JoinOrigin, JoinRequest, JoinResponse } from "../../../src/server/members/auto/protocol.ts";
 import type { MemberReport } from "../../../src/server/members/member-report.ts";
 import type { LeaseTimes, OutgoingSnapshot, PeerHash, Peers } from "../../../src/server/peers.ts";
 import type { Network } from "./network.ts";
@@ -132,10 +132,10 @@ export class SimPeers implements Peers {
     return this.#ask(leader.id, ({ server }) => server.members.promoteHere(id));
   }
 
-  join(leader: Member, request: JoinRequest): Promise<JoinAnswer> {
+  join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> {
     return this.#ask(
       leader.id,
-      ({ server }) => server.joinHere(request) ?? Promise.reject(errors.notLeader()),
+      ({ server }) => server.joinHere(request, origin) ?? Promise.reject(errors.notLeader()),
     );
   }
 

@@ -81,7 +81,7 @@ export class Comings implements Trouble {
     // Reads all there is: what nobody finds now would be found when another member is damaged too.
     await hashKv(member.url, 0).catch(() => {});
     await this.#allVote();
-    if (/asks the others for a copy/.test(member.server!.log())) this.#count("copies");
+    if (/requests a copy from its peers/.test(member.server!.log())) this.#count("copies");
   }
 
   async #joinAndLeave(): Promise<void> {

@@ -2,43 +2,58 @@
 
 import type { Member } from "../etcdserverpb/rpc.ts";
 
-export interface Standing {
-  waiting: Waiting | undefined;
-  belonging: Belonging | undefined;
-  founding: Founder[];
+export interface BootstrapStatus {
+  unjoined: Unjoined | undefined;
+  joined: Joined | undefined;
+  decision: InitialMember[];
+  token_digest: string;
 }
 
-export interface Waiting {
+export interface Unjoined {
   name: string;
   initial_cluster: string;
-  ticket: string;
+  nonce: string;
   has_data: boolean;
+  claim: Claim | undefined;
 }
 
-export interface Founder {
+export interface Claim {
+  cluster_id: bigint;
+  member_id: bigint;
+  priority: number;
+  last_index: bigint;
+}
+
+export interface InitialMember {
   name: string;
-  ticket: string;
+  nonce: string;
   peer_urls: string[];
 }
 
-export interface Belonging {
+export interface Joined {
   cluster_id: bigint;
   members: Member[];
   has_leader: boolean;
   is_removed: boolean;
-  is_heard: boolean;
+  is_connected: boolean;
   match_index: bigint;
   last_term: bigint;
   last_index: bigint;
+  name: string;
+  initial_cluster: string;
+  member_id: bigint;
+  leader_id: bigint;
 }
 
 export interface JoinRequest {
   name: string;
   peer_urls: string[];
+  cluster_id: bigint;
+  token_digest: string;
 }
 
-export interface JoinAnswer {
-  not_yet: string;
+export interface JoinResponse {
+  rejection: string;
   member_id: bigint;
   cluster_id: bigint;
   members: Member[];

@@ -5,56 +5,74 @@ import type * as pb from "../../etclitepb/join_pb.ts";
 import type * as plain from "../../plain/etclitepb/join.ts";
 import { MemberSchema } from "../etcdserverpb/rpc.ts";
 
-export type Standing = pb.Standing;
-export type Waiting = pb.Waiting;
-export type Founder = pb.Founder;
-export type Belonging = pb.Belonging;
+export type BootstrapStatus = pb.BootstrapStatus;
+export type Unjoined = pb.Unjoined;
+export type Claim = pb.Claim;
+export type InitialMember = pb.InitialMember;
+export type Joined = pb.Joined;
 export type JoinRequest = pb.JoinRequest;
-export type JoinAnswer = pb.JoinAnswer;
+export type JoinResponse = pb.JoinResponse;
 
-export const StandingSchema: MessageTable<typeof pb.StandingSchema, plain.Standing> = {
+export const BootstrapStatusSchema: MessageTable<typeof pb.BootstrapStatusSchema, plain.BootstrapStatus> = {
   kind: "message",
-  typeName: "etclitepb.Standing",
+  typeName: "etclitepb.BootstrapStatus",
   rows: () => [
-    [1, "waiting", WaitingSchema],
-    [2, "belonging", BelongingSchema],
-    [3, "founding", FounderSchema, "repeated"],
+    [1, "unjoined", UnjoinedSchema],
+    [2, "joined", JoinedSchema],
+    [3, "decision", InitialMemberSchema, "repeated"],
+    [4, "token_digest", "string"],
   ],
 };
 
-export const WaitingSchema: MessageTable<typeof pb.WaitingSchema, plain.Waiting> = {
+export const UnjoinedSchema: MessageTable<typeof pb.UnjoinedSchema, plain.Unjoined> = {
   kind: "message",
-  typeName: "etclitepb.Waiting",
+  typeName: "etclitepb.Unjoined",
   rows: () => [
     [1, "name", "string"],
     [2, "initial_cluster", "string"],
-    [3, "ticket", "string"],
+    [3, "nonce", "string"],
     [4, "has_data", "bool"],
+    [5, "claim", ClaimSchema],
   ],
 };
 
-export const FounderSchema: MessageTable<typeof pb.FounderSchema, plain.Founder> = {
+export const ClaimSchema: MessageTable<typeof pb.ClaimSchema, plain.Claim> = {
   kind: "message",
-  typeName: "etclitepb.Founder",
+  typeName: "etclitepb.Claim",
+  rows: () => [
+    [1, "cluster_id", "uint64"],
+    [2, "member_id", "uint64"],
+    [3, "priority", "uint32"],
+    [4, "last_index", "uint64"],
+  ],
+};
+
+export const InitialMemberSchema: MessageTable<typeof pb.InitialMemberSchema, plain.InitialMember> = {
+  kind: "message",
+  typeName: "etclitepb.InitialMember",
   rows: () => [
     [1, "name", "string"],
-    [2, "ticket", "string"],
+    [2, "nonce", "string"],
     [3, "peer_urls", "string", "repeated"],
   ],
 };
 
-export const BelongingSchema: MessageTable<typeof pb.BelongingSchema, plain.Belonging> = {
+export const JoinedSchema: MessageTable<typeof pb.JoinedSchema, plain.Joined> = {
   kind: "message",
-  typeName: "etclitepb.Belonging",
+  typeName: "etclitepb.Joined",
   rows: () => [
     [1, "cluster_id", "uint64"],
     [2, "members", MemberSchema, "repeated"],
     [3, "has_leader", "bool"],
     [4, "is_removed", "bool"],
-    [5, "is_heard", "bool"],
+    [5, "is_connected", "bool"],
     [6, "match_index", "uint64"],
     [7, "last_term", "uint64"],
     [8, "last_index", "uint64"],
+    [9, "name", "string"],
+    [10, "initial_cluster", "string"],
+    [11, "member_id", "uint64"],
+    [12, "leader_id", "uint64"],
   ],
 };
 
@@ -64,14 +82,16 @@ export const JoinRequestSchema: MessageTable<typeof pb.JoinRequestSchema, plain.
   rows: () => [
     [1, "name", "string"],
     [2, "peer_urls", "string", "repeated"],
+    [3, "cluster_id", "uint64"],
+    [4, "token_digest", "string"],
   ],
 };
 
-export const JoinAnswerSchema: MessageTable<typeof pb.JoinAnswerSchema, plain.JoinAnswer> = {
+export const JoinResponseSchema: MessageTable<typeof pb.JoinResponseSchema, plain.JoinResponse> = {
   kind: "message",
-  typeName: "etclitepb.JoinAnswer",
+  typeName: "etclitepb.JoinResponse",
   rows: () => [
-    [1, "not_yet", "string"],
+    [1, "rejection", "string"],
     [2, "member_id", "uint64"],
     [3, "cluster_id", "uint64"],
     [4, "members", MemberSchema, "repeated"],

@@ -1,0 +1,176 @@
+/**
+ * Seeded simulations of `--initial-cluster-state auto` with more than one cluster in play, which `Simulation` cannot model because it
+ * checks a single history.
+ */
+import { Prng } from "../../src/lib/prng.ts";
+import { Violation } from "./check/violation.ts";
+import { ClusterClient } from "./scenarios/cluster-client.ts";
+import type { AutoParts } from "./world/sim-auto-host.ts";
+import { SimCluster, urlOf } from "./world/sim-cluster.ts";
+import type { SimMember } from "./world/sim-member.ts";
+
+export interface StartOptions {
+  readonly seed: number;
+  readonly bendAuto?: (parts: AutoParts) => AutoParts;
+  readonly log?: (line: string) => void;
+}
+
+/** @throws Error that names the violated invariant and the seed. */
+export type StartSimulation = (options: StartOptions) => Promise<void>;
+
+const faultyMs = 8_000;
+
+/** An address in the flags of a new cluster leads to a running one. Neither may affect the other. */
+export const foreignCluster: StartSimulation = (options) =>
+  simulate(options, 3, async (cluster, random) => {
+    const production = [...cluster.members];
+    cluster.startAll();
+    await cluster.until("a leader", () => cluster.leader !== undefined);
+    const { id: productionId } = cluster.leader!.server!.cluster;
+    // The new cluster differs from the running one in exactly one respect.
+    const difference = random.pick(["token", "name", "members"] as const);
+    const target = random.pick(production);
+    const stale = {
+      token: production.map(({ name, peerUrl }) => [name, peerUrl]),
+      name: [["s3", target.peerUrl], ...production.map(({ name }) => [name, urlOf(`gone-${name}`)])],
+      members: [[target.name, target.peerUrl]],
+    }[difference];
+    const names = ["s1", "s2"];
+    const own = names.map((name) => [name, urlOf(name)]);
+    const flags = (pairs: string[][]) => new Map(pairs.map(([name, url]) => [name!, [url!]]));
+    const staging = names.map((name) => cluster.outsider(name, flags([...own, ...stale])));
+    if (difference === "token") for (const member of staging) member.auto.token = "staging";
+    const check = () => {
+      const size = Math.max(...production.map(({ server }) => server?.cluster.members().length ?? 0));
+      if (size > production.length || staging.some(({ server }) => server?.cluster.id === productionId)) {
+        throw new Violation("foreign cluster", `a member with a different ${difference} was added`);
+      }
+    };
+    await disturb(cluster, staging, random, check);
+    for (const member of staging) {
+      member.crash("kill");
+      member.initialCluster = flags(own);
+      member.start();
+    }
+    await cluster.until("the corrected cluster to start", () =>
+      staging.every(({ server }) => server?.hasLeader === true),
+    );
+    check();
+  });
+
+/** Members that each ran as a single-member cluster, and perhaps an empty one, start with one `--initial-cluster`. */
+export const simultaneousStarts: StartSimulation = (options) =>
+  simulate(options, 2 + (options.seed % 2), async (cluster, random) => {
+    const { members } = cluster;
+    const withData = members.slice(0, random.chance(0.5) ? 2 : members.length);
+    await runAlone(cluster, withData);
+    const served = new Set<bigint>();
+    const check = () => {
+      for (const server of cluster.servers) if (server.isLeader) served.add(server.cluster.id);
+      if (served.size > 1) throw new Violation("split brain", "two clusters have had a leader");
+    };
+    await disturb(cluster, members, random, check);
+    const empty = members.slice(withData.length);
+    await cluster.until("one cluster to serve", () => {
+      check();
+      return cluster.leader !== undefined && empty.every(({ server }) => server?.hasLeader === true);
+    });
+    await cluster.run(2_000);
+    check();
+    const running = withData.filter(({ server }) => server !== undefined);
+    if (running.length !== 1) throw new Violation("data is kept", `${running.length} members with data run`);
+  });
+
+/** After a power failure all members but one start with empty data directories, while that one is still down. */
+export const unmountedDisks: StartSimulation = (options) =>
+  simulate(options, 3, async (cluster, random) => {
+    const { members } = cluster;
+    cluster.startAll();
+    await cluster.until("all members to start", () =>
+      members.every(({ server }) => server?.hasLeader === true),
+    );
+    const { id } = cluster.servers[0]!.cluster;
+    for (const member of members) member.crash("power");
+    const late = random.pick(members);
+    const empty = members.filter((member) => member !== late);
+    for (const member of empty) member.unmount();
+    await disturb(cluster, empty, random, () => {
+      if (cluster.servers.some((server) => server.isLeader && server.cluster.id !== id)) {
+        throw new Violation("one cluster", "a second cluster has a leader");
+      }
+    });
+    for (const member of empty) {
+      member.crash("kill");
+      member.mount();
+    }
+    cluster.startAll();
+    await cluster.until("the cluster to resume", () => cluster.leader?.server?.cluster.id === id);
+  });
+
+export const startSimulations: readonly StartSimulation[] = [
+  foreignCluster,
+  simultaneousStarts,
+  unmountedDisks,
+];
+
+/** Gives each member data of its own, stops it, and restores its `--initial-cluster`. */
+export async function runAlone(cluster: SimCluster, members: readonly SimMember[]): Promise<void> {
+  for (const member of members) {
+    const { name, peerUrl, initialCluster } = member;
+    member.initialCluster = new Map([[name, [peerUrl]]]);
+    member.start();
+    await cluster.until(`${name} to be the leader`, () => member.server?.isLeader === true);
+    await new ClusterClient(cluster).put(member, "owner", name);
+    await cluster.run(cluster.random.below(200));
+    member.crash("kill");
+    member.initialCluster = initialCluster;
+  }
+}
+
+/** Starts `members` at nearly the same time, then partitions and restarts them at random. Calls `check` every 10 ms. */
+async function disturb(
+  cluster: SimCluster,
+  members: readonly SimMember[],
+  random: Prng,
+  check: () => void,
+): Promise<void> {
+  const { events, network } = cluster;
+  const spreadMs = random.pick([1, 50, 2_000]);
+  for (const member of members) events.after(random.below(spreadMs), () => member.start());
+  for (let faults = random.below(5); faults > 0; faults--) {
+    const [member, other] = [random.pick(members), random.pick(cluster.members)];
+    const restart = () => {
+      member.crash("power");
+      events.after(random.below(1_000), () => member.start());
+    };
+    const fault = random.chance(0.5) ? restart : () => network.cut(member, other);
+    events.after(random.pick([0, random.below(faultyMs / 2)]), fault);
+  }
+  events.after(random.below(faultyMs / 2) + faultyMs / 2, () => network.heal());
+  for (let ms = 0; ms < faultyMs; ms += 10) {
+    await cluster.run(10);
+    check();
+  }
+}
+
+async function simulate(
+  { seed, bendAuto = (parts) => parts, log }: StartOptions,
+  size: number,
+  run: (cluster: SimCluster, random: Prng) => Promise<void>,
+): Promise<void> {
+  const settings = { strictReconfigCheck: false };
+  const cluster = new SimCluster({
+    seed,
+    size,
+    isAuto: true,
+    settings,
+    hooks: { bendAuto },
+    ...(log && { log }),
+  });
+  try {
+    await run(cluster, new Prng(seed, 11));
+  } catch (error) {
+    const replay = `npm run suite -- sim --auto --seed ${seed} --seeds 1`;
+    throw new Error(`seed ${seed}: ${(error as Error).message}\n  replay: ${replay}`, { cause: error });
+  }
+}

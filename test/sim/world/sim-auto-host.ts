@@ -1,0 +1,161 @@
+/** Runs the state machine of `--initial-cluster-state auto` on a simulated disk and network. */
+import type { Logger } from "../../../src/lib/logger.ts";
+import type { Prng } from "../../../src/lib/prng.ts";
+import { type BootstrapOptions, bootstrap } from "../../../src/server/bootstrap.ts";
+import type { EtcdServer } from "../../../src/server/etcd-server.ts";
+import { type AutoStart, runAutoBootstrap } from "../../../src/server/members/auto/auto-bootstrap.ts";
+import { RecordFile } from "../../../src/server/members/auto/bootstrap-record.ts";
+import type { AutoClient, AutoFlags, Unjoined } from "../../../src/server/members/auto/protocol.ts";
+import { SplitBrainMonitor } from "../../../src/server/members/auto/validate-local-state.ts";
+import type { Network } from "./network.ts";
+import type { MemberHooks, SimMember } from "./sim-member.ts";
+
+const recordDir = "record";
+
+/** The inputs of the state machine. A test replaces some of them to disable a rule. */
+export interface AutoParts {
+  readonly flags: AutoFlags;
+  readonly client: AutoClient;
+  readonly callers: () => readonly string[];
+  readonly bendStart: (start: AutoStart) => AutoStart;
+}
+
+export interface SimAutoHostOptions {
+  readonly member: SimMember;
+  readonly network: Network;
+  readonly hooks: MemberHooks;
+  readonly logger: Logger;
+  readonly random: Prng;
+}
+
+export class SimAutoHost {
+  readonly #options: SimAutoHostOptions;
+  /** The published status, while the bootstrap listener is open. */
+  status: Unjoined | undefined;
+  /** Why the next process cannot use the data. */
+  lost: Error | undefined;
+  /** The monitor of the latest server. */
+  monitor: SplitBrainMonitor | undefined;
+  /** `--initial-cluster-token`. */
+  token = "sim";
+
+  constructor(options: SimAutoHostOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves with undefined if the member is stopped first. Rejects with the error that a process would exit with. */
+  async bootstrap(makeOptions: () => Promise<BootstrapOptions>): Promise<EtcdServer | undefined> {
+    const { member, logger, random, hooks } = this.#options;
+    const flags = {
+      name: member.name,
+      peerUrls: [member.peerUrl],
+      urlsByName: member.initialCluster,
+      token: this.token,
+    };
+    const plain: AutoParts = {
+      flags,
+      client: this.#client,
+      callers: () => this.#callers,
+      bendStart: (start) => start,
+    };
+    const parts = hooks.bendAuto?.(plain) ?? plain;
+    const { client, callers } = parts;
+    const publish = (status: Unjoined | undefined) => {
+      this.status = status;
+    };
+    publish(undefined);
+    return runAutoBootstrap<BootstrapOptions, EtcdServer>(
+      {
+        flags: parts.flags,
+        replacesData: true,
+        forceNewCluster: false,
+        record: new RecordFile(
+          () => member.disk,
+          recordDir,
+          () => `${member.name} ${random.below(2 ** 32)}`,
+        ),
+        clock: member.clock!,
+        logger,
+        isStopped: () => member.isStopping,
+        open: async () => {
+          const options = await makeOptions();
+          await member.disk.makeDir(recordDir);
+          return options;
+        },
+        isEmpty: async ({ hasLog, stores }) => !hasLog && stores.current.position.appliedIndex === 0,
+        close: async () => {},
+        prepareReplacement: () => member.disk.makeDir(recordDir),
+        quarantine: async () => {
+          member.replaceDisk();
+          this.lost = undefined;
+        },
+        listen: async () => ({ publish, callers, close: async () => publish(undefined) }),
+        discover: async () => ({
+          urlsByName: flags.urlsByName,
+          client,
+          joinExisting: () => Promise.reject(new Error("all members run with auto")),
+        }),
+        start: (options, start) => this.#start(options, parts.bendStart(start), client),
+      },
+      this.lost,
+    );
+  }
+
+  async #start(options: BootstrapOptions, start: AutoStart, client: AutoClient): Promise<EtcdServer> {
+    const { settings: flags, identity } = start;
+    const { urlsByName, token } = start.initialCluster ?? flags;
+    const server = await bootstrap({
+      ...options,
+      settings: { ...options.settings, auto: flags },
+      initialCluster: async () => urlsByName,
+      initialClusterToken: token,
+      identity,
+      validate: (local) => start.validate(local, client),
+    });
+    this.monitor = new SplitBrainMonitor({ ...options, server, flags, client });
+    return server;
+  }
+
+  /** Running members dial every member of their cluster that is down. */
+  get #callers(): string[] {
+    const { member, network, hooks } = this.#options;
+    const lists = ({ server }: SimMember) =>
+      server?.cluster.members().some(({ peerUrls }) => peerUrls.includes(member.peerUrl)) === true;
+    const calling = hooks.others(member).filter((other) => lists(other) && !network.isCut(other, member));
+    return calling.map(({ peerUrl }) => peerUrl);
+  }
+
+  get #client(): AutoClient {
+    const { member, network, hooks } = this.#options;
+    const { incarnation } = member;
+    const isSame = () => member.incarnation === incarnation;
+    const clock = member.clock!;
+    const at = <T>(urls: readonly string[], timeoutMs: number, respond: (to: SimMember) => Promise<T>) =>
+      new Promise<T>((resolve, reject) => {
+        clock.after(timeoutMs, () => reject(new Error("timed out")));
+        const there = () =>
+          hooks.others(member).find((other) => other.isRunning && urls.includes(other.peerUrl));
+        const pending = network.askAt(
+          member,
+          there,
+          (to) => respond(to as SimMember),
+          (to) => (to as SimMember).isRunning,
+        );
+        // A process that has died receives no response.
+        pending.then(
+          (value) => isSame() && resolve(value),
+          (error: unknown) => isSame() && reject(error),
+        );
+      });
+    return {
+      status: (urls, caller, timeoutMs) => at(urls, timeoutMs, async (to) => to.bootstrapStatus(caller)),
+      join: (urls, request, timeoutMs) =>
+        at(
+          urls,
+          timeoutMs,
+          (to) =>
+            to.server?.join(request, { address: member.peerUrl }) ?? Promise.reject(new Error("no member")),
+        ),
+    };
+  }
+}
