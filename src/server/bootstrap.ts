@@ -24,7 +24,7 @@ import { Alarms } from "../requests/alarm/alarms.ts";
 import { missingEntries } from "../wal/missing-entries.ts";
 import type { Wal, WalBatch, WalContents } from "../wal/wal.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
-import { unknownStart } from "./audit/timelines.ts";
+import { lastWrittenRevision, unknownStart } from "./audit/timelines.ts";
 import { type AuthenticationOptions, noTokens } from "./auth/authentication.ts";
 import { DiskRoom } from "./disk/disk-room.ts";
 import { EtcdServer, type EtcdServerSettings } from "./etcd-server.ts";
@@ -139,7 +139,7 @@ async function bootstrapWith(
   // counts for nothing then, unless it is the mark of a leader's snapshot, which is whole by itself.
   const isFirst = contents.hardState === undefined && backend.position.appliedIndex === 0;
   const identity = fresh ?? (isFirst ? await secondIdentity(options, localId, cluster.id) : undefined);
-  markAuditTimeline(options, identity, { cluster, store, contents });
+  markAuditTimeline(options, identity, { cluster, contents });
   const start = identity
     ? await firstStart(wal, identity.founders)
     : await restart(options, { wal, contents, backend, lessor, confState, localId });
@@ -191,14 +191,15 @@ async function bootstrapWith(
 function markAuditTimeline(
   { audit, stores }: BootstrapOptions,
   identity: Identity | undefined,
-  { cluster, store, contents }: { cluster: Cluster; store: MvccStore; contents: OpenedLog["contents"] },
+  { cluster, contents }: { cluster: Cluster; contents: OpenedLog["contents"] },
 ): void {
   // A restore leaves no entries to apply and members that have not published their client URLs. No running cluster has both.
   const isRestored =
     contents.lastIndex <= stores.current.position.appliedIndex &&
     cluster.members().every(({ clientUrls }) => clientUrls.length === 0);
   if (identity?.founders.length === 0) audit?.timelineStarts(unknownStart);
-  else if (identity || isRestored) audit?.timelineStarts(store.revision);
+  else if (identity || isRestored)
+    audit?.timelineStarts(lastWrittenRevision(stores.current), stores.current.position.revision);
 }
 
 /** A member that has nothing yet. */

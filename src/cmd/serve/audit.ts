@@ -16,7 +16,7 @@ const denialBackupsMax = 4;
 /** The limit where denials have to share an output with changes. */
 const sharedDenialsPerSecond = 10;
 /** A file that holds only a `timeline_start` marker is shorter than this. */
-const markerBytesMax = 100;
+const markerBytesMax = 128;
 
 export interface OpenAudit {
   readonly log: AuditLog;

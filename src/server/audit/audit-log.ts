@@ -103,8 +103,9 @@ export class AuditLog {
   }
 
   /** Records that this member starts on a new data directory at `revision`, or at `unknownStart`. See timelines.ts. */
-  timelineStarts(revision: number): void {
-    if (this.#options.startFile?.(revision)) this.#write(`"timeline_start":${revision}`);
+  timelineStarts(revision: number, bumpedTo = revision): void {
+    const bump = bumpedTo > revision ? `"bumped_to":${bumpedTo},` : "";
+    if (this.#options.startFile?.(revision)) this.#write(`${bump}"timeline_start":${revision}`);
   }
 
   /**

@@ -1,16 +1,21 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { currentRecords, type TimelineRecord, unknownStart } from "./timelines.ts";
+import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
+import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
+import { bumpedTo } from "../snapshot/file-rows.ts";
+import { currentRecords, lastWrittenRevision, type TimelineRecord, unknownStart } from "./timelines.ts";
 
-/** Each step is `MEMBER restore REVISION`, `MEMBER join` or `MEMBER AUTHOR REVISION`, one second after the one before. */
+/** Each step is `MEMBER restore REVISION [BUMPED]`, `MEMBER join` or `MEMBER AUTHOR REVISION`, one second after the one before. */
 function authors(...steps: string[]): string {
   const logs = new Map<string, TimelineRecord[]>();
   for (const [at, step] of steps.entries()) {
-    const [member = "", word, number] = step.split(" ");
+    const [member = "", word, number, bumped] = step.split(" ");
     const time = new Date(at * 1000).toISOString();
     const revision = word === "join" ? unknownStart : Number(number);
     const isMarker = word === "join" || word === "restore";
-    const record = isMarker ? { time, timeline_start: revision } : { time, revision, changes: word };
+    const record = isMarker
+      ? { time, timeline_start: revision, ...(bumped && { bumped_to: Number(bumped) }) }
+      : { time, revision, changes: word };
     logs.set(member, [...(logs.get(member) ?? []), record]);
   }
   return currentRecords([...logs.values()])
@@ -18,6 +23,26 @@ function authors(...steps: string[]): string {
     .sort()
     .join(" ");
 }
+
+describe("lastWrittenRevision", () => {
+  it("ignores the revisions that a restore skipped", async () => {
+    const backend = new MemoryBackend();
+    const write = (key: string, revision: Revision) =>
+      backend.write({
+        versions: [{ ...bumpedTo(revision), key }],
+        meta: [],
+        appliedIndex: (backend.position.appliedIndex + 1) as RaftIndex,
+        appliedTerm: 1 as Term,
+        revision,
+        compactRevision: (key === "" ? revision : 0) as Revision,
+        isImport: true,
+      });
+    for (const revision of [2, 3, 7]) await write("k", revision as Revision);
+    assert.equal(lastWrittenRevision(backend), 7);
+    await write("", 1_000_000_007 as Revision);
+    assert.equal(lastWrittenRevision(backend), 7);
+  });
+});
 
 describe("currentRecords", () => {
   it("keeps the authors up to the restored revision and discards the abandoned ones", () => {
@@ -41,6 +66,13 @@ describe("currentRecords", () => {
     assert.equal(
       authors(...original, "a restore 2", "a mistake 3", "a restore 4", "a new 5"),
       "2:old 3:old 4:old 5:new",
+    );
+  });
+
+  it("does not look for a restored revision among those that a bump skipped", () => {
+    assert.equal(
+      authors("a old 3", "a old 4", "a restore 2 1002", "a mistake 1003", "a restore 4"),
+      "3:old 4:old",
     );
   });
 

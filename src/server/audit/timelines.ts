@@ -4,19 +4,43 @@
  * the markers divide its log into segments, and each segment continues an earlier one from the marker's revision.
  */
 
+import type { Backend } from "../../backend/backend.ts";
+import type { Revision } from "../../lib/ids.ts";
+
 /** The `timeline_start` of a member that joins a running cluster and cannot know whether that cluster was restored. */
 export const unknownStart = 0;
+
+/**
+ * The revision at which a restored store left its source timeline. That is its current revision, unless the restore bumped
+ * it: the bump is a row with the empty key, and the revisions that it skips were never part of this history.
+ */
+export function lastWrittenRevision(backend: Pick<Backend, "history" | "position">): number {
+  const firstAfter = (revision: number) =>
+    backend.history({ revision: revision as Revision, sub: 2 ** 31 - 1 }, 1, 1)[0];
+  const { revision } = backend.position;
+  if (firstAfter(revision - 1)?.key !== "") return revision;
+  let [low, high] = [1, revision - 1];
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    if (firstAfter(middle)?.modRevision === revision) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
 
 /** The fields of a parsed line that matter here. A line with a revision and no `changes` only shows how far a segment got. */
 export interface TimelineRecord {
   readonly time?: string;
   readonly revision?: number;
   readonly timeline_start?: number;
+  readonly bumped_to?: number;
   readonly changes?: unknown;
 }
 
 interface Segment<Record> {
   readonly start: number;
+  /** The revision that the segment continues from: `start`, unless the restore bumped it. */
+  readonly base: number;
   /** ISO 8601, so that times compare as strings. */
   readonly startTime: string;
   readonly records: Record[];
@@ -72,10 +96,10 @@ export function parseRecord(text: string): TimelineRecord | undefined {
 }
 
 function segmentsOf<Record extends TimelineRecord>(log: readonly Record[]): Segment<Record>[] {
-  const segments: Segment<Record>[] = [{ start: 1, startTime: "", records: [], lastRevision: 0 }];
+  const segments: Segment<Record>[] = [{ start: 1, base: 1, startTime: "", records: [], lastRevision: 0 }];
   for (const record of log) {
-    const { timeline_start: start, time = "", revision = 0 } = record;
-    if (start !== undefined) segments.push({ start, startTime: time, records: [], lastRevision: start });
+    const { timeline_start: start, time = "", revision = 0, bumped_to: base = start ?? 0 } = record;
+    if (start !== undefined) segments.push({ start, base, startTime: time, records: [], lastRevision: base });
     const segment = segments.at(-1)!;
     segment.lastRevision = Math.max(segment.lastRevision, revision);
     if (record.changes !== undefined) segment.records.push(record);
@@ -96,7 +120,7 @@ function lineageOf<Record>(
     const isSameTimeline = ({ start, startTime }: Segment<Record>) =>
       start === segment.start || (start === unknownStart && startTime >= segment.startTime);
     return (
-      segment.start <= revision &&
+      (segment.start === revision || segment.base <= revision) &&
       all.some((other) => isSameTimeline(other) && other.lastRevision >= revision)
     );
   };

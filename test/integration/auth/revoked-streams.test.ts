@@ -40,7 +40,7 @@ describe("a stream", () => {
       token ? { token } : {},
     );
     for (const request of requests) call.send(encoded(method, request));
-    if (method.methodKind !== "bidi_streaming") call.end();
+    if (method !== Lease.method.leaseKeepAlive) call.end();
     return { call, messages };
   }
 
@@ -99,6 +99,8 @@ describe("a stream", () => {
       await queued(3);
       await waitFor("responses", () => streams.every(({ messages }) => messages.length === 1));
       await admin(...command(name));
+      // The test client reports a status only when both directions are closed.
+      streams[1]!.call.end();
       for (const { call } of [...streams, ...waiters]) await assert.rejects(call.ended, denied);
       assert.match(await gateway.text(), denied.message);
       // The waiters' keys must not block the queue.
