@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { after, before, beforeEach, describe, it } from "node:test";
 import { inspect } from "node:util";
 import { TestAuthority } from "../../transport/testing/make-certificates.ts";
+import { openTarget } from "../open-target.ts";
 import { type BackupTarget, readWhole } from "../target.ts";
 import { setS3Variables, TestProxy, webIdentityResponse } from "../testing/aws-environment.ts";
 import { errorResponse, SmallS3 } from "../testing/small-s3.ts";
-import { openS3Target } from "./open-s3-target.ts";
 import { proxyFor } from "./proxy.ts";
 
 const ca = await TestAuthority.make();
@@ -45,7 +45,7 @@ describe("S3 client settings", () => {
       AWS_MAX_ATTEMPTS: "1",
       ...variables,
     });
-    return openS3Target("s3://backups");
+    return openTarget("s3://backups");
   }
 
   async function roundTrip(target: BackupTarget): Promise<void> {
@@ -209,6 +209,6 @@ describe("S3 client settings", () => {
       assert.match(failure, expected);
       assert.doesNotMatch(failure, /HIDDEN|Basic [\w+/]{8}|Signature=[0-9a-f]/);
     }
-    assert.doesNotMatch(await failureOf(openS3Target("s3://key:HIDDEN/x@bucket")), /HIDDEN/);
+    assert.doesNotMatch(await failureOf(openTarget("s3://key:HIDDEN/x@bucket")), /HIDDEN/);
   });
 });

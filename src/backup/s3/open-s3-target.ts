@@ -16,11 +16,6 @@ type Profile = Readonly<Record<string, string | undefined>>;
  * @throws Error if `url` names no bucket or a setting is invalid.
  */
 export async function openS3Target(url: string): Promise<S3Target> {
-  if (/^s3:\/\/[^/]*:.*@|^s3:\/\/[^/]*@/is.test(url)) {
-    throw new Error(
-      "an s3:// URL cannot contain credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
-    );
-  }
   const [, bucket, prefix] = /^s3:\/\/([^/?#]+)(?:\/+([^?#]*))?$/i.exec(url) ?? [];
   if (bucket === undefined) {
     throw new Error(`"${url}" is not a backup target: s3://bucket or s3://bucket/prefix was expected`);
