@@ -187,9 +187,12 @@ describe("a single member whose flags list a peer", () => {
   };
   const twin = joined({ memberId: own.localId, leaderId: own.localId, members: [member(2n, "a")] });
 
-  it("starts if the peer is empty or in the same cluster", async () => {
+  it("starts if the peer is empty", async () => {
     assert.equal(await outcome(single("b"), empty), "starts");
-    assert.equal(await outcome(single("b"), joined({})), "starts");
+  });
+
+  it("replaces data from before the peer joined, even if no leader knows how far its log reached", async () => {
+    assert.match(await outcome(single("b"), joined({})), /^this data is from before a joined the cluster/);
   });
 
   it("waits for a peer that does not respond, unless it has removed members or is forced", async () => {

@@ -180,7 +180,7 @@ function decide(
   if (copy?.kind === "replace") return copy;
   const history = checkHistory(local, peers);
   if (history.kind === "replace") return history;
-  return copy ?? checkExclusive(local, flags, peers, candidacy) ?? history;
+  return copy ?? checkExclusive(local, flags, peers, candidacy) ?? checkOutgrown(local, peers) ?? history;
 }
 
 /** The other member of `--initial-cluster` whose data directory this is a copy of, if any. */
@@ -266,6 +266,14 @@ function checkExclusive(
     "this data belongs to a single-member cluster, and a peer that does not respond may be serving other data. Start all members " +
     "of --initial-cluster, remove those that do not exist from it, or start this member once with --force-new-cluster";
   return { kind: "wait", reason, fields: missingFields(peers) };
+}
+
+/** A single member writes the entry that adds a peer before that peer can start. Data without the entry is therefore rolled back. */
+function checkOutgrown(local: LocalState, peers: readonly PolledPeer[]): Verdict | undefined {
+  const [peer] = sameCluster(local.clusterId, peers);
+  if (peer === undefined || !local.isSingleMember || local.hasRemovedMembers) return undefined;
+  const reason = `this data is from before ${peer.name} joined the cluster: its disk was rolled back`;
+  return { kind: "replace", reason, isPermanent: true };
 }
 
 /** Whether the claimant would serve a history of its own. */
