@@ -1,190 +1,89 @@
+/** What a target holds: its timelines, grouped into histories by their parent links and their entries. See DESIGN.md. */
+import { readEntriesFile } from "./entries-file.ts";
+import { fingerprintOf, isSameEntry } from "./fingerprint.ts";
+import { type History, historyOf, sourcesAfter } from "./histories.ts";
+import { logFiles, tryRead } from "./read-files.ts";
+import { type BackupTarget, readWhole } from "./target.ts";
+import {
+  ancestry,
+  lastPointOf,
+  readHeads,
+  type ScanOptions,
+  scanTimeline,
+  type Timeline,
+} from "./timelines.ts";
+
+export interface Catalog {
+  /** By ID, in ascending order. */
+  readonly timelines: ReadonlyMap<string, Timeline>;
+  /** Ordered by the ID of the tip, which is for display only. */
+  readonly histories: readonly History[];
+  /** Tips whose entries another history holds as well, such as the last upload of a deposed leader; with that history. */
+  readonly duplicates: ReadonlyMap<Timeline, History>;
+}
+
 /**
- * What a backup has, from the names of its files: branches, and the windows of time that can be restored.
- *
- * A **branch** is what one member wrote while it was in charge. It begins with a snapshot, or it continues another branch: then
- * its first entries follow the other one's. A **window** begins with a snapshot and goes on as long as entries follow without
- * a hole, across branches; any moment in it can be restored. Entries of branches that do not continue each other never meet.
+ * Lists the whole target. A bad file or an unreadable directory is recorded in its timeline (`infoError`, `listError`).
+ * @throws BackupTargetError if the target is unreachable.
  */
-import { type BranchInfo, readBranchFile } from "./branch-file.ts";
-import { haveOneRoot, isOneHistory, withHistories } from "./histories.ts";
-import { type EntriesName, type Moment, parseName, type SnapshotName } from "./names.ts";
-import { type BackupTarget, BackupTargetError, type ListedFile } from "./target.ts";
-
-export type SnapshotFile = SnapshotName & ListedFile;
-export type EntriesFileEntry = EntriesName & ListedFile;
-
-export interface Branch {
-  readonly id: string;
-  /** Undefined if branch.json is missing or cut off: the branch then continues no other. */
-  readonly info: BranchInfo | undefined;
-  /** By index. */
-  readonly snapshots: readonly SnapshotFile[];
-  /** By first index. */
-  readonly entries: readonly EntriesFileEntry[];
-  /** Of all its files. */
-  readonly bytes: number;
-}
-
-export interface Window extends Stretch {
-  /** Windows with the same number tell of one history (histories.ts). */
-  readonly history: number;
-}
-
-export interface Stretch {
-  /** The branch that came last in it. */
-  readonly branch: string;
-  /** Who wrote that branch. Undefined if branch.json is missing or cut off. */
-  readonly info: BranchInfo | undefined;
-  /** That branch and those that it continues, by ID; the oldest one is the last. */
-  readonly lineage: ReadonlyMap<string, PartOfHistory>;
-  /** The moment of its first snapshot. */
-  readonly from: Moment;
-  readonly to: Moment;
-  /** By index; at least one. */
-  readonly snapshots: readonly SnapshotFile[];
-  /** Each one begins at or before the end of the one before it, and ends later. */
-  readonly entries: readonly EntriesFileEntry[];
-  /**
-   * Files behind the end that no snapshot and no entries lead to. A member writes one file after the other, so those between were lost.
-   * Retention removes the oldest first, and a branch whose first snapshot is still on its way is in no window.
-   */
-  readonly unreachable: readonly EntriesFileEntry[];
-}
-
-/** All branches, in the order in which they were begun. */
-export async function readCatalog(target: BackupTarget): Promise<readonly Branch[]> {
-  const files = await target.list();
-  const branches = new Map<string, ListedFile[]>();
-  for (const file of files) {
-    const branch = parseName(file.name)?.branch;
-    if (branch === undefined) continue;
-    const known = branches.get(branch);
-    if (known === undefined) branches.set(branch, [file]);
-    else known.push(file);
+export async function readCatalog(target: BackupTarget, options: ScanOptions = {}): Promise<Catalog> {
+  const timelines = new Map<string, Timeline>();
+  for (const head of (await readHeads(target)).values()) {
+    const timeline = await scanTimeline(target, head, options);
+    const isEmptyDirectory = !(head.info || head.infoError || timeline.listError || lastPointOf(timeline));
+    if (!isEmptyDirectory) timelines.set(head.id, timeline);
   }
-  const found: Branch[] = [];
-  for (const id of [...branches.keys()].sort()) found.push(await branchOf(target, id, branches.get(id)!));
-  return found;
-}
-
-async function branchOf(target: BackupTarget, id: string, files: readonly ListedFile[]): Promise<Branch> {
-  const snapshots: SnapshotFile[] = [];
-  const entries: EntriesFileEntry[] = [];
-  let hasInfo = false;
-  for (const file of files) {
-    const name = parseName(file.name)!;
-    if (name.kind === "snapshot") snapshots.push({ ...name, ...file });
-    else if (name.kind === "entries") entries.push({ ...name, ...file });
-    else hasInfo = true;
-  }
-  const info = hasInfo ? await infoOf(target, id) : undefined;
-  return { id, info, snapshots, entries, bytes: files.reduce((sum, { bytes }) => sum + bytes, 0) };
-}
-
-/** Undefined if retention has removed the file since the names were listed. */
-async function infoOf(target: BackupTarget, branch: string): Promise<BranchInfo | undefined> {
-  try {
-    return await readBranchFile(target, branch);
-  } catch (error) {
-    if (error instanceof BackupTargetError && error.isMissing) return undefined;
-    throw error;
-  }
-}
-
-/** Windows of all branches, or of one and those that it continues, in the order of their first moments. */
-export function windowsOf(branches: readonly Branch[], onlyBranch?: string): readonly Window[] {
-  const byId = new Map(branches.map((branch) => [branch.id, branch]));
-  const tips = onlyBranch === undefined ? tipsOf(branches) : branches.filter(({ id }) => id === onlyBranch);
-  const all = tips.flatMap((tip) => windowsIn(tip, historyOf(tip, byId)));
-  // A member that was replaced may have sent some more, which the one after it has too.
-  const isCovered = (window: Stretch, at: number) =>
-    all.some((other, place) => {
-      const { from, to } = other;
-      if (from.index > window.from.index || to.index < window.to.index) return false;
-      const isMore = from.index < window.from.index || to.index > window.to.index || place > at;
-      return isMore && haveOneRoot(window, other) && isOneHistory(window, other);
-    });
-  const windows = all.filter((one, at) => !isCovered(one, at));
-  return withHistories(windows).sort((a, b) => a.from.atMs - b.from.atMs);
-}
-
-/** The same windows if there were no such snapshot. */
-export function withoutSnapshot(windows: readonly Window[], name: string): readonly Window[] {
-  return windows.flatMap((window) => {
-    const snapshots = window.snapshots.filter((file) => file.name !== name);
-    return snapshots.length === 0 ? [] : [{ ...window, snapshots, from: snapshots[0]! }];
-  });
-}
-
-/** Branches that no other one has all of. */
-function tipsOf(branches: readonly Branch[]): Branch[] {
-  const leftAt = new Map<string, number>();
-  for (const { info } of branches) {
-    if (info?.parent === undefined) continue;
-    const { branch, index } = info.parent;
-    leftAt.set(branch, Math.max(index, leftAt.get(branch) ?? 0));
-  }
-  return branches.filter(({ id, snapshots, entries }) => {
-    const left = leftAt.get(id);
-    return left === undefined || [snapshots.at(-1), entries.at(-1)].some((file) => file && file.index > left);
-  });
-}
-
-export interface PartOfHistory extends Branch {
-  /** What the branch has beyond is not part of the history, even if it should be the same. */
-  readonly through: number;
-}
-
-/** A branch and those that it continues, back to the first. */
-function historyOf(tip: Branch, byId: ReadonlyMap<string, Branch>): PartOfHistory[] {
-  const parts: PartOfHistory[] = [];
-  const seen = new Set<Branch>();
-  let through = Number.MAX_SAFE_INTEGER;
-  for (let branch: Branch | undefined = tip; branch !== undefined && !seen.has(branch); ) {
-    seen.add(branch);
-    parts.push({ ...branch, through });
-    const parent: BranchInfo["parent"] = branch.info?.parent;
-    through = Math.min(through, parent?.index ?? 0);
-    branch = parent && byId.get(parent.branch);
-  }
-  return parts;
-}
-
-function windowsIn(tip: Branch, history: readonly PartOfHistory[]): Stretch[] {
-  const lineage = new Map(history.map((part) => [part.id, part]));
-  const whose = { branch: tip.id, info: tip.info, lineage };
-  const snapshots = history
-    .flatMap((part) => part.snapshots.filter(({ index }) => index <= part.through))
-    .sort((a, b) => a.index - b.index || a.atMs - b.atMs);
-  const entries = history
-    .flatMap((part) => part.entries.filter(({ index }) => index <= part.through))
-    .sort((a, b) => a.firstIndex - b.firstIndex);
-  const windows: Omit<Stretch, "unreachable">[] = [];
-  let next = 0;
-  for (const snapshot of snapshots) {
-    const before = windows.at(-1);
-    if (before !== undefined && snapshot.index <= before.to.index) {
-      // Without new entries, a later snapshot shows that nothing was written in between.
-      const isLater = snapshot.index === before.to.index && snapshot.atMs > before.to.atMs;
-      const grown = [...before.snapshots, snapshot];
-      windows[windows.length - 1] = { ...before, snapshots: grown, to: isLater ? snapshot : before.to };
-      continue;
+  const endOf = (timeline: Timeline) => lastPointOf(timeline)?.index ?? timeline.parent?.index ?? 0;
+  const tips = [...timelines.values()]
+    .filter((timeline) =>
+      [...timeline.childIndexes].every((index) => index < (lastPointOf(timeline)?.index ?? 0)),
+    )
+    .sort((a, b) => endOf(b) - endOf(a) || (a.id < b.id ? 1 : -1));
+  const histories: History[] = [];
+  const duplicates = new Map<Timeline, History>();
+  for (const tip of tips) {
+    const history = historyEndingAt(tip, timelines);
+    for (const longer of histories) {
+      if (!duplicates.has(tip) && (await isPrefixOf(target, history, longer))) duplicates.set(tip, longer);
     }
-    const following: EntriesFileEntry[] = [];
-    let to: Moment = snapshot;
-    for (; next < entries.length && entries[next]!.firstIndex <= to.index + 1; next++) {
-      const file = entries[next]!;
-      if (file.index <= to.index) continue;
-      following.push(file);
-      // A clock that was ahead may have been set right.
-      to = { ...file, atMs: Math.max(file.atMs, to.atMs) };
-    }
-    windows.push({ ...whose, from: snapshot, to, snapshots: [snapshot], entries: following });
+    if (!duplicates.has(tip)) histories.push(history);
   }
-  return windows.map((window, at) => {
-    const nextIndex = windows[at + 1]?.from.index ?? Number.MAX_SAFE_INTEGER;
-    const isUnreachable = (file: EntriesFileEntry) =>
-      file.firstIndex > window.to.index + 1 && file.index <= nextIndex;
-    return { ...window, unreachable: entries.filter(isUnreachable) };
-  });
+  return { timelines, histories: histories.sort((a, b) => (a.tip.id < b.tip.id ? -1 : 1)), duplicates };
 }
+
+export const historyEndingAt = (tip: Timeline, timelines: ReadonlyMap<string, Timeline>): History =>
+  historyOf([...ancestry(tip, timelines)].reverse());
+
+/** The last index that two histories take from the same timeline; undefined if they have no timeline in common. */
+export function forkIndexOf(a: History, b: History): number | undefined {
+  const ofB = new Map(b.lineage.map(({ timeline, through }) => [timeline, through]));
+  const shared = a.lineage.findLast(({ timeline }) => ofB.has(timeline));
+  return shared && Math.min(shared.through, ofB.get(shared.timeline)!);
+}
+
+/** Whether `longer` holds the same entries as `shorter` after their fork. Entries that cannot be compared count as different. */
+async function isPrefixOf(target: BackupTarget, shorter: History, longer: History): Promise<boolean> {
+  const forkIndex = forkIndexOf(shorter, longer);
+  if (forkIndex === undefined) return false;
+  const hasOwnEntries = ({ segments }: History) => segments.some(({ last }) => last.index > forkIndex);
+  if (!hasOwnEntries(shorter) || !hasOwnEntries(longer)) return true;
+  const { entries } = await fingerprintOf(target, shorter);
+  if (entries.length === 0) return false;
+  const afterIndex = entries[0]!.index - 1;
+  const compare = async () => {
+    const sources = sourcesAfter(longer, afterIndex);
+    for await (const { name } of logFiles(target, sources, afterIndex, afterIndex + entries.length)) {
+      for (const record of readEntriesFile(name, await readWhole(target, name))) {
+        if (!("entry" in record)) continue;
+        const expected = entries[record.entry.index - afterIndex - 1];
+        if (expected !== undefined && !isSameEntry(expected, record.entry)) return false;
+      }
+    }
+    return true;
+  };
+  return (await tryRead(target, compare)) === true;
+}
+
+/** The reasons why the catalog may lack files. Empty if the listing is complete. */
+export const listErrorsOf = (timelines: Iterable<Timeline>): string[] =>
+  [...timelines].flatMap(({ listError }) => listError ?? []);

@@ -4,7 +4,7 @@ import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
 import { joined } from "../lib/joined.ts";
 import { type Entry, EntryType } from "../lib/raft-entry.ts";
 import { type EntriesFile, EntriesFileError, EntriesWriter, readEntriesFile } from "./entries-file.ts";
-import type { Moment } from "./names.ts";
+import type { RecoveryPoint } from "./names.ts";
 
 const entry = (index: number, dataBytes: number): Entry => ({
   type: index % 7 === 0 ? EntryType.confChange : EntryType.normal,
@@ -12,13 +12,13 @@ const entry = (index: number, dataBytes: number): Entry => ({
   index: index as RaftIndex,
   data: new Uint8Array(dataBytes).fill(index),
 });
-const moment = (index: number): Moment => ({
+const moment = (index: number): RecoveryPoint => ({
   index: index as RaftIndex,
   revision: (index * 2) as Revision,
   atMs: 1_798_052_400_000 + index,
 });
 
-function fileOf(records: readonly (Entry | Moment)[]): EntriesFile {
+function fileOf(records: readonly (Entry | RecoveryPoint)[]): EntriesFile {
   const writer = new EntriesWriter();
   for (const record of records) {
     if ("data" in record) writer.addEntry(record);
@@ -28,7 +28,7 @@ function fileOf(records: readonly (Entry | Moment)[]): EntriesFile {
 }
 
 const whole = (file: EntriesFile): Uint8Array => joined(file.pieces);
-const read = (bytes: Uint8Array): (Entry | Moment)[] =>
+const read = (bytes: Uint8Array): (Entry | RecoveryPoint)[] =>
   [...readEntriesFile("a.log", bytes)].map((record) => ("entry" in record ? record.entry : record.moment));
 
 describe("a file of entries", () => {
@@ -76,7 +76,7 @@ describe("a file of entries", () => {
     }
     assert.throws(
       () => read(bytes.subarray(0, bytes.length - 8)),
-      /^EntriesFileError: a\.log: the file is damaged/,
+      /^EntriesFileError: a\.log: the file is corrupt/,
     );
   });
 });

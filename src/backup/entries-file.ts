@@ -17,7 +17,7 @@ import type { RaftIndex, Revision } from "../lib/ids.ts";
 import type { Entry } from "../lib/raft-entry.ts";
 import type { EntryRun } from "../wal/entry-runs.ts";
 import { entryOverheadBytes, RecordKind, writeEntry } from "../wal/records.ts";
-import type { Moment } from "./names.ts";
+import type { RecoveryPoint } from "./names.ts";
 import { redactEntries } from "./redact-entries.ts";
 
 const magic = new TextEncoder().encode("etclbak\n");
@@ -32,7 +32,7 @@ const pieceBytesMin = 64 * 1024;
 const pieceBytesMax = 4 * 1024 * 1024;
 
 /** A whole file, ready to be sent, as often as it takes. */
-export interface EntriesFile extends Moment {
+export interface EntriesFile extends RecoveryPoint {
   readonly firstIndex: RaftIndex;
   readonly pieces: readonly Uint8Array[];
   readonly totalBytes: number;
@@ -53,7 +53,7 @@ export class EntriesWriter {
   #checksum = 0;
   #firstIndex: RaftIndex | undefined;
   #lastIndex = 0 as RaftIndex;
-  #moment: Moment | undefined;
+  #moment: RecoveryPoint | undefined;
 
   constructor() {
     this.begin();
@@ -106,7 +106,7 @@ export class EntriesWriter {
   }
 
   /** When the member had applied up to the last entry that was added. About one a second is enough. */
-  addMoment(moment: Moment): void {
+  addMoment(moment: RecoveryPoint): void {
     if (moment.index !== this.#lastIndex) {
       throw new Error(`a moment of index ${moment.index} behind an entry of index ${this.#lastIndex}`);
     }
@@ -169,7 +169,7 @@ export class EntriesFileError extends Error {
 }
 
 /** An entry, or the moment at which all entries before it had been applied. */
-export type EntriesRecord = { readonly entry: Entry } | { readonly moment: Moment };
+export type EntriesRecord = { readonly entry: Entry } | { readonly moment: RecoveryPoint };
 
 /**
  * What a whole file holds, in order. Its checksum is compared before anything is given. Entries' data are views into `bytes`.
@@ -182,7 +182,7 @@ export function* readEntriesFile(name: string, bytes: Uint8Array): Generator<Ent
   }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (crc32(bytes.subarray(0, end)) !== view.getUint32(end, true)) {
-    throw new EntriesFileError(name, "the file is damaged: its checksum is not the one at its end");
+    throw new EntriesFileError(name, "the file is corrupt: its checksum does not match");
   }
   // Only after the checksum: a damaged byte is no other version.
   if (bytes[magic.length] !== version) {
@@ -226,7 +226,7 @@ function readRecord(reader: Reader): EntriesRecord {
   return record;
 }
 
-function readMoment(reader: Reader): Moment {
+function readMoment(reader: Reader): RecoveryPoint {
   const atMs = reader.safeUint();
   const index = reader.safeUint() as RaftIndex;
   return { atMs, index, revision: reader.safeUint() as Revision };

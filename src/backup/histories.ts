@@ -1,101 +1,122 @@
-/**
- * Which windows of a backup tell of one history. The cluster ID does not say it: it is made of names and addresses, so machines with the
- * same settings have the same one, and so has a server that was started again on an empty folder. Nor does it help that two branches
- * continue the same third one: a data folder may have been copied to another machine, or set back.
- *
- * A cluster has one writer at a time, and each entry is applied once. So where two have written side by side, or an entry comes again
- * much later, there are two histories.
- */
-import type { Revision } from "../lib/ids.ts";
-import type { BranchInfo } from "./branch-file.ts";
-import type { EntriesFileEntry, SnapshotFile, Stretch, Window } from "./catalog.ts";
-import type { Moment } from "./names.ts";
+/** A history is a timeline with its ancestors. This file derives its restorable windows and its holes from log positions. */
+import type { RecoveryPoint } from "./names.ts";
+import type { LogSource, SnapshotFile } from "./read-files.ts";
+import { lastPointOf, type Segment, type Timeline } from "./timelines.ts";
 
-/** Clocks of one cluster's members may differ by so much, and a member that is replaced may write for so long. */
-const toleranceMs = 60_000;
-
-/** What one stretch has and another one does not. */
-export interface Part<Whole extends Stretch> {
-  readonly whole: Whole;
-  /** The last revision that both have. */
-  readonly sharedRevision: number;
-  readonly begin: Moment;
-  readonly end: Moment;
-  /** In the order of time. */
-  readonly moments: readonly Moment[];
+export interface LineagePart {
+  readonly timeline: Timeline;
+  /** The timeline's files after this index are not part of the history. */
+  readonly through: number;
 }
 
-/** Numbers the histories. */
-export function withHistories(stretches: readonly Stretch[]): Window[] {
-  const windows: Window[] = [];
-  let histories = 0;
-  for (const stretch of stretches.toSorted((a, b) => a.to.atMs - b.to.atMs)) {
-    const before = windows.findLast((window) => isOneHistory(window, stretch));
-    windows.push({ ...stretch, history: before?.history ?? histories++ });
+/** A snapshot and the unbroken entries after it. Every recovery point in a window can be restored. */
+export interface Window {
+  readonly from: RecoveryPoint;
+  readonly to: RecoveryPoint;
+  /** In log order; at least one. */
+  readonly snapshots: readonly SnapshotFile[];
+  readonly segments: readonly Segment[];
+}
+
+/** Entries that were uploaded and are no longer in the target. */
+export interface Hole {
+  readonly firstIndex: number;
+  readonly lastIndex: number;
+  /** The name of the first file after the hole. */
+  readonly before: string;
+}
+
+export interface History {
+  readonly tip: Timeline;
+  /** Oldest first; the last part is the tip. */
+  readonly lineage: readonly LineagePart[];
+  /** All in log order. */
+  readonly snapshots: readonly SnapshotFile[];
+  readonly segments: readonly Segment[];
+  readonly windows: readonly Window[];
+  readonly holes: readonly Hole[];
+  /** The last index in any file, restorable or not; 0 without files. */
+  readonly endIndex: number;
+}
+
+/** `lineage` is ordered oldest first and is not empty. */
+export function historyOf(lineage: readonly LineagePart[]): History {
+  const snapshots = lineage
+    .flatMap(({ timeline, through }) => timeline.snapshots.filter(({ index }) => index <= through))
+    .sort((a, b) => a.index - b.index);
+  const segments = lineage
+    .flatMap(({ timeline, through }) => timeline.segments.filter(({ last }) => last.index <= through))
+    .sort((a, b) => a.first.firstIndex - b.first.firstIndex);
+  const endIndex = segments.reduce(
+    (end, { last }) => Math.max(end, last.index),
+    lastPointOf({ snapshots, segments })?.index ?? 0,
+  );
+  const windows = windowsOf(snapshots, segments);
+  const holes = holesOf(lineage, snapshots, segments);
+  return { tip: lineage.at(-1)!.timeline, lineage, snapshots, segments, windows, holes, endIndex };
+}
+
+function windowsOf(snapshots: readonly SnapshotFile[], segments: readonly Segment[]): Window[] {
+  const windows: {
+    from: RecoveryPoint;
+    to: RecoveryPoint;
+    snapshots: SnapshotFile[];
+    segments: Segment[];
+  }[] = [];
+  let next = 0;
+  for (const snapshot of snapshots) {
+    let window = windows.at(-1);
+    if (window === undefined || snapshot.index > window.to.index) {
+      window = { from: snapshot, to: snapshot, snapshots: [], segments: [] };
+      windows.push(window);
+    }
+    window.snapshots.push(snapshot);
+    // A later snapshot at the same index shows that nothing was written in between.
+    if (snapshot.index === window.to.index && snapshot.atMs > window.to.atMs) window.to = snapshot;
+    for (; next < segments.length && segments[next]!.first.firstIndex <= window.to.index + 1; next++) {
+      const segment = segments[next]!;
+      if (segment.last.index <= window.to.index) continue;
+      window.segments.push(segment);
+      window.to = segment.last;
+    }
   }
   return windows;
 }
 
-export function isOneHistory(one: Stretch, other: Stretch): boolean {
-  if (one.info?.clusterId !== other.info?.clusterId) return false;
-  const parts = partsOf(one, other);
-  if (parts === undefined) return true;
-  if (areSideBySide(parts)) return false;
-  const [{ end }, later] = parts;
-  if (!haveOneRoot(one, other)) {
-    const { index, revision } = later.whole.from;
-    return index >= end.index && revision >= end.revision;
+/** Entries before the first snapshot are not checked: retention deletes a snapshot before its entries. */
+function holesOf(
+  lineage: readonly LineagePart[],
+  snapshots: readonly SnapshotFile[],
+  segments: readonly Segment[],
+): Hole[] {
+  const afterGap = new Set<Segment | undefined>();
+  for (const { timeline } of lineage) {
+    const [snapshot, segment] = [timeline.snapshots[0], timeline.segments[0]];
+    const isCovered = snapshot && segment && segment.first.firstIndex <= snapshot.index + 1;
+    if (timeline.info?.followsGap && isCovered) afterGap.add(segment);
   }
-  // One machine does not write anew what it has written, unless its folder was set back.
-  if (areOneMachine(writerOf(one, other), writerOf(other, one))) return false;
-  return !later.moments.some(({ index, atMs }) => index <= end.index && atMs > end.atMs + toleranceMs);
+  const holes: Hole[] = [];
+  let reached = snapshots[0]?.index ?? Number.MAX_SAFE_INTEGER;
+  for (const segment of segments) {
+    const { firstIndex, name } = segment.first;
+    if (firstIndex > reached + 1 && !afterGap.has(segment)) {
+      holes.push({ firstIndex: reached + 1, lastIndex: firstIndex - 1, before: name });
+    }
+    reached = Math.max(reached, segment.last.index);
+  }
+  return holes;
 }
 
-/**
- * Whether a history that begins with this revision can have next to nothing of the other one. So it is when a server was started on an
- * empty folder. Whoever restores a backup begins near its end, or above it.
- */
-export const lacksDataOf = (beginRevision: Revision, { to }: Stretch): boolean =>
-  to.revision >= 2 * beginRevision;
+export const describeHole = ({ firstIndex, lastIndex, before }: Hole): string =>
+  `entries ${firstIndex} to ${lastIndex} are missing before ${before}`;
 
-/** The part that was begun first, and the other one. Undefined if one of the two has all that the other has. */
-export function partsOf<Whole extends Stretch>(
-  one: Whole,
-  other: Whole,
-): readonly [Part<Whole>, Part<Whole>] | undefined {
-  const [a, b] = [partOf(one, other), partOf(other, one)];
-  if (a === undefined || b === undefined) return undefined;
-  return a.begin.atMs <= b.begin.atMs ? [a, b] : [b, a];
-}
-
-/** Whether two have written at the same time, for longer than one of them needs to notice that the other one has taken over. */
-export function areSideBySide([a, b]: readonly [Part<Stretch>, Part<Stretch>]): boolean {
-  return Math.min(a.end.atMs, b.end.atMs) - Math.max(a.begin.atMs, b.begin.atMs) > toleranceMs;
-}
-
-/** Whether both begin with the same branch. */
-export const haveOneRoot = (a: Stretch, b: Stretch): boolean => rootOf(a) === rootOf(b);
-
-const rootOf = ({ lineage }: Stretch): string | undefined => [...lineage.keys()].at(-1);
-
-/** Who began what one has and the other does not. */
-function writerOf({ lineage, info }: Stretch, other: Stretch): BranchInfo | undefined {
-  const first = [...lineage.values()].findLast(({ id }) => !other.lineage.has(id));
-  return first === undefined ? info : first.info;
-}
-
-const areOneMachine = (a: BranchInfo | undefined, b: BranchInfo | undefined): boolean =>
-  a?.host !== undefined && a.host === b?.host && a.memberId === b.memberId;
-
-function partOf<Whole extends Stretch>(whole: Whole, { lineage }: Stretch): Part<Whole> | undefined {
-  const isOwn = ({ branch, index }: SnapshotFile | EntriesFileEntry) =>
-    index > (lineage.get(branch)?.through ?? -1);
-  const files = [...whole.snapshots, ...whole.entries].sort((a, b) => a.atMs - b.atMs);
-  const moments = files.filter(isOwn);
-  const [begin, end] = [moments[0], moments.at(-1)];
-  const sharedRevision = files.reduce(
-    (last, file) => (isOwn(file) ? last : Math.max(last, file.revision)),
-    0,
-  );
-  return begin && end && { whole, sharedRevision, begin, end, moments };
+/** The timelines that hold the history's entries after `afterIndex`, for `logFiles`. */
+export function sourcesAfter({ lineage }: History, afterIndex: number): LogSource[] {
+  return lineage.flatMap(({ timeline, through }) => {
+    const segment = timeline.segments.find(({ last }) => last.index > afterIndex && last.index <= through);
+    if (segment === undefined) return [];
+    const startIndex =
+      segment.seekIndexes.findLast((index) => index <= afterIndex + 1) ?? segment.first.firstIndex;
+    return [{ timeline: timeline.id, startIndex, through }];
+  });
 }

@@ -1,76 +1,83 @@
 /**
- * Names of a backup's files. They say all that is needed to know what can be restored, so a list of names is a catalog
- * (catalog.ts). Numbers have 16 decimal digits, so that names sort as they follow each other.
+ * Names of a backup's files. A name carries the log positions of its file, so a listing shows what can be restored (catalog.ts).
+ * Numbers have 16 decimal digits, so that the files of a timeline sort in log order.
  */
 import type { RaftIndex, Revision } from "../lib/ids.ts";
 
-/** A place in a cluster's history. */
-export interface Moment {
+/** A position in a cluster's history. */
+export interface RecoveryPoint {
   readonly index: RaftIndex;
   readonly revision: Revision;
-  /** Wall time, in milliseconds since 1970, at which the member had applied `index`. */
+  /** The writer's wall clock when it had applied `index`, in Unix milliseconds. A label only: it may be wrong or go backwards. */
   readonly atMs: number;
 }
 
-/** etcd's own database file with its SHA-256 behind it: all data as of one moment. */
-export interface SnapshotName extends Moment {
+/** An etcd database file followed by its SHA-256: all data at one recovery point. */
+export interface SnapshotName extends RecoveryPoint {
   readonly kind: "snapshot";
-  readonly branch: string;
+  readonly timeline: string;
 }
 
-/** Committed entries, all from `firstIndex` to the one of the moment (entries-file.ts). */
-export interface EntriesName extends Moment {
+/** All committed entries from `firstIndex` to `index` (entries-file.ts). */
+export interface EntriesName extends RecoveryPoint {
   readonly kind: "entries";
-  readonly branch: string;
+  readonly timeline: string;
   readonly firstIndex: RaftIndex;
 }
 
-/** What is known of a branch from its beginning on (catalog.ts). */
-export interface BranchFileName {
-  readonly kind: "branch";
-  readonly branch: string;
+/** A timeline's metadata (timeline-file.ts). */
+export interface MetadataName {
+  readonly kind: "metadata";
+  readonly timeline: string;
 }
 
-export type BackupFileName = SnapshotName | EntriesName | BranchFileName;
+export type BackupFileName = SnapshotName | EntriesName | MetadataName;
 
-/** A new branch's id: when it was begun (UTC), and a random 32-bit number, so that no two are ever the same. */
-export function branchId(beginMs: number, random: number): string {
-  const time = new Date(beginMs).toISOString().replace(/[-:]|\.\d+/g, "");
+/** A unique ID: the start time (UTC), which is only a label, and a random 32-bit number. */
+export function timelineId(startMs: number, random: number): string {
+  const time = new Date(startMs).toISOString().replace(/[-:]|\.\d+/g, "");
   return `${time}-${(random >>> 0).toString(16).padStart(8, "0")}`;
 }
 
-const idPattern = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-[0-9a-f]{8}$/;
+const idSource = String.raw`\d{4}(?:0[1-9]|1[0-2])[0-3]\dT[0-2]\d[0-5]\d[0-5]\dZ-[0-9a-f]{8}`;
+const numberSource = String.raw`-(\d{16})`;
+const idPattern = new RegExp(`^${idSource}$`);
+const filePattern = new RegExp(
+  `^(${idSource})/(?:branch\\.json|(?:snapshot|entries${numberSource})${numberSource.repeat(3)}\\.(db|log))$`,
+);
 
-/** Milliseconds since 1970, cut to a whole second. */
-export function branchBeginMs(branch: string): number {
-  return Date.parse(branch.replace(idPattern, "$1-$2-$3T$4:$5:$6Z"));
-}
+export const isTimelineId = (text: string): boolean => idPattern.test(text);
+
+const numbers = (...values: readonly number[]): string =>
+  values.map((value) => String(value).padStart(16, "0")).join("-");
 
 export function formatName(name: BackupFileName): string {
-  const { branch } = name;
-  if (name.kind === "branch") return `${branch}/branch.json`;
+  const { timeline } = name;
+  if (name.kind === "metadata") return `${timeline}/branch.json`;
   const { index, revision, atMs } = name;
-  if (name.kind === "snapshot") return `${branch}/snapshot-${numbers(index, revision, atMs)}.db`;
-  return `${branch}/entries-${numbers(name.firstIndex, index, revision, atMs)}.log`;
+  if (name.kind === "snapshot") return `${timeline}/snapshot-${numbers(index, revision, atMs)}.db`;
+  return `${timeline}/entries-${numbers(name.firstIndex, index, revision, atMs)}.log`;
 }
 
-function numbers(...values: readonly number[]): string {
-  return values.map((value) => String(value).padStart(16, "0")).join("-");
-}
+/** Sorts immediately before the entries files of `timeline` that start at `firstIndex`. */
+export const entriesPrefix = (timeline: string, firstIndex: number): string =>
+  `${timeline}/entries-${numbers(firstIndex)}`;
 
-const filePattern =
-  /^([^/]+)\/(?:(branch)\.json|(snapshot)((?:-\d{16}){3})\.db|(entries)((?:-\d{16}){4})\.log)$/;
-
-/** Undefined if it is no file of a backup. */
+/** Returns undefined if `name` is not the name of a backup file. */
 export function parseName(name: string): BackupFileName | undefined {
   const match = filePattern.exec(name);
-  if (match === null || !Number.isFinite(branchBeginMs(match[1]!))) return undefined;
-  const branch = match[1]!;
-  if (match[2] !== undefined) return { kind: "branch", branch };
-  const values = (match[4] ?? match[6]!).slice(1).split("-").map(Number);
-  if (!values.every(Number.isSafeInteger)) return undefined;
-  const [index, revision, atMs] = values.slice(-3) as [RaftIndex, Revision, number];
-  if (match[3] !== undefined) return { kind: "snapshot", branch, index, revision, atMs };
-  const firstIndex = values[0] as RaftIndex;
-  return firstIndex > index ? undefined : { kind: "entries", branch, firstIndex, index, revision, atMs };
+  if (match === null) return undefined;
+  const timeline = match[1]!;
+  if (match[6] === undefined) return { kind: "metadata", timeline };
+  const index = Number(match[3]) as RaftIndex;
+  const revision = Number(match[4]) as Revision;
+  const atMs = Number(match[5]);
+  // 8.64e15 is the last time that a Date can hold.
+  if (!Number.isSafeInteger(index) || !Number.isSafeInteger(revision) || atMs > 8.64e15) return undefined;
+  if (match[2] === undefined) {
+    return match[6] === "db" ? { kind: "snapshot", timeline, index, revision, atMs } : undefined;
+  }
+  const firstIndex = Number(match[2]) as RaftIndex;
+  if (match[6] !== "log" || firstIndex > index) return undefined;
+  return { kind: "entries", timeline, firstIndex, index, revision, atMs };
 }

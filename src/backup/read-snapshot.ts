@@ -6,14 +6,14 @@ import type { BackupTarget } from "./target.ts";
 const hashBytes = 32;
 
 /** The file was changed or cut off since it was written. */
-export class DamagedSnapshotError extends Error {
+export class CorruptSnapshotError extends Error {
   constructor(name: string) {
-    super(`${name}: the snapshot is damaged: its SHA-256 is not the one at its end`);
-    this.name = "DamagedSnapshotError";
+    super(`${name}: the snapshot is corrupt: its SHA-256 does not match`);
+    this.name = "CorruptSnapshotError";
   }
 }
 
-/** The whole file, with the hash. Throws a `DamagedSnapshotError` at its end if it is damaged. */
+/** The whole file, with the hash. Throws a `CorruptSnapshotError` at its end if it is corrupt. */
 export async function* readSnapshot(
   target: BackupTarget,
   name: string,
@@ -29,5 +29,5 @@ export async function* readSnapshot(
     tail = end.slice(from);
     yield piece;
   }
-  if (!hash.digest().equals(tail)) throw new DamagedSnapshotError(name);
+  if (!hash.digest().equals(tail)) throw new CorruptSnapshotError(name);
 }

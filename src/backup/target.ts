@@ -1,36 +1,41 @@
-/** Where backups are kept: files with names, made once and never changed. A folder is one (folder-target.ts), S3 is another. */
+/** Stores the immutable, named files of a backup. Implemented by a directory (directory-target.ts) and by S3. */
 import { joined } from "../lib/joined.ts";
 
+/** Every method rejects with `BackupTargetError` if the target fails. A directory that does not exist yet is empty. */
 export interface BackupTarget {
-  /** What it is called in messages: as it was given. */
-  readonly place: string;
-  /** All names that begin with `prefix`, sorted. A folder or bucket that is not there yet has none. */
-  list(prefix?: string): Promise<readonly ListedFile[]>;
+  /** The path or URL, for messages. */
+  readonly location: string;
   /**
-   * The files whose names start with `prefix`, in ascending order, in pages of at most 1,000. Memory use does not depend on the
-   * number of files. Throws `BackupTargetError` if the listing may be incomplete. With `skipSizes`, a target that needs one call per
-   * size may report `bytes` as 0.
+   * The files of one directory whose names start with `prefix`, in ascending order, in pages of at most 1,000. Memory use does not
+   * depend on the number of files. Throws if the listing may be incomplete.
    */
-  scan(prefix: string, options?: { readonly skipSizes?: boolean }): AsyncIterable<readonly ListedFile[]>;
+  scan(prefix: string, options?: ListOptions): AsyncIterable<readonly ListedFile[]>;
   /** The distinct first path components of all names, sorted and without the slash. May include empty directories. */
   directories(): Promise<readonly string[]>;
-  /** A file's content in pieces. Whoever stops early only has to leave the loop. */
+  /** A file's content in chunks. Leaving the loop early releases its resources. */
   read(name: string): AsyncIterable<Uint8Array>;
   /**
-   * Resolves when the whole file is there to stay. Until then `list` does not show it, and if anything goes wrong it never
-   * does. Rejects with `NameTakenError` if there is a file of this name, which is left as it is. `content` has `totalBytes`.
+   * Resolves when the complete file is durable. An incomplete file is never visible. `content` must have `totalBytes`.
+   * Rejects with `NameTakenError` if the name exists, and leaves that file unchanged.
    */
   create(name: string, content: BackupContent, totalBytes: number, signal?: AbortSignal): Promise<void>;
-  /** Resolves too when there is none. */
+  /** Succeeds if the file does not exist. */
   remove(name: string): Promise<void>;
-  /** Whether there is a file of this name. */
   has(name: string): Promise<boolean>;
-  /** Removes what a `create` of a process that was killed has left, if it was begun more than `olderThanMs` ago. */
+  /** Deletes the remains of interrupted `create` calls that started more than `olderThanMs` ago. */
   removeUnfinished(olderThanMs: number): Promise<void>;
 }
 
-/** Pieces that nobody changes any more. */
+/** Chunks that are not modified after they are passed. */
 export type BackupContent = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+/** Hints that save work. A target may ignore them. */
+export interface ListOptions {
+  /** Names up to this one are not needed. */
+  readonly startAfter?: string;
+  /** `bytes` may be reported as 0. */
+  readonly skipSizes?: boolean;
+}
 
 export interface ListedFile {
   /** Parts are separated by slashes, on Windows too. */
@@ -58,8 +63,8 @@ export class BackupTargetError extends Error {
 
 /** There is a file of this name already: somebody else made it, or this member did before it was stopped. */
 export class NameTakenError extends BackupTargetError {
-  constructor(place: string, name: string) {
-    super(`${place}: there is a file ${name} already`);
+  constructor(location: string, name: string) {
+    super(`${location}: there is a file ${name} already`);
     this.name = "NameTakenError";
   }
 }

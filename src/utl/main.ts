@@ -47,11 +47,16 @@ export const utlCommands: Command = {
   persistentFlags: globalFlags,
   commands: [
     {
-      use: "backups --from {place}",
+      use: "backups --from {target}",
       short: "Lists what can be restored from the backups of a server with --backup-to",
       flags: [
         fromFlag,
-        { name: "verify", kind: "bool", default: false, usage: "Read everything and compare the checksums" },
+        {
+          name: "verify",
+          kind: "bool",
+          default: false,
+          usage: "Read every file, and fail if anything cannot be restored",
+        },
       ],
       run: async (call) => (await import("./backup/backups.ts")).backups(call),
     },
@@ -142,7 +147,7 @@ export const utlCommands: Command = {
       run: async (call) => (await import("./migrate.ts")).migrate(call),
     },
     {
-      use: "restore --from {place} --data-dir {output dir} [options]",
+      use: "restore --from {target} --data-dir {output dir} [options]",
       short: "Makes a data directory as of any moment that the backups of a server with --backup-to have",
       flags: backupRestoreFlags,
       run: async (call) => (await import("./backup/restore.ts")).restore(call),

@@ -91,7 +91,12 @@ export const backupRestoreFlags: readonly Flag[] = [
     "",
     'The time whose state is restored, as "2026-12-23T14:05:00Z", local without the Z; or how long ago, as 10m',
   ),
-  text("branch", "", "Restore the history of this branch (default: the newest that has the moment)"),
+  text(
+    "timeline",
+    "",
+    "Restore the history that ends with this timeline. Required if several histories hold the recovery point",
+  ),
+  { ...text("branch", "", "Former name of --timeline"), isHidden: true },
   {
     name: "keep-revisions",
     kind: "bool",

@@ -9,6 +9,7 @@ import { openTarget } from "../open-target.ts";
 import { type BackupTarget, readWhole } from "../target.ts";
 import { setS3Variables, TestProxy, webIdentityResponse } from "../testing/aws-environment.ts";
 import { errorResponse, SmallS3 } from "../testing/small-s3.ts";
+import { listAll } from "../testing/target-suite.ts";
 import { proxyFor } from "./proxy.ts";
 
 const ca = await TestAuthority.make();
@@ -55,7 +56,7 @@ describe("S3 client settings", () => {
   }
 
   const failureOf = (target: Promise<BackupTarget>): Promise<string> =>
-    target.then((opened) => opened.list()).then(() => assert.fail("no error"), inspect);
+    target.then((opened) => listAll(opened)).then(() => assert.fail("no error"), inspect);
 
   before(() => Promise.all(servers.map((server) => server.start())));
   beforeEach(() => {
@@ -142,7 +143,7 @@ describe("S3 client settings", () => {
     const target = await opened();
     await roundTrip(target);
     s3.accessKeyId = "second";
-    await assert.rejects(target.list(), /403 AccessDenied/);
+    await assert.rejects(listAll(target), /403 AccessDenied/);
     provide("second");
     assert.equal(await target.has("none"), false);
     s3.accessKeyId = "third";

@@ -26,7 +26,7 @@ export async function openS3Target(url: string): Promise<S3Target> {
     secrets,
     bucket,
     prefix: prefix === undefined || prefix === "" ? "" : `${prefix.replace(/\/+$/, "")}/`,
-    place: url.replace(/\/+$/, ""),
+    location: url.replace(/\/+$/, ""),
   });
 }
 

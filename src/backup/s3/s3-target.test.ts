@@ -4,7 +4,7 @@ import { openTarget } from "../open-target.ts";
 import { type BackupTarget, BackupTargetError, NameTakenError, readWhole } from "../target.ts";
 import { setS3Variables } from "../testing/aws-environment.ts";
 import { errorResponse, type S3Fault, SmallS3 } from "../testing/small-s3.ts";
-import { targetSuite } from "../testing/target-suite.ts";
+import { listAll, targetSuite } from "../testing/target-suite.ts";
 
 /** Two parts. */
 const multipartBytes = 8 * 1024 * 1024 + 1000;
@@ -128,7 +128,7 @@ describe("S3 target", () => {
     s3.fault = ({ method }) => (method === "PUT" ? "corrupt" : undefined);
     for (const bytes of [5, multipartBytes]) {
       await assert.rejects(create(target, "a", bytes), /the stored object is corrupt/);
-      assert.deepEqual(await target.list(), []);
+      assert.deepEqual(await listAll(target), []);
     }
   });
 
@@ -216,7 +216,7 @@ describe("S3 target", () => {
     "fewer objects than KeyCount": [listing(last, "<KeyCount>2</KeyCount>", object("a"))],
   })) {
     it(`rejects a listing with ${name}`, async () => {
-      await assert.rejects((await withPages(pages)).list(), /could not list files/);
+      await assert.rejects(listAll(await withPages(pages)), /could not list files/);
       await assert.rejects((await withPages(pages)).directories(), BackupTargetError);
     });
   }
@@ -227,7 +227,7 @@ describe("S3 target", () => {
       listing(last, token("2"), object("a")),
       listing(last, object("b")),
     ];
-    const files = await (await withPages(pages)).list();
+    const files = await listAll(await withPages(pages));
     assert.deepEqual(
       files.map(({ name }) => name),
       ["a", "b"],
@@ -242,7 +242,7 @@ describe("S3 target", () => {
     assert.equal(requests, 3);
     s3.fault = () => errorResponse(500, "InternalError", "try again");
     await assert.rejects(
-      target.list(),
+      listAll(target),
       /could not list files: the server responded 500 InternalError: try again/,
     );
   });

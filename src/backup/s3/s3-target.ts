@@ -12,6 +12,7 @@ import {
   BackupTargetError,
   checkedContent,
   type ListedFile,
+  type ListOptions,
   NameTakenError,
 } from "../target.ts";
 import { download, head, type ObjectKey } from "./download.ts";
@@ -27,13 +28,13 @@ export interface S3TargetOptions {
   /** Prepended to each name. Empty, or ends with a slash. */
   readonly prefix: string;
   /** The target's name in messages. */
-  readonly place: string;
+  readonly location: string;
 }
 
 const byName = (a: ListedFile, b: ListedFile): number => (a.name < b.name ? -1 : 1);
 
 export class S3Target implements BackupTarget {
-  readonly place: string;
+  readonly location: string;
   readonly #client: S3Client;
   readonly #secrets: Secrets;
   readonly #bucket: string;
@@ -42,22 +43,20 @@ export class S3Target implements BackupTarget {
   /** When each multipart upload was first listed (ms since 1970), for servers such as SeaweedFS that omit its creation time. */
   #firstListedMs = new Map<string | undefined, number>();
 
-  constructor({ client, secrets, bucket, prefix, place }: S3TargetOptions) {
-    this.place = place;
+  constructor({ client, secrets, bucket, prefix, location }: S3TargetOptions) {
+    this.location = location;
     this.#client = client;
     this.#secrets = secrets;
     this.#bucket = bucket;
     this.#prefix = prefix;
   }
 
-  async list(prefix = ""): Promise<readonly ListedFile[]> {
-    const files: ListedFile[] = [];
-    for await (const page of this.scan(prefix)) files.push(...page);
-    return files.sort(byName);
-  }
-
-  async *scan(prefix: string): AsyncGenerator<readonly ListedFile[], void, undefined> {
-    for await (const { Contents = [] } of this.#pages({ Prefix: this.#prefix + prefix })) {
+  async *scan(
+    prefix: string,
+    { startAfter }: ListOptions = {},
+  ): AsyncGenerator<readonly ListedFile[], void, undefined> {
+    const start = startAfter === undefined ? {} : { StartAfter: this.#prefix + startAfter };
+    for await (const { Contents = [] } of this.#pages({ Prefix: this.#prefix + prefix, ...start })) {
       const files = Contents.map(({ Key = "", Size = 0 }) => ({
         name: Key.slice(this.#prefix.length),
         bytes: Size,
@@ -83,7 +82,11 @@ export class S3Target implements BackupTarget {
     return [...found].sort();
   }
 
-  async *#pages(query: { readonly Prefix: string; readonly Delimiter?: string }) {
+  async *#pages(query: {
+    readonly Prefix: string;
+    readonly Delimiter?: string;
+    readonly StartAfter?: string;
+  }) {
     try {
       yield* listPages(this.#client, { Bucket: this.#bucket, ...query });
     } catch (error) {
@@ -120,7 +123,7 @@ export class S3Target implements BackupTarget {
     } catch (error) {
       signal?.throwIfAborted();
       if (error === contentError) throw error;
-      if (error instanceof KeyTakenError) throw new NameTakenError(this.place, name);
+      if (error instanceof KeyTakenError) throw new NameTakenError(this.location, name);
       throw this.#error(`write ${name}`, error);
     }
   }
@@ -192,7 +195,7 @@ export class S3Target implements BackupTarget {
     const hint = isArchived
       ? "the object is archived and must be restored from its storage class first; "
       : "";
-    return new BackupTargetError(`${this.place}: could not ${action}: ${hint}${reason}`, {
+    return new BackupTargetError(`${this.location}: could not ${action}: ${hint}${reason}`, {
       isMissing: code === "NoSuchKey" || code === "NotFound",
       isArchived,
     });

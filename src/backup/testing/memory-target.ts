@@ -10,7 +10,7 @@ import {
 } from "../target.ts";
 
 export class MemoryTarget implements BackupTarget {
-  readonly place = "memory";
+  readonly location = "memory";
   /** What `list` and `read` give. Tests may change it. */
   readonly files = new Map<string, Uint8Array>();
 
@@ -44,7 +44,7 @@ export class MemoryTarget implements BackupTarget {
   ): Promise<void> {
     const pieces: Uint8Array[] = [];
     for await (const piece of checkedContent(content, totalBytes, signal)) pieces.push(piece);
-    if (this.files.has(name)) throw new NameTakenError(this.place, name);
+    if (this.files.has(name)) throw new NameTakenError(this.location, name);
     this.files.set(name, joined(pieces).slice());
   }
 

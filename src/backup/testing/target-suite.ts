@@ -1,13 +1,31 @@
 /** What every target has to do. Each kind of target runs this against a place of its own. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { type BackupTarget, BackupTargetError, NameTakenError, readWhole } from "../target.ts";
+import {
+  type BackupTarget,
+  BackupTargetError,
+  type ListedFile,
+  NameTakenError,
+  readWhole,
+} from "../target.ts";
 
 export interface TargetSubject {
   /** A target without any file. */
   readonly fresh: () => Promise<BackupTarget>;
   /** Longer than what is sent or read in one piece. */
   readonly largeBytes: number;
+}
+
+/** All files whose names start with `prefix`, sorted. */
+export async function listAll(target: BackupTarget, prefix = ""): Promise<ListedFile[]> {
+  const files = new Map<string, ListedFile>();
+  const dirs = prefix.includes("/")
+    ? []
+    : (await target.directories()).filter((dir) => dir.startsWith(prefix));
+  for (const one of [prefix, ...dirs.map((dir) => `${dir}/`)]) {
+    for await (const page of target.scan(one)) for (const file of page) files.set(file.name, file);
+  }
+  return [...files.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -33,14 +51,14 @@ function* largeContent(totalBytes: number): Generator<Uint8Array> {
 export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
   it("has no files at first", async () => {
     const target = await fresh();
-    assert.deepEqual(await target.list(), []);
-    assert.deepEqual(await target.list("a/"), []);
+    assert.deepEqual(await listAll(target), []);
+    assert.deepEqual(await listAll(target, "a/"), []);
   });
 
   it("lists names with their sizes in order", async () => {
     const target = await fresh();
     for (const name of ["b/two", "b/one", "a/three", "b-c/four"]) await create(target, name, name);
-    const all = await target.list();
+    const all = await listAll(target);
     assert.deepEqual(
       all.map(({ name, bytes }) => [name, bytes]),
       [
@@ -50,8 +68,8 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
         ["b/two", 5],
       ],
     );
-    assert.deepEqual(await target.list("b/"), all.slice(2));
-    assert.deepEqual(await target.list("b"), all.slice(1));
+    assert.deepEqual(await listAll(target, "b/"), all.slice(2));
+    assert.deepEqual(await listAll(target, "b"), all.slice(1));
     assert.equal(await textOf(target, "b/one"), "b/one");
   });
 
@@ -80,7 +98,7 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
       return true;
     });
     assert.equal(await textOf(target, "a/file"), "first");
-    assert.equal((await target.list()).length, 1);
+    assert.equal((await listAll(target)).length, 1);
   });
 
   it("lets one of many win who create the same file", async () => {
@@ -98,7 +116,7 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
   it("keeps a large file as it was, once", async () => {
     const target = await fresh();
     await target.create("a/large", largeContent(largeBytes), largeBytes);
-    assert.equal((await target.list())[0]!.bytes, largeBytes);
+    assert.equal((await listAll(target))[0]!.bytes, largeBytes);
     const found = Buffer.from(await readWhole(target, "a/large"));
     assert.ok(found.equals(Buffer.concat([...largeContent(largeBytes)])));
     const again = target.create("a/large", largeContent(largeBytes), largeBytes);
@@ -125,7 +143,7 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
     };
     await assert.rejects(target.create("a/stopped", stopped(), largeBytes, stop.signal), reason);
     await assert.rejects(target.create("a/short", [bytesOf("short")], 6), /6 bytes .* 5 came/);
-    assert.deepEqual(await target.list(), []);
+    assert.deepEqual(await listAll(target), []);
   });
 
   it("says that a file is missing", async () => {
@@ -147,7 +165,7 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
     assert.equal(await target.has("a/one"), false);
     assert.equal(await target.has("b/none"), false);
     assert.deepEqual(
-      (await target.list()).map(({ name }) => name),
+      (await listAll(target)).map(({ name }) => name),
       ["a/two"],
     );
     await create(target, "a/one", "again");

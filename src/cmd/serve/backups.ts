@@ -1,12 +1,13 @@
-/** `--backup-to`: what the keeper of backups is made of. Loaded only for that. */
+/** `--backup-to`: constructs the `BackupWriter`. Loaded only when that flag is set. */
 import { hostname } from "node:os";
 import { join, resolve, sep } from "node:path";
-import { Backlog } from "../../backup/keeper/backlog.ts";
-import { Keeper } from "../../backup/keeper/keeper.ts";
-import { createKeeperMetrics, registerProgress } from "../../backup/keeper/keeper-metrics.ts";
-import { MomentsFile, textIn } from "../../backup/keeper/moments-file.ts";
+import { checkpointFileName } from "../../backup/checkpoint.ts";
 import { openTarget } from "../../backup/open-target.ts";
 import type { BackupTarget } from "../../backup/target.ts";
+import { Backlog } from "../../backup/writer/backlog.ts";
+import { BackupWriter } from "../../backup/writer/backup-writer.ts";
+import { createBackupMetrics, registerProgress } from "../../backup/writer/metrics.ts";
+import { RecoveryPointsFile, textIn } from "../../backup/writer/recovery-points-file.ts";
 import type { Config } from "../../config/config.ts";
 import { assert } from "../../lib/assert.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -25,7 +26,7 @@ export interface Backups {
   readonly backlog: Backlog;
   /** What the log copies for them. */
   readonly recent: RecentEntries;
-  start(running: BackedUp): Promise<Keeper>;
+  start(running: BackedUp): Promise<BackupWriter>;
 }
 
 interface BackedUp {
@@ -40,19 +41,19 @@ export async function openBackups(config: Config): Promise<Backups> {
   const target = await openTarget(config.backupTo);
   const backlog = new Backlog(config.backupBacklogBytes);
   const recent = new RecentEntries();
-  return { backlog, recent, start: (running) => startKeeper(config, target, { backlog, recent }, running) };
+  return { backlog, recent, start: (running) => startWriter(config, target, { backlog, recent }, running) };
 }
 
 /** Whoever loses the data folder loses such backups with it. */
 export const isInDataFolder = ({ backupTo, dataDir }: Pick<Config, "backupTo" | "dataDir">): boolean =>
   !backupTo.includes("://") && `${resolve(backupTo)}${sep}`.startsWith(`${resolve(dataDir)}${sep}`);
 
-async function startKeeper(
+async function startWriter(
   config: Config,
   target: BackupTarget,
   { backlog, recent }: Pick<Backups, "backlog" | "recent">,
   { server, data: { logDir }, logger, metrics }: BackedUp,
-): Promise<Keeper> {
+): Promise<BackupWriter> {
   assert(logDir !== undefined, "--backup-to without a log");
   if (isInDataFolder(config)) {
     logger
@@ -64,7 +65,7 @@ async function startKeeper(
   }
   const { id, localId } = server.cluster;
   const [clusterId, memberId] = [formatId(id), formatId(localId)];
-  const keeper = await Keeper.start({
+  const writer = await BackupWriter.start({
     settings: {
       delayMs: config.backupDelayMs,
       snapshotIntervalMs: config.backupSnapshotIntervalMs,
@@ -74,7 +75,7 @@ async function startKeeper(
     },
     target,
     server: {
-      get isInCharge() {
+      get isLeaderReady() {
         return server.isLeader && server.store.position.appliedTerm === server.raftStatus().term;
       },
       get applied() {
@@ -86,17 +87,18 @@ async function startKeeper(
     },
     log: { disk: nodeDisk, clock: systemClock, dir: logDir, recent },
     backlog,
-    moments: new MomentsFile(
+    points: new RecoveryPointsFile(
       textIn(join(resolve(config.dataDir), "member", "backup-moments")),
       `${memberId} in ${clusterId}`,
     ),
+    checkpoint: textIn(join(resolve(config.dataDir), "member", checkpointFileName)),
     member: { clusterId, memberId, memberName: config.name, host: hostname() },
     clock: systemClock,
-    logger: logger.at("backup/keeper/keeper.ts"),
-    metrics: createKeeperMetrics(metrics),
+    logger: logger.at("backup/writer/backup-writer.ts"),
+    metrics: createBackupMetrics(metrics),
     random: randomU32,
   });
-  registerProgress(metrics, () => keeper.progress);
-  server.backupProgress = () => keeper.progress;
-  return keeper;
+  registerProgress(metrics, () => writer.progress);
+  server.backupProgress = () => writer.progress;
+  return writer;
 }

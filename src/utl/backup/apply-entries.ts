@@ -1,8 +1,16 @@
 /** Takes a store from a snapshot to the moment that is wanted, with the entries that a backup has. */
 import { EntriesFileError, readEntriesFile } from "../../backup/entries-file.ts";
-import type { Moment } from "../../backup/names.ts";
+import { sourcesAfter } from "../../backup/histories.ts";
+import type { RecoveryPoint } from "../../backup/names.ts";
 import type { Goal, RestorePlan } from "../../backup/plan-restore.ts";
-import type { BackupTarget } from "../../backup/target.ts";
+import {
+  BadFileError,
+  type LogFile,
+  logFiles,
+  runAhead,
+  type SnapshotFile,
+} from "../../backup/read-files.ts";
+import { type BackupTarget, BackupTargetError, readWhole } from "../../backup/target.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../lib/raft-entry.ts";
 import { kindOf } from "../../requests/all-kinds.ts";
@@ -10,13 +18,12 @@ import { textOf } from "../../requests/describe.ts";
 import type { RequestKind } from "../../requests/request-kind.ts";
 import { collectNow } from "../../runtime/garbage.ts";
 import type { Replay } from "../../server/apply/replay.ts";
-import { readAhead } from "./read-ahead.ts";
 
 const garbageBytesMax = 32 * 1024 * 1024;
 
 export interface Reached {
   /** `atMs` is when the member had applied the last entry, to about a second. */
-  readonly moment: Moment;
+  readonly moment: RecoveryPoint;
   /** The first request behind it that has to do with data. Undefined if the backup is not known to have one. */
   readonly next: NextRequest | undefined;
   /** Why nobody can tell what is behind it: a file is damaged or missing. */
@@ -36,35 +43,41 @@ export interface NextRequest {
 }
 
 /**
- * Rejects with an Error that names the file, for damaged ones and for entries that do not follow each other. It also says how far
- * a restore can get: nobody else can tell.
+ * Applies the entries after `snapshot` until the goal is reached. Files are listed and read as they are needed.
+ * @throws an Error that names the first bad file before the goal, and the last revision that can be restored.
  */
 export async function applyEntries(
   target: BackupTarget,
-  { snapshot, entries }: RestorePlan,
+  { history, window, anchorIndex }: RestorePlan,
+  snapshot: SnapshotFile,
   goal: Goal,
   replay: Replay,
 ): Promise<Reached> {
-  let reached: Moment = snapshot;
+  let reached: RecoveryPoint = snapshot;
   let isThere = false;
   let garbageBytes = 0;
-  for await (const { file, bytes } of readAhead(target, entries)) {
-    // What was applied between two moments. Only the second one says whether it is wanted.
-    let between: Entry[] = [];
-    garbageBytes += file.bytes;
-    if (garbageBytes > garbageBytesMax) {
-      // Engines are slow to see how much hangs on a few large buffers.
-      collectNow();
-      garbageBytes = 0;
-    }
-    try {
-      for (const record of readEntriesFile(file.name, await bytes)) {
+  const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, window.to.index);
+  const read = ({ name }: LogFile) => readWhole(target, name);
+  try {
+    for await (const { item: file, result } of runAhead(files, read, ({ bytes }) => bytes)) {
+      // The entries between two recovery points. Only the second one tells whether they precede the goal.
+      let between: Entry[] = [];
+      garbageBytes += file.bytes;
+      if (garbageBytes > garbageBytesMax) {
+        // Garbage collectors underestimate the memory held by a few large buffers.
+        collectNow();
+        garbageBytes = 0;
+      }
+      for (const record of readEntriesFile(file.name, await result)) {
         if ("entry" in record) {
-          if (record.entry.index > replay.position.appliedIndex) between.push(record.entry);
+          const expected = replay.position.appliedIndex + between.length + 1;
+          if (record.entry.index > expected && !isThere)
+            throw new EntriesFileError(file.name, `entry ${expected} is missing`);
+          if (record.entry.index >= expected) between.push(record.entry);
           continue;
         }
         const { moment } = record;
-        isThere ||= goal.atMs !== undefined && moment.atMs > goal.atMs;
+        isThere ||= goal.atMs !== undefined && moment.index > anchorIndex && moment.atMs > goal.atMs;
         const left: readonly Entry[] = isThere ? between : await applyUpTo(goal, between, replay);
         if (left.length < between.length) reached = { ...momentOf(replay), atMs: moment.atMs };
         isThere ||= left.length > 0;
@@ -72,19 +85,29 @@ export async function applyEntries(
         if (text !== undefined) return { moment: reached, next: { text, atMs: moment.atMs } };
         between = [];
       }
-    } catch (error) {
-      if (!(error instanceof EntriesFileError)) throw error;
-      const { revision } = replay.position;
-      if (isThere || (goal.revision !== undefined && revision >= goal.revision)) {
-        return { moment: reached, next: undefined, problem: error.message };
+      if (!isThere && replay.position.appliedIndex < file.index) {
+        throw new EntriesFileError(file.name, `entry ${replay.position.appliedIndex + 1} is missing`);
       }
-      throw new Error(`${error.message}; --to-revision ${revision} restores what is before it`);
     }
+  } catch (error) {
+    if (
+      !(
+        error instanceof EntriesFileError ||
+        error instanceof BadFileError ||
+        error instanceof BackupTargetError
+      )
+    )
+      throw error;
+    const { revision } = replay.position;
+    if (isThere || (goal.revision !== undefined && revision >= goal.revision)) {
+      return { moment: reached, next: undefined, problem: error.message };
+    }
+    throw new Error(`${error.message}; --to-revision ${revision} restores what is before it`);
   }
   return { moment: reached, next: undefined };
 }
 
-function momentOf({ position }: Replay): Pick<Moment, "index" | "revision"> {
+function momentOf({ position }: Replay): Pick<RecoveryPoint, "index" | "revision"> {
   return { index: position.appliedIndex, revision: position.revision };
 }
 

@@ -1,25 +1,20 @@
-/** `etclite utl backups`: which moments can be restored, and whether the files are whole. */
-import { whoWrote } from "../../backup/branch-file.ts";
-import { type Branch, readCatalog, type Window, windowsOf } from "../../backup/catalog.ts";
-import type { Moment } from "../../backup/names.ts";
+/** `etclite utl backups`: lists the recovery points of a backup, and verifies its files. */
+import { type Catalog, listErrorsOf, readCatalog } from "../../backup/catalog.ts";
+import type { Window } from "../../backup/histories.ts";
+import type { RecoveryPoint } from "../../backup/names.ts";
 import { openTarget } from "../../backup/open-target.ts";
-import { missingBehind, timeText } from "../../backup/plan-restore.ts";
+import { timeText } from "../../backup/plan-restore.ts";
 import type { BackupTarget } from "../../backup/target.ts";
+import { describeWriter, linkToJson } from "../../backup/timeline-file.ts";
 import type { CommandCall, CommandOutput } from "../../lib/command-line/command.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { textTable } from "../../lib/text-table.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
-import { findDamage } from "./find-damage.ts";
+import { verifyBackup } from "./verify-backup.ts";
 
-interface Listed {
-  readonly target: BackupTarget;
-  readonly branches: readonly Branch[];
-  readonly windows: readonly Window[];
-}
-
-const printers: Readonly<Record<string, (listed: Listed) => string>> = {
+const printers: Readonly<Record<string, (catalog: Catalog, target: BackupTarget) => string>> = {
   simple: simpleText,
-  json: (listed) => `${JSON.stringify(toJson(listed))}\n`,
+  json: (catalog) => `${JSON.stringify(toJson(catalog))}\n`,
   table: tables,
 };
 
@@ -41,97 +36,93 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
   }
   try {
     const target = await openTarget(flags.string("from"));
-    const branches = await readCatalog(target);
-    const listed = { target, branches, windows: windowsOf(branches) };
-    output.out(print(listed));
-    return flags.bool("verify") ? await verify(listed, output) : ExitCode.success;
+    const catalog = await readCatalog(target);
+    output.out(print(catalog, target));
+    if (flags.bool("verify")) return await verify(target, catalog, output);
+    for (const { infoError } of catalog.timelines.values())
+      if (infoError) output.err(`Damaged: ${infoError}\n`);
+    const [listError] = listErrorsOf(catalog.timelines.values());
+    return listError
+      ? failWith(output, ExitCode.error, `the list is incomplete: ${listError}`)
+      : ExitCode.success;
   } catch (error) {
     return failWith(output, ExitCode.error, error);
   }
 }
 
-async function verify({ target, branches, windows }: Listed, output: CommandOutput): Promise<ExitCode> {
-  let damaged = 0;
-  let files = 0;
-  for await (const { name, problem } of findDamage(target, branches)) {
-    files++;
-    if (problem === undefined) continue;
-    damaged++;
-    output.err(`Damaged: ${problem.includes(name) ? problem : `${name}: ${problem}`}\n`);
-  }
-  const missing = windows.map(missingBehind).filter((text) => text !== undefined);
-  for (const text of missing) output.err(`Incomplete: ${text}\n`);
-  if (damaged > 0) return failWith(output, ExitCode.error, `${damaged} of ${files} files are damaged`);
-  if (missing.length > 0) return failWith(output, ExitCode.error, "files are missing");
-  // Retention goes on meanwhile.
-  const removed = branches.reduce((sum, one) => sum + one.snapshots.length + one.entries.length, -files);
-  output.err(
-    `All ${files} files are whole${removed > 0 ? `, and ${removed} were removed meanwhile` : ""}.\n`,
+async function verify(target: BackupTarget, catalog: Catalog, output: CommandOutput): Promise<ExitCode> {
+  const { files, badFiles, deletedFiles, omissions } = await verifyBackup(target, catalog, (line) =>
+    output.err(`${line}\n`),
   );
+  if (badFiles > 0)
+    return failWith(output, ExitCode.error, `${badFiles} of ${files} files are corrupt or unreadable`);
+  if (omissions > 0) return failWith(output, ExitCode.error, "files are missing");
+  const deleted = deletedFiles > 0 ? `, and ${deletedFiles} were deleted during the check` : "";
+  output.err(`All ${files} files are intact${deleted}.\n`);
   return ExitCode.success;
 }
 
-const bytesOf = ({ snapshots, entries }: Window): number =>
-  [...snapshots, ...entries].reduce((sum, { bytes }) => sum + bytes, 0);
+const bytesOf = ({ snapshots, segments }: Window): number =>
+  [...snapshots, ...segments].reduce((sum, { bytes }) => sum + bytes, 0);
 
-function simpleText({ target, windows }: Listed): string {
-  if (windows.length === 0) return `${target.place} has nothing that can be restored.\n`;
-  let before = windows[0]!.to;
-  const lines = windows.flatMap((window) => {
-    const { from, to, snapshots, info } = window;
-    // Windows of different clusters may overlap.
-    const isGap = from.atMs > before.atMs;
-    const gap = isGap ? [`  nothing between ${timeText(before)} and ${timeText(from)}`] : [];
-    if (to.atMs > before.atMs) before = to;
-    const count = `${snapshots.length} ${snapshots.length === 1 ? "snapshot" : "snapshots"}`;
-    const revisions = `revisions ${from.revision} to ${to.revision}`;
-    const facts = [revisions, count, humanBytes(bytesOf(window)), ...(info ? [whoWrote(info)] : [])];
-    return [...gap, `${timeText(from)} to ${timeText(to)}: ${facts.join(", ")}`];
-  });
+function simpleText(catalog: Catalog, target: BackupTarget): string {
+  const histories = catalog.histories.filter(({ windows }) => windows.length > 0);
+  if (histories.length === 0) return `${target.location} has nothing that can be restored.\n`;
+  const lines = histories.flatMap(({ tip, windows }) =>
+    windows.flatMap((window, at) => {
+      const { from, to, snapshots } = window;
+      const gap = at > 0 ? [`  nothing between ${timeText(windows[at - 1]!.to)} and ${timeText(from)}`] : [];
+      const facts = [
+        `revisions ${from.revision} to ${to.revision}`,
+        `${snapshots.length} ${snapshots.length === 1 ? "snapshot" : "snapshots"}`,
+        humanBytes(bytesOf(window)),
+        ...(tip.info ? [describeWriter(tip.info)] : []),
+        ...(histories.length > 1 ? [`timeline ${tip.id}`] : []),
+      ];
+      return [...gap, `${timeText(from)} to ${timeText(to)}: ${facts.join(", ")}`];
+    }),
+  );
   return `${lines.join("\n")}\n`;
 }
 
-function tables({ branches, windows }: Listed): string {
-  const windowRows = windows.map((window) => {
-    const { branch, from, to, snapshots } = window;
-    const revisions = [String(from.revision), String(to.revision)];
-    return [
-      timeText(from),
-      timeText(to),
-      ...revisions,
-      String(snapshots.length),
-      humanBytes(bytesOf(window)),
-      branch,
-    ];
-  });
-  const branchRows = branches.map(({ id, info, bytes }) => {
-    const parent = info?.parent;
-    return [
-      id,
-      info === undefined ? "" : whoWrote(info),
-      info?.clusterId ?? "",
-      parent === undefined ? "" : `${parent.branch} from ${parent.index}`,
-      humanBytes(bytes),
-    ];
-  });
-  const heads = ["from", "to", "from revision", "to revision", "snapshots", "size", "branch"];
+function tables({ histories, timelines }: Catalog): string {
+  const windowRows = histories.flatMap(({ tip, windows }) =>
+    windows.map((window) => {
+      const { from, to, snapshots } = window;
+      const counts = [from.revision, to.revision, snapshots.length].map(String);
+      return [timeText(from), timeText(to), ...counts, humanBytes(bytesOf(window)), tip.id];
+    }),
+  );
+  const timelineRows = [...timelines.values()].map(({ id, info, parent, bytes }) => [
+    id,
+    info === undefined ? "" : describeWriter(info),
+    info?.clusterId ?? "",
+    parent === undefined ? "" : `${parent.timeline} from ${parent.index}`,
+    humanBytes(bytes),
+  ]);
   return (
-    textTable(heads, windowRows) +
-    textTable(["branch", "member", "cluster id", "continues", "size"], branchRows)
+    textTable(["from", "to", "from revision", "to revision", "snapshots", "size", "timeline"], windowRows) +
+    textTable(["timeline", "member", "cluster id", "continues", "size"], timelineRows)
   );
 }
 
-function toJson({ branches, windows }: Listed): object {
-  const place = ({ index, revision, atMs }: Moment) => ({ time: timeText({ atMs }), revision, index });
+/** As in `branch.json`, a timeline is called a branch here: scripts depend on these keys. */
+function toJson({ histories, timelines }: Catalog): object {
+  const point = ({ index, revision, atMs }: RecoveryPoint) => ({ time: timeText({ atMs }), revision, index });
   return {
-    windows: windows.map((window) => ({
-      branch: window.branch,
-      from: place(window.from),
-      to: place(window.to),
-      snapshots: window.snapshots.map(({ name }) => name),
-      entriesFiles: window.entries.length,
-      bytes: bytesOf(window),
-    })),
-    branches: branches.map(({ id, info, bytes }) => ({ id, ...info, bytes })),
+    windows: histories.flatMap(({ tip, windows }) =>
+      windows.map((window) => ({
+        branch: tip.id,
+        from: point(window.from),
+        to: point(window.to),
+        snapshots: window.snapshots.map(({ name }) => name),
+        entriesFiles: window.segments.reduce((sum, { files }) => sum + files, 0),
+        bytes: bytesOf(window),
+      })),
+    ),
+    branches: [...timelines.values()].map(({ id, info, parent, bytes }) => {
+      const { clusterId, memberId, memberName, host, beginMs } = info ?? {};
+      return { id, clusterId, memberId, memberName, host, beginMs, parent: linkToJson(parent), bytes };
+    }),
   };
 }

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { formatName } from "../../backup/names.ts";
-import { DamagedSnapshotError } from "../../backup/read-snapshot.ts";
+import { CorruptSnapshotError } from "../../backup/read-snapshot.ts";
 import type { BackupTarget } from "../../backup/target.ts";
 import { encodeLeaseGrantRequest, encodeLeaseId } from "../../codec/lease.ts";
 import { encode } from "../../codec/messages.ts";
@@ -42,7 +42,7 @@ async function restore(
     {
       target,
       goal: {},
-      branch: undefined,
+      timeline: undefined,
       bumpRevision: 0,
       dataDir,
       walDir: undefined,
@@ -147,10 +147,10 @@ describe("a restore from a backup", () => {
 
     // The newest snapshot is damaged: the one before and more entries do as well.
     const [first, second] = [...target.files.keys()].filter((name) => name.includes("snapshot-")).sort();
-    assert.ok(newest.plan.snapshot.name === second && first !== undefined);
+    assert.ok(newest.snapshot.name === second && first !== undefined);
     target.files.get(second)![5000]! ^= 1;
     const older = await restore(target);
-    assert.equal(older.plan.snapshot.name, first);
+    assert.equal(older.snapshot.name, first);
     sameAs(older.state, states.at(-1)!, "newest from the first snapshot");
     target.files.get(second)![5000]! ^= 1;
 
@@ -216,7 +216,7 @@ describe("a restore from a backup", () => {
       };
       const name = formatName({
         kind: "snapshot",
-        branch: `20261224T000000Z-0000000${clusterId}`,
+        timeline: `20261224T000000Z-0000000${clusterId}`,
         ...moment,
       });
       await server.target.create(name, [], 0);
@@ -236,6 +236,6 @@ describe("a restore from a backup", () => {
       .sort()
       .at(-1)!;
     files.get(last)![5000]! ^= 1;
-    await assert.rejects(restore(server.target), DamagedSnapshotError);
+    await assert.rejects(restore(server.target), CorruptSnapshotError);
   });
 });

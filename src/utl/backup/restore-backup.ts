@@ -1,9 +1,13 @@
 /** Makes the data folder of a member of a new cluster from a backup, as of any moment that the backup has. */
-import { rm } from "node:fs/promises";
+import { rm, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import type { Backend, MetaChange } from "../../backend/backend.ts";
 import { openBackend } from "../../backend/open.ts";
-import { type Branch, readCatalog, windowsOf } from "../../backup/catalog.ts";
-import { type Goal, gapBehind, planRestore, type RestorePlan } from "../../backup/plan-restore.ts";
+import { type Catalog, historyEndingAt, listErrorsOf, readCatalog } from "../../backup/catalog.ts";
+import { checkpointFileName, encodeCheckpoint } from "../../backup/checkpoint.ts";
+import type { History } from "../../backup/histories.ts";
+import { type Goal, gapAfter, planRestore, type RestorePlan } from "../../backup/plan-restore.ts";
+import type { SnapshotFile } from "../../backup/read-files.ts";
 import type { BackupTarget } from "../../backup/target.ts";
 import { DatabaseFile } from "../../bbolt/database-file.ts";
 import { withFullTime } from "../../codec/lease-row.ts";
@@ -24,77 +28,106 @@ import {
   type NewMemberOptions,
 } from "../data-folder/new-member.ts";
 import { applyEntries, type Reached } from "./apply-entries.ts";
-import { fetchFirst } from "./fetch-snapshot.ts";
+import { fetchSnapshot } from "./fetch-snapshot.ts";
 
 export interface BackupRestoreOptions extends NewMemberOptions {
   readonly target: BackupTarget;
   readonly goal: Goal;
-  /** Follow this branch, and not the newest history that has the moment. */
-  readonly branch: string | undefined;
+  /** Restore the history that ends with this timeline. Required if several histories hold the recovery point. */
+  readonly timeline: string | undefined;
   /** Added to the newest revision, as often as it takes to be above all that the backup has. That one counts as compacted. 0: neither. */
   readonly bumpRevision: number;
 }
 
 export interface Restored extends Reached {
   readonly plan: RestorePlan;
+  readonly snapshot: SnapshotFile;
   /** At which the new cluster begins. */
   readonly revision: Revision;
 }
 
 /** Rejects with an Error that says what to tell. */
 export async function restoreBackup(options: BackupRestoreOptions, logger: Logger): Promise<Restored> {
-  const { target, goal, branch } = options;
+  const { target, goal } = options;
   let restored: Restored | undefined;
   await makeMemberFolder(options, logger, async (dir, makeCluster) => {
-    const branches = await readCatalog(target);
-    if (branch !== undefined && !branches.some(({ id }) => id === branch)) {
-      throw new Error(`${target.place} has no branch ${branch}: \`etclite utl backups\` lists them`);
-    }
-    const windows = windowsOf(branches, branch);
-    if (windows.length === 0) {
-      throw new Error(`${target.place} has nothing that can be restored: is that the place of --backup-to?`);
-    }
-    // Report a recovery point that does not exist before any download.
-    planRestore(windows, goal);
+    const catalog = await readCatalog(target, { skipSizes: true });
+    const plan = planRestore(candidateHistories(catalog, options), goal);
     const path = `${dir}.db`;
-    const plan = await fetchFirst(target, windows, goal, path, logger);
-    await importSnapshot(path, plan, dir);
+    const snapshot = await fetchSnapshot(target, plan, path, logger);
+    await importSnapshot(path, snapshot, dir);
     const backend = await openBackend({ kind: "sqlite", dir, sync: false });
     let filled: FilledStore;
     try {
       const replay = new Replay({ backend, clock: systemClock, logger });
-      const reached = await applyEntries(target, plan, goal, replay);
+      const reached = await applyEntries(target, plan, snapshot, goal, replay);
       await replay.finish();
       // Members with different data must not become one cluster.
       const { index, revision } = reached.moment;
-      const bumpRevision = bumpBeyond(branches, revision, options.bumpRevision);
+      const bumpRevision = bumpBeyond(catalog, revision, options.bumpRevision);
       const data = `entry ${index} revision ${revision + bumpRevision}`;
       filled = await endStore(backend, makeCluster(data), bumpRevision);
-      const problem = reached.next ? undefined : (reached.problem ?? gapBehind(windows, plan.window));
-      restored = { ...reached, problem, plan, revision: backend.position.revision };
+      const problem = reached.next
+        ? undefined
+        : (reached.problem ?? gapAfter(plan) ?? orphanedEntries(catalog));
+      restored = { ...reached, problem, plan, snapshot, revision: backend.position.revision };
     } finally {
       await backend.close();
     }
     await syncFiles(dir);
+    const restoredFrom = { timeline: plan.history.tip.id, index: plan.history.endIndex as RaftIndex };
+    await writeFile(join(dirname(dir), checkpointFileName), encodeCheckpoint({ restoredFrom }), {
+      mode: 0o600,
+    });
     return filled;
   });
   return restored!;
+}
+
+/** @throws an Error if there are none, or if the listing that they are chosen from is incomplete. */
+function candidateHistories(
+  { histories, timelines }: Catalog,
+  { target, timeline }: BackupRestoreOptions,
+): readonly History[] {
+  const tip = timeline === undefined ? undefined : timelines.get(timeline);
+  if (timeline !== undefined && tip === undefined) {
+    throw new Error(
+      `${target.location} has no timeline ${timeline}: \`etclite utl backups -w table\` lists them`,
+    );
+  }
+  const candidates = tip === undefined ? histories : [historyEndingAt(tip, timelines)];
+  // An unreadable ancestor only hides earlier recovery points. An unreadable tip may hide the latest one.
+  const [listError] = listErrorsOf(candidates.map((history) => history.tip));
+  if (listError !== undefined) {
+    throw new Error(`the listing is incomplete: ${listError}; --timeline restores a readable timeline`);
+  }
+  if (candidates.every(({ windows }) => windows.length === 0)) {
+    throw new Error(`${target.location} has nothing that can be restored: is it the target of --backup-to?`);
+  }
+  return candidates;
+}
+
+/** Names entries that belong to no window. They may be later than the restored point, if their snapshot or their link was lost. */
+function orphanedEntries({ histories }: Catalog): string | undefined {
+  const tip = histories.find(({ windows, segments }) => windows.length === 0 && segments.length > 0)?.tip;
+  return tip && (tip.infoError ?? `timeline ${tip.id} has entries and no snapshot`);
 }
 
 /**
  * Some multiple of `step`. Whoever restores twice, because the first moment was the wrong one, has programs that have seen the
  * revisions of the first restored cluster. Half a step is left for those that did not get into the backup.
  */
-function bumpBeyond(branches: readonly Branch[], revision: Revision, step: number): number {
+function bumpBeyond({ timelines }: Catalog, revision: Revision, step: number): number {
   if (step === 0) return 0;
   let newest = revision;
-  for (const { snapshots, entries } of branches) {
-    for (const file of [...snapshots, ...entries]) if (file.revision > newest) newest = file.revision;
+  for (const { snapshots, segments } of timelines.values()) {
+    for (const file of [...snapshots, ...segments.map(({ last }) => last)])
+      if (file.revision > newest) newest = file.revision;
   }
   return step * Math.ceil((newest - revision) / step + 0.5);
 }
 
-async function importSnapshot(path: string, { snapshot }: RestorePlan, dir: string): Promise<void> {
+async function importSnapshot(path: string, snapshot: SnapshotFile, dir: string): Promise<void> {
   const file = await DatabaseFile.open(nodeDisk, path);
   try {
     const { index } = await makeStore(dir, file, {});

@@ -6,12 +6,14 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  symlinkSync,
+  unlinkSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { FolderTarget } from "../../backup/folder-target.ts";
+import { DirectoryTarget } from "../../backup/directory-target.ts";
 import { readWhole } from "../../backup/target.ts";
 import { encode } from "../../codec/messages.ts";
 import { DeleteRangeRequestSchema, PutRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
@@ -55,7 +57,7 @@ async function makeBackups(dir: string): Promise<void> {
   await server.propose(requestKinds.deleteRange, all);
   server.second();
   await server.endFile();
-  const target = new FolderTarget(dir);
+  const target = new DirectoryTarget(dir);
   for (const { name, bytes } of await server.target.list()) {
     await target.create(name, [await readWhole(server.target, name)], bytes);
   }
@@ -76,7 +78,7 @@ describe("etclite utl restore", () => {
     assert.equal(status, 0, err);
     assert.match(
       out,
-      /is as the cluster was at 2026-12-23T12:00:02\.000Z, revision 3 \(branch 20261223T120000Z-/,
+      /is as the cluster was at 2026-12-23T12:00:02\.000Z, revision 3 \(timeline 20261223T120000Z-/,
     );
     assert.match(
       out,
@@ -131,7 +133,8 @@ describe("etclite utl restore", () => {
     await refuses(/"yesterday" is not a time as/, "--to-time", "yesterday");
     await refuses(/begins at 2026-12-23T12:00:00\.000Z/, "--to-time", "2026-12-23T11:59:59Z");
     await refuses(/revision 9 is not in the backup, which has revisions 1 to 4/, "--to-revision", "9");
-    await refuses(/has no branch x/, "--branch", "x");
+    await refuses(/has no timeline x/, "--timeline", "x");
+    await refuses(/has no timeline y/, "--branch", "y");
     await refuses(/couldn't find local name "c"/, "--name", "c");
     await refuses(/nothing|no snapshot/, "--from", join(folder, "none"));
     writeFileSync(join(folder, "one.db"), "");
@@ -150,10 +153,10 @@ describe("etclite utl restore", () => {
     try {
       const newest = await restore();
       assert.equal(newest.status, 1);
-      assert.match(lastLine(newest.err)!, /is damaged: .*; --to-revision 3 restores what is before it$/);
+      assert.match(lastLine(newest.err)!, /is corrupt: .*; --to-revision 3 restores what is before it$/);
       const { status, out, err } = await restore("--to-revision", "3");
       assert.equal(status, 0, err);
-      assert.match(out, /T12:00:02\.000Z, revision 3 .*\nIt is not known what came next: .*damaged/);
+      assert.match(out, /T12:00:02\.000Z, revision 3 .*\nIt is not known what came next: .*corrupt/);
     } finally {
       writeFileSync(path, whole);
     }
@@ -165,7 +168,7 @@ describe("etclite utl restore", () => {
     const [first, last] = names.sort().map((name) => join(branch, name)) as [string, string];
     renameSync(first, join(folder, "lost"));
     try {
-      const missing = `entries \\d+ to \\d+ are missing, and .*/${basename(last)} cannot be used without them`;
+      const missing = `entries \\d+ to \\d+ are missing before .*/${basename(last)}`;
       const verified = await utl("backups", "--from", from, "--verify");
       assert.equal(verified.status, 1);
       assert.match(verified.err, new RegExp(`^Incomplete: ${missing}\nError: files are missing\n$`));
@@ -177,15 +180,45 @@ describe("etclite utl restore", () => {
     }
   });
 
+  it("fails verification if the snapshot is gone, or if there is no backup", async () => {
+    const timeline = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!);
+    const snapshot = join(timeline, readdirSync(timeline).find((name) => name.startsWith("snapshot"))!);
+    renameSync(snapshot, join(folder, "lost"));
+    try {
+      for (const target of [from, join(folder, "none")]) {
+        const { status, err } = await utl("backups", "--from", target, "--verify");
+        assert.equal(status, 1);
+        assert.match(err, /^Incomplete: .* has no snapshot/);
+      }
+    } finally {
+      renameSync(join(folder, "lost"), snapshot);
+    }
+  });
+
+  it("fails if a timeline cannot be listed, unless another one is named", async () => {
+    const [readable] = readdirSync(from).filter((name) => name.startsWith("2026"));
+    const loop = join(from, "20270101T000000Z-00000001");
+    symlinkSync(loop, loop);
+    try {
+      for (const { status, err } of [await utl("backups", "--from", from), await restore()]) {
+        assert.equal(status, 1);
+        assert.match(err, /is incomplete: .*could not list/);
+      }
+      assert.equal((await restore("--timeline", readable!)).status, 0);
+    } finally {
+      unlinkSync(loop);
+    }
+  });
+
   it("lists and verifies backups, and does not restore damaged ones", async () => {
     const listed = await utl("backups", "--from", from, "--verify");
     assert.equal(listed.status, 0, listed.err);
     const times = "2026-12-23T12:00:00.000Z to 2026-12-23T12:00:04.000Z";
     assert.ok(listed.out.startsWith(`${times}: revisions 1 to 4, 1 snapshot, `), listed.out);
-    assert.equal(listed.err, "All 3 files are whole.\n");
+    assert.equal(listed.err, "All 3 files are intact.\n");
     const json = JSON.parse((await utl("backups", "--from", from, "-w", "json")).out);
     assert.deepEqual([json.windows.length, json.windows[0].to.revision, json.branches.length], [1, 4, 1]);
-    assert.match((await utl("backups", "--from", from, "-w", "table")).out, / BRANCH /);
+    assert.match((await utl("backups", "--from", from, "-w", "table")).out, / TIMELINE /);
 
     const branch = join(from, json.branches[0].id);
     for (const name of readdirSync(branch)) {
@@ -197,11 +230,13 @@ describe("etclite utl restore", () => {
       assert.equal(verified.status, 1);
       assert.match(
         verified.err,
-        new RegExp(`^Damaged: .*${name}: the .* is damaged: .*\nError: 1 of 3 files are damaged\n$`),
+        new RegExp(
+          `^Damaged: .*${name}: the .* is corrupt: .*\nError: 1 of 3 files are corrupt or unreadable\n$`,
+        ),
       );
       const restored = await restore();
       assert.equal(restored.status, 1);
-      assert.match(lastLine(restored.err)!, new RegExp(`${name}: .* damaged`));
+      assert.match(lastLine(restored.err)!, new RegExp(`${name}: .* corrupt`));
       bytes[bytes.length >> 1]! ^= 1;
       writeFileSync(path, bytes);
     }

@@ -37,7 +37,7 @@ export async function restore(call: CommandCall): Promise<number> {
       {
         target: await openTarget(from),
         goal,
-        branch: flags.string("branch") || undefined,
+        timeline: flags.string("timeline") || flags.string("branch") || undefined,
         bumpRevision: flags.bool("keep-revisions") ? 0 : revisionsBumped,
         ...member,
       },
@@ -72,7 +72,7 @@ function textOf(
   { atMs }: Goal,
 ): string {
   const lines = [
-    `${dataDir} is as the cluster was at ${timeText(moment)}, revision ${moment.revision} (branch ${plan.window.branch}).`,
+    `${dataDir} is as the cluster was at ${timeText(moment)}, revision ${moment.revision} (timeline ${plan.history.tip.id}).`,
   ];
   if (problem !== undefined) lines.push(`It is not known what came next: ${problem}`);
   else if (next === undefined) lines.push("The backup has no later change of data.");

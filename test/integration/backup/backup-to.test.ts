@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
-import { readCatalog, windowsOf } from "../../../src/backup/catalog.ts";
-import { FolderTarget } from "../../../src/backup/folder-target.ts";
+import { readCatalog } from "../../../src/backup/catalog.ts";
+import { DirectoryTarget } from "../../../src/backup/directory-target.ts";
 import type { CtlIo } from "../../../src/ctl/io.ts";
 import { runCtl } from "../../../src/ctl/main.ts";
 import { eventually } from "../../support/report.ts";
@@ -50,7 +50,10 @@ it("a server keeps its backup up to date, over restarts", { timeout: 120_000 }, 
     assert.equal(await ctl(false, "endpoint", "status"), "");
     await server.stop();
   }
-  const branches = await readCatalog(new FolderTarget(place));
-  assert.equal(branches.length, 3);
-  assert.equal(windowsOf(branches).at(-1)?.to.revision, 4);
+  const { timelines, histories } = await readCatalog(new DirectoryTarget(place));
+  assert.equal(timelines.size, 3);
+  assert.deepEqual(
+    histories.map(({ windows }) => windows.map(({ to }) => to.revision)),
+    [[4]],
+  );
 });

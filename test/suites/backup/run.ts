@@ -18,6 +18,7 @@ import { History } from "./history.ts";
 import { openPlace, type Place, type PlaceKind, placeKinds } from "./places.ts";
 import { listBackups, Restores } from "./restores.ts";
 import { checkClientSettings, checkLocalStack, checkServer } from "./s3-checks.ts";
+import { checkScale } from "./scale.ts";
 import { Trouble } from "./trouble.ts";
 import { Writers } from "./writers.ts";
 
@@ -25,13 +26,17 @@ const { options, program, folder } = beginSuite(
   "backup",
   {
     members: { type: "string", default: "3" },
-    only: { type: "string", default: "folder,disk,s3,localstack,s3-settings" },
+    only: { type: "string", default: "folder,disk,s3,localstack,s3-settings,scale" },
+    files: { type: "string", default: "120000" },
+    "timeline-files": { type: "string", default: "4096" },
     restores: { type: "string", default: "20" },
     seed: { type: "string" },
     verbose: { type: "boolean", short: "v", default: false },
   },
   `  --members N     how many there are (default 3)
-  --only LIST     of folder,disk,s3 (backup targets), localstack and s3-settings
+  --only LIST     of folder,disk,s3 (backup targets), localstack, s3-settings and scale
+  --files N       the size of the backup for "scale" (default 120000; one year is 4380000)
+  --timeline-files N  how many of them are in one directory (default 4096)
   --restores N    how many moments are restored from each (default 20)
   --seed S        repeats the choices of a run, though not its timing
   --verbose, -v   shows each step`,
@@ -50,7 +55,17 @@ console.log(`seed ${seed}`);
 const selected = options.only.split(",");
 if (selected.includes("localstack")) await checkLocalStack(report, program, join(folder, "localstack"));
 if (selected.includes("s3-settings")) await checkClientSettings(report, program, join(folder, "s3-settings"));
-for (const kind of selected.filter((name) => !["localstack", "s3-settings"].includes(name)) as PlaceKind[]) {
+if (selected.includes("scale")) {
+  const size = { files: Number(options.files), timelineFiles: Number(options["timeline-files"]) };
+  const check = () =>
+    process.platform === "linux"
+      ? checkScale({ program, dir: join(folder, "scale"), ...size })
+      : skip("needs Linux");
+  await report.check(`uploads, retention and restore work beside ${size.files} files`, check, 7_200_000);
+}
+for (const kind of selected.filter(
+  (name) => !["localstack", "s3-settings", "scale"].includes(name),
+) as PlaceKind[]) {
   const name = `${restores} random moments come back from ${placeKinds[kind]}`;
   if (kind === "disk" && process.getuid?.() !== 0) {
     await report.check(name, () => skip("only root can mount a disk"));
@@ -109,7 +124,7 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
   };
   await eventually("everything is in the backup", isWhole, { everyMs: 500 });
   const { stderr } = await mustExec(program, ["utl", "backups", "--from", place.name, "--verify"]);
-  assert.match(stderr, /^All \d+ files are whole\.$/m);
+  assert.match(stderr, /^All \d+ files are intact\.$/m);
   assert.equal(backups.windows.length, 1, "a time is missing in the backup");
   const counts = Object.entries(trouble.counts).map(([what, count]) => `${count} ${what}`);
   console.log(

@@ -1,4 +1,5 @@
 /** S3 checks of the `backup` suite: the contract against real servers, and the AWS settings in the compiled binary. */
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -7,6 +8,7 @@ import { join } from "node:path";
 import { openTarget } from "../../../src/backup/open-target.ts";
 import { s3Variables, TestProxy, webIdentityResponse } from "../../../src/backup/testing/aws-environment.ts";
 import { SmallS3 } from "../../../src/backup/testing/small-s3.ts";
+import { listAll } from "../../../src/backup/testing/target-suite.ts";
 import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
 import { mustExec, tie } from "../../support/exec.ts";
 import { postJson } from "../../support/http.ts";
@@ -94,7 +96,7 @@ async function backUpAndRestore(binary: string, dir: string, url: string): Promi
     (await listBackups(binary, url)).windows.some(({ to }) => to.revision >= revision);
   await eventually("the snapshot is in the bucket", isBackedUp, { timeoutMs: 120_000, everyMs: 500 });
   await server.stop();
-  const snapshot = (await (await openTarget(url)).list()).find(({ name }) => name.endsWith(".db"))!;
+  const snapshot = (await listAll(await openTarget(url))).find(({ name }) => name.endsWith(".db"))!;
   assert.ok(snapshot.bytes > 16 * 1024 * 1024, "the snapshot has at least three parts");
   await mustExec(binary, ["utl", "backups", "--from", url, "--verify"]);
 

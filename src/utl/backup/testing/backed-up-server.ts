@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { authBuckets } from "../../../auth/auth-state.ts";
 import { EntriesWriter } from "../../../backup/entries-file.ts";
-import { branchId, formatName, type Moment } from "../../../backup/names.ts";
+import { formatName, type RecoveryPoint, timelineId } from "../../../backup/names.ts";
 import { MemoryTarget } from "../../../backup/testing/memory-target.ts";
 import { encodeKeyValue } from "../../../codec/key-value.ts";
 import { withFullTime } from "../../../codec/lease-row.ts";
@@ -69,10 +69,10 @@ const beginMs = Date.UTC(2026, 11, 23, 12);
 export class BackedUpServer {
   readonly target = new MemoryTarget();
   /** What there was at each second, from the first one that is in the backup. */
-  readonly states: (State & Moment)[] = [];
+  readonly states: (State & RecoveryPoint)[] = [];
   readonly #test: TestServer;
   readonly #wal: RecordingWal;
-  readonly #branch = branchId(beginMs, 1);
+  readonly #timeline = timelineId(beginMs, 1);
   #writer = new EntriesWriter();
   #sent = 0;
 
@@ -112,7 +112,7 @@ export class BackedUpServer {
   }
 
   /** A second is over: what was applied in it goes into the file of entries. */
-  second(): Moment {
+  second(): RecoveryPoint {
     const { server } = this.#test;
     const index = server.raftStatus().appliedIndex;
     const moment = { index, revision: server.store.revision, atMs: beginMs + this.states.length * 1000 };
@@ -127,7 +127,7 @@ export class BackedUpServer {
     if (this.#writer.lastIndex === 0) return;
     const file = this.#writer.finish();
     this.#writer = new EntriesWriter();
-    const name = formatName({ kind: "entries", branch: this.#branch, ...file });
+    const name = formatName({ kind: "entries", timeline: this.#timeline, ...file });
     await this.target.create(name, file.pieces, file.totalBytes);
   }
 
@@ -141,7 +141,7 @@ export class BackedUpServer {
     const hash = createHash("sha256").update(bytes).digest();
     const moment = this.second();
     assert.equal(snapshot.position.appliedIndex, moment.index);
-    const name = formatName({ kind: "snapshot", branch: this.#branch, ...moment });
+    const name = formatName({ kind: "snapshot", timeline: this.#timeline, ...moment });
     await this.target.create(name, [bytes, hash], bytes.length + hash.length);
   }
 }

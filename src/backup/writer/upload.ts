@@ -40,7 +40,7 @@ export async function upload(options: Upload): Promise<void> {
     clock.after(waitMs, () => {
       const seconds = Math.round(waitMs / 1000);
       const error = new BackupTargetError(
-        `${target.place}: no answer for ${seconds} seconds while writing ${name}`,
+        `${target.location}: no answer for ${seconds} seconds while writing ${name}`,
       );
       onSilence(error);
       silence.abort(error);

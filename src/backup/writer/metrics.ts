@@ -2,13 +2,13 @@
 import type { Metrics } from "../../lib/metrics.ts";
 import type { BackupProgress } from "../../server/server-parts.ts";
 
-export type KeeperMetrics = ReturnType<typeof createKeeperMetrics>;
+export type BackupMetrics = ReturnType<typeof createBackupMetrics>;
 
-export function createKeeperMetrics(metrics: Metrics) {
+export function createBackupMetrics(metrics: Metrics) {
   return {
     failures: metrics.counter(
       "etclite_backup_failures_total",
-      "Attempts to write to the backup that failed.",
+      "Failed uploads, and checks that found the latest recovery point unrestorable.",
     ),
     snapshots: metrics.counter("etclite_backup_snapshots_total", "Snapshots that went to the backup."),
     entries: metrics.counter("etclite_backup_entries_total", "Entries of the log that went to the backup."),
@@ -24,7 +24,7 @@ export function registerProgress(metrics: Metrics, progress: () => BackupProgres
     });
   gauge(
     "etclite_backup_newest_timestamp_seconds",
-    "Everything written up to this time can be restored from the backup; 0 if nothing can. Shown by the member in charge.",
+    "Time of the latest restorable point, as checked against the target; 0 if none is known. Exported by the leader.",
     ({ newestMs }) => newestMs / 1000,
   );
   gauge(

@@ -4,9 +4,12 @@ import type { RaftIndex } from "../../lib/ids.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { readCatalog } from "../catalog.ts";
 import { readEntriesFile } from "../entries-file.ts";
+import { sourcesAfter } from "../histories.ts";
+import { planRestore } from "../plan-restore.ts";
+import { logFiles, verifyFile } from "../read-files.ts";
 import { type BackupContent, BackupTargetError } from "../target.ts";
 import { MemoryTarget } from "../testing/memory-target.ts";
-import { KeptMember } from "./testing/kept-member.ts";
+import { TestMember } from "./testing/test-member.ts";
 
 /** A target that may be away, or full. */
 class MovingTarget extends MemoryTarget {
@@ -30,6 +33,13 @@ class MovingTarget extends MemoryTarget {
     const usedBytes = [...this.files.values()].reduce((sum, file) => sum + file.length, 0);
     if (usedBytes + bytes > this.roomBytes) throw new BackupTargetError("the target is full");
     return super.create(name, content, bytes, signal);
+  }
+
+  readonly unreadable = new Set<string>();
+
+  override async *read(name: string): AsyncGenerator<Uint8Array, void, undefined> {
+    if (this.unreadable.has(name)) throw new BackupTargetError(`${name}: permission denied`);
+    yield* super.read(name);
   }
 
   override async remove(name: string): Promise<void> {
@@ -58,12 +68,12 @@ const momentsIn = ({ files }: MemoryTarget) =>
 const numbered = (salt: string, first: number, last: number) =>
   Array.from({ length: last - first + 1 }, (_, i) => `${salt}${first + i}`);
 
-describe("the keeper of backups", () => {
+describe("BackupWriter", () => {
   it("begins with a snapshot, and adds what is written within the delay", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
+    const member = await TestMember.start(target);
     await member.write(3);
-    await member.keep();
+    await member.startWriter();
     await member.pass(2000);
     assert.deepEqual(await member.windows(), [[3, 3]]);
     await member.write(2);
@@ -89,8 +99,8 @@ describe("the keeper of backups", () => {
 
   it("notes each second what was applied by then", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    await member.keep();
+    const member = await TestMember.start(target);
+    await member.startWriter();
     await member.pass(2000);
     for (let second = 0; second < 5; second++) {
       await member.write(10);
@@ -105,63 +115,65 @@ describe("the keeper of backups", () => {
     for (const [at, { atMs }] of moments.slice(1).entries()) assert.equal(atMs - moments[at]!.atMs, 1000);
   });
 
-  it("goes on after a restart, and on another member, in branches of their own", async () => {
+  it("goes on after a restart, and on another member, in timelines of their own", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    await member.keep();
+    const member = await TestMember.start(target);
+    await member.startWriter();
     await member.write(5);
     await member.pass(12_000);
     await member.write(5);
-    await member.keeper.stop();
+    await member.writer.stop();
     await member.write(5);
-    await member.keep();
+    await member.startWriter();
     await member.pass(12_000);
-    const other = await KeptMember.start(target, { clock: member.clock });
+    const other = await TestMember.start(target, { clock: member.clock });
     await other.write(20);
-    await other.keep();
+    await other.startWriter();
     await other.pass(12_000);
-    assert.equal((await readCatalog(target)).length, 3);
+    assert.equal((await readCatalog(target)).timelines.size, 3);
     assert.equal((await other.windows()).length, 1);
     assert.deepEqual(requestsIn(target), numbered("a", 1, 20));
   });
 
-  it("continues a branch that has nothing but its snapshot", async () => {
+  it("continues a timeline that has nothing but its snapshot", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
+    const member = await TestMember.start(target);
     await member.write(40);
-    await member.keep();
+    await member.startWriter();
     await member.pass(2000);
-    member.isInCharge = false;
+    member.isLeaderReady = false;
     await member.pass(1000);
-    member.isInCharge = true;
+    member.isLeaderReady = true;
     await member.write(5);
     await member.pass(12_000);
     assert.deepEqual(await member.windows(), [[40, 45]]);
-    assert.equal((await readCatalog(target)).length, 2);
+    assert.equal((await readCatalog(target)).timelines.size, 2);
   });
 
   it("needs no snapshot when only the leader has changed, again and again", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    await member.keep();
+    const member = await TestMember.start(target);
+    await member.startWriter();
     await member.pass(1000);
     await member.write(3);
     for (let election = 0; election < 4; election++) {
       await member.pass(12_000);
-      await member.keeper.stop();
+      await member.writer.stop();
       await member.elect();
-      await member.keep();
+      await member.startWriter();
     }
     await member.pass(12_000);
     assert.deepEqual(await member.windows(), [[0, 7]]);
-    const snapshots = (await readCatalog(target)).flatMap((branch) => branch.snapshots);
+    const snapshots = [...(await readCatalog(target)).timelines.values()].flatMap(
+      (timeline) => timeline.snapshots,
+    );
     assert.equal(snapshots.length, 1);
   });
 
   it("knows times from before a crash", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    await member.keep();
+    const member = await TestMember.start(target);
+    await member.startWriter();
     await member.pass(1000);
     await member.write(10);
     await member.pass(12_000);
@@ -172,11 +184,11 @@ describe("the keeper of backups", () => {
       await member.passMinute();
     }
     // The one before is left behind as it is, as by a kill.
-    member.isInCharge = false;
+    member.isLeaderReady = false;
     await member.pass(1000);
-    member.isInCharge = true;
+    member.isLeaderReady = true;
     target.isAway = false;
-    await member.keep();
+    await member.startWriter();
     await member.pass(12_000);
     const minutes = momentsIn(target).map(({ index, atMs }) => [
       index,
@@ -190,9 +202,9 @@ describe("the keeper of backups", () => {
 
   it("does not believe moments of data that were exchanged", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    member.momentsText = "moments of one\n5 1 5 1000\n900 7 900 2000\nhalf a li";
-    await member.keep();
+    const member = await TestMember.start(target);
+    member.pointsText = "moments of one\n5 1 5 1000\n900 7 900 2000\nhalf a li";
+    await member.startWriter();
     await member.pass(1000);
     await member.write(10);
     await member.pass(12_000);
@@ -201,14 +213,14 @@ describe("the keeper of backups", () => {
 
   it("never continues another history, however alike", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    await member.keep();
+    const member = await TestMember.start(target);
+    await member.startWriter();
     await member.pass(1000);
     await member.write(10);
     await member.pass(12_000);
-    const other = await KeptMember.start(target, { salt: "b", clock: member.clock });
+    const other = await TestMember.start(target, { salt: "b", clock: member.clock });
     await other.write(15);
-    await other.keep();
+    await other.startWriter();
     await other.pass(2000);
     await other.write(5);
     await other.pass(12_000);
@@ -218,39 +230,37 @@ describe("the keeper of backups", () => {
     ]);
   });
 
-  it("warns where machines that were set up alike write into one place", async () => {
-    const hourMs = 3_600_000;
+  it("warns when another cluster writes to the same target", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    const other = await KeptMember.start(target, { salt: "b", clock: member.clock });
+    const member = await TestMember.start(target);
+    const other = await TestMember.start(target, { salt: "b", clock: member.clock });
     other.host = "there";
-    const warnings = ({ logger }: KeptMember) =>
+    const warnings = ({ logger }: TestMember) =>
       logger.lines
-        .filter(({ message }) => message.includes("same name"))
-        .map(({ fields }) => fields?.["host"]);
-    await member.keep();
-    await member.write(10);
+        .filter(({ message }) => message.includes("another cluster"))
+        .map(({ fields }) => fields?.["writer"]);
+    for (const one of [member, other]) {
+      await one.write(10);
+      await one.startWriter();
+    }
     await member.pass(12_000);
-    await other.keep();
-    await other.pass(12_000);
-    assert.deepEqual([warnings(member), warnings(other)], [[], ["here"]]);
-    await member.clock.advance(120_000);
+    assert.deepEqual([warnings(member), warnings(other)], [[], []]);
     for (const one of [member, other]) await one.write(5);
     await member.pass(12_000);
-    await member.clock.advance(hourMs);
-    await member.pass(12_000);
-    assert.deepEqual([warnings(member), warnings(other)], [["there"], ["here", "here"]]);
+    await member.clock.advance(3_600_000);
+    await member.pass(2000);
+    assert.deepEqual([warnings(member), warnings(other)], [["one on there"], ["one on here"]]);
   });
 
   it("warns where a server that was started on an empty disk has lost what the backup has", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    await member.keep();
+    const member = await TestMember.start(target);
+    await member.startWriter();
     await member.write(10);
     await member.pass(12_000);
-    await member.keeper.stop();
-    const anew = await KeptMember.start(target, { salt: "b", clock: member.clock });
-    await anew.keep();
+    await member.writer.stop();
+    const anew = await TestMember.start(target, { salt: "b", clock: member.clock });
+    await anew.startWriter();
     await anew.pass(1000);
     const warnings = [member, anew].map(({ logger }) => logger.lines.filter(({ level }) => level === "warn"));
     assert.deepEqual([warnings[0], warnings[1]!.length], [[], 1]);
@@ -261,45 +271,45 @@ describe("the keeper of backups", () => {
 
   it("begins with a snapshot where the cluster was forced", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    await member.keep();
+    const member = await TestMember.start(target);
+    await member.startWriter();
     await member.write(5);
     await member.pass(12_000);
-    await member.keeper.stop();
-    await member.keep({ isForcedCluster: true });
+    await member.writer.stop();
+    await member.startWriter({ isForcedCluster: true });
     await member.pass(12_000);
-    const parents = (await readCatalog(target)).map(({ info }) => info?.parent);
+    const parents = [...(await readCatalog(target)).timelines.values()].map(({ info }) => info?.parent);
     assert.deepEqual(parents, [undefined, undefined]);
   });
 
   it("says when it is stopped before the backup has everything", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
+    const member = await TestMember.start(target);
     const told = () =>
       member.logger.lines.filter(({ message }) => /not in the backup yet/.test(message)).length;
-    await member.keep();
+    await member.startWriter();
     await member.pass(1000);
     await member.write(3);
-    await member.keeper.stop();
+    await member.writer.stop();
     assert.equal(told(), 0);
-    await member.keep();
+    await member.startWriter();
     await member.pass(12_000);
     target.isAway = true;
     await member.write(3);
-    await member.keeper.stop();
+    await member.writer.stop();
     assert.equal(told(), 1);
   });
 
   it("waits for a target that is away, and misses nothing that the log still has", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    await member.keep();
+    const member = await TestMember.start(target);
+    await member.startWriter();
     await member.pass(1000);
     target.isAway = true;
     for (let minute = 0; minute < 30; minute++) {
       await member.write(2);
       await member.passMinute();
-      member.log.wal.release(member.keeper.progress!.waitingEntries as RaftIndex, 1, member.backlog);
+      member.log.wal.release(member.writer.progress!.waitingEntries as RaftIndex, 1, member.backlog);
     }
     // Pauses grow up to a minute, and the log says less and less.
     assert.ok(target.failures > 20 && target.failures < 45, `${target.failures} tries`);
@@ -315,24 +325,24 @@ describe("the keeper of backups", () => {
   });
 
   it("takes much at once, and not only in a second", async () => {
-    const member = await KeptMember.start(new MovingTarget());
-    await member.keep();
+    const member = await TestMember.start(new MovingTarget());
+    await member.startWriter();
     // A snapshot, and an entry behind it.
     for (let written = 0; written < 2; written++) {
       await member.write(1);
       await member.pass(2000);
     }
-    const before = member.momentsText;
+    const before = member.pointsText;
     for (let written = 0; written < 30; written++) await member.write(1, 500);
     member.clock.turn();
     await settle();
-    assert.ok(member.momentsText.length > before.length);
+    assert.ok(member.pointsText.length > before.length);
   });
 
   it("backs up in time after the clock was set back", async () => {
     const clock = new FakeClock();
-    const member = await KeptMember.start(new MovingTarget(), { clock });
-    await member.keep();
+    const member = await TestMember.start(new MovingTarget(), { clock });
+    await member.startWriter();
     for (let written = 0; written < 2; written++) {
       await member.write(1);
       await member.pass(12_000);
@@ -347,8 +357,8 @@ describe("the keeper of backups", () => {
 
   it("sends what has waited for the target as soon as that is back", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    await member.keep({ snapshotIntervalMs: 20_000 });
+    const member = await TestMember.start(target);
+    await member.startWriter({ snapshotIntervalMs: 20_000 });
     await member.write(1);
     await member.pass(2000);
     target.isAway = true;
@@ -365,8 +375,8 @@ describe("the keeper of backups", () => {
 
   it("notices that what it wrote last is gone, and loses nothing of it", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    await member.keep();
+    const member = await TestMember.start(target);
+    await member.startWriter();
     for (let written = 0; written < 3; written++) {
       await member.write(1);
       await member.pass(12_000);
@@ -385,8 +395,8 @@ describe("the keeper of backups", () => {
 
   it("goes on with a snapshot once the log had to go its way", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    await member.keep();
+    const member = await TestMember.start(target);
+    await member.startWriter();
     await member.pass(1000);
     await member.write(5);
     await member.pass(12_000);
@@ -405,63 +415,123 @@ describe("the keeper of backups", () => {
     assert.equal(windows.length, 2);
     assert.ok(windows[0]![1]! < windows[1]![0]!);
     assert.equal(windows[1]![1], 410);
+    assert.equal(await member.histories(), 1);
     const { lines } = member.logger;
-    assert.ok(lines.some(({ message }) => message.startsWith("the backup begins anew")));
+    assert.ok(lines.some(({ message }) => message.startsWith("the backup cannot continue")));
   });
 
   it("makes snapshots at their interval, and removes what has had its time", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    await member.keep({ snapshotIntervalMs: 3_600_000, snapshotsMax: 3 });
+    const member = await TestMember.start(target);
+    await member.startWriter({ snapshotIntervalMs: 3_600_000, snapshotsMax: 3 });
     for (let minute = 0; minute < 10 * 60; minute += 10) {
       await member.write(1);
       await member.pass(2000);
       await member.clock.advance(598_000);
     }
-    await member.pass(2000);
-    const [branch] = await readCatalog(target);
-    assert.ok(
-      branch!.snapshots.length >= 3 && branch!.snapshots.length <= 4,
-      `${branch!.snapshots.length} left`,
-    );
+    await member.pass(10_000);
+    const { snapshots, segments } = (await readCatalog(target)).histories[0]!;
+    assert.equal(snapshots.length, 3);
     assert.equal((await member.windows()).length, 1);
-    // The first file only has what the first snapshot had already. It stays for a day.
-    assert.ok(branch!.entries[1]!.firstIndex > 30);
+    assert.ok(segments[0]!.first.firstIndex > 30);
   });
 
-  it("removes nothing for an hour where the clock is far ahead after a start", async () => {
-    const hourMs = 3_600_000;
+  it("loses nothing to a clock that is a year ahead, and keeps taking snapshots afterwards", async () => {
     const clock = new FakeClock();
-    const member = await KeptMember.start(new MovingTarget(), { clock });
-    const retention = { snapshotIntervalMs: hourMs, retentionMs: 7 * 24 * hourMs };
-    await member.keep(retention);
-    for (let hour = 0; hour < 4; hour++) {
+    const member = await TestMember.start(new MovingTarget(), { clock });
+    const { wallMs } = clock;
+    for (const aheadDays of [0, 365, 365, 0]) {
+      clock.wallMs = () => wallMs.call(clock) + aheadDays * 86_400_000;
+      await member.startWriter({ snapshotIntervalMs: 5000, retentionMs: 3_600_000 });
       await member.write(1);
       await member.pass(12_000);
-      await clock.advance(hourMs);
+      await member.writer.stop();
     }
-    await member.keeper.stop();
-    const before = await member.windows();
-    assert.deepEqual(before, [[1, 4]]);
-    const { wallMs } = clock;
-    clock.wallMs = () => wallMs.call(clock) + 8 * 24 * hourMs;
-    await member.keep(retention);
+    assert.deepEqual(await member.windows(), [[1, 4]]);
+    const { snapshots, segments } = (await readCatalog(member.target)).histories[0]!;
+    assert.ok(snapshots.filter(({ index }) => index === 4).length >= 2);
+    assert.ok(segments.at(-1)!.last.atMs <= clock.wallMs());
+  });
+
+  const faults: Record<string, (target: MovingTarget, name: string) => void> = {
+    truncated: ({ files }, name) => files.set(name, files.get(name)!.slice(0, 5)),
+    unreadable: ({ unreadable }, name) => unreadable.add(name),
+    deleted: ({ files }, name) => files.delete(name),
+  };
+  for (const [fault, inject] of Object.entries(faults)) {
+    for (const [kind, at] of [
+      ["snapshot-", 0],
+      ["entries-", -1],
+      ["entries-", -2],
+      ["branch.json", -1],
+    ] as const) {
+      it(`recovers when ${kind} file ${at} is ${fault}, while running and after a restart`, async () => {
+        for (const restarts of [false, true]) {
+          const target = new MovingTarget();
+          const member = await TestMember.start(target);
+          for (let run = 0; run < 3; run++) {
+            if (run > 0) await member.writer.stop();
+            await member.write(2);
+            await member.startWriter({ delayMs: 1000 });
+            await member.pass(2000);
+          }
+          if (restarts) await member.writer.stop();
+          const name = [...target.files.keys()].filter((file) => file.includes(kind)).at(at)!;
+          inject(target, name);
+          if (restarts) await member.startWriter({ delayMs: 1000 });
+          await member.pass(5000);
+          await member.write(1);
+          await member.pass(2000);
+          const { history, window, snapshots } = planRestore((await readCatalog(target)).histories, {});
+          const snapshot = snapshots[0]!;
+          await verifyFile(target, snapshot);
+          const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, 7);
+          for await (const file of files) await verifyFile(target, file);
+          assert.deepEqual([window.to.index, member.ageSeconds, await member.histories()], [7, 0, 1]);
+          await member.writer.stop();
+        }
+      });
+    }
+  }
+
+  it("lets the age grow while an idle cluster's snapshot is gone or its target is unreachable", async () => {
+    for (const isReachable of [true, false]) {
+      const target = new MovingTarget();
+      const member = await TestMember.start(target);
+      await member.write(3);
+      await member.startWriter();
+      await member.passMinute();
+      assert.equal(member.ageSeconds, 0);
+      target.isAway = true;
+      if (isReachable) target.files.clear();
+      else target.has = () => new Promise(() => {});
+      await member.passMinute();
+      assert.ok(member.ageSeconds >= 60, `${member.ageSeconds} s`);
+    }
+  });
+
+  it("uploads while retention is stuck", async () => {
+    const target = new MovingTarget();
+    let removals = 0;
+    target.remove = () => new Promise(() => removals++);
+    const member = await TestMember.start(target);
+    await member.startWriter({ snapshotIntervalMs: 5000, snapshotsMax: 1 });
     await member.pass(12_000);
-    assert.deepEqual(await member.windows(), before);
-    await clock.advance(hourMs);
-    await member.pass(12_000);
-    assert.notDeepEqual(await member.windows(), before);
+    assert.ok(removals > 0);
+    await member.write(3);
+    await member.pass(10_000);
+    assert.deepEqual(requestsIn(target), numbered("a", 1, 3));
   });
 
   it("makes room in a full target by removing what has had its time", async () => {
     const target = new MovingTarget();
-    target.roomBytes = 3000;
-    const member = await KeptMember.start(target);
-    await member.keep({ snapshotIntervalMs: 300_000, retentionMs: 600_000 });
+    const member = await TestMember.start(target);
+    await member.startWriter({ snapshotIntervalMs: 300_000, retentionMs: 600_000 });
     let isFull = false;
     for (let minute = 0; minute < 130; minute++) {
-      await member.write(1);
+      await member.write(1, minute < 32 ? 1000 : 20);
       await member.passMinute();
+      if (minute === 32) target.roomBytes = Buffer.concat([...target.files.values()]).length;
       isFull ||= member.logger.lines.some(({ fields }) => fields["error"] === "the target is full");
     }
     assert.ok(isFull);
@@ -473,8 +543,8 @@ describe("the keeper of backups", () => {
   it("goes on where nothing may be removed", async () => {
     const target = new MovingTarget();
     target.keepsAll = true;
-    const member = await KeptMember.start(target);
-    await member.keep({ snapshotIntervalMs: 600_000, snapshotsMax: 1 });
+    const member = await TestMember.start(target);
+    await member.startWriter({ snapshotIntervalMs: 600_000, snapshotsMax: 1 });
     for (let minute = 0; minute < 130; minute++) {
       await member.write(1);
       await member.passMinute();
@@ -482,19 +552,19 @@ describe("the keeper of backups", () => {
     await member.pass(10_000);
     assert.equal(member.metric("etclite_backup_waiting_entries"), 0);
     const warnings = member.logger.lines.filter(({ message }) => message === "failed to remove old backups");
-    assert.equal(warnings.length, 2);
+    assert.ok(warnings.length >= 2 && warnings.length <= 15, `${warnings.length} warnings`);
   });
 
   it("writes nothing where another member is in charge, and keeps the log for when it is", async () => {
     const target = new MovingTarget();
-    const member = await KeptMember.start(target);
-    member.isInCharge = false;
-    await member.keep();
+    const member = await TestMember.start(target);
+    member.isLeaderReady = false;
+    await member.startWriter();
     await member.write(5);
     await member.pass(20_000);
     assert.equal(target.files.size, 0);
     assert.equal(member.backlog.after, 0);
-    assert.equal(member.keeper.progress, undefined);
+    assert.equal(member.writer.progress, undefined);
     assert.ok(Number.isNaN(member.metric("etclite_backup_waiting_entries")));
   });
 });

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { type DiskSteps, isPause } from "../../lib/steps.ts";
 import type { DatabaseSnapshot } from "../../server/snapshot/database-snapshot.ts";
-import type { BackedUpServer } from "./backed-up-server.ts";
+import type { BackedUpServer } from "./dependencies.ts";
 
 /** What is made in one go. */
 const piecesBytes = 1024 * 1024;

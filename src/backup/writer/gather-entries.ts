@@ -1,8 +1,8 @@
 /** Makes files of entries from the log, one at a time. */
 import type { LogFollower } from "../../wal/log-follower.ts";
 import { type EntriesFile, EntriesWriter } from "../entries-file.ts";
-import type { Moment } from "../names.ts";
-import type { Moments } from "./moments.ts";
+import type { RecoveryPoint } from "../names.ts";
+import type { RecoveryPointIndex } from "./recovery-points.ts";
 
 /** Looks without anything new after which the memory of large files is given back. */
 const idleLooksMax = 10;
@@ -11,22 +11,22 @@ const fileBytesMax = 16 * 1024 * 1024;
 
 export class EntriesGatherer {
   readonly #reader: LogFollower;
-  readonly #moments: Moments;
+  readonly #points: RecoveryPointIndex;
   #writer = new EntriesWriter();
   /** The writer's file was taken, and is gone with the next call of `gather`. */
   #isTaken = false;
   #idleLooks = 0;
-  /** The last moment of what was gathered; to begin with, of what is in the backup already. */
-  #last: Moment;
-  /** Of the first moment of the file that is being made. */
+  /** The last point of what was gathered; to begin with, of what is in the backup already. */
+  #last: RecoveryPoint;
+  /** Of the first point of the file that is being made. */
   #sinceMs: number | undefined;
   #failure: unknown;
 
   /** `reader` begins behind `last`. */
-  constructor(reader: LogFollower, last: Moment, moments: Moments) {
+  constructor(reader: LogFollower, last: RecoveryPoint, points: RecoveryPointIndex) {
     this.#reader = reader;
     this.#last = last;
-    this.#moments = moments;
+    this.#points = points;
   }
 
   /** Since when the oldest entry waits, in milliseconds of the monotonic clock; undefined if none does. */
@@ -40,14 +40,14 @@ export class EntriesGatherer {
   }
 
   /**
-   * Takes what was applied until the last moment that was noted, or until the file is full. Rejects if the log cannot be read on,
+   * Takes what was applied until the last point that was noted, or until the file is full. Rejects if the log cannot be read on,
    * though not before what was gathered is taken. The file that was taken last must not be needed any more.
    */
   async gather(): Promise<void> {
     if (this.#isTaken) this.#writer.begin();
     this.#isTaken = false;
     try {
-      while (!this.isFull && (await this.#readToNextMoment())) {}
+      while (!this.isFull && (await this.#readToNextPoint())) {}
     } catch (error) {
       this.#failure = error;
     }
@@ -60,21 +60,21 @@ export class EntriesGatherer {
   }
 
   /** False if there is nothing more. */
-  async #readToNextMoment(): Promise<boolean> {
+  async #readToNextPoint(): Promise<boolean> {
     const reader = this.#reader;
     const writer = this.#writer;
-    const moment = this.#moments.after(reader.index);
-    if (moment === undefined) return false;
+    const point = this.#points.after(reader.index);
+    if (point === undefined) return false;
     try {
-      await reader.read(moment, (run) => writer.addRun(run), fileBytesMax - writer.bytes);
+      await reader.read(point, (run) => writer.addRun(run), fileBytesMax - writer.bytes);
     } finally {
       const { index } = reader;
       if (index > this.#last.index) {
-        // Cut between two moments: by the time of the next one it was applied, and nobody knows how many revisions later.
-        this.#last = index === moment.index ? moment : { ...this.#last, index, atMs: moment.atMs };
+        // Cut between two points: by the time of the next one it was applied, and nobody knows how many revisions later.
+        this.#last = index === point.index ? point : { ...this.#last, index, atMs: point.atMs };
         writer.addMoment(this.#last);
         // What was there before a restart has waited already.
-        this.#sinceMs ??= moment.notedMs ?? Number.NEGATIVE_INFINITY;
+        this.#sinceMs ??= point.notedMs ?? Number.NEGATIVE_INFINITY;
       }
     }
     return true;

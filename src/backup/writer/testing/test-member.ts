@@ -1,4 +1,4 @@
-/** A member as its keeper sees it: a real log on a simulated disk, and a store that is only a position. */
+/** A member as its writer sees it: a real log on a simulated disk, and a store that is only a position. */
 import type { Revision, Term } from "../../../lib/ids.ts";
 import { Metrics } from "../../../lib/metrics.ts";
 import { type Entry, EntryType, emptyConfState } from "../../../lib/raft-entry.ts";
@@ -7,16 +7,15 @@ import { FakeClock, settle } from "../../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
 import { RecentEntries } from "../../../wal/recent-entries.ts";
 import { hardState, logDir, SmallLog } from "../../../wal/testing/small-log.ts";
-import { readCatalog, windowsOf } from "../../catalog.ts";
+import { readCatalog } from "../../catalog.ts";
 import type { BackupTarget } from "../../target.ts";
-import type { BackedUpServer } from "../backed-up-server.ts";
 import { Backlog } from "../backlog.ts";
-import { Keeper } from "../keeper.ts";
-import { createKeeperMetrics, registerProgress } from "../keeper-metrics.ts";
-import type { KeeperSettings } from "../keeper-parts.ts";
-import { MomentsFile } from "../moments-file.ts";
+import { BackupWriter } from "../backup-writer.ts";
+import type { BackedUpServer, BackupSettings } from "../dependencies.ts";
+import { createBackupMetrics, registerProgress } from "../metrics.ts";
+import { RecoveryPointsFile } from "../recovery-points-file.ts";
 
-const settings: KeeperSettings = {
+const settings: BackupSettings = {
   delayMs: 10_000,
   snapshotIntervalMs: 3_600_000,
   retentionMs: 0,
@@ -24,10 +23,10 @@ const settings: KeeperSettings = {
   isForcedCluster: false,
 };
 
-/** So many bytes does the snapshot of an empty store have here. */
+/** The size of every snapshot. */
 const snapshotBytes = 100;
 
-export class KeptMember {
+export class TestMember {
   readonly log = new SmallLog();
   /** So little that a target that is away soon needs the log. */
   readonly recent = new RecentEntries(16_384, 4096);
@@ -37,19 +36,20 @@ export class KeptMember {
   readonly backlog = new Backlog(100_000);
   /** The machine's name. */
   host = "here";
-  isInCharge = true;
+  isLeaderReady = true;
   /** The file that outlasts restarts. */
-  momentsText = "";
+  pointsText = "";
+  checkpointText = "";
   #index = 0;
   #term = 1;
-  #keeper: Keeper | undefined;
-  #branches = 0;
-  readonly #target: BackupTarget;
+  #writer: BackupWriter | undefined;
+  #timelines = 0;
+  readonly target: BackupTarget;
   readonly #salt: string;
 
   /** `salt` is in all its requests: members of one cluster have the same. */
   private constructor(target: BackupTarget, salt: string, clock: FakeClock) {
-    this.#target = target;
+    this.target = target;
     this.#salt = salt;
     this.clock = clock;
   }
@@ -57,43 +57,49 @@ export class KeptMember {
   static async start(
     target: BackupTarget,
     { salt = "a", clock = new FakeClock() }: { salt?: string; clock?: FakeClock } = {},
-  ): Promise<KeptMember> {
-    const member = new KeptMember(target, salt, clock);
+  ): Promise<TestMember> {
+    const member = new TestMember(target, salt, clock);
     await member.log.open(0, { segmentBytes: 4096, recent: member.recent });
     return member;
   }
 
-  get keeper(): Keeper {
-    return this.#keeper!;
+  get writer(): BackupWriter {
+    return this.#writer!;
   }
 
-  /** Starts the keeper, or another one after a restart. */
-  async keep(changes: Partial<KeeperSettings> = {}): Promise<void> {
-    this.#keeper = await Keeper.start({
+  /** Starts the writer, or another one after a restart. */
+  async startWriter(changes: Partial<BackupSettings> = {}): Promise<void> {
+    this.#writer = await BackupWriter.start({
       settings: { ...settings, ...changes },
-      target: this.#target,
+      target: this.target,
       server: this.#server(),
       log: { disk: this.log.disk, clock: this.log.clock, dir: logDir, recent: this.recent },
       backlog: this.backlog,
-      moments: new MomentsFile(
+      points: new RecoveryPointsFile(
         {
-          read: async () => this.momentsText,
+          read: async () => this.pointsText,
           append: async (text) => {
-            this.momentsText += text;
+            this.pointsText += text;
           },
           replace: async (text) => {
-            this.momentsText = text;
+            this.pointsText = text;
           },
         },
         "one",
       ),
+      checkpoint: {
+        read: async () => this.checkpointText,
+        replace: async (text) => {
+          this.checkpointText = text;
+        },
+      },
       member: { clusterId: "c1", memberId: "1", memberName: "one", host: this.host },
       clock: this.clock,
       logger: this.logger,
-      metrics: createKeeperMetrics(this.metrics),
-      random: () => this.#branches++ + this.#salt.charCodeAt(0) * 1000,
+      metrics: createBackupMetrics(this.metrics),
+      random: () => this.#timelines++ + this.#salt.charCodeAt(0) * 1000,
     });
-    registerProgress(this.metrics, () => this.#keeper?.progress);
+    registerProgress(this.metrics, () => this.#writer?.progress);
   }
 
   /** Writes and applies requests. Each makes a revision. */
@@ -136,7 +142,18 @@ export class KeptMember {
 
   /** The first and the last index of each window. */
   async windows(): Promise<number[][]> {
-    return windowsOf(await readCatalog(this.#target)).map(({ from, to }) => [from.index, to.index]);
+    const { histories } = await readCatalog(this.target);
+    const windows = histories.flatMap((history) => history.windows);
+    return windows.map(({ from, to }) => [from.index, to.index]).sort((a, b) => a[0]! - b[0]!);
+  }
+
+  async histories(): Promise<number> {
+    return (await readCatalog(this.target)).histories.length;
+  }
+
+  /** The age of the latest restorable point, as the metric reports it. */
+  get ageSeconds(): number {
+    return this.clock.wallMs() / 1000 - this.metric("etclite_backup_newest_timestamp_seconds");
   }
 
   metric(name: string): number {
@@ -151,10 +168,10 @@ export class KeptMember {
       appliedIndex: this.#index as never,
       appliedTerm: this.#term as Term,
     });
-    const isInCharge = () => this.isInCharge;
+    const isLeaderReady = () => this.isLeaderReady;
     return {
-      get isInCharge() {
-        return isInCharge();
+      get isLeaderReady() {
+        return isLeaderReady();
       },
       get applied() {
         const { appliedIndex: index, appliedTerm: term, revision } = position();

@@ -1,0 +1,84 @@
+import assert from "node:assert/strict";
+import { chmod, mkdtemp, readdir, rm, stat, utimes, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { after, describe, it } from "node:test";
+import { nodeDisk } from "../runtime/disk.ts";
+import { DirectoryTarget } from "./directory-target.ts";
+import { sortedNamesInWorker } from "./sorted-names.ts";
+import { listAll, targetSuite } from "./testing/target-suite.ts";
+
+describe("DirectoryTarget", () => {
+  const made: string[] = [];
+  const freshDir = async (): Promise<string> => {
+    const dir = await mkdtemp(join(tmpdir(), "backup-folder-"));
+    made.push(dir);
+    return join(dir, "backups");
+  };
+  after(() => Promise.all(made.map((dir) => rm(dir, { recursive: true, force: true }))));
+
+  targetSuite({ fresh: async () => new DirectoryTarget(await freshDir()), largeBytes: 5_000_000 });
+
+  it("removes what killed processes have left, and nothing that may still be written", async () => {
+    const dir = await freshDir();
+    const target = new DirectoryTarget(dir);
+    const unfinished = join(dir, ".unfinished");
+    await nodeDisk.makeDir(unfinished);
+    await writeFile(join(unfinished, "old.part"), "1");
+    await writeFile(join(unfinished, "new.part"), "2");
+    const yesterday = new Date(Date.now() - 86_400_000);
+    await utimes(join(unfinished, "old.part"), yesterday, yesterday);
+    await target.removeUnfinished(3_600_000);
+    assert.deepEqual(await readdir(unfinished), ["new.part"]);
+    assert.deepEqual(await listAll(target), []);
+  });
+
+  it("removes a timeline's directory with its last file", async () => {
+    const dir = await freshDir();
+    const target = new DirectoryTarget(dir);
+    for (const name of ["a/1", "a/2"]) await target.create(name, [new Uint8Array(1)], 1);
+    await target.remove("a/1");
+    assert.ok((await readdir(dir)).includes("a"));
+    await target.remove("a/2");
+    assert.ok(!(await readdir(dir)).includes("a"));
+  });
+
+  it("shares files with the group only below a group-writable directory", async () => {
+    for (const [parentMode, dirMode, fileMode] of [
+      [0o770, 0o770, 0o660],
+      [0o755, 0o700, 0o600],
+    ] as const) {
+      const dir = await freshDir();
+      await chmod(dirname(dir), parentMode);
+      await new DirectoryTarget(dir).create("a/file", [new Uint8Array(1)], 1);
+      const modes = await Promise.all(
+        ["", ".unfinished", "a", "a/file"].map(async (name) => (await stat(join(dir, name))).mode & 0o777),
+      );
+      // Windows has no modes.
+      if (process.platform !== "win32") assert.deepEqual(modes, [dirMode, dirMode, dirMode, fileMode]);
+    }
+  });
+
+  it("lists a large directory in sorted order over several passes", async () => {
+    const dir = dirname(await freshDir());
+    const names = Array.from({ length: 100 }, (_, at) => `n${(at * 37) % 100}`);
+    for (const name of [...names, "other"]) await writeFile(join(dir, name), "");
+    const listed = async (path: string) => {
+      const found: string[] = [];
+      for await (const page of sortedNamesInWorker({ dir: path, prefix: "n", after: "n2", passNames: 7 }))
+        found.push(...page);
+      return found;
+    };
+    assert.deepEqual(await listed(dir), names.filter((name) => name > "n2").sort());
+    await assert.rejects(listed(join(dir, "none")), { code: "ENOENT" });
+  });
+
+  it("names the directory and the reason when it cannot write", async () => {
+    const dir = await freshDir();
+    await writeFile(dir, "a file is in the way");
+    const created = new DirectoryTarget(dir).create("a/file", [new Uint8Array(1)], 1);
+    await assert.rejects(created, (error: Error) =>
+      error.message.startsWith(`${dir}: could not write a/file: E`),
+    );
+  });
+});

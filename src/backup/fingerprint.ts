@@ -1,0 +1,59 @@
+/**
+ * Decides whether two logs are the same. Cluster IDs cannot: they are derived from names and URLs, and a copied data directory keeps
+ * its ID. Every request carries a random ID, so two logs that hold the same request at the same index are equal up to that index.
+ */
+import { compareBytes } from "../lib/compare-bytes.ts";
+import { type Entry, EntryType } from "../lib/raft-entry.ts";
+import { readEntriesFile } from "./entries-file.ts";
+import type { History } from "./histories.ts";
+import { BadFileError, tryRead } from "./read-files.ts";
+import { type BackupTarget, readWhole } from "./target.ts";
+import { recentFilesMax } from "./timelines.ts";
+
+export interface Fingerprint {
+  /** The last readable request and the consecutive entries after it. Empty if the recent files hold no request. */
+  readonly entries: readonly Entry[];
+  /** The first bad file that was skipped. */
+  readonly badFile: BadFileError | undefined;
+}
+
+const isRequest = ({ type, data }: Entry): boolean => type === EntryType.normal && data.length > 0;
+
+export const isSameEntry = (a: Entry, b: Entry): boolean =>
+  a.index === b.index && a.term === b.term && a.type === b.type && compareBytes(a.data, b.data) === 0;
+
+/** Reads the end of a history. @throws BackupTargetError if the target is unreachable. */
+export async function fingerprintOf(target: BackupTarget, { segments }: History): Promise<Fingerprint> {
+  const files = segments
+    .slice(-recentFilesMax)
+    .flatMap(({ recent }) => recent)
+    .sort((a, b) => b.index - a.index);
+  let entries: Entry[] = [];
+  let badFile: BadFileError | undefined;
+  for (const { name } of files.slice(0, recentFilesMax)) {
+    const tail = await tryRead(target, () => readTail(target, name, entries[0]?.index));
+    if (tail instanceof BadFileError) {
+      badFile ??= tail;
+      continue;
+    }
+    if (tail.length === 0) continue;
+    entries = entries[0]?.index === tail.at(-1)!.index + 1 ? [...tail, ...entries] : tail;
+    if (isRequest(entries[0]!)) return { entries, badFile };
+  }
+  return { entries: [], badFile };
+}
+
+/** The file's entries before `endIndex`, starting at the last request among them. */
+async function readTail(
+  target: BackupTarget,
+  name: string,
+  endIndex = Number.MAX_SAFE_INTEGER,
+): Promise<Entry[]> {
+  const tail: Entry[] = [];
+  for (const record of readEntriesFile(name, await readWhole(target, name))) {
+    if (!("entry" in record) || record.entry.index >= endIndex) continue;
+    if (isRequest(record.entry)) tail.length = 0;
+    tail.push(record.entry);
+  }
+  return tail;
+}

@@ -1,0 +1,142 @@
+/** Reads and verifies backup files, and distinguishes a bad file from an unreachable target. */
+import { readEntriesFile } from "./entries-file.ts";
+import { type EntriesName, entriesPrefix, parseName, type SnapshotName } from "./names.ts";
+import { readSnapshot } from "./read-snapshot.ts";
+import { type BackupTarget, BackupTargetError, type ListedFile, readWhole } from "./target.ts";
+
+export type SnapshotFile = SnapshotName & ListedFile;
+export type LogFile = EntriesName & ListedFile;
+
+/** One file or directory is missing, corrupt, unreadable or archived, while the target itself responds. */
+export class BadFileError extends Error {
+  readonly isMissing: boolean;
+
+  constructor(message: string, isMissing = false) {
+    super(message);
+    this.name = "BadFileError";
+    this.isMissing = isMissing;
+  }
+}
+
+/**
+ * Runs `read`, which reads one file or directory, and returns a failure of that file as a value. A target error counts as the file's
+ * fault only if the target responds to another request and a second attempt fails too.
+ * @throws BackupTargetError if the target is unreachable, or the reason of `signal`.
+ */
+export async function tryRead<T>(
+  target: BackupTarget,
+  read: () => Promise<T>,
+  signal?: AbortSignal,
+): Promise<T | BadFileError> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await read();
+    } catch (error) {
+      signal?.throwIfAborted();
+      if (error instanceof BadFileError) return error;
+      if (!(error instanceof BackupTargetError)) return new BadFileError((error as Error).message);
+      if (error.isMissing) return new BadFileError(error.message, true);
+      if (error.isArchived) return new BadFileError(error.message);
+      await target.has("probe");
+      if (attempt === 2) return new BadFileError(error.message);
+    }
+  }
+}
+
+/** The entries files of one timeline that are part of a history. */
+export interface LogSource {
+  readonly timeline: string;
+  /** No needed file starts before this index. */
+  readonly startIndex: number;
+  /** Files that end after this index are not part of the history. */
+  readonly through: number;
+}
+
+/** Yields the entries files of `source` in log order. */
+export async function* filesOf(
+  target: BackupTarget,
+  { timeline, startIndex, through }: LogSource,
+  skipSizes = false,
+): AsyncGenerator<LogFile, void, undefined> {
+  const startAfter = entriesPrefix(timeline, startIndex);
+  for await (const page of target.scan(`${timeline}/entries-`, { startAfter, skipSizes })) {
+    for (const listed of page) {
+      const name = parseName(listed.name);
+      if (name?.kind !== "entries" || name.firstIndex < startIndex) continue;
+      if (name.firstIndex > through) return;
+      if (name.index <= through) yield Object.assign(name, listed);
+    }
+  }
+}
+
+/**
+ * Yields the files that hold the entries after `afterIndex` up to `toIndex`, in log order. `sources` are ordered oldest first.
+ * @throws BadFileError if any of these entries is missing.
+ */
+export async function* logFiles(
+  target: BackupTarget,
+  sources: readonly LogSource[],
+  afterIndex: number,
+  toIndex: number,
+): AsyncGenerator<LogFile, void, undefined> {
+  let reached = afterIndex;
+  for (const source of sources) {
+    if (reached >= toIndex) return;
+    for await (const file of filesOf(target, source)) {
+      if (file.index <= reached) continue;
+      // A later timeline may hold the missing entries.
+      if (file.firstIndex > reached + 1) break;
+      yield file;
+      reached = file.index;
+      if (reached >= toIndex) return;
+    }
+  }
+  if (reached < toIndex) throw new BadFileError(`entry ${reached + 1} is missing from the backup`, true);
+}
+
+/** Reads a file completely. @throws an Error that names the file if its checksum or its entries are wrong. */
+export async function verifyFile(
+  target: BackupTarget,
+  file: SnapshotFile | LogFile,
+  signal?: AbortSignal,
+): Promise<void> {
+  if (file.kind === "snapshot") {
+    for await (const _ of readSnapshot(target, file.name)) signal?.throwIfAborted();
+    return;
+  }
+  let [first, last] = [0, 0];
+  for (const record of readEntriesFile(file.name, await readWhole(target, file.name))) {
+    if (!("entry" in record)) continue;
+    last = record.entry.index;
+    first ||= last;
+  }
+  if (first !== file.firstIndex || last !== file.index) {
+    throw new Error(`${file.name}: the file holds entries ${first} to ${last}`);
+  }
+}
+
+const concurrencyMax = 16;
+const inFlightBytesMax = 16 * 1024 * 1024;
+
+/** Yields each item in order with the promise of `run(item)`, running ahead by at most 16 items and about 16 MiB. */
+export async function* runAhead<Item, Result>(
+  items: AsyncIterable<Item> | Iterable<Item>,
+  run: (item: Item) => Promise<Result>,
+  bytesOf: (item: Item) => number = () => 0,
+): AsyncGenerator<{ readonly item: Item; readonly result: Promise<Result> }, void, undefined> {
+  const running: { item: Item; result: Promise<Result> }[] = [];
+  let bytes = 0;
+  for await (const item of items) {
+    const result = run(item);
+    // The consumer sees the error when it reaches this item.
+    result.catch(() => {});
+    running.push({ item, result });
+    bytes += bytesOf(item);
+    while (running.length >= concurrencyMax || bytes >= inFlightBytesMax) {
+      const first = running.shift()!;
+      bytes -= bytesOf(first.item);
+      yield first;
+    }
+  }
+  yield* running;
+}

@@ -1,0 +1,74 @@
+/** The worker of sorted-names.ts. Each pass over the directory selects the next `passNames` names; each page is sent on request. */
+import { closeSync, opendirSync, openSync } from "node:fs";
+import { parentPort, workerData } from "node:worker_threads";
+import { openLibc } from "../runtime/libc.ts";
+import { type NameMessage, type NameQuery, pageNames } from "./sorted-names.ts";
+
+const { dir, prefix, after: startAfter, passNames } = workerData as NameQuery;
+const port = parentPort!;
+
+/** Bun's `opendir` holds every name in memory, so on Linux the system call is used directly. */
+const libc =
+  "bun" in process.versions && process.platform === "linux"
+    ? await openLibc({ getdents64: { parameters: ["i32", "buffer", "u64"], result: "i64" } })
+    : undefined;
+
+/** `struct linux_dirent64`: inode and offset (8 bytes each), record length (2), type (1), null-terminated name. */
+const recordLengthOffset = 16;
+const nameOffset = 19;
+
+function forEachName(visit: (name: string) => void): void {
+  if (libc === undefined) {
+    const handle = opendirSync(dir, { bufferSize: 1024 });
+    for (let entry = handle.readSync(); entry !== null; entry = handle.readSync()) visit(entry.name);
+    handle.closeSync();
+    return;
+  }
+  const buffer = Buffer.alloc(256 * 1024);
+  const fd = openSync(dir, "r");
+  try {
+    for (;;) {
+      const bytes = libc.getdents64(fd, buffer, buffer.length);
+      if (bytes < 0) throw new Error(`getdents64 failed for ${dir}`);
+      if (bytes === 0) return;
+      for (let at = 0; at < bytes; at += buffer.readUInt16LE(at + recordLengthOffset)) {
+        const name = buffer.toString("utf8", at + nameOffset, buffer.indexOf(0, at + nameOffset));
+        if (name !== "." && name !== "..") visit(name);
+      }
+    }
+  } finally {
+    closeSync(fd);
+  }
+}
+
+function* pages(): Generator<readonly string[], void, undefined> {
+  for (let after = startAfter; ; ) {
+    const names: string[] = [];
+    let limit: string | undefined;
+    forEachName((name) => {
+      if (name <= after || (limit !== undefined && name > limit) || !name.startsWith(prefix)) return;
+      if (names.push(name) < 2 * passNames) return;
+      names.sort().length = passNames;
+      limit = names.at(-1);
+    });
+    names.sort();
+    for (let at = 0; at < names.length; at += pageNames) yield names.slice(at, at + pageNames);
+    if (limit === undefined) return;
+    after = names.at(-1)!;
+  }
+}
+
+const remaining = pages();
+
+function sendNext(): void {
+  let message: NameMessage;
+  try {
+    message = remaining.next().value ?? [];
+  } catch (error) {
+    message = { message: (error as Error).message, code: (error as { code?: unknown }).code };
+  }
+  port.postMessage(message);
+}
+
+port.on("message", sendNext);
+sendNext();

@@ -1,0 +1,100 @@
+/** A timeline's metadata, stored as `branch.json`: its writer, its parent and its retention settings. Written before its other files. */
+import type { RaftIndex } from "../lib/ids.ts";
+import { formatName, isTimelineId } from "./names.ts";
+import { type BackupTarget, readWhole } from "./target.ts";
+
+/** A log position in another timeline. */
+export interface TimelineLink {
+  readonly timeline: string;
+  readonly index: RaftIndex;
+}
+
+/** Every optional field is missing in timelines written by earlier versions. */
+export interface TimelineInfo {
+  /** Hexadecimal, as etcd prints them. */
+  readonly clusterId: string;
+  readonly memberId: string;
+  readonly memberName: string;
+  readonly host?: string | undefined;
+  /** Unix milliseconds. */
+  readonly beginMs: number;
+  /** The timeline whose history this one continues after `index`. Undefined for the first timeline of a history. */
+  readonly parent: TimelineLink | undefined;
+  /** A copy of the parent's own link, so that one corrupt metadata file does not split a history. */
+  readonly grandparent?: TimelineLink | undefined;
+  /** The writer could not continue the parent's entries and started with a snapshot. */
+  readonly followsGap?: boolean | undefined;
+  /** The end of the history from which `utl restore` created this cluster. */
+  readonly restoredFrom?: TimelineLink | undefined;
+  /** The writer's `--backup-retention` and `--backup-snapshot-interval`. */
+  readonly retentionMs?: number | undefined;
+  readonly snapshotIntervalMs?: number | undefined;
+}
+
+/** For example `infra1 on edge-7`. */
+export function describeWriter({ memberName, host }: TimelineInfo): string {
+  return host === undefined ? memberName : `${memberName} on ${host}`;
+}
+
+const version = 1;
+
+/** A link as it is stored. */
+export const linkToJson = (link: TimelineLink | undefined) =>
+  link && { branch: link.timeline, index: link.index };
+
+/** Returns undefined unless `value` is a valid result of `linkToJson`. */
+export function linkFromJson(value: unknown): TimelineLink | undefined {
+  const { branch, index } = (value ?? {}) as Record<string, unknown>;
+  const isValid = typeof branch === "string" && isTimelineId(branch) && Number.isSafeInteger(index);
+  return isValid ? { timeline: branch, index: index as RaftIndex } : undefined;
+}
+
+export function encodeTimelineFile({ beginMs, ...info }: TimelineInfo): Uint8Array {
+  const fields = {
+    version,
+    ...info,
+    begun: new Date(beginMs).toISOString(),
+    parent: linkToJson(info.parent) ?? null,
+    grandparent: linkToJson(info.grandparent),
+    restoredFrom: linkToJson(info.restoredFrom),
+  };
+  return new TextEncoder().encode(`${JSON.stringify(fields, undefined, 2)}\n`);
+}
+
+/** @throws BackupTargetError if the file cannot be read, or an Error if its content is invalid. */
+export async function readTimelineFile(target: BackupTarget, timeline: string): Promise<TimelineInfo> {
+  const name = formatName({ kind: "metadata", timeline });
+  const info = decode(new TextDecoder().decode(await readWhole(target, name)));
+  if (info !== undefined) return info;
+  throw new Error(`${name}: the timeline's metadata is corrupt or was written by a later version`);
+}
+
+function decode(text: string): TimelineInfo | undefined {
+  let fields: Record<string, unknown>;
+  try {
+    fields = JSON.parse(text) ?? {};
+  } catch {
+    return undefined;
+  }
+  const { clusterId, memberId, memberName, host, begun } = fields;
+  const beginMs = Date.parse(String(begun));
+  const parent = linkFromJson(fields["parent"]);
+  if (fields["version"] !== version || Number.isNaN(beginMs)) return undefined;
+  if (typeof clusterId !== "string" || typeof memberId !== "string" || typeof memberName !== "string")
+    return undefined;
+  if (parent === undefined && fields["parent"] !== null) return undefined;
+  const duration = (value: unknown) => (typeof value === "number" && value >= 0 ? value : undefined);
+  return {
+    clusterId,
+    memberId,
+    memberName,
+    host: typeof host === "string" ? host : undefined,
+    beginMs,
+    parent,
+    grandparent: linkFromJson(fields["grandparent"]),
+    followsGap: fields["followsGap"] === true,
+    restoredFrom: linkFromJson(fields["restoredFrom"]),
+    retentionMs: duration(fields["retentionMs"]),
+    snapshotIntervalMs: duration(fields["snapshotIntervalMs"]),
+  };
+}

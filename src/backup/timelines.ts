@@ -1,0 +1,151 @@
+/** Summarizes the timelines of a target. Memory grows with the number of timelines and snapshots, not of entries files. */
+import { isTimelineId, parseName, type RecoveryPoint } from "./names.ts";
+import { BadFileError, type LogFile, runAhead, type SnapshotFile, tryRead } from "./read-files.ts";
+import type { BackupTarget } from "./target.ts";
+import { readTimelineFile, type TimelineInfo, type TimelineLink } from "./timeline-file.ts";
+
+/** What is known about a timeline without listing its files. */
+export interface TimelineHead {
+  readonly id: string;
+  /** Undefined if the metadata is missing or bad. */
+  readonly info: TimelineInfo | undefined;
+  /** Set if the metadata exists and cannot be used. */
+  readonly infoError: string | undefined;
+  /** From `info`, or else from the copy in a child's metadata. */
+  readonly parent: TimelineLink | undefined;
+  /** The indexes after which other timelines continue this one. */
+  readonly childIndexes: ReadonlySet<number>;
+}
+
+/** Consecutive entries files of one timeline. A segment ends at a hole, where a child starts, and where the clock went backwards. */
+export interface Segment {
+  readonly first: LogFile;
+  last: LogFile;
+  files: number;
+  bytes: number;
+  /** The last `recentFilesMax` files. */
+  readonly recent: LogFile[];
+  /** The first index of every 1,000th file, from which a later scan can start. */
+  readonly seekIndexes: number[];
+}
+
+export interface Timeline extends TimelineHead {
+  /** In log order. */
+  readonly snapshots: readonly SnapshotFile[];
+  readonly segments: readonly Segment[];
+  readonly bytes: number;
+  /** Set if the files could not be listed. The timeline then appears empty. */
+  readonly listError: string | undefined;
+}
+
+export interface ScanOptions {
+  /** Sizes may be reported as 0, which saves one system call per file in a directory. */
+  readonly skipSizes?: boolean;
+  readonly signal?: AbortSignal;
+}
+
+export const recentFilesMax = 32;
+
+/** Reads every timeline's metadata. @throws BackupTargetError if the target is unreachable. */
+export async function readHeads(target: BackupTarget): Promise<ReadonlyMap<string, TimelineHead>> {
+  const ids = (await target.directories()).filter(isTimelineId);
+  const heads = new Map<
+    string,
+    TimelineHead & { parent: TimelineLink | undefined; childIndexes: Set<number> }
+  >();
+  const read = (id: string) => tryRead(target, () => readTimelineFile(target, id));
+  for await (const { item: id, result } of runAhead(ids, read)) {
+    const found = await result;
+    const info = found instanceof BadFileError ? undefined : found;
+    const infoError = found instanceof BadFileError && !found.isMissing ? found.message : undefined;
+    heads.set(id, { id, info, infoError, parent: info?.parent, childIndexes: new Set() });
+  }
+  for (const { info } of heads.values()) {
+    const parent = info?.parent && heads.get(info.parent.timeline);
+    if (parent !== undefined && parent.info === undefined) parent.parent ??= info?.grandparent;
+  }
+  for (const { parent } of heads.values())
+    if (parent) heads.get(parent.timeline)?.childIndexes.add(parent.index);
+  return heads;
+}
+
+/** Lists one timeline's files. @throws BackupTargetError if the target is unreachable. */
+export async function scanTimeline(
+  target: BackupTarget,
+  head: TimelineHead,
+  options: ScanOptions,
+): Promise<Timeline> {
+  const found = await tryRead(target, () => summarize(target, head, options), options.signal);
+  if (!(found instanceof BadFileError)) return found;
+  return { ...head, snapshots: [], segments: [], bytes: 0, listError: found.message };
+}
+
+async function summarize(
+  target: BackupTarget,
+  head: TimelineHead,
+  { skipSizes = false, signal }: ScanOptions,
+): Promise<Timeline> {
+  const snapshots: SnapshotFile[] = [];
+  const segments: Segment[] = [];
+  let bytes = 0;
+  let previous = "";
+  for await (const page of target.scan(`${head.id}/`, { skipSizes })) {
+    signal?.throwIfAborted();
+    for (const listed of page) {
+      if (listed.name < previous)
+        throw new Error(`${target.location}: the listing is not sorted at ${listed.name}`);
+      previous = listed.name;
+      const name = parseName(listed.name);
+      if (name === undefined) continue;
+      bytes += listed.bytes;
+      if (name.kind === "snapshot") snapshots.push(Object.assign(name, listed));
+      else if (name.kind === "entries") append(segments, Object.assign(name, listed), head);
+    }
+  }
+  return { ...head, snapshots, segments, bytes, listError: undefined };
+}
+
+function append(segments: Segment[], file: LogFile, { childIndexes }: TimelineHead): void {
+  let segment = segments.at(-1);
+  const last = segment?.last;
+  if (
+    !segment ||
+    !last ||
+    file.firstIndex !== last.index + 1 ||
+    file.atMs < last.atMs ||
+    childIndexes.has(last.index)
+  ) {
+    segment = { first: file, last: file, files: 0, bytes: 0, recent: [], seekIndexes: [] };
+    segments.push(segment);
+  }
+  if (segment.files++ % 1000 === 0) segment.seekIndexes.push(file.firstIndex);
+  segment.last = file;
+  segment.bytes += file.bytes;
+  if (segment.recent.push(file) > recentFilesMax) segment.recent.shift();
+}
+
+/** The last position that the timeline's own files hold. */
+export function lastPointOf({
+  snapshots,
+  segments,
+}: Pick<Timeline, "snapshots" | "segments">): RecoveryPoint | undefined {
+  const [snapshot, file] = [snapshots.at(-1), segments.at(-1)?.last];
+  return snapshot && file ? (snapshot.index > file.index ? snapshot : file) : (snapshot ?? file);
+}
+
+/** Yields `tip` and its ancestors, each with the last index that it contributes. Stops at a timeline that no longer exists. */
+export function* ancestry<Head extends TimelineHead>(
+  tip: Head,
+  timelines: ReadonlyMap<string, Head>,
+  through = Number.MAX_SAFE_INTEGER,
+): Generator<{ readonly timeline: Head; readonly through: number }, void, undefined> {
+  const seen = new Set<Head>();
+  let last = through;
+  for (let timeline: Head | undefined = tip; timeline !== undefined && !seen.has(timeline); ) {
+    seen.add(timeline);
+    yield { timeline, through: last };
+    const parent: TimelineLink | undefined = timeline.parent;
+    last = Math.min(last, parent?.index ?? 0);
+    timeline = parent && timelines.get(parent.timeline);
+  }
+}

@@ -1,0 +1,224 @@
+/**
+ * Writes the backup while this member is the leader. No client request waits for it: entries are read from the WAL, and a slow target
+ * only increases the part of the WAL that is retained (backlog.ts).
+ */
+import type { Timer } from "../../lib/clock.ts";
+import type { RaftIndex } from "../../lib/ids.ts";
+import type { BackupProgress } from "../../server/server-parts.ts";
+import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from "../checkpoint.ts";
+import type { BackupDependencies } from "./dependencies.ts";
+import { Failures } from "./failures.ts";
+import { findParent } from "./find-parent.ts";
+import { Housekeeper } from "./housekeeper.ts";
+import { RecoveryPointIndex } from "./recovery-points.ts";
+import { TimelineWriter } from "./timeline-writer.ts";
+import { FileGoneError } from "./upload.ts";
+
+/** How often the member records what it has applied, which is the resolution of a restore to a time. */
+const pollIntervalMsMax = 1000;
+const pollIntervalMsMin = 100;
+/** How long shutdown waits for the last entries to be uploaded. */
+const stopTimeoutMs = 1000;
+
+export class BackupWriter {
+  readonly #deps: BackupDependencies;
+  readonly #points: RecoveryPointIndex;
+  readonly #failures: Failures;
+  readonly #housekeeper: Housekeeper;
+  readonly #pollIntervalMs: number;
+  #checkpoint: Checkpoint;
+  #checkpointWrite: Promise<void> = Promise.resolve();
+  #timer: Timer | undefined;
+  #round: Promise<void> | undefined;
+  #timeline: TimelineWriter | undefined;
+  #mustStartHistory: boolean;
+  /** The label of the latest restorable point before the current timeline; 0 if none is known. */
+  #earlierMs = 0;
+  #isStopping = false;
+
+  private constructor(deps: BackupDependencies, points: RecoveryPointIndex, checkpoint: Checkpoint) {
+    const { clock, logger, metrics, settings } = deps;
+    this.#deps = deps;
+    this.#points = points;
+    this.#checkpoint = checkpoint;
+    this.#failures = new Failures(clock, logger, metrics.failures);
+    this.#housekeeper = new Housekeeper(deps);
+    this.#pollIntervalMs = Math.min(Math.max(settings.delayMs / 10, pollIntervalMsMin), pollIntervalMsMax);
+    this.#mustStartHistory = settings.isForcedCluster;
+  }
+
+  static async start(deps: BackupDependencies): Promise<BackupWriter> {
+    const checkpoint = decodeCheckpoint(await deps.checkpoint.read());
+    const writer = new BackupWriter(deps, await RecoveryPointIndex.open(deps.points), checkpoint);
+    writer.#schedulePoll();
+    deps.log.recent.onMuch = () => deps.clock.nextTurn(() => writer.#poll());
+    return writer;
+  }
+
+  #schedulePoll(): void {
+    this.#timer = this.#deps.clock.after(this.#pollIntervalMs, () => {
+      this.#poll();
+      this.#schedulePoll();
+    });
+  }
+
+  /** Undefined unless this member is the leader. */
+  get progress(): BackupProgress | undefined {
+    const { server, clock } = this.#deps;
+    if (!server.isLeaderReady) return undefined;
+    const timeline = this.#timeline;
+    const wallMs = clock.wallMs();
+    if (timeline?.chain === undefined) {
+      const labelMs = timeline?.restorable?.atMs ?? this.#earlierMs;
+      const waitingEntries = Math.max(0, server.applied.index - (timeline?.restorable?.index ?? 0));
+      // A label in the future does not tell the age.
+      return { newestMs: labelMs <= wallMs ? labelMs : 0, waitingEntries };
+    }
+    const waitingEntries = Math.max(0, server.applied.index - timeline.sentIndex);
+    const lagMs = waitingEntries === 0 ? 0 : this.#waitedMs(timeline.sentIndex);
+    return {
+      newestMs: Math.max(0, wallMs - Math.max(lagMs, timeline.monitor.unconfirmedMs)),
+      waitingEntries,
+    };
+  }
+
+  /** For how long the entry after `index` has been waiting, at most. */
+  #waitedMs(index: RaftIndex): number {
+    const { clock } = this.#deps;
+    const first = this.#points.after(index);
+    if (first === undefined) return this.#pollIntervalMs;
+    const ms =
+      first.notedMs === undefined ? clock.wallMs() - first.atMs : clock.monotonicMs() - first.notedMs;
+    return Math.abs(ms) + this.#pollIntervalMs;
+  }
+
+  /** Uploads the remaining entries if that takes at most one second, and stops. */
+  async stop(): Promise<void> {
+    const { clock, log, logger, target } = this.#deps;
+    this.#isStopping = true;
+    this.#timer?.cancel();
+    this.#housekeeper.cancel();
+    log.recent.onMuch = undefined;
+    const { promise: timeout, resolve } = Promise.withResolvers<void>();
+    const timer = clock.after(stopTimeoutMs, resolve);
+    await Promise.race([this.#flush(), timeout]);
+    timer.cancel();
+    const waitingEntries = this.progress?.waitingEntries ?? 0;
+    // An operator who stops the server in order to restore its backup needs to know.
+    if (waitingEntries > 0 || this.#timeline?.lacksSnapshot) {
+      logger.warn("the latest changes are not in the backup yet; they are uploaded after the next start", {
+        target: target.location,
+        "waiting-entries": waitingEntries,
+      });
+    }
+    this.#timeline?.stop();
+  }
+
+  async #flush(): Promise<void> {
+    await this.#round;
+    if (this.#timeline === undefined || !this.#deps.server.isLeaderReady) return;
+    this.#recordApplied();
+    // After a failure the next leader uploads these entries.
+    await this.#timeline.sendEntries(0).catch(() => {});
+    if (this.#timeline.chain === undefined) await this.#timeline.snapshotSettled();
+  }
+
+  #poll(): void {
+    if (this.#isStopping) return;
+    this.#recordApplied();
+    const chain = this.#timeline?.chain;
+    if (chain !== undefined) this.#timeline?.monitor.poll(chain);
+    this.#round ??= this.#runRound().finally(() => {
+      this.#round = undefined;
+    });
+  }
+
+  #recordApplied(): void {
+    const { server, clock } = this.#deps;
+    this.#points.note({ ...server.applied, atMs: clock.wallMs(), notedMs: clock.monotonicMs() });
+  }
+
+  /** Never rejects. */
+  async #runRound(): Promise<void> {
+    const { server, backlog } = this.#deps;
+    if (!server.isLeaderReady) {
+      this.#housekeeper.cancel();
+      this.#timeline?.stop();
+      this.#timeline = undefined;
+      this.#earlierMs = 0;
+      backlog.after = 0 as RaftIndex;
+      return;
+    }
+    if (this.#failures.isPause) return;
+    try {
+      await this.#backUp();
+    } catch (error) {
+      if (!this.#isStopping) this.#failures.failed(error);
+    }
+    // Also after a failure: the target may be full.
+    if (!this.#isStopping) this.#housekeeper.poll(this.#timeline);
+  }
+
+  async #backUp(): Promise<void> {
+    const { settings, backlog } = this.#deps;
+    this.#timeline ??= await this.#startTimeline();
+    const timeline = this.#timeline;
+    try {
+      await timeline.sendEntries(settings.delayMs - 3 * this.#pollIntervalMs);
+    } catch (error) {
+      if (!timeline.isOver) throw error;
+      await this.#endTimeline(timeline, error as Error);
+      return;
+    } finally {
+      backlog.after = timeline.sentIndex;
+    }
+    await timeline.snapshotIfDue();
+    if (!timeline.lacksSnapshot) this.#failures.succeeded();
+  }
+
+  async #startTimeline(): Promise<TimelineWriter> {
+    const deps = this.#deps;
+    const { target, server, logger } = deps;
+    this.#points.forgetAfter(server.applied.index);
+    const found = this.#mustStartHistory ? undefined : await findParent(deps, this.#checkpoint);
+    const fields = {
+      target: target.location,
+      "parent-timeline": found?.parent.timeline,
+      "after-index": found?.parent.index,
+    };
+    if (typeof found?.resume === "object") logger.info("continuing the backup", fields);
+    else if (found === undefined)
+      logger.info("beginning a backup with a snapshot", { target: target.location });
+    else logger.warn("beginning a backup with a snapshot", { ...fields, reason: found.resume });
+    const context = {
+      deps,
+      points: this.#points,
+      restoredFrom: found?.restoredFrom ?? this.#checkpoint.restoredFrom,
+      saveCheckpoint: (checkpoint: Checkpoint) => this.#saveCheckpoint(checkpoint),
+      onSilence: (error: Error) => this.#failures.failed(error),
+    };
+    const timeline = await TimelineWriter.start(context, found);
+    this.#mustStartHistory = false;
+    return timeline;
+  }
+
+  #saveCheckpoint(checkpoint: Checkpoint): Promise<void> {
+    this.#checkpoint = checkpoint;
+    const write = () => this.#deps.checkpoint.replace(encodeCheckpoint(checkpoint));
+    // A full data disk must not stop the backup.
+    this.#checkpointWrite = this.#checkpointWrite.then(write).catch(() => {});
+    return this.#checkpointWrite;
+  }
+
+  /** Waits for a running snapshot upload: a target that is slower than the writes would otherwise never receive a complete one. */
+  async #endTimeline(timeline: TimelineWriter, error: Error): Promise<void> {
+    this.#deps.logger.warn("the backup cannot continue its timeline and may have a gap", {
+      "after-index": timeline.sentIndex,
+      error: error.message,
+    });
+    await timeline.snapshotSettled();
+    this.#earlierMs = error instanceof FileGoneError ? 0 : (timeline.restorable?.atMs ?? this.#earlierMs);
+    timeline.stop();
+    this.#timeline = undefined;
+  }
+}

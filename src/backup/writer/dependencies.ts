@@ -1,0 +1,57 @@
+/** The settings of a `BackupWriter`, and the components that it uses. */
+import type { EtcdError } from "../../errors/etcd-error.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { Revision } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { DiskSteps } from "../../lib/steps.ts";
+import type { DatabaseSnapshot, SnapshotReader } from "../../server/snapshot/database-snapshot.ts";
+import type { LogPosition } from "../../wal/entry-runs.ts";
+import type { FollowedLog } from "../../wal/log-follower.ts";
+import type { BackupTarget } from "../target.ts";
+import type { TimelineInfo } from "../timeline-file.ts";
+import type { Backlog } from "./backlog.ts";
+import type { BackupMetrics } from "./metrics.ts";
+import type { RecoveryPointsFile, TextFile } from "./recovery-points-file.ts";
+import type { RetentionPolicy } from "./retention.ts";
+
+export interface BackupSettings extends RetentionPolicy {
+  /** `--backup-delay`: the maximum backup lag while the target is reachable. */
+  readonly delayMs: number;
+  readonly snapshotIntervalMs: number;
+  /** `--force-new-cluster`: the member starts a separate history, because the old cluster may still be running. */
+  readonly isForcedCluster: boolean;
+}
+
+export interface BackedUpServer {
+  /** Whether this member is the leader and has applied everything committed in earlier terms. */
+  readonly isLeaderReady: boolean;
+  /** The last applied entry and the revision after it. */
+  readonly applied: LogPosition & { readonly revision: Revision };
+  /** Rejects with etcd's errors. */
+  openSnapshot(reader: SnapshotReader): Promise<DatabaseSnapshot>;
+  /** Runs a long read cooperatively. */
+  runSteps<T>(
+    steps: DiskSteps<T>,
+    done: (value: T) => void,
+    failed: (error: EtcdError) => void,
+    isCancelled: () => boolean,
+  ): void;
+}
+
+export interface BackupDependencies {
+  readonly settings: BackupSettings;
+  readonly target: BackupTarget;
+  readonly server: BackedUpServer;
+  /** The member's WAL. */
+  readonly log: FollowedLog;
+  readonly backlog: Backlog;
+  readonly points: RecoveryPointsFile;
+  /** The local file of ../checkpoint.ts. */
+  readonly checkpoint: Pick<TextFile, "read" | "replace">;
+  readonly member: Pick<TimelineInfo, "clusterId" | "memberId" | "memberName" | "host">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: BackupMetrics;
+  /** Returns 32 random bits. */
+  readonly random: () => number;
+}

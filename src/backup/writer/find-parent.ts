@@ -1,0 +1,155 @@
+/** Finds the history that this member's log continues. Lists only the last few timelines, however large the backup is. */
+import { Reader } from "../../codec/protowire-read.ts";
+import { readEntry } from "../../codec/raft-log.ts";
+import type { RaftIndex } from "../../lib/ids.ts";
+import type { Entry } from "../../lib/raft-entry.ts";
+import type { EntryRun } from "../../wal/entry-runs.ts";
+import { LiveReader } from "../../wal/live-reader.ts";
+import { LogFollower } from "../../wal/log-follower.ts";
+import { entryOverheadBytes } from "../../wal/records.ts";
+import type { Checkpoint } from "../checkpoint.ts";
+import { fingerprintOf, isSameEntry } from "../fingerprint.ts";
+import { type History, historyOf, type LineagePart, sourcesAfter } from "../histories.ts";
+import { redactEntries } from "../redact-entries.ts";
+import type { TimelineLink } from "../timeline-file.ts";
+import { ancestry, readHeads, recentFilesMax, scanTimeline, type TimelineHead } from "../timelines.ts";
+import type { Chain } from "./chain-monitor.ts";
+import type { BackupDependencies } from "./dependencies.ts";
+
+export interface FoundParent {
+  readonly parent: TimelineLink;
+  readonly grandparent: TimelineLink | undefined;
+  readonly restoredFrom: TimelineLink | undefined;
+  /** The chain to extend and a reader for the entries after it, or the reason why a snapshot is needed. */
+  readonly resume: { readonly chain: Chain; readonly reader: LogFollower } | string;
+}
+
+type Heads = ReadonlyMap<string, TimelineHead>;
+
+/** More tips with one cluster ID are rare. A tip that is not examined costs a snapshot and a separate history. */
+const candidatesMax = 8;
+
+/**
+ * Returns undefined if no history in the target is known to be this member's.
+ * @throws BackupTargetError if the target is unreachable. A bad file never makes it throw.
+ */
+export async function findParent(
+  deps: BackupDependencies,
+  checkpoint: Checkpoint,
+): Promise<FoundParent | undefined> {
+  const { target, member, server } = deps;
+  const heads = await readHeads(target);
+  const own = checkpoint.written && heads.get(checkpoint.written.timeline);
+  const tips = [...heads.values()].filter(
+    (head) => head !== own && head.info?.clusterId === member.clusterId && head.childIndexes.size === 0,
+  );
+  const candidates: History[] = [];
+  for (const tip of [...tips.slice(-candidatesMax).reverse(), ...(own ? [own] : [])]) {
+    candidates.push(await recentHistory(deps, tip, heads));
+  }
+  for (const history of candidates.sort((a, b) => b.endIndex - a.endIndex)) {
+    const { tip, endIndex } = history;
+    if (endIndex > server.applied.index) continue;
+    const { entries, badFile } = await fingerprintOf(target, history);
+    const isInLog = await logHolds(deps, entries);
+    if (!(isInLog ?? followsCheckpoint(history, heads, checkpoint, member.memberId))) continue;
+    const unverified = isInLog ? undefined : "the WAL does not reach back to the end of the backup";
+    const resume = badFile?.message ?? unverified ?? (await resumeAfter(deps, history));
+    const lastIndex = Math.max(endIndex, tip.parent?.index ?? 0) as RaftIndex;
+    return {
+      parent: { timeline: tip.id, index: typeof resume === "string" ? lastIndex : resume.chain.to.index },
+      grandparent: tip.parent ?? (tip.id === own?.id ? checkpoint.parent : undefined),
+      restoredFrom: tip.info?.restoredFrom,
+      resume,
+    };
+  }
+  return undefined;
+}
+
+/** The end of a history: far enough back for a snapshot that its entries follow, and for a fingerprint. */
+async function recentHistory(
+  { target }: BackupDependencies,
+  tip: TimelineHead,
+  heads: Heads,
+): Promise<History> {
+  const lineage: LineagePart[] = [];
+  for (const { timeline: head, through } of ancestry(tip, heads)) {
+    lineage.unshift({ timeline: await scanTimeline(target, head, { skipSizes: true }), through });
+    const { windows, segments } = historyOf(lineage);
+    const files = segments.reduce((sum, segment) => sum + segment.files, 0);
+    if (files >= recentFilesMax && windows.some((window) => window.segments.length > 0)) break;
+  }
+  return historyOf(lineage);
+}
+
+async function resumeAfter({ log }: BackupDependencies, history: History): Promise<FoundParent["resume"]> {
+  const lastIndex = history.segments.reduce((max, { last }) => Math.max(max, last.index), 0);
+  const window = history.windows.find(({ to }) => to.index === lastIndex);
+  if (window === undefined) return "the latest entries have no snapshot, or entries before them are missing";
+  const snapshot = window.snapshots.at(-1)!;
+  const sources = sourcesAfter(history, snapshot.index).map((source) => ({
+    ...source,
+    through: Math.min(source.through, lastIndex),
+  }));
+  try {
+    return {
+      chain: { snapshot, sources, to: window.to },
+      reader: await LogFollower.open(log, window.to.index),
+    };
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+/** Whether the WAL holds `entries`. Undefined if there are none, or if the WAL does not reach back to them. */
+async function logHolds(
+  { log, server }: BackupDependencies,
+  entries: readonly Entry[],
+): Promise<boolean | undefined> {
+  if (entries.length === 0) return undefined;
+  let isSame = true;
+  let next = 0;
+  const compare = (run: EntryRun) => {
+    // Earlier versions uploaded entries without redacting them.
+    const redacted = entriesOf(redactEntries(run));
+    for (const entry of entriesOf(run)) {
+      const expected = entries[next];
+      if (expected === undefined) return;
+      isSame &&= isSameEntry(redacted.next().value!, expected) || isSameEntry(entry, expected);
+      next++;
+    }
+  };
+  try {
+    const reader = await LiveReader.open(log, (entries[0]!.index - 1) as RaftIndex);
+    const bytes = entries.reduce((sum, { data }) => sum + data.length + entryOverheadBytes, 0);
+    await reader.read(server.applied, compare, bytes);
+  } catch {
+    // Trimmed or unreadable: the entries compared so far decide.
+  }
+  return isSame && (next === entries.length || undefined);
+}
+
+/** Whether only other members have written since this member's last upload. A copy of its data directory would have its member ID. */
+function followsCheckpoint(
+  { tip, endIndex }: History,
+  heads: Heads,
+  { written }: Checkpoint,
+  memberId: string,
+): boolean {
+  for (const { timeline, through } of ancestry<TimelineHead>(tip, heads, endIndex)) {
+    if (timeline.id === written?.timeline) return through <= written.index;
+    if (timeline.info?.memberId === memberId) return false;
+  }
+  return false;
+}
+
+/** The entries' data is valid only as long as the run. */
+function* entriesOf({ records }: EntryRun): Generator<Entry, void, undefined> {
+  const reader = new Reader(records);
+  while (reader.more()) {
+    reader.at++;
+    const outerEnd = reader.enter();
+    yield readEntry(reader);
+    reader.leave(outerEnd);
+  }
+}

@@ -1,0 +1,351 @@
+/** Writes timelines while this member is the leader: entries as they are applied, and periodic snapshots in the background. */
+import type { RaftIndex, Revision } from "../../lib/ids.ts";
+import { LiveReader } from "../../wal/live-reader.ts";
+import { LogFollower } from "../../wal/log-follower.ts";
+import type { Checkpoint } from "../checkpoint.ts";
+import { type EntriesFile, EntriesWriter } from "../entries-file.ts";
+import { formatName, type RecoveryPoint, timelineId } from "../names.ts";
+import type { LogSource, SnapshotFile } from "../read-files.ts";
+import type { BackupContent } from "../target.ts";
+import { encodeTimelineFile, type TimelineInfo, type TimelineLink } from "../timeline-file.ts";
+import { type BrokenChain, type Chain, ChainMonitor } from "./chain-monitor.ts";
+import type { BackupDependencies } from "./dependencies.ts";
+import type { FoundParent } from "./find-parent.ts";
+import { EntriesGatherer } from "./gather-entries.ts";
+import type { RecoveryPointIndex } from "./recovery-points.ts";
+import type { AppliedPoint } from "./recovery-points-file.ts";
+import { contentBytes, snapshotContent } from "./snapshot-content.ts";
+import { FileGoneError, upload } from "./upload.ts";
+
+/** Entries uploaded before a first snapshot. One of them is almost always a request (../fingerprint.ts). */
+const fingerprintEntries = 16;
+/** After this many files a child timeline continues, which bounds the size of a directory and the cost of a failover. */
+const timelineFilesMax = 4096;
+/** The delay before the second replacement snapshot in a row. It doubles, because a target may make every file unreadable. */
+const replacementDelayMs = 5000;
+
+export interface WriterContext {
+  readonly deps: BackupDependencies;
+  readonly points: RecoveryPointIndex;
+  readonly restoredFrom: TimelineLink | undefined;
+  /** Never rejects. */
+  readonly saveCheckpoint: (checkpoint: Checkpoint) => Promise<void>;
+  readonly onSilence: (error: Error) => void;
+}
+
+interface OpenTimeline extends Pick<TimelineInfo, "beginMs" | "parent" | "grandparent" | "followsGap"> {
+  readonly id: string;
+  hasMetadata: boolean;
+  files: number;
+}
+
+export class TimelineWriter {
+  readonly #context: WriterContext;
+  readonly #stop = new AbortController();
+  readonly monitor: ChainMonitor;
+  #timeline: OpenTimeline;
+  #gatherer: EntriesGatherer | undefined;
+  /** The name of the last uploaded entries file. */
+  #lastName: string | undefined;
+  /** A file that is being uploaded or must be retried. */
+  #unsent: EntriesFile | undefined;
+  #sent: RecoveryPoint = { index: 0 as RaftIndex, revision: 0 as Revision, atMs: 0 };
+  /** The snapshot that the uploaded entries follow. Undefined until one is uploaded, and after its chain broke. */
+  #base: SnapshotFile | undefined;
+  /** The earlier timelines with entries after `#base`, and the first index of the first file that may be needed. */
+  #sources: readonly LogSource[] = [];
+  #startIndex = 0;
+  /** What was still restorable when the chain broke. */
+  #salvaged: RecoveryPoint | undefined;
+  #brokenInARow = 0;
+  #mustRotate = false;
+  #snapshotUpload: Promise<void> | undefined;
+  #snapshotFailure: unknown;
+  #snapshotIndex = 0;
+  /** On the monotonic clock. */
+  #snapshotDueMs = Number.NEGATIVE_INFINITY;
+  #lacksSnapshot = false;
+  #isOver = false;
+
+  private constructor(context: WriterContext, found: FoundParent | undefined) {
+    this.#context = context;
+    this.monitor = new ChainMonitor(context.deps, this.#stop.signal, (broken) => this.#onBroken(broken));
+    this.#timeline = this.#newTimeline(found?.parent, found?.grandparent, typeof found?.resume === "string");
+  }
+
+  /** Continues the entries of `found` if possible. Otherwise starts with a snapshot, and resolves when its upload has started. */
+  static async start(context: WriterContext, found: FoundParent | undefined): Promise<TimelineWriter> {
+    const writer = new TimelineWriter(context, found);
+    if (typeof found?.resume === "object") {
+      const { clock, settings } = context.deps;
+      const { chain, reader } = found.resume;
+      writer.#sent = chain.to;
+      writer.#base = chain.snapshot;
+      writer.#sources = chain.sources;
+      writer.#gatherer = new EntriesGatherer(reader, chain.to, context.points);
+      // A label in the future does not tell the snapshot's age. Members' clocks may differ slightly.
+      const ageMs = clock.wallMs() - chain.snapshot.atMs;
+      if (ageMs > -60_000)
+        writer.#snapshotDueMs = clock.monotonicMs() + settings.snapshotIntervalMs - Math.max(0, ageMs);
+      return writer;
+    }
+    const from = await writer.#startSnapshot();
+    writer.#sent = from;
+    await writer.#sendFingerprint(from);
+    return writer;
+  }
+
+  #newTimeline(
+    parent: TimelineLink | undefined,
+    grandparent: TimelineLink | undefined,
+    followsGap: boolean,
+  ): OpenTimeline {
+    const { clock, random } = this.#context.deps;
+    const beginMs = clock.wallMs();
+    return {
+      id: timelineId(beginMs, random()),
+      beginMs,
+      parent,
+      grandparent,
+      followsGap,
+      hasMetadata: false,
+      files: 0,
+    };
+  }
+
+  /** Uploads the last entries that the snapshot contains, so that the next leader can recognize the history of an idle cluster. */
+  async #sendFingerprint(from: AppliedPoint): Promise<void> {
+    const writer = new EntriesWriter();
+    try {
+      const after = Math.max(0, from.index - fingerprintEntries) as RaftIndex;
+      const reader = await LiveReader.open(this.#context.deps.log, after);
+      await reader.read(from, (run) => writer.addRun(run));
+      writer.addMoment(from);
+      await this.#sendFile(writer.finish());
+    } catch {
+      // The WAL does not reach back that far, or the target failed. The next entries serve the same purpose.
+    }
+  }
+
+  /** The last timeline of this writer's history that exists in the target. */
+  get tipId(): string | undefined {
+    const { id, hasMetadata, parent } = this.#timeline;
+    return hasMetadata ? id : parent?.timeline;
+  }
+
+  /** The last entry that does not need to be uploaded. */
+  get sentIndex(): RaftIndex {
+    return this.#sent.index;
+  }
+
+  /** Undefined while the uploaded entries cannot be restored. */
+  get chain(): Chain | undefined {
+    if (this.#base === undefined) return undefined;
+    const own = { timeline: this.#timeline.id, startIndex: this.#startIndex, through: this.#sent.index };
+    const to = this.#base.index > this.#sent.index ? this.#base : this.#sent;
+    return { snapshot: this.#base, sources: [...this.#sources, own], to };
+  }
+
+  /** The latest recovery point that is known to be restorable. */
+  get restorable(): RecoveryPoint | undefined {
+    return this.chain?.to ?? this.#salvaged;
+  }
+
+  /** The WAL cannot be read further, or an uploaded file is gone: this writer uploads no more entries. */
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  /** A snapshot is needed and has not been uploaded yet. */
+  get lacksSnapshot(): boolean {
+    return this.#lacksSnapshot;
+  }
+
+  #onBroken({ snapshot, reason, restorable }: BrokenChain): void {
+    if (snapshot !== this.#base) return;
+    const { clock, logger, metrics, settings, target } = this.#context.deps;
+    logger.warn("the latest recovery point cannot be restored; taking a new snapshot", {
+      target: target.location,
+      error: reason,
+    });
+    metrics.failures.inc();
+    this.#base = undefined;
+    this.#salvaged = restorable;
+    this.#lacksSnapshot = true;
+    // The bad file may be this timeline's metadata.
+    this.#mustRotate = true;
+    const delayMs = (2 ** this.#brokenInARow++ - 1) * replacementDelayMs;
+    this.#snapshotDueMs = clock.monotonicMs() + Math.min(delayMs, settings.snapshotIntervalMs);
+  }
+
+  /**
+   * Uploads full files at once, and other entries when the oldest has waited for `waitMs`.
+   * @throws the target's error, after which the call may be repeated, or the WAL's, after which `isOver` is true.
+   */
+  async sendEntries(waitMs: number): Promise<void> {
+    const { deps, points } = this.#context;
+    for (;;) {
+      // Not before a retry: the failed attempt may have created the file in the current timeline.
+      if (this.#unsent === undefined) this.#rotateIfDue();
+      this.#unsent ??= await this.#nextFile(waitMs);
+      const file = this.#unsent;
+      if (file === undefined) return;
+      await this.#sendFile(file);
+      this.#unsent = undefined;
+      const { index, revision, atMs } = file;
+      this.#sent = { index, revision, atMs };
+      deps.metrics.entries.inc(file.index - file.firstIndex + 1);
+      points.forget(file.index);
+    }
+  }
+
+  #rotateIfDue(): void {
+    const { id, parent, files, hasMetadata } = this.#timeline;
+    const { index } = this.#sent;
+    if (!this.#mustRotate && files < timelineFilesMax) return;
+    // A snapshot after the index at which the child starts would not be part of the history.
+    if (this.#snapshotUpload !== undefined || this.#snapshotIndex > index) return;
+    this.#mustRotate = false;
+    if (!hasMetadata) return;
+    this.#sources = [...this.#sources, { timeline: id, startIndex: this.#startIndex, through: index }];
+    this.#timeline = this.#newTimeline({ timeline: id, index }, parent, false);
+  }
+
+  async #sendFile(file: EntriesFile): Promise<void> {
+    const name = formatName({ kind: "entries", timeline: this.#timeline.id, ...file });
+    try {
+      await this.#prepareUpload(file.index);
+      await this.#upload(name, file.pieces, file.totalBytes, this.#stop.signal, this.#lastName);
+    } catch (error) {
+      this.#isOver ||= error instanceof FileGoneError;
+      throw error;
+    }
+    this.#lastName = name;
+    this.#timeline.files++;
+  }
+
+  async #nextFile(waitMs: number): Promise<EntriesFile | undefined> {
+    const { deps, points } = this.#context;
+    try {
+      this.#gatherer ??= new EntriesGatherer(
+        await LogFollower.open(deps.log, this.#sent.index),
+        this.#sent,
+        points,
+      );
+      await this.#gatherer.gather();
+    } catch (error) {
+      this.#isOver = true;
+      throw error;
+    }
+    const { sinceMs, isFull } = this.#gatherer;
+    const isDue = sinceMs !== undefined && (isFull || deps.clock.monotonicMs() - sinceMs >= waitMs);
+    return isDue ? this.#gatherer.take() : undefined;
+  }
+
+  /** Starts a snapshot in the background if one is due. @throws the error of the previous snapshot, once. */
+  async snapshotIfDue(): Promise<void> {
+    const failure = this.#snapshotFailure;
+    this.#snapshotFailure = undefined;
+    if (failure !== undefined) throw failure;
+    if (this.#base !== undefined && this.#base === this.monitor.verified) this.#brokenInARow = 0;
+    const isDue = this.#context.deps.clock.monotonicMs() >= this.#snapshotDueMs;
+    if (isDue && this.#snapshotUpload === undefined) await this.#startSnapshot();
+  }
+
+  /** Resolves to the snapshot's recovery point, and uploads it in the background. */
+  async #startSnapshot(): Promise<AppliedPoint> {
+    const { server, clock, metrics, settings } = this.#context.deps;
+    // First, because opening a snapshot reads the whole store, and the target may be unreachable.
+    await this.#createMetadata();
+    const abandoned = new AbortController();
+    const signal = AbortSignal.any([this.#stop.signal, abandoned.signal]);
+    const snapshot = await server.openSnapshot({
+      isCancelled: () => signal.aborted,
+      onGivenUp: (error) => abandoned.abort(error),
+    });
+    const { appliedIndex: index, appliedTerm: term, revision } = snapshot.position;
+    const point = { index, term, revision, atMs: clock.wallMs() };
+    const parsed = { kind: "snapshot", timeline: this.#timeline.id, ...point } as const;
+    const file = { ...parsed, name: formatName(parsed), bytes: contentBytes(snapshot) };
+    const [startIndex, dueMs] = [this.#sent.index + 1, clock.monotonicMs() + settings.snapshotIntervalMs];
+    this.#snapshotIndex = index;
+    const send = async () => {
+      try {
+        await this.#prepareUpload(index);
+        await this.#upload(file.name, snapshotContent(server, snapshot, signal), file.bytes, signal);
+        this.#base = file;
+        this.#sources = [];
+        this.#startIndex = startIndex;
+        this.#snapshotDueMs = dueMs;
+        this.#lacksSnapshot = false;
+        metrics.snapshots.inc();
+      } catch (error) {
+        this.#snapshotFailure = error;
+        this.#lacksSnapshot = true;
+      } finally {
+        snapshot.close();
+        this.#snapshotUpload = undefined;
+      }
+    };
+    this.#snapshotUpload = send();
+    return point;
+  }
+
+  async #prepareUpload(lastIndex: RaftIndex): Promise<void> {
+    await this.#createMetadata();
+    const { id, parent } = this.#timeline;
+    const index = Math.max(lastIndex, this.#snapshotIndex) as RaftIndex;
+    await this.#context.saveCheckpoint({
+      written: { timeline: id, index },
+      parent,
+      restoredFrom: this.#context.restoredFrom,
+    });
+  }
+
+  async #createMetadata(): Promise<void> {
+    const { id, hasMetadata, beginMs, parent, grandparent, followsGap } = this.#timeline;
+    if (hasMetadata) return;
+    const { deps, restoredFrom } = this.#context;
+    const { retentionMs, snapshotIntervalMs } = deps.settings;
+    const links = { parent, grandparent, followsGap, restoredFrom };
+    const file = encodeTimelineFile({ ...deps.member, beginMs, ...links, retentionMs, snapshotIntervalMs });
+    await this.#upload(
+      formatName({ kind: "metadata", timeline: id }),
+      [file],
+      file.length,
+      this.#stop.signal,
+    );
+    this.#timeline.hasMetadata = true;
+  }
+
+  #upload(
+    name: string,
+    content: BackupContent,
+    totalBytes: number,
+    signal: AbortSignal,
+    after?: string,
+  ): Promise<void> {
+    const { deps, onSilence } = this.#context;
+    return upload({
+      target: deps.target,
+      clock: deps.clock,
+      name,
+      content,
+      totalBytes,
+      after,
+      signal,
+      onSilence,
+    });
+  }
+
+  /** Resolves when no snapshot is being uploaded. */
+  async snapshotSettled(): Promise<void> {
+    await this.#snapshotUpload;
+  }
+
+  /** Aborts uploads and checks. */
+  stop(): void {
+    this.#stop.abort(new Error("this member no longer writes the backup"));
+    this.#context.deps.log.recent.clear();
+  }
+}
