@@ -1,9 +1,8 @@
 /** What a target holds: its timelines, grouped into histories by their parent links and their entries. See DESIGN.md. */
-import { readEntriesFile } from "./entries-file.ts";
 import { fingerprintOf, isSameEntry } from "./fingerprint.ts";
 import { type History, historyOf, sourcesAfter } from "./histories.ts";
-import { logFiles, tryRead } from "./read-files.ts";
-import { type BackupTarget, readWhole } from "./target.ts";
+import { forEachEntry, logFiles, tryRead } from "./read-files.ts";
+import type { BackupTarget } from "./target.ts";
 import {
   ancestry,
   lastPointOf,
@@ -71,15 +70,15 @@ async function isPrefixOf(target: BackupTarget, shorter: History, longer: Histor
   if (entries.length === 0) return false;
   const afterIndex = entries[0]!.index - 1;
   const compare = async () => {
+    let isSame = true;
     const sources = sourcesAfter(longer, afterIndex);
     for await (const { name } of logFiles(target, sources, afterIndex, afterIndex + entries.length)) {
-      for (const record of readEntriesFile(name, await readWhole(target, name))) {
-        if (!("entry" in record)) continue;
-        const expected = entries[record.entry.index - afterIndex - 1];
-        if (expected !== undefined && !isSameEntry(expected, record.entry)) return false;
-      }
+      await forEachEntry(target, name, (entry) => {
+        const expected = entries[entry.index - afterIndex - 1];
+        isSame &&= expected === undefined || isSameEntry(expected, entry);
+      });
     }
-    return true;
+    return isSame;
   };
   return (await tryRead(target, compare)) === true;
 }

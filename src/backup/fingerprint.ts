@@ -4,10 +4,9 @@
  */
 import { compareBytes } from "../lib/compare-bytes.ts";
 import { type Entry, EntryType } from "../lib/raft-entry.ts";
-import { readEntriesFile } from "./entries-file.ts";
 import type { History } from "./histories.ts";
-import { BadFileError, tryRead } from "./read-files.ts";
-import { type BackupTarget, readWhole } from "./target.ts";
+import { BadFileError, forEachEntry, tryRead } from "./read-files.ts";
+import type { BackupTarget } from "./target.ts";
 import { recentFilesMax } from "./timelines.ts";
 
 export interface Fingerprint {
@@ -50,10 +49,10 @@ async function readTail(
   endIndex = Number.MAX_SAFE_INTEGER,
 ): Promise<Entry[]> {
   const tail: Entry[] = [];
-  for (const record of readEntriesFile(name, await readWhole(target, name))) {
-    if (!("entry" in record) || record.entry.index >= endIndex) continue;
-    if (isRequest(record.entry)) tail.length = 0;
-    tail.push(record.entry);
-  }
+  await forEachEntry(target, name, (entry) => {
+    if (entry.index >= endIndex) return;
+    if (isRequest(entry)) tail.length = 0;
+    tail.push(entry);
+  });
   return tail;
 }

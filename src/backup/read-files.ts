@@ -1,4 +1,6 @@
 /** Reads and verifies backup files, and distinguishes a bad file from an unreachable target. */
+import { setImmediate as nextIteration } from "node:timers/promises";
+import type { Entry } from "../lib/raft-entry.ts";
 import { readEntriesFile } from "./entries-file.ts";
 import { type EntriesName, entriesPrefix, parseName, type SnapshotName } from "./names.ts";
 import { readSnapshot } from "./read-snapshot.ts";
@@ -94,6 +96,22 @@ export async function* logFiles(
   if (reached < toIndex) throw new BadFileError(`entry ${reached + 1} is missing from the backup`, true);
 }
 
+/** Decoding this many records takes about 1 ms. */
+const recordsPerIteration = 4096;
+
+/** Reads an entries file and verifies its checksum, without blocking the event loop. @throws EntriesFileError, BackupTargetError */
+export async function forEachEntry(
+  target: BackupTarget,
+  name: string,
+  visit: (entry: Entry) => void,
+): Promise<void> {
+  let records = 0;
+  for (const record of readEntriesFile(name, await readWhole(target, name))) {
+    if ("entry" in record) visit(record.entry);
+    if (++records % recordsPerIteration === 0) await nextIteration();
+  }
+}
+
 /** Reads a file completely. @throws an Error that names the file if its checksum or its entries are wrong. */
 export async function verifyFile(
   target: BackupTarget,
@@ -105,11 +123,10 @@ export async function verifyFile(
     return;
   }
   let [first, last] = [0, 0];
-  for (const record of readEntriesFile(file.name, await readWhole(target, file.name))) {
-    if (!("entry" in record)) continue;
-    last = record.entry.index;
-    first ||= last;
-  }
+  await forEachEntry(target, file.name, ({ index }) => {
+    last = index;
+    first ||= index;
+  });
   if (first !== file.firstIndex || last !== file.index) {
     throw new Error(`${file.name}: the file holds entries ${first} to ${last}`);
   }

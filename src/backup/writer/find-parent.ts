@@ -28,6 +28,8 @@ type Heads = ReadonlyMap<string, TimelineHead>;
 
 /** More tips with one cluster ID are rare. A tip that is not examined costs a snapshot and a separate history. */
 const candidatesMax = 8;
+/** If no snapshot precedes this many entries files, taking a new one is faster than searching further. */
+const searchedFilesMax = 100_000;
 
 /**
  * Returns undefined if no history in the target is known to be this member's.
@@ -77,6 +79,7 @@ async function recentHistory(
     lineage.unshift({ timeline: await scanTimeline(target, head, { skipSizes: true }), through });
     const { windows, segments } = historyOf(lineage);
     const files = segments.reduce((sum, segment) => sum + segment.files, 0);
+    if (files >= searchedFilesMax) break;
     if (files >= recentFilesMax && windows.some((window) => window.segments.length > 0)) break;
   }
   return historyOf(lineage);

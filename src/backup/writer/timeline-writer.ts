@@ -115,15 +115,19 @@ export class TimelineWriter {
 
   /** Uploads the last entries that the snapshot contains, so that the next leader can recognize the history of an idle cluster. */
   async #sendFingerprint(from: AppliedPoint): Promise<void> {
-    const writer = new EntriesWriter();
-    try {
-      const after = Math.max(0, from.index - fingerprintEntries) as RaftIndex;
-      const reader = await LiveReader.open(this.#context.deps.log, after);
-      await reader.read(from, (run) => writer.addRun(run));
-      writer.addMoment(from);
-      await this.#sendFile(writer.finish());
-    } catch {
-      // The WAL does not reach back that far, or the target failed. The next entries serve the same purpose.
+    // The WAL of a restored cluster starts shortly before its first snapshot.
+    for (let count = fingerprintEntries; count >= 1; count--) {
+      const writer = new EntriesWriter();
+      try {
+        const after = Math.max(0, from.index - count) as RaftIndex;
+        const reader = await LiveReader.open(this.#context.deps.log, after);
+        await reader.read(from, (run) => writer.addRun(run));
+        writer.addMoment(from);
+        // After a failure the next entries serve the same purpose.
+        return await this.#sendFile(writer.finish()).catch(() => {});
+      } catch {
+        // The WAL does not reach back that far.
+      }
     }
   }
 
