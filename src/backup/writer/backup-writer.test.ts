@@ -513,18 +513,15 @@ describe("BackupWriter", () => {
   it("limits the files of a timeline", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
-    const settings = { delayMs: 0, snapshotIntervalMs: 400_000 };
-    await member.startWriter(settings);
-    for (let written = 0; written < 4200; written++) {
+    await member.startWriter({ delayMs: 1000, timelineFilesMax: 4, snapshotIntervalMs: 12_000 });
+    for (let written = 0; written < 10; written++) {
       await member.write(1);
-      await member.clock.advance(100);
-      for (let i = 0; i < 5; i++) await settle();
+      await member.pass(2000);
     }
-    await member.writer.stop();
     const { timelines } = await readCatalog(target);
     const fileCounts = [...timelines.values()].map(({ segments }) => segments[0]!.files);
-    assert.deepEqual([fileCounts.length, fileCounts[0]], [2, 4096]);
-    assert.deepEqual(await member.windows(), [[1, 4200]]);
+    assert.deepEqual(fileCounts, [4, 4, 2]);
+    assert.deepEqual(await member.windows(), [[1, 10]]);
     assert.equal(member.metric("etclite_backup_failures_total"), 0);
   });
 

@@ -18,6 +18,8 @@ export interface BackupSettings extends RetentionPolicy {
   /** `--backup-delay`: the maximum backup lag while the target is reachable. */
   readonly delayMs: number;
   readonly snapshotIntervalMs: number;
+  /** After this many entries files a child timeline continues, which bounds the size of a directory and the cost of a failover. */
+  readonly timelineFilesMax: number;
   /** `--force-new-cluster`: the member starts a separate history, because the old cluster may still be running. */
   readonly isForcedCluster: boolean;
 }

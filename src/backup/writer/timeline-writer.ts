@@ -19,8 +19,6 @@ import { FileGoneError, upload } from "./upload.ts";
 
 /** Entries uploaded before a first snapshot. One of them is almost always a request (../fingerprint.ts). */
 const fingerprintEntries = 16;
-/** After this many files a child timeline continues, which bounds the size of a directory and the cost of a failover. */
-const timelineFilesMax = 4096;
 /** The delay before the second replacement snapshot in a row. It doubles, because a target may make every file unreadable. */
 const replacementDelayMs = 5000;
 
@@ -206,7 +204,7 @@ export class TimelineWriter {
   #rotateIfDue(): void {
     const { id, parent, files, hasMetadata } = this.#timeline;
     const { index } = this.#sent;
-    if (!this.#mustRotate && files < timelineFilesMax) return;
+    if (!this.#mustRotate && files < this.#context.deps.settings.timelineFilesMax) return;
     // A snapshot after the index at which the child starts would not be part of the history.
     if (this.#snapshotUpload !== undefined || this.#snapshotIndex > index) return;
     this.#mustRotate = false;
@@ -242,7 +240,9 @@ export class TimelineWriter {
       throw error;
     }
     const { sinceMs, isFull } = this.#gatherer;
-    const isDue = sinceMs !== undefined && (isFull || deps.clock.monotonicMs() - sinceMs >= waitMs);
+    // Until the entries reach the latest snapshot, the backup has a gap before it.
+    const isUrgent = isFull || this.#snapshotIndex > this.#sent.index;
+    const isDue = sinceMs !== undefined && (isUrgent || deps.clock.monotonicMs() - sinceMs >= waitMs);
     return isDue ? this.#gatherer.take() : undefined;
   }
 

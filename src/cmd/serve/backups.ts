@@ -71,6 +71,7 @@ async function startWriter(
       snapshotIntervalMs: config.backupSnapshotIntervalMs,
       retentionMs: config.backupRetentionMs,
       snapshotsMax: config.backupKeep,
+      timelineFilesMax: 4096,
       isForcedCluster: config.forceNewCluster,
     },
     target,

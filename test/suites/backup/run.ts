@@ -120,7 +120,9 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
   let backups = await listBackups(program, place.name);
   const isWhole = async () => {
     backups = await listBackups(program, place.name);
-    return backups.windows.at(-1)!.to.revision >= newest;
+    // A snapshot may arrive before the entries that precede it.
+    const { from, to } = backups.windows.at(-1)!;
+    return to.revision >= newest && to.revision > from.revision;
   };
   await eventually("everything is in the backup", isWhole, { everyMs: 500 });
   const { stderr } = await mustExec(program, ["utl", "backups", "--from", place.name, "--verify"]);

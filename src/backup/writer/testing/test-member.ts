@@ -20,6 +20,7 @@ const settings: BackupSettings = {
   snapshotIntervalMs: 3_600_000,
   retentionMs: 0,
   snapshotsMax: 0,
+  timelineFilesMax: 4096,
   isForcedCluster: false,
 };
 
