@@ -1,4 +1,5 @@
 /** A backup target in a directory, local or on a network file system. */
+import { statSync } from "node:fs";
 import { access, chmod, chown, constants, link, readdir, rmdir, stat, unlink } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { nodeDisk } from "../runtime/disk.ts";
@@ -71,7 +72,7 @@ export class DirectoryTarget implements BackupTarget {
         const files = names.map((name) => ({ name: parent + name, bytes: 0 }));
         yield options.skipSizes
           ? files
-          : await this.#call(this.#others, action, () => this.#withSizes(files));
+          : await this.#call(this.#others, action, () => this.#withSizes(files, options));
       }
     } finally {
       await pages.return();
@@ -79,10 +80,11 @@ export class DirectoryTarget implements BackupTarget {
   }
 
   /** Drops subdirectories, and files that were deleted after they were listed. */
-  async #withSizes(files: readonly ListedFile[]): Promise<ListedFile[]> {
+  async #withSizes(files: readonly ListedFile[], { mayBlock }: ListOptions): Promise<ListedFile[]> {
     const found: ListedFile[] = [];
     for (const { name } of files) {
-      const stats = await unlessMissing(stat(this.#path(name)));
+      const path = `${this.#dir}/${name}`;
+      const stats = mayBlock ? statSync(path, { throwIfNoEntry: false }) : await unlessMissing(stat(path));
       if (stats?.isFile()) found.push({ name, bytes: stats.size });
     }
     return found;

@@ -35,6 +35,8 @@ export interface ListOptions {
   readonly startAfter?: string;
   /** `bytes` may be reported as 0. */
   readonly skipSizes?: boolean;
+  /** The caller serves no requests, so sizes may be read with blocking calls, which is many times faster. */
+  readonly mayBlock?: boolean;
 }
 
 export interface ListedFile {

@@ -1,7 +1,7 @@
 /** Summarizes the timelines of a target. Memory grows with the number of timelines and snapshots, not of entries files. */
 import { isTimelineId, parseName, type RecoveryPoint } from "./names.ts";
 import { BadFileError, type LogFile, runAhead, type SnapshotFile, tryRead } from "./read-files.ts";
-import type { BackupTarget } from "./target.ts";
+import type { BackupTarget, ListOptions } from "./target.ts";
 import { readTimelineFile, type TimelineInfo, type TimelineLink } from "./timeline-file.ts";
 
 /** What is known about a timeline without listing its files. */
@@ -38,9 +38,7 @@ export interface Timeline extends TimelineHead {
   readonly listError: string | undefined;
 }
 
-export interface ScanOptions {
-  /** Sizes may be reported as 0, which saves one system call per file in a directory. */
-  readonly skipSizes?: boolean;
+export interface ScanOptions extends Omit<ListOptions, "startAfter"> {
   readonly signal?: AbortSignal;
 }
 
@@ -83,13 +81,13 @@ export async function scanTimeline(
 async function summarize(
   target: BackupTarget,
   head: TimelineHead,
-  { skipSizes = false, signal }: ScanOptions,
+  { signal, ...hints }: ScanOptions,
 ): Promise<Timeline> {
   const snapshots: SnapshotFile[] = [];
   const segments: Segment[] = [];
   let bytes = 0;
   let previous = "";
-  for await (const page of target.scan(`${head.id}/`, { skipSizes })) {
+  for await (const page of target.scan(`${head.id}/`, hints)) {
     signal?.throwIfAborted();
     for (const listed of page) {
       if (listed.name < previous)

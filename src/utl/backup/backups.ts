@@ -36,7 +36,7 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
   }
   try {
     const target = await openTarget(flags.string("from"));
-    const catalog = await readCatalog(target);
+    const catalog = await readCatalog(target, { mayBlock: true });
     output.out(print(catalog, target));
     if (flags.bool("verify")) return await verify(target, catalog, output);
     for (const { infoError } of catalog.timelines.values())
