@@ -1,6 +1,7 @@
 /**
  * Counting live keys. When nothing newer than the revision asked for is in the file, SQLite only has to step over
- * entries without looking into them: 50,000 keys in about a millisecond. Else it has to look at each.
+ * entries without looking into them: 50,000 keys in about a millisecond. Otherwise it reads each entry, and
+ * only keys that were deleted since that revision need a lookup in the history.
  */
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
@@ -91,7 +92,7 @@ export class CountReader {
     };
     const boundary = this.#statements(ends).boundary.get(...ends, limit);
     if (boundary) cutAt(boundary.key);
-    const newer = this.#statements(ends).newer.all(...ends, at);
+    const newer = this.#statements(ends).newer.all(...ends, at, at);
     const tooMany = newer[pastVisitsMax];
     if (tooMany) {
       newer.pop();
@@ -135,8 +136,11 @@ function prepare(db: SqliteDatabase, span: string): SpanStatements {
       `SELECT (SELECT count(*) FROM cur WHERE ${span}) AS all_keys, (${dead} ${span}) AS dead, ${revision}`,
     ),
     boundary: db.prepare(boundary),
-    old: db.prepare(`SELECT count(*) AS live FROM cur WHERE ${span} AND version > 0 AND main <= +?`),
-    newer: db.prepare(`SELECT ${curColumns} FROM cur WHERE ${span} AND main > +?
+    // A live key has existed without interruption since its create revision.
+    old: db.prepare(`SELECT count(*) AS live FROM cur WHERE ${span} AND version > 0 AND create_rev <= +?`),
+    // A key whose only version is newer did not exist yet. Tombstones and re-created keys remain undecided.
+    newer: db.prepare(`SELECT ${curColumns} FROM cur WHERE ${span} AND main > +? AND chain > 0
+      AND (version = 0 OR create_rev > +?)
       ORDER BY key LIMIT ${pastVisitsMax + 1}`),
   };
 }

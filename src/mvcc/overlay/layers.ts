@@ -10,6 +10,7 @@ import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { detached, OverlayGeneration, tombstone } from "./generation.ts";
 import { HotCache } from "./hot-cache.ts";
 import { LiveCounts } from "./live-counts.ts";
+import { PastCounts } from "./past-counts.ts";
 import { RowCache } from "./row-cache.ts";
 
 /** The part of a backend that the store reads. */
@@ -42,6 +43,7 @@ export class Layers {
   readonly rows: RowCache;
   /** Of the newest state, with the changes of the transaction in progress. */
   readonly liveCounts: LiveCounts;
+  readonly pastCounts = new PastCounts();
   active: OverlayGeneration;
   sealed: OverlayGeneration | undefined = undefined;
   /** What reads see. */

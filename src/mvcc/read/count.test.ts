@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Generation, KeySpan } from "../../backend/backend.ts";
+import { SortOrder } from "../../codec/kv.ts";
+import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { finish, type Steps } from "../../lib/steps.ts";
@@ -137,6 +139,57 @@ describe("the number of keys of a span", () => {
     assert.equal(count(200, 18_000), 17_801);
     assert.equal(reads.count, 2);
   });
+});
+
+describe("a paginated list at a past revision", () => {
+  /** Records how many keys the counts have found, as a measure of their work. */
+  class MeteredBackend extends PlainBackend {
+    counted = 0;
+    override count(span: KeySpan, atRevision: Revision, limit: number) {
+      const result = super.count(span, atRevision, limit);
+      this.counted += result.count;
+      return result;
+    }
+  }
+  const keys = 600;
+  const limit = 10;
+  const name = (i: number) => `k${String(i).padStart(4, "0")}`;
+
+  for (const sortOrder of [SortOrder.ascend, SortOrder.descend]) {
+    it(`counts each key a constant number of times while keys change (sort order ${sortOrder})`, () => {
+      const backend = new MeteredBackend();
+      const store = new MvccStore({ backend, leases: { has: () => false } });
+      const next = indexes();
+      const flush = () => {
+        backend.writeNow(store.seal()!);
+        store.dropSealed();
+      };
+      for (let i = 0; i < keys; i++) store.applyPut(putRequest(name(i)), next(), term);
+      const before = store.revision;
+      finish(store.applyDeleteRange(deleteRequest(name(100), name(200)), next(), term));
+      // Two interleaved lists of the same span at different revisions.
+      const lists = [
+        { revision: before, left: keys, from: "k", to: "l" },
+        { revision: store.revision, left: keys - 100, from: "k", to: "l" },
+      ];
+      for (let page = 0; page < keys / limit; page++) {
+        store.applyPut(putRequest(`${name(page * 7)} new`), next(), term);
+        store.applyPut(putRequest(name(keys - 1 - page)), next(), term);
+        finish(store.applyDeleteRange(deleteRequest(name(300 + page), ""), next(), term));
+        flush();
+        for (const list of lists.filter(({ left }) => left > 0)) {
+          const { revision, from, to } = list;
+          const { kvs, count } = finish(store.range(rangeRequest(from, to, { revision, limit, sortOrder })));
+          assert.equal(count, list.left);
+          list.left -= kvs.length;
+          const last = toBinaryKey(kvs.at(-1)!.key);
+          if (sortOrder === SortOrder.ascend) list.from = `${last}\0`;
+          else list.to = last;
+        }
+      }
+      assert.ok(backend.counted <= 4 * keys, `${backend.counted} keys counted`);
+    });
+  }
 });
 
 describe("numbers of stretches", () => {

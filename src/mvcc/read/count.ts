@@ -19,14 +19,14 @@ const changesMax = 1024;
 
 /**
  * Nearly all counts are of the newest revision, or of one a few changes ago: for them the numbers of LiveCounts are
- * corrected by these changes. Others go over the keys.
+ * corrected by these changes. Others go through `countPast`.
  */
 export function* countLive(view: ReadView, span: KeySpan): Steps<number> {
   if (isEmpty(span)) return 0;
   const { layers } = view;
   for (let parts = 1; ; parts++) {
     const since = keysSince(view, span);
-    if (since === undefined) return yield* countRows(view, span);
+    if (since === undefined) return yield* countPast(view, span);
     const sum = layers.liveCounts.sum(span);
     if (typeof sum === "number") return sum - since;
     const isWhole = learnPart(layers, sum);
@@ -60,6 +60,17 @@ function learnPart(layers: Layers, part: KeySpan): boolean {
   const { live, end } = countPart(new ReadView(layers, layers.writeRevision), part, rowsPerLearning);
   layers.liveCounts.learn({ from: part.from, to: end }, live);
   return end === part.to;
+}
+
+/** Counts at a past revision. The first page of a list visits all keys of the span, each later page only the previous page's. */
+function* countPast(view: ReadView, span: KeySpan): Steps<number> {
+  const { pastCounts } = view.layers;
+  const known = pastCounts.enclosing(view.revision, span);
+  let live: number;
+  if (known === undefined) live = yield* countRows(view, span);
+  else live = known.live - (isEmpty(known.excess) ? 0 : yield* countRows(view, known.excess));
+  pastCounts.add(view.revision, span, live);
+  return live;
 }
 
 function* countRows(view: ReadView, { from, to }: KeySpan): Steps<number> {
