@@ -11,8 +11,8 @@ import { Departure } from "./departure.ts";
 type Applied = Map<string, bigint | undefined>;
 
 /** A member that is removed by entry 20. The others are m2, m3 and a learner. */
-function leaving(applied: Applied, isCareful = true) {
-  const members = ["m2", "m3", "m4"].map((name, at) => ({
+function leaving(applied: Applied, isCareful = true, moreVoters: readonly string[] = []) {
+  const members = ["m2", "m3", "m4", ...moreVoters].map((name, at) => ({
     id: BigInt(at + 2) as MemberId,
     name,
     isLearner: name === "m4",
@@ -78,12 +78,25 @@ describe("a member that leaves", () => {
     assert.ok(asInEtcd.isKnown());
   });
 
-  it("keeps running until most of the others have known for a second", async () => {
+  it("exits within a second if the removal leaves the quorum unchanged, even if no peer responds", async () => {
+    const { clock, departure } = leaving(new Map(), false);
+    let isOver = false;
+    void departure.over().then(() => {
+      isOver = true;
+    });
+    await clock.advance(100);
+    assert.equal(isOver, false);
+    await clock.advance(800);
+    assert.ok(isOver);
+  });
+
+  it("keeps running until a majority has known for a second if the removal lowers the quorum", async () => {
     const applied: Applied = new Map([
       ["m2", 21n],
       ["m3", 19n],
+      ["m5", 19n],
     ]);
-    const { clock, departure } = leaving(applied, false);
+    const { clock, departure } = leaving(applied, false, ["m5"]);
     let isOver = false;
     void departure.over().then(() => {
       isOver = true;

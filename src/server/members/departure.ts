@@ -18,6 +18,8 @@ const askAgainMs = 100;
 const knownMsMax = 2000;
 /** A client that removed this member through itself gets its answer in that time, and what others have applied is on their disks. */
 const partingMs = 1000;
+/** Time for a removed leader to transfer leadership, and for the response to MemberRemove to be sent. */
+const handOverMs = 500;
 /** If nobody answers, nobody will. */
 const staysMsMax = 60_000;
 
@@ -72,6 +74,8 @@ export class Departure {
    */
   async over(): Promise<void> {
     const { clock, commitIndex } = this.#options;
+    // Going from 2n + 1 voters to 2n leaves the quorum unchanged: a peer that misses the removal needs no additional vote.
+    if (this.#others().length % 2 === 0) return this.known().then(() => this.#pass(handOverMs));
     const index = BigInt(commitIndex());
     const endMs = clock.monotonicMs() + staysMsMax;
     let before = await this.#knowing(this.#others(), index);
