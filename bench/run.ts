@@ -29,7 +29,7 @@ const { values: options } = parseArgs({
 if (options.help) {
   console.log(`usage: npm run bench -- [options]
 ${commonHelp}
-  --etcd PATH     the etcd to compare with (default: 3.7.4, built from its Go module)
+  --etcd PATH     the etcd to compare with (default: 3.7.5, built from its Go module)
   --no-etcd       ours alone
   --only LIST     of ${allNames.join()}
                   (memory, latency, reads and start share one load of the keys)
@@ -72,7 +72,7 @@ for (const { names, run } of parts) {
   }
 }
 
-console.log(`\n${cpus().length} cores, ${cpus()[0]?.model ?? "unknown"}; medians; etcd 3.7.4\n`);
+console.log(`\n${cpus().length} cores, ${cpus()[0]?.model ?? "unknown"}; medians; etcd 3.7.5\n`);
 const goals = context.results.goals();
 console.log(options.goals ? goals.text : context.results.markdown());
 if (options.json !== undefined) {

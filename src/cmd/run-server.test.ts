@@ -47,7 +47,7 @@ describe("the program", () => {
       const { status, stdout, stderr } = run(args);
       assert.deepEqual([status, stderr], [0, ""]);
       const shown = stdout.split("\n");
-      assert.equal(shown[0], "etcd Version: 3.7.4");
+      assert.equal(shown[0], "etcd Version: 3.7.5");
       assert.match(shown[1] ?? "", /^Git SHA: \S/);
       assert.match(shown[2] ?? "", /^Go Version: none \((Bun|Node|Deno) \d+\.\d+\.\d+/);
       assert.match(shown[3] ?? "", /^Go OS\/Arch: [a-z]+\/[a-z0-9]+$/);

@@ -1,7 +1,7 @@
 /** Which etcd this is to everybody who asks, and which release of ours. */
 
 /** The etcd that clients see. */
-export const etcdVersion = "3.7.4";
+export const etcdVersion = "3.7.5";
 /** The version that a cluster of such members speaks. */
 export const clusterVersion = "3.7.0";
 /** The oldest cluster that a member of this version can be in. */
@@ -18,7 +18,7 @@ const clusterWithout = "3.5.0";
 
 /** What a member says of itself. */
 export interface MemberVersions {
-  /** As "3.7.4". */
+  /** As "3.7.5". */
   readonly server: string;
   /** As "3.7.0", or "not_decided". */
   readonly cluster: string;

@@ -29,7 +29,7 @@ describe("the line that says what a member runs with", () => {
   it("has etcd's name and fields", () => {
     assert.equal(started["msg"], "starting an etcd server");
     const shown = {
-      "etcd-version": "3.7.4",
+      "etcd-version": "3.7.5",
       "member-initialized": true,
       name: "a",
       "data-dir": "/data",
@@ -49,7 +49,7 @@ describe("the line that says what a member runs with", () => {
   });
 
   it("has no password", () => {
-    assert.equal(started["discovery-user"], "user:...");
+    assert.equal(started["discovery-user"], "...");
     assert.doesNotMatch(JSON.stringify(started), /secret/);
   });
 

@@ -186,7 +186,7 @@ describe("the members' port", () => {
     for (const [path, to, status, text] of cases) {
       const answer = await ask(path, { headers: { ...identity, "X-Raft-To": to } });
       assert.deepEqual([answer.status, answer.text], [status, text], path);
-      assert.equal(answer.headers.get("x-server-version"), "3.7.4");
+      assert.equal(answer.headers.get("x-server-version"), "3.7.5");
     }
   });
 

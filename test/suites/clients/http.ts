@@ -61,7 +61,7 @@ async function endpointChecks({ clientPort }: ServerProcess, report: Report): Pr
     );
   });
   await report.check("/version", async () => {
-    const wanted = { etcdserver: "3.7.4", etcdcluster: "3.7.0", storage: "3.7.0" };
+    const wanted = { etcdserver: "3.7.5", etcdcluster: "3.7.0", storage: "3.7.0" };
     assert.deepEqual(JSON.parse(await body("/version")), wanted);
   });
   await report.check("/metrics", async () => {
@@ -189,7 +189,7 @@ async function otherChecks({ clientPort }: ServerProcess, report: Report): Promi
   });
   await report.check("gateway: maintenance and cluster", async () => {
     const status = await post<Answer & { version: string; leader: string }>("maintenance/status");
-    assert.deepEqual([status.version, status.leader], ["3.7.4", status.header.member_id]);
+    assert.deepEqual([status.version, status.leader], ["3.7.5", status.header.member_id]);
     assert.ok((await post<{ hash: number }>("maintenance/hash")).hash > 0);
     const hash = await post<Answer & { hash: number; hash_revision: string }>("maintenance/hashkv");
     assert.equal(hash.hash_revision, hash.header.revision);

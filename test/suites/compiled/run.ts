@@ -39,7 +39,7 @@ await report.check("/version", async () => {
   let versions = await ask();
   // The leader decides on the cluster's version just after it is ready.
   while (versions.etcdcluster === "not_decided") versions = await ask();
-  assert.deepEqual(versions, { etcdserver: "3.7.4", etcdcluster: "3.7.0", storage: "3.7.0" });
+  assert.deepEqual(versions, { etcdserver: "3.7.5", etcdcluster: "3.7.0", storage: "3.7.0" });
 });
 await report.check("put and get through gRPC", async () => {
   const client = new GrpcClient(server.url);

@@ -28,7 +28,7 @@ const value = (await onDisk.client.kv.get("k"))?.value;
 await onDisk.close();
 await etcd.close();
 rmSync(dir, { recursive: true, force: true });
-console.log(value === "v" && members.length === 1 && version.etcdserver === "3.7.4" ? "ok" : "wrong", "ready in " + first.ms + " ms, then in " + second.ms + " ms");
+console.log(value === "v" && members.length === 1 && version.etcdserver === "3.7.5" ? "ok" : "wrong", "ready in " + first.ms + " ms, then in " + second.ms + " ms");
 `;
 
 /** For the type checker. */

@@ -72,7 +72,7 @@ async function endpointChecks({ ctl, report }: CtlContext): Promise<void> {
     const [second] = await ctl.json<JsonStatus[]>(["endpoint", "status"]);
     const status = second?.Status;
     assert.ok(first && status);
-    assert.equal(status.version, "3.7.4");
+    assert.equal(status.version, "3.7.5");
     assert.equal(status.storageVersion, "3.7.0");
     assert.equal(status.header.revision, revision);
     assert.equal(status.leader, status.header.member_id);
@@ -86,11 +86,11 @@ async function endpointChecks({ ctl, report }: CtlContext): Promise<void> {
   await report.check("endpoint status in other formats", async () => {
     const line = await ctl.ok(["endpoint", "status"]);
     const words = line.trim().split(", ");
-    assert.deepEqual([words[0], words[2], words[3]], [ctl.endpoint, "3.7.4", "3.7.0"]);
+    assert.deepEqual([words[0], words[2], words[3]], [ctl.endpoint, "3.7.5", "3.7.0"]);
     assert.match(words[1] as string, /^[0-9a-f]{1,16}$/);
     assert.deepEqual(words.slice(8, 10), ["true", "false"]); // leader, learner
     assert.match(await ctl.ok(["endpoint", "status", "-w", "table"]), /STORAGE VERSION/);
-    assert.ok((await ctl.lines(["endpoint", "status", "-w", "fields"])).includes('"Version" : "3.7.4"'));
+    assert.ok((await ctl.lines(["endpoint", "status", "-w", "fields"])).includes('"Version" : "3.7.5"'));
   });
   await report.check("endpoint hashkv", async () => {
     interface JsonHash {

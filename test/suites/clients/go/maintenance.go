@@ -12,7 +12,7 @@ var maintenanceChecks = []check{
 		revision := t.put(t.key("a"), "1")
 		s, err := t.Status(t, t.endpoint)
 		t.must(err)
-		t.equal("version", []string{s.Version, s.StorageVersion}, []string{"3.7.4", "3.7.0"})
+		t.equal("version", []string{s.Version, s.StorageVersion}, []string{"3.7.5", "3.7.0"})
 		t.equal("revision", s.Header.Revision, revision)
 		t.equal("leader", s.Leader, s.Header.MemberId)
 		t.equal("term", s.RaftTerm, s.Header.RaftTerm)

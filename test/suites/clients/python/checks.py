@@ -294,7 +294,7 @@ def lock_that_is_held(client, prefix):
 @check
 def status_and_members(client, prefix):
     status = client.status()
-    assert status.version == "3.7.4"
+    assert status.version == "3.7.5"
     assert status.db_size > 0
     assert status.leader.name == "suite"
     members = list(client.members)

@@ -347,7 +347,7 @@ public final class Checks {
     equal("members", members.size(), 1);
     equal("name", members.get(0).getName(), "suite");
     var status = wait(client.getMaintenanceClient().statusMember(members.get(0).getClientURIs().get(0).toString()));
-    equal("version", status.getVersion(), "3.7.4");
+    equal("version", status.getVersion(), "3.7.5");
     equal("alarms", wait(client.getMaintenanceClient().listAlarms()).getAlarms().size(), 0);
   }
 
