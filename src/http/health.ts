@@ -1,7 +1,7 @@
 /** /health, /livez and /readyz, as etcd answers them. */
 import type { Context, Hono } from "hono";
 import type { Logger } from "../lib/logger.ts";
-import type { Counter, Gauge, Metrics } from "../lib/metrics.ts";
+import type { Metrics } from "../lib/metrics.ts";
 import { refusal, wholeText } from "./whole-text.ts";
 
 /** What the checks ask of the server. */
@@ -78,9 +78,6 @@ async function healthReason(context: Context, source: HealthSource): Promise<str
 }
 
 function addChecks(app: Hono, type: string, checks: Record<string, Check>, metrics: Metrics): void {
-  const recorders = new Map(
-    Object.keys(checks).map((name) => [name, new CheckRecorder(metrics, type, name)]),
-  );
   const run = async (context: Context, names: string[]): Promise<Response> => {
     let lines = "";
     let failed = false;
@@ -91,7 +88,7 @@ function addChecks(app: Hono, type: string, checks: Record<string, Check>, metri
       );
       lines += error === undefined ? `[+]${name} ok\n` : `[-]${name} failed: ${error}\n`;
       failed ||= error !== undefined;
-      recorders.get(name)!.record(error === undefined);
+      recordCheck(metrics, type, name, error === undefined);
     }
     if (failed) return refusal(`${lines}\n`, 503);
     return refusal(context.req.query("verbose") === undefined ? "ok\n" : `${lines}ok\n`, 200);
@@ -110,26 +107,14 @@ function addChecks(app: Hono, type: string, checks: Record<string, Check>, metri
   }
 }
 
-class CheckRecorder {
-  readonly #gauge: Gauge;
-  readonly #success: Counter;
-  readonly #error: Counter;
-
-  constructor(metrics: Metrics, type: string, name: string) {
-    this.#gauge = metrics.gauge("etcd_server_healthcheck", "The result of each kind of healthcheck.", {
-      type,
-      name,
-    });
-    const total = "etcd_server_healthchecks_total";
-    const help = "The total number of each kind of healthcheck.";
-    this.#success = metrics.counter(total, help, { type, name, status: "success" });
-    this.#error = metrics.counter(total, help, { type, name, status: "error" });
-  }
-
-  record(ok: boolean): void {
-    this.#gauge.set(ok ? 1 : 0);
-    (ok ? this.#success : this.#error).inc();
-  }
+/** Creates a check's series when it first runs, as etcd does: a gauge of 0 always means that the check failed. */
+function recordCheck(metrics: Metrics, type: string, name: string, ok: boolean): void {
+  const labels = { type, name };
+  metrics.gauge("etcd_server_healthcheck", "The result of each kind of healthcheck.", labels).set(ok ? 1 : 0);
+  const help = "The total number of each kind of healthcheck.";
+  metrics
+    .counter("etcd_server_healthchecks_total", help, { ...labels, status: ok ? "success" : "error" })
+    .inc();
 }
 
 /** 405, in the words of Go's http.Error. */

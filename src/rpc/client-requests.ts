@@ -6,7 +6,7 @@ import type { GrpcCall, Metadata } from "../transport/grpc.ts";
 const versionsMax = 64;
 const versionCharsMax = 32;
 
-type Kind = "unary" | "stream";
+export type Kind = "unary" | "stream";
 
 export class ClientRequests {
   readonly #metrics: Metrics;
@@ -22,7 +22,9 @@ export class ClientRequests {
     this.#metrics = metrics;
   }
 
-  count({ metadata }: GrpcCall, kind: Kind): void {
+  /** Calls that a lock or an election makes for its client (`madeFor`) are not counted. */
+  count({ metadata, madeFor }: GrpcCall & { readonly madeFor?: string | undefined }, kind: Kind): void {
+    if (madeFor !== undefined) return;
     if (metadata !== this.#lastMetadata || kind !== this.#lastKind) {
       this.#last = this.#counterFor(metadata, kind);
       this.#lastMetadata = metadata;

@@ -2,9 +2,44 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Metrics } from "../lib/metrics.ts";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
-import type { GrpcCall, StreamRequestHandler } from "../transport/grpc.ts";
+import type { GrpcCall, SingleRequestHandler, StreamRequestHandler } from "../transport/grpc.ts";
 import { ClientRequests } from "./client-requests.ts";
 import { RouteGuard } from "./guard-routes.ts";
+import { healthCheckMethod } from "./health/check.ts";
+import { healthListMethod } from "./health/list.ts";
+import { healthWatchMethod } from "./health/watch.ts";
+
+it("rejects gRPC health checks on a learner", () => {
+  const clock = new FakeClock();
+  const learner = {
+    servesAll: false,
+    isLearner: true,
+    hasLeader: true,
+    auth: { isAwaited: false },
+    electionTimeoutMs: 1000,
+    after: clock.after.bind(clock),
+  };
+  const guard = new RouteGuard(learner, new ClientRequests(new Metrics()));
+  for (const { path, learnerServes } of [healthCheckMethod, healthListMethod, healthWatchMethod]) {
+    let outcome = "";
+    const handler: SingleRequestHandler = {
+      kind: "single",
+      onRequest: () => {
+        outcome = "served";
+      },
+    };
+    const call = {
+      metadata: new Map(),
+      peer: {},
+      fail: ({ message }: Error) => {
+        outcome = message;
+      },
+    };
+    const guarded = guard.guard(handler, learnerServes, "unary") as SingleRequestHandler;
+    guarded.onRequest(call as unknown as GrpcCall, new Uint8Array(0));
+    assert.equal(outcome, "etcdserver: rpc not supported for learner", path);
+  }
+});
 
 describe("streams of clients that require a leader", () => {
   function setUp() {
@@ -22,7 +57,7 @@ describe("streams of clients that require a leader", () => {
       kind: "stream",
       open: () => ({ onMessage() {}, onHalfClose() {} }),
     };
-    const guarded = guard.guard(handler, "all") as StreamRequestHandler;
+    const guarded = guard.guard(handler, "all", "stream") as StreamRequestHandler;
     const open = () => {
       const call = {
         metadata: { get: (name: string) => (name === "hasleader" ? "true" : undefined), entries: () => [] },

@@ -7,7 +7,7 @@ import { errors } from "../errors/table.ts";
 import type { Timer } from "../lib/clock.ts";
 import type { GrpcCall, GrpcHandler, SingleRequestHandler, StreamRequestHandler } from "../transport/grpc.ts";
 import { beginLater } from "./answer-room.ts";
-import type { ClientRequests } from "./client-requests.ts";
+import type { ClientRequests, Kind } from "./client-requests.ts";
 import type { LearnerServes } from "./method.ts";
 
 export interface GuardedServer {
@@ -42,13 +42,18 @@ export class RouteGuard {
     return this.#requiring.size;
   }
 
-  guard(handler: GrpcHandler, learnerServes: LearnerServes): GrpcHandler {
+  /** `kind` is "stream" if the method has a stream in either direction. */
+  guard(handler: GrpcHandler, learnerServes: LearnerServes, kind: Kind): GrpcHandler {
     return handler.kind === "single"
-      ? this.#guardSingle(handler, learnerServes)
+      ? this.#guardSingle(handler, learnerServes, kind)
       : this.#guardStream(handler, learnerServes);
   }
 
-  #guardSingle(handler: SingleRequestHandler, learnerServes: LearnerServes): SingleRequestHandler {
+  #guardSingle(
+    handler: SingleRequestHandler,
+    learnerServes: LearnerServes,
+    kind: Kind,
+  ): SingleRequestHandler {
     const server = this.#server;
     const begin = (call: GrpcCall, message: Uint8Array) => {
       if (server.servesAll) handler.onRequest(call, message);
@@ -61,7 +66,7 @@ export class RouteGuard {
     return {
       kind: "single",
       onRequest: (call, message) => {
-        this.#requests.count(call, "unary");
+        this.#requests.count(call, kind);
         if (call.peer.room?.isCrowded === true) beginLater(call, message, begin);
         else begin(call, message);
       },

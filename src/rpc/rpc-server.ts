@@ -39,7 +39,7 @@ export interface ClusterSource {
 
 export interface RpcServer extends ClusterSource {
   /** Where reads that do not go through the log tell how long they took. */
-  readonly readTimes: Pick<ReadTimes, "now" | "get" | "range" | "txn">;
+  readonly readTimes: Pick<ReadTimes, "now" | "get" | "range" | "rangeStream" | "txn">;
   readonly slowTraces: Pick<SlowTraces, "compaction">;
   readonly auth: Authentication;
   /** `--audit-log`. */

@@ -1,5 +1,7 @@
 /** All methods that a server serves. One that it does not know is answered with Unimplemented. */
+
 import type { ServiceTable } from "../codec/message-table.ts";
+import { methodsOf } from "../codec/message-table.ts";
 import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../gen/tables/etcdserverpb/rpc.ts";
 import { Explore } from "../gen/tables/etclitepb/explore.ts";
 import { Health } from "../gen/tables/grpc/health/v1/health.ts";
@@ -163,10 +165,15 @@ export function createRoutes(
   // The calls that these make come in by the same doors as everybody else's.
   const places = new Places(server, routes);
   const guard = new RouteGuard(server, new ClientRequests(metrics));
+  const unaryPaths = new Set(
+    services
+      .flatMap((service) => methodsOf(service))
+      .flatMap(({ path, kind }) => (kind === "unary" ? [path] : [])),
+  );
   for (const { path, access, learnerServes, handler: handlerFor } of methods) {
     const handler = handlerFor(server, { places, health });
     const guarded = handler.kind === "single" ? guardAccess(server, access, handler) : handler;
-    routes.set(path, guard.guard(guarded, learnerServes));
+    routes.set(path, guard.guard(guarded, learnerServes, unaryPaths.has(path) ? "unary" : "stream"));
   }
   return routes;
 }

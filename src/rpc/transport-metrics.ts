@@ -29,9 +29,13 @@ function countCalls(metrics: Metrics, transport: TransportServer): void {
     return labels === undefined ? [] : [{ labels, counters }];
   });
   type Counters = (typeof methods)[number]["counters"];
-  const family = (name: string, help: string, read: (counters: Counters) => number) =>
+  const family = (
+    name: string,
+    help: string,
+    read: (counters: Counters, type: string | undefined) => number,
+  ) =>
     metrics.collected("counter", name, help, () =>
-      methods.map(({ labels, counters }) => [labels, read(counters)] as const),
+      methods.map(({ labels, counters }) => [labels, read(counters, labels["grpc_type"])] as const),
     );
   family(
     "grpc_server_started_total",
@@ -41,12 +45,14 @@ function countCalls(metrics: Metrics, transport: TransportServer): void {
   family(
     "grpc_server_msg_received_total",
     "Total number of RPC stream messages received on the server.",
-    ({ messagesReceived }) => messagesReceived,
+    // etcd's interceptor also counts the read that finds the end of the stream.
+    ({ messagesReceived, handled }, type) => messagesReceived + (type === "bidi_stream" ? sum(handled) : 0),
   );
   family(
     "grpc_server_msg_sent_total",
     "Total number of gRPC stream messages sent by the server.",
-    ({ messagesSent }) => messagesSent,
+    // etcd's interceptor counts one message per unary call, also if the call fails.
+    ({ messagesSent, handled }, type) => (type === "unary" ? sum(handled) : messagesSent),
   );
   metrics.collected(
     "counter",
@@ -58,6 +64,8 @@ function countCalls(metrics: Metrics, transport: TransportServer): void {
       ),
   );
 }
+
+const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0);
 
 /** go-grpc-prometheus' labels of every method, by path. */
 export function methodLabels(): Map<string, Labels> {

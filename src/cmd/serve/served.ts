@@ -5,6 +5,7 @@ import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { HealthCheckResponse_ServingStatus as Status } from "../../gen/tables/grpc/health/v1/health.ts";
 import { createHttpHandler, createMetricsHandler } from "../../http/app.ts";
 import type { HealthSource } from "../../http/health.ts";
+import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics.ts";
 import { formatId } from "../../membership/member.ts";
@@ -113,12 +114,18 @@ function gaugesOf(server: EtcdServer) {
     authRevision: () => server.auth.state.revision,
     clusterVersion: () => server.cluster.version?.replace(/\.\d+$/, ""),
     memberIds: () => server.cluster.members().map(({ id }) => formatId(id)),
+    alarms: () =>
+      server
+        .alarms()
+        .map(({ memberID, alarm }) => ({ memberId: formatId(memberID as MemberId), type: alarmName(alarm) })),
   };
 }
 
+const alarmName = (alarm: AlarmType): string => (alarm === AlarmType.NOSPACE ? "NOSPACE" : "CORRUPT");
+
 function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
   return {
-    alarms: () => server.alarms().map(({ alarm }) => (alarm === AlarmType.NOSPACE ? "NOSPACE" : "CORRUPT")),
+    alarms: () => server.alarms().map(({ alarm }) => alarmName(alarm)),
     hasLeader: () => server.hasLeader,
     isLearner: () => server.cluster.isLearner,
     tryRead: async (serializable) => {

@@ -19,7 +19,8 @@ export const compaction: RequestKind<CompactionRequest, void> = {
     onCompaction(revision, previous);
     return { result: undefined };
   },
-  count() {},
+  // etcd reads the current revision for the response header with a range.
+  count: ({ ranges }) => ranges.inc(),
   describe: ({ revision, physical }) => fieldsText({ revision, physical }),
   trace: () => undefined,
   span: ({ revision, physical }) => ({

@@ -2,6 +2,7 @@ import { checkDeleteRange } from "../../auth/permission.ts";
 import { decodeDeleteRangeRequest } from "../../codec/delete-range.ts";
 import type { DeleteRangeRequest, DeleteRangeResponse } from "../../codec/kv.ts";
 import { fieldsText } from "../describe.ts";
+import type { OperationCounts } from "../operation-counts.ts";
 import { addsNothing, type RequestKind } from "../request-kind.ts";
 
 export const deleteRange: RequestKind<DeleteRangeRequest, DeleteRangeResponse> = {
@@ -15,7 +16,9 @@ export const deleteRange: RequestKind<DeleteRangeRequest, DeleteRangeResponse> =
     return undefined;
   },
   apply: ({ store }, request, { index, term }) => ({ steps: store.applyDeleteRange(request, index, term) }),
-  count: ({ deletes }) => deletes.inc(),
+  count(counts, request) {
+    if (countDeleteRange(counts, request) > 1) counts.txns.inc();
+  },
   describe: deleteRangeText,
   trace: () => undefined,
   span: ({ key, rangeEnd }) => ({
@@ -23,6 +26,17 @@ export const deleteRange: RequestKind<DeleteRangeRequest, DeleteRangeResponse> =
     attributes: { range_begin: key, range_end: rangeEnd },
   }),
 };
+
+/** Counts a delete, and returns the number of MVCC operations that etcd performs for it. */
+export function countDeleteRange(
+  { deletes, ranges }: OperationCounts,
+  { prevKv }: DeleteRangeRequest,
+): number {
+  deletes.inc();
+  if (!prevKv) return 1;
+  ranges.inc();
+  return 2;
+}
 
 export function deleteRangeText({ key, rangeEnd, prevKv }: DeleteRangeRequest): string {
   return fieldsText({ key, range_end: rangeEnd, prev_kv: prevKv });

@@ -24,7 +24,9 @@ export const put: RequestKind<PutRequest, PutResponse> = {
     const response = state.store.applyPut(request, index, term);
     return hasSpace ? { result: response } : { error: errors.noSpace(), result: response };
   },
-  count: countPut,
+  count(counts, request) {
+    if (countPut(counts, request) > 1) counts.txns.inc();
+  },
   describe: putText,
   trace: ({ key }, requestBytes) => ({ operation: "put", fields: { key, req_size: requestBytes } }),
   span: ({ key }) => ({ name: "put", attributes: { key } }),
@@ -37,9 +39,17 @@ export function putBytes({ key, value }: PutRequest): number {
   return versionBytes + key.length + value.length;
 }
 
-export function countPut({ puts, putBytes }: OperationCounts, { key, value }: PutRequest): void {
+/** Whether etcd reads the current version of the key for this put, which it counts as a range. */
+export const readsPrevious = ({ prevKv, ignoreValue, ignoreLease }: PutRequest): boolean =>
+  prevKv || ignoreValue || ignoreLease;
+
+/** Counts a put, and returns the number of MVCC operations that etcd performs for it. */
+export function countPut({ puts, putBytes, ranges }: OperationCounts, request: PutRequest): number {
   puts.inc();
-  putBytes.inc(key.length + value.length);
+  putBytes.inc(request.key.length + request.value.length);
+  if (!readsPrevious(request)) return 1;
+  ranges.inc();
+  return 2;
 }
 
 export function putText(request: PutRequest): string {

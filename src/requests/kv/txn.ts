@@ -6,8 +6,8 @@ import { keysOfLeases } from "../authorize.ts";
 import { fieldsText, word } from "../describe.ts";
 import type { OperationCounts } from "../operation-counts.ts";
 import type { RequestKind } from "../request-kind.ts";
-import { deleteRangeText } from "./delete-range.ts";
-import { countPut, putBytes, putText } from "./put.ts";
+import { countDeleteRange, deleteRangeText } from "./delete-range.ts";
+import { countPut, putBytes, putText, readsPrevious } from "./put.ts";
 import { rangeText } from "./range.ts";
 
 export const txn: RequestKind<TxnRequest, TxnResponse> = {
@@ -65,29 +65,39 @@ function sumOf(ops: readonly RequestOp[]): number {
   return sum;
 }
 
-/** Counts what a transaction did, and itself if that was more than one operation, as etcd does. */
+/**
+ * Counts a transaction's operations as etcd does. etcd evaluates compares in one MVCC transaction and, if the request can write,
+ * executes the operations in a second one. Each MVCC transaction with more than one operation increments `txns`.
+ */
 export function countTxn(counts: OperationCounts, request: TxnRequest, response: TxnResponse): void {
-  if (countOps(counts, request, response) > 1) counts.txns.inc();
+  const phases = { checks: 0, operations: 0 };
+  countPhases(counts, request, response, phases);
+  const { checks, operations } = phases;
+  counts.ranges.inc(checks);
+  if (everyOp(request, ({ kind }) => kind === "range")) counts.txns.inc(Number(checks + operations > 1));
+  else counts.txns.inc(Number(checks > 1) + Number(operations > 1));
 }
 
-function countOps(
+function countPhases(
   counts: OperationCounts,
-  { success, failure }: TxnRequest,
+  { compare, success, failure }: TxnRequest,
   { succeeded, responses }: TxnResponse,
-): number {
-  let count = 0;
+  phases: { checks: number; operations: number },
+): void {
+  // Evaluation stops at the first compare that fails. The response does not identify it, so the first one is assumed.
+  phases.checks += succeeded ? compare.length : 1;
   for (const [at, op] of (succeeded ? success : failure).entries()) {
     const response = responses[at];
-    if (op.kind === "txn") {
-      if (response?.kind === "txn") count += countOps(counts, op.txn, response.txn);
-      continue;
-    }
-    count++;
-    if (op.kind === "put") countPut(counts, op.put);
-    else if (op.kind === "deleteRange") counts.deletes.inc();
-    else counts.ranges.inc();
+    if (op.kind === "put") {
+      if (readsPrevious(op.put)) phases.checks++;
+      phases.operations += countPut(counts, op.put);
+    } else if (op.kind === "deleteRange") phases.operations += countDeleteRange(counts, op.deleteRange);
+    else if (op.kind === "range") {
+      counts.ranges.inc();
+      phases.operations++;
+    } else if (op.kind === "txn" && response?.kind === "txn")
+      countPhases(counts, op.txn, response.txn, phases);
   }
-  return count;
 }
 
 function keyOf(op: RequestOp | undefined): Uint8Array | string {

@@ -16,7 +16,11 @@ export const leaseRevoke: RequestKind<LeaseId, readonly string[]> = {
   addedBytes: addsNothing,
   authorize: (state, id, caller) => keysOfLeases(state, caller, [id]),
   apply: (state, id, entry) => ({ steps: revoke(state, id, entry) }),
-  count: ({ leasesRevoked }) => leasesRevoked.inc(),
+  count({ leasesRevoked, deletes, txns }, _id, keys) {
+    leasesRevoked.inc();
+    deletes.inc(keys.length);
+    if (keys.length > 1) txns.inc();
+  },
   describe: (id) => `id:${hexId(id)}`,
   trace: () => undefined,
   span: (id) => ({ name: "lease_revoke", attributes: { id: String(id) } }),

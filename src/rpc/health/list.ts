@@ -12,7 +12,7 @@ import type { HealthStatus } from "./health-status.ts";
 export const healthListMethod: RpcMethod = {
   path: "/grpc.health.v1.Health/List",
   access: "anyone",
-  learnerServes: "all",
+  learnerServes: "none",
   handler: (_server, { health }) => listHandler(health),
 };
 

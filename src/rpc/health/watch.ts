@@ -13,7 +13,7 @@ import type { HealthStatus } from "./health-status.ts";
 export const healthWatchMethod: RpcMethod = {
   path: "/grpc.health.v1.Health/Watch",
   access: "anyone",
-  learnerServes: "all",
+  learnerServes: "none",
   handler: (_server, { health }) => watchHandler(health),
 };
 

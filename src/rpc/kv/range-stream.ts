@@ -50,6 +50,7 @@ function rangeStreamHandler(server: RpcServer): SingleRequestHandler {
 }
 
 function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, release: () => void): void {
+  const readMs = server.readTimes.now();
   const gate = new AnswerGate(call, request.key.length + request.rangeEnd.length);
   const batches = server.store.encodedRange(request, batchRows, batchBytes, (bytes) => gate.add(bytes));
   /** Read, and not yet sent, since it may be the last. */
@@ -60,6 +61,7 @@ function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, re
       const batch = batches.next();
       if (batch.done) {
         release();
+        server.readTimes.rangeStream(readMs);
         // Reading may have begun later than the call: the header is of the revision that was read.
         const header = server.headerAt(batch.value.revision);
         call.write(encodeRangeStreamEnd(header, waiting, batch.value));

@@ -73,10 +73,8 @@ class RangeCall {
   /** Called back from elsewhere, where nobody could do anything with what it throws. */
   readonly #read = (): void => {
     try {
-      this.#readMs = this.#server.readTimes.now();
       if (this.#server.auth.enabled) this.#readIfAllowed();
-      else if (isPlainGet(this.#request)) this.#get();
-      else this.#readRows(undefined, this.#fail);
+      else this.#readStore(undefined, this.#fail);
     } catch (error) {
       this.#fail(statusOf(error));
     }
@@ -87,10 +85,15 @@ class RangeCall {
     const { key, rangeEnd } = this.#request;
     const read = (caller: Caller | undefined, failed: (error: EtcdError) => void) => {
       checkRangePermission(auth.state, caller, key, rangeEnd);
-      if (isPlainGet(this.#request)) this.#get();
-      else this.#readRows(caller, failed);
+      this.#readStore(caller, failed);
     };
     withCaller(this.#server, this.#call, read, this.#fail);
+  }
+
+  #readStore(caller: Caller | undefined, failed: (error: EtcdError) => void): void {
+    this.#readMs = this.#server.readTimes.now();
+    if (isPlainGet(this.#request)) this.#get();
+    else this.#readRows(caller, failed);
   }
 
   #get(): void {

@@ -45,7 +45,7 @@ function answerOfLateRead(
   const server = {
     store,
     auth,
-    readTimes: { now: () => 0, range: () => {} },
+    readTimes: { now: () => 0, range: () => {}, rangeStream: () => {} },
     linearizable: (ready: () => void) => ready(),
     header: () => headerAt(store.revision),
     headerAt,

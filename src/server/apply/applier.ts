@@ -142,6 +142,7 @@ export class Applier {
     const error = "error" in outcome ? outcome.error : undefined;
     const result = "result" in outcome ? outcome.result : undefined;
     onApplied(asked, error, result);
+    if (proposal) proposal.isApplied = true;
     if (error?.message === errors.noSpace.text && !this.#context.alarms.has(AlarmType.NOSPACE)) {
       this.#context.onNoSpace(() => proposal && proposals.finish(proposal, error, result));
       return;

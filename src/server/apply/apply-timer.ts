@@ -3,6 +3,7 @@
  * takes several turns is timed by itself. What takes longer than `--warning-apply-duration` is logged.
  */
 import type { EtcdError } from "../../errors/etcd-error.ts";
+import { errors } from "../../errors/table.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { textOf } from "../../requests/describe.ts";
@@ -58,7 +59,9 @@ export class ApplyTimer {
     const { metrics, warnAfterMs } = this.#options;
     const seconds = tookMs / count / 1000;
     for (const { asked, error } of this.#applied) {
-      metrics.applySeconds.of(asked.kind, error === undefined).observe(seconds);
+      // etcd does not count ErrCompacted as a failure: API servers race to compact the same revision.
+      const success = error === undefined || error.message === errors.compacted.text;
+      metrics.applySeconds.of(asked.kind, success).observe(seconds);
     }
     if (tookMs > warnAfterMs) for (const one of this.#applied) this.#warn(one, tookMs);
     this.#applied = [];

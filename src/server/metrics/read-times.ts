@@ -85,6 +85,12 @@ export class ReadTimes {
     this.#warn("read-only range ", rangeText(request), nowMs - startMs, response, ok ? undefined : outcome);
   }
 
+  /** A RangeStream call that started to read at `readMs` has sent its last chunk. */
+  rangeStream(readMs: number): void {
+    this.#ranges.inc();
+    this.#rangesOk.observe((this.now() - readMs) / 1000);
+  }
+
   /** A transaction that only reads, and came at `startMs`. */
   txn(request: TxnRequest, startMs: number, outcome: TxnResponse | EtcdError): void {
     const { metrics, warnAfterMs } = this.#options;

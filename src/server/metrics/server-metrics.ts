@@ -1,5 +1,5 @@
 /** etcd's metrics of server, store, disk and leases, and the few that are ours: each is a row of a table. */
-import { exponentialBounds, type Histogram, type Metrics } from "../../lib/metrics.ts";
+import { exponentialBounds, type Histogram, type Labels, type Metrics } from "../../lib/metrics.ts";
 import { etcdVersion } from "../../lib/versions.ts";
 import type { KeyValueStore } from "../../mvcc/types.ts";
 import { OpDurations } from "./op-durations.ts";
@@ -197,6 +197,8 @@ export interface GaugeSource {
   authRevision(): number;
   /** The ids of all members. */
   memberIds(): readonly string[];
+  /** The active alarms, with the member ID in hexadecimal and the type as "NOSPACE" or "CORRUPT". */
+  alarms(): readonly { readonly memberId: string; readonly type: string }[];
 }
 
 /** What is asked for when somebody scrapes. */
@@ -291,4 +293,17 @@ export function registerGauges(metrics: Metrics, source: GaugeSource): void {
   metrics.collected("gauge", "etcd_network_known_peers", "The current number of known peers.", () =>
     source.memberIds().map((id) => [{ Local: memberId, Remote: id }, 1]),
   );
+  registerAlarms(metrics, source);
+}
+
+/** Read from the alarm state, so that the gauge is also correct after a restart. A disarmed alarm keeps its series, with 0. */
+function registerAlarms(metrics: Metrics, source: GaugeSource): void {
+  const series = new Map<string, [Labels, number]>();
+  const help = "1 while the member `server_id` has an alarm of type `alarm_type`, 0 after it was disarmed.";
+  metrics.collected("gauge", "etcd_debugging_server_alarms", help, () => {
+    for (const sample of series.values()) sample[1] = 0;
+    for (const { memberId, type } of source.alarms())
+      series.set(`${memberId} ${type}`, [{ server_id: memberId, alarm_type: type }, 1]);
+    return series.values();
+  });
 }

@@ -20,6 +20,8 @@ export class Proposal {
   readonly startMs: number;
   /** The term in which it was handed to Raft, and so whose leader has it; none yet if it has to wait for a leader. */
   sentTerm = Number.POSITIVE_INFINITY;
+  /** Set once the entry has been applied, whatever its result. */
+  isApplied = false;
   readonly done: Done;
 
   constructor(asked: ProposedRequest | undefined, suffix: number, startMs: number, done: Done) {

@@ -41,11 +41,12 @@ export function makeProposals(
   isPermitted: (request: ProposedRequest) => boolean,
 ): Proposals {
   const { cluster, metrics, audit } = parts;
-  return new Proposals(cluster.localId, parts.random64(), ({ asked, startMs }, error, result) => {
+  return new Proposals(cluster.localId, parts.random64(), ({ asked, startMs, isApplied }, error, result) => {
     if (asked === undefined) return;
     audit?.ended(asked, error, result, revision(), isPermitted);
     const nowMs = turnClock.now();
-    metrics.requestSeconds.of(asked.kind, error === undefined).observe(Math.max(0, nowMs - startMs) / 1000);
+    // As in etcd, `success` means that the request passed through Raft, even if applying it returned an error.
+    metrics.requestSeconds.of(asked.kind, isApplied).observe(Math.max(0, nowMs - startMs) / 1000);
     if (nowMs - startMs > traceAfterMs && !error) slowTraces.proposal(asked, startMs, nowMs);
   });
 }

@@ -73,6 +73,8 @@ describe("/metrics", () => {
     });
     await postJson(server.clientPort, "/v3/lease/grant", { TTL: "10" });
     await httpGet(server.clientPort, "/readyz");
+    const alarm = { action: "ACTIVATE", memberID: "26", alarm: "NOSPACE" };
+    await postJson(server.clientPort, "/v3/maintenance/alarm", alarm);
     text = (await httpGet(server.clientPort, "/metrics")).body + peerMetrics();
   });
   after(async () => {
@@ -139,6 +141,9 @@ describe("/metrics", () => {
     );
     assert.equal(countOf('etcd_server_request_duration_seconds_count{success="true",type="Range"}'), 1);
     assert.equal(countOf('etcd_server_request_duration_seconds_count{success="true",type="ReadonlyTxn"}'), 1);
+    assert.equal(countOf('etcd_debugging_server_alarms{alarm_type="NOSPACE",server_id="1a"}'), 1);
+    assert.equal(countOf('etcd_server_healthcheck{name="linearizable_read",type="readyz"}'), 1);
+    assert.doesNotMatch(text, /^etcd_server_healthcheck\{.*livez/m, "a check that never ran has no series");
     assert.equal(countOf('etcd_cluster_version{cluster_version="3.7"}'), 1);
   });
 });

@@ -1,0 +1,37 @@
+/** Which series must change by the same amount in etclite and etcd: all, except those listed here and in docs/metrics.md. */
+import type { Call } from "./calls.ts";
+
+const neverCompared = [
+  // The runtime, and etclite's extensions.
+  /^(go|process|os|promhttp|etclite)_/,
+  // Durations. Their `_count` series are compared.
+  /_(seconds|milliseconds)_(bucket|sum)\b/,
+  // These depend on the storage engine or on timing.
+  /^etcd_(debugging_)?disk_(wal|backend_commit)_/,
+  /^etcd_mvcc_db_(total_size|open_read_transactions)/,
+  /^etcd_network_peer_sent_failures_total/,
+  // Steps of etcd's implementation that etclite does not have.
+  /^etcd_debugging_(server_watch_send_loop|mvcc_(db|index)_compaction_pause)_/,
+];
+
+/** Deliberate differences: a pattern for the name of the call, and one for the series. */
+const differences: readonly (readonly [call: RegExp, series: RegExp])[] = [
+  [/^KV\.Put \(ignore_value\)/, /^etcd_debugging_mvcc_total_put_size_in_bytes/],
+  [/^KV\.Put \(ignore_value, missing key\)/, /^etcd_mvcc_range_total/],
+  [/^(Lock\.Lock|Election\.Campaign)/, /^etcd_(debugging_lease_renewed|mvcc_range)_total/],
+  [
+    /^Election\.(Campaign|Leader|Observe)/,
+    /^etcd_mvcc_(range|txn)_total|^etcd_server_(range|request)_duration/,
+  ],
+  [/^Maintenance\.Snapshot/, /^etcd_network_client_grpc_sent_bytes_total/],
+  [/^Maintenance\.MoveLeader/, /^etcd_server_proposals_(applied|committed)_total|"LeaseCheckpoint"/],
+  [/^Auth\.AuthStatus/, /^etcd_server_apply_duration/],
+];
+
+export const nameOf = ({ method, variant }: Call): string =>
+  `${method.parent.name}.${method.name}${variant ? ` (${variant})` : ""}`;
+
+export function isCompared(series: string, call: Call): boolean {
+  if (neverCompared.some((pattern) => pattern.test(series))) return false;
+  return !differences.some(([name, pattern]) => name.test(nameOf(call)) && pattern.test(series));
+}
