@@ -13,8 +13,6 @@ const levelled: Readonly<Record<string, (bytes: Uint8Array) => unknown>> = {
   "/etcdserverpb.Lease/LeaseTimeToLive": (bytes) => {
     const answer = fromBinary(rpc.LeaseTimeToLiveResponseSchema, bytes);
     answer.keys.sort(byBytes);
-    const used = Number(answer.grantedTTL - answer.TTL);
-    if (used >= 0 && used < 600) answer.TTL = answer.grantedTTL;
     return answer;
   },
   "/etcdserverpb.Lease/LeaseLeases": (bytes) => {
@@ -56,6 +54,30 @@ const shown: Readonly<Record<string, DescMessage>> = {
   "/v3electionpb.Election/Campaign": election.CampaignResponseSchema,
   "/v3lockpb.Lock/Unlock": lock.UnlockResponseSchema,
 };
+
+/** Both servers get each call at the same time, so remaining TTLs differ only by rounding and by scheduling delays. */
+const ttlToleranceSeconds = 2n;
+
+/** Describes how the outcome of the server under test differs from etcd's. Returns undefined if they are equivalent. */
+export function difference(path: string, etcd: Outcome, actual: Outcome): string | undefined {
+  const aligned = path.endsWith("/LeaseTimeToLive") ? alignTtl(etcd, actual) : actual;
+  const [expected, got] = [comparable(path, etcd), comparable(path, aligned)];
+  return expected === got ? undefined : `etcd responds\n${expected}\nand the server under test\n${got}`;
+}
+
+/** Replaces the remaining TTL in `actual` with etcd's if both leases exist and the TTLs are within the tolerance. */
+function alignTtl(etcd: Outcome, actual: Outcome): Outcome {
+  const schema = rpc.LeaseTimeToLiveResponseSchema;
+  const [expected] = etcd.answers.map((bytes) => fromBinary(schema, bytes).TTL);
+  const answers = actual.answers.map((bytes) => {
+    const response = fromBinary(schema, bytes);
+    if (expected === undefined || expected < 0n || response.TTL < 0n || response.TTL > response.grantedTTL)
+      return bytes;
+    const gap = response.TTL > expected ? response.TTL - expected : expected - response.TTL;
+    return gap <= ttlToleranceSeconds ? toBinary(schema, { ...response, TTL: expected }) : bytes;
+  });
+  return { ...actual, answers };
+}
 
 /** The very bytes, with what they say beside them for the reader; or what they say, where bytes may differ. */
 export function comparable(path: string, outcome: Outcome): string {

@@ -5,6 +5,7 @@
  */
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 import { fromBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Random, seedFrom } from "../../support/random.ts";
@@ -12,7 +13,7 @@ import { keepScratchFolders } from "../../support/scratch.ts";
 import { beginSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
 import { RandomAuth } from "./auth.ts";
-import { comparable } from "./comparable.ts";
+import { comparable, difference } from "./comparable.ts";
 import { LargeValues } from "./large.ts";
 import { type Outcome, Pair, type Two } from "./pair.ts";
 import { type Call, call, electionLease, numbered, RandomRequests } from "./requests.ts";
@@ -72,26 +73,27 @@ function learn(requests: RandomRequests, sent: Call, answer: Outcome): void {
     standing.leases.delete(fromBinary(rpc.LeaseRevokeRequestSchema, message).ID);
 }
 
-/** For the revision of a compaction etcd may answer what it hashed while it compacted, from the one before on. */
-function hashOfCompaction(path: string, etcd: Outcome, ours: Outcome): boolean {
-  const [a, b] = [etcd.answers[0], ours.answers[0]];
-  if (!path.endsWith("/HashKV") || a === undefined || b === undefined) return false;
-  const from = (bytes: Uint8Array) => fromBinary(rpc.HashKVResponseSchema, bytes).compactRevision;
-  return from(a) !== from(b);
-}
+/**
+ * HashKV at the revision of a compaction changes when that compaction finishes in the background: from then on the response is the
+ * hash taken during the compaction. The call is repeated for this long until both servers have reached that state.
+ */
+const compactionMsMax = 5000;
 
 async function compare(pair: Pair, sent: Call, tokens?: Two<string>): Promise<Outcome> {
-  const [etcd, ours] = await pair.ask(sent.path, sent.messages, tokens);
-  return same(sent, etcd, ours);
+  const deadlineMs = performance.now() + (sent.path.endsWith("/HashKV") ? compactionMsMax : 0);
+  for (;;) {
+    const [etcd, actual] = await pair.ask(sent.path, sent.messages, tokens);
+    if (performance.now() >= deadlineMs || difference(sent.path, etcd, actual) === undefined)
+      return same(sent, etcd, actual);
+    await delay(20);
+  }
 }
 
-function same(sent: Call, etcd: Outcome, ours: Outcome): Outcome {
+function same(sent: Call, etcd: Outcome, actual: Outcome): Outcome {
   const outcome = `${sent.path} ${etcd.code} ${etcd.message}`;
   tally.set(outcome, (tally.get(outcome) ?? 0) + 1);
-  if (hashOfCompaction(sent.path, etcd, ours)) return etcd;
-  const [expected, got] = [comparable(sent.path, etcd), comparable(sent.path, ours)];
-  if (expected !== got)
-    throw new Error(`${sent.text}\netcd answers\n${expected}\nand the server under test\n${got}`);
+  const found = difference(sent.path, etcd, actual);
+  if (found !== undefined) throw new Error(`${sent.text}\n${found}`);
   return etcd;
 }
 
