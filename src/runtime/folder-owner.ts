@@ -35,10 +35,13 @@ export function giveTreeToOwner(folder: string, path: string, { recursive = true
   if (owner !== undefined) unlessForbidden(() => give(path, owner, recursive));
 }
 
-/** Creates `dir` and its missing parents. They belong to the owner of the closest directory that already exists. */
-export async function makeDirForOwner(dir: string): Promise<void> {
+/**
+ * Creates `dir` and its missing parents. They belong to the owner of the closest directory that already exists.
+ * @param child A subdirectory to create in the same step, before any fsync. It stays the caller's.
+ */
+export async function makeDirForOwner(dir: string, child = ""): Promise<void> {
   const existing = resolve(await existingFolder(dir));
-  await nodeDisk.makeDir(dir);
+  await nodeDisk.makeDir(join(dir, child));
   for (let created = resolve(dir); created !== existing; created = dirname(created)) {
     giveTreeToOwner(existing, created, { recursive: false });
   }

@@ -297,7 +297,7 @@ describe("etcdutl snapshot restore", () => {
     assert.equal(skipped.status, 0, skipped.err);
   });
 
-  it("leaves nothing behind when it fails on the way", async () => {
+  it("leaves only the marker of an incomplete directory when it fails", async () => {
     const bytes = snapshotOf(await sourceStore());
     // The last page of bucket key.
     const at = Buffer.from(bytes).indexOf("\x0a\x04gone");
@@ -308,7 +308,8 @@ describe("etcdutl snapshot restore", () => {
     const { status, err } = await utl(...words, "--skip-hash-check");
     assert.equal(status, 1);
     assert.match(lastLine(err)!, /^Error: bbolt: .*: page \d+: row \d+_0 of bucket key cannot be read/);
-    assert.deepEqual(readdirSync(dir), []);
+    assert.deepEqual(readdirSync(dir), ["member.restoring"]);
+    assert.deepEqual(readdirSync(join(dir, "member.restoring")), ["lock"]);
     assert.throws(() => readdirSync(walDir), /ENOENT/);
   });
 });

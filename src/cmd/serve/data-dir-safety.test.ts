@@ -123,6 +123,23 @@ describe("an interrupted command", () => {
   });
 });
 
+describe("a failed restore", () => {
+  it("leaves a directory that is rejected until a restore succeeds", { timeout }, async () => {
+    const dir = join(root, "failed");
+    const attempts = [
+      ["snapshot", "restore", join(root, "absent.db")],
+      ["restore", "--from", join(root, "absent")],
+    ];
+    for (const args of attempts) {
+      rmSync(dir, { recursive: true, force: true });
+      assert.equal((await utl(...args, ...dirArgs(dir))).status, 1);
+      await assert.rejects(open(join(dir, "data"), join(dir, "wal")), /is incomplete: the restore/);
+    }
+    await mustUtl(...(await restoreArgs()), ...dirArgs(dir));
+    await close(await open(join(dir, "data"), join(dir, "wal")));
+  });
+});
+
 describe("a WAL directory", () => {
   /** Creates `data` and `wal` in a new directory as a first start does. The database has applied nothing yet. */
   async function started(name: string): Promise<{ dir: string; dataDir: string; walDir: string }> {

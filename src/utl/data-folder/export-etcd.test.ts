@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -29,6 +29,8 @@ describe("a data folder for etcd", () => {
     const to = join(folder, "etcds");
     const exporting = exportToEtcd({ dataDir, walDir: undefined, to }, silentLogger);
     await assert.rejects(exporting, /does not say what is committed/);
-    assert.deepEqual(readdirSync(to), []);
+    // etcd fails on this file, and would start empty without it.
+    assert.match(readFileSync(join(to, "member", "snap", "db"), "utf8"), /data directory is incomplete/);
+    assert.deepEqual(readdirSync(join(to, "member.exporting")), ["lock"]);
   });
 });

@@ -43,7 +43,7 @@ const dirMode = 0o700;
 
 /** etcd ignores the staging directory and would start empty. It fails on this text, which the database replaces last. */
 const incompleteNotice = new TextEncoder().encode(
-  "`etclite utl export` was interrupted or is still running, so this data directory is incomplete. Repeat the export.\n",
+  "`etclite utl export` was interrupted, has failed or is still running, so this data directory is incomplete. Repeat the export.\n",
 );
 
 /** Durable when it resolves. Rejects if the source is in use or corrupt, or if `to` already holds a member's data. */
@@ -65,12 +65,13 @@ export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logge
       await publish(staging, to);
       logger.info("exported to etcd", { "data-dir": to, revision, "applied-index": appliedIndex });
     } catch (error) {
-      await rm(member, { recursive: true, force: true });
+      // The notice and the staging directory stay, or a server would start empty here.
+      await clearStagingDir(staging);
       throw error;
     } finally {
       lock.release();
-      await rm(staging, { recursive: true, force: true });
     }
+    await rm(staging, { recursive: true, force: true });
     await nodeDisk.syncDir(to);
   } finally {
     source.release();

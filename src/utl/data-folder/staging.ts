@@ -1,7 +1,7 @@
 /**
  * Restore, import and export build their output in a staging directory, `<data-dir>/member.<operation>`, and publish it when it
- * is complete. The staging directory is created before any slow step and removed last, so it also marks the data directory as
- * incomplete: the server and the offline tools reject it, and repeating the command starts over.
+ * is complete. The staging directory is created before any slow step and removed only on success, so it also marks the data
+ * directory as incomplete: the server and the offline tools reject it, and repeating the command starts over.
  */
 import { rm, rmdir } from "node:fs/promises";
 import { join, resolve } from "node:path";
@@ -26,13 +26,13 @@ export type Operation = keyof typeof stagingNames;
 export const stagingDirOf = (dataDir: string, operation: Operation): string =>
   join(dataDir, stagingNames[operation]);
 
-/** @throws Error if a restore, import or export into `dataDir` is running or was interrupted. */
+/** @throws Error if a restore, import or export into `dataDir` is running, has failed or was interrupted. */
 export async function rejectIncomplete(dataDir: string, except?: Operation): Promise<void> {
   for (const operation of Object.keys(stagingNames) as Operation[]) {
     const dir = stagingDirOf(dataDir, operation);
     if (operation === except || !(await exists(dir))) continue;
     throw new Error(
-      `data directory ${dataDir} is incomplete: the ${operation} that writes to it was interrupted or is still running. ` +
+      `data directory ${dataDir} is incomplete: the ${operation} that writes to it was interrupted, has failed or is still running. ` +
         `Repeat the ${operation}, or delete ${dir} to abandon it`,
     );
   }
@@ -44,8 +44,7 @@ export async function rejectIncomplete(dataDir: string, except?: Operation): Pro
  */
 export async function lockStagingDir(dataDir: string, operation: Operation): Promise<DirLock> {
   await rejectIncomplete(dataDir, operation);
-  await makeDirForOwner(dataDir);
-  await nodeDisk.makeDir(stagingDirOf(dataDir, operation));
+  await makeDirForOwner(dataDir, stagingNames[operation]);
   return lockDir(stagingDirOf(dataDir, operation));
 }
 
@@ -70,7 +69,7 @@ export interface StagedMember {
 
 /**
  * Runs `build` and publishes its output as `<data-dir>/member`. Both directories may contain unrelated files. If `build` rejects,
- * its output is removed. When root runs it, the output belongs to the owner of the data directory.
+ * its output is removed and the data directory stays marked as incomplete. When root runs it, the output belongs to the owner of the data directory.
  * @throws Error with etcdutl's text if either directory already holds a member's data.
  */
 export async function stageMember<T>(
@@ -118,9 +117,11 @@ export async function stageMember<T>(
   } catch (error) {
     if (isStarted && (await exists(staging))) await discard(paths);
     release();
-    // A failed retry leaves the data directory marked as incomplete.
-    if (!isRetry) await rm(staging, { recursive: true, force: true });
-    if (isStarted && isWalDirNew && !(await exists(member))) await removeEmptyWalDir(paths.log);
+    const hasMember = await exists(member);
+    // The marker stays, or a server would start empty here. It must not block a server that came first.
+    if (hasMember && !isRetry) await rm(staging, { recursive: true, force: true });
+    else if (await exists(staging)) giveTreeToOwner(dataDir, staging);
+    if (isStarted && isWalDirNew && !hasMember) await removeEmptyWalDir(paths.log);
     throw error;
   } finally {
     release();
