@@ -3,6 +3,7 @@ import { it } from "node:test";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../../lib/ids.ts";
 import { FakeClock } from "../../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
+import { foundingMembers } from "../founding-members.ts";
 import type { Identity } from "../identity.ts";
 import { clusterOf, memoryRecord } from "./bootstrap-record.ts";
 import { type AutoFlags, AutoUnsupportedError, type Joined, statusHeader } from "./protocol.ts";
@@ -81,6 +82,25 @@ it("a member that has lost its data does not reuse its ID among members without 
     String(logger.lines[0]?.fields.why),
     /^member a has lost its data.* etclite ctl member remove a, then/,
   );
+});
+
+it("a cluster without auto is joined only if its names and token match", async () => {
+  const flags = flagsOf("a", "b");
+  const join = ([a, b]: string[], token: string) => {
+    const remotes = foundingMembers(flags.urlsByName, token).map((member) => ({
+      ...member,
+      name: member.name === "a" ? a! : b!,
+    }));
+    const localId = remotes.find(({ name }) => name === b)!.id;
+    return resolve(flags, () => Promise.reject(new AutoUnsupportedError()), {
+      joinExisting: async () => ({ localId, clusterId: 1n as ClusterId, founders: [], remotes }),
+    });
+  };
+  assert.ok(await join(["a", "b"], "token"));
+  assert.ok(await join(["a", ""], "other"), "added with `member add`");
+  assert.equal(await join(["a", "b"], "other"), undefined);
+  assert.equal(await join(["x", "b"], "token"), undefined);
+  assert.equal(await join(["a", "x"], "token"), undefined);
 });
 
 it("an unrelated server that responds with 404 does not keep a member from joining", async () => {

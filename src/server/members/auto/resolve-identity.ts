@@ -2,7 +2,8 @@
 import type { Clock } from "../../../lib/clock.ts";
 import { noMember } from "../../../lib/ids.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
-import { formatId } from "../../../membership/member.ts";
+import { computeMemberId, formatId } from "../../../membership/member.ts";
+import { sha1 } from "../founding-members.ts";
 import type { Identity } from "../identity.ts";
 import { type BootstrapRecord, clusterOf, type RecordStore } from "./bootstrap-record.ts";
 import {
@@ -152,7 +153,7 @@ async function hasParticipated({ flags, client }: ResolveOptions, identity: Iden
   });
 }
 
-/** For peers without `auto`. Undefined if there are none, or if their cluster does not list this member. */
+/** For peers without `auto`. Undefined if there are none, or if their cluster is unrelated or does not list this member. */
 async function tryJoinExisting(
   options: ResolveOptions,
   peers: readonly PolledPeer[],
@@ -163,7 +164,7 @@ async function tryJoinExisting(
     options.logger.debug("cannot join as an existing member", { error: error.message });
     return undefined;
   });
-  if (identity === undefined) return undefined;
+  if (identity === undefined || !isExpectedCluster(options.flags, identity)) return undefined;
   const local = identity.remotes.find(({ id }) => id === identity.localId);
   if (local === undefined || local.clientUrls.length === 0) return { identity };
   // This ID has run before, and its votes are lost.
@@ -172,6 +173,20 @@ async function tryJoinExisting(
     `member ${id} has lost its data, and the cluster has members that run without --initial-cluster-state auto: ` +
     `replace it by hand: etclite ctl member remove ${id}, then etclite ctl member add ${options.flags.name} --peer-urls=...`;
   return { wait: { why } };
+}
+
+/**
+ * Servers without `auto` do not report their token, so their member list is checked: every name must be in `--initial-cluster`, and the
+ * ID of an initial member that has never started must derive from the token. `member add` creates neither a name nor such an ID.
+ */
+function isExpectedCluster(flags: AutoFlags, { localId, remotes }: Identity): boolean {
+  return remotes.every(({ id, name, peerUrls, clientUrls }) => {
+    if (name === "") return true;
+    if (id !== localId) return flags.urlsByName.has(name);
+    return (
+      name === flags.name && (clientUrls.length > 0 || id === computeMemberId(sha1, peerUrls, flags.token))
+    );
+  });
 }
 
 /** Undefined if no peer is a running member. */
@@ -239,7 +254,8 @@ function whyNoBootstrap(
   }
   if (peers.some(({ lacksAuto }) => lacksAuto)) {
     const why =
-      "a server in --initial-cluster runs without --initial-cluster-state auto. If its cluster is the right one, add this member " +
+      "a server in --initial-cluster runs without --initial-cluster-state auto. If its cluster is the right one, " +
+      "check that the member names and --initial-cluster-token match, or add this member " +
       `by hand: etclite ctl member add ${flags.name} --peer-urls=...`;
     return { why, ...missingFields(peers) };
   }
