@@ -139,7 +139,7 @@ async function bootstrapWith(
   // counts for nothing then, unless it is the mark of a leader's snapshot, which is whole by itself.
   const isFirst = contents.hardState === undefined && backend.position.appliedIndex === 0;
   const identity = fresh ?? (isFirst ? await secondIdentity(options, localId, cluster.id) : undefined);
-  markAuditTimeline(options, identity, { cluster, contents });
+  if (options.audit) await markAuditTimeline(options.audit, stores, identity, { cluster, contents });
   const start = identity
     ? await firstStart(wal, identity.founders)
     : await restart(options, { wal, contents, backend, lessor, confState, localId });
@@ -187,19 +187,20 @@ async function bootstrapWith(
   });
 }
 
-/** Revisions may repeat from here on if this is the first start on the data directory. */
-function markAuditTimeline(
-  { audit, stores }: BootstrapOptions,
+/** Revisions may repeat from here on if this is the first start on the data directory, or on an earlier copy of it. */
+async function markAuditTimeline(
+  audit: AuditLog,
+  stores: StoreSlots,
   identity: Identity | undefined,
   { cluster, contents }: { cluster: Cluster; contents: OpenedLog["contents"] },
-): void {
+): Promise<void> {
+  const { appliedIndex, revision } = stores.current.position;
+  const unapplied = Math.max(0, contents.lastIndex - appliedIndex);
   // A restore leaves no entries to apply and members that have not published their client URLs. No running cluster has both.
-  const isRestored =
-    contents.lastIndex <= stores.current.position.appliedIndex &&
-    cluster.members().every(({ clientUrls }) => clientUrls.length === 0);
-  if (identity?.founders.length === 0) audit?.timelineStarts(unknownStart);
-  else if (identity || isRestored)
-    audit?.timelineStarts(lastWrittenRevision(stores.current), stores.current.position.revision);
+  const isRestored = unapplied === 0 && cluster.members().every(({ clientUrls }) => clientUrls.length === 0);
+  if (identity?.founders.length === 0) audit.timelineStarts(unknownStart);
+  else if (identity || isRestored) audit.timelineStarts(lastWrittenRevision(stores.current), revision);
+  else await audit.timelineResumes(revision + unapplied);
 }
 
 /** A member that has nothing yet. */

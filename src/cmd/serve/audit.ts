@@ -59,7 +59,7 @@ export function openAudit(config: Config, metrics: Metrics): OpenAudit | undefin
     write: (line) => changes.write(line, false),
     writeDenial: (line) => denials.write(line, false),
     wallMs: () => systemClock.wallMs(),
-    linesAt: (revisions) => auditLinesAt(path, revisions),
+    linesAt: async (revisions) => (isFile ? auditLinesAt(path, revisions) : []),
     startFile: (revision) => (isFile ? startFile(path, changes, revision) : revision > 1),
   });
   metrics.observed(

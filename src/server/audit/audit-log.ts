@@ -36,6 +36,7 @@ import type { ProposedRequest, RequestKind, RequestOrigin } from "../../requests
 import { keyJson, textJson } from "./json-text.ts";
 import { KeyChanges } from "./key-changes.ts";
 import { requestJson } from "./request-facts.ts";
+import { parseRecord, unknownStart } from "./timelines.ts";
 
 export interface AuditLogOptions {
   /** Takes a line with its line feed, and holds nobody up. */
@@ -106,6 +107,15 @@ export class AuditLog {
   timelineStarts(revision: number, bumpedTo = revision): void {
     const bump = bumpedTo > revision ? `"bumped_to":${bumpedTo},` : "";
     if (this.#options.startFile?.(revision)) this.#write(`${bump}"timeline_start":${revision}`);
+  }
+
+  /**
+   * Starts a timeline if the log is ahead of the data directory, which was then replaced by an earlier copy. Never rejects.
+   * @param revisionMax An upper bound of the revision that the data directory's own entries reach.
+   */
+  async timelineResumes(revisionMax: number): Promise<void> {
+    const last = parseRecord((await this.linesAt([]).catch(() => [])).at(-1) ?? "{}");
+    if ((last?.revision ?? 0) > revisionMax) this.timelineStarts(unknownStart);
   }
 
   /**

@@ -7,7 +7,7 @@
 import type { Backend } from "../../backend/backend.ts";
 import type { Revision } from "../../lib/ids.ts";
 
-/** The `timeline_start` of a member that joins a running cluster and cannot know whether that cluster was restored. */
+/** The `timeline_start` of a member that cannot know where revisions repeat: it joins a cluster, or its disk was rolled back. */
 export const unknownStart = 0;
 
 /**

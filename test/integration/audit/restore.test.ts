@@ -1,12 +1,20 @@
 /** Revisions repeat after a restore; `history` must name the author of the version that exists now. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { it } from "node:test";
 import { ctl } from "../../../src/ctl/testing/run-ctl.ts";
+import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { runUtl } from "../../../src/utl/main.ts";
 import { startFromSource } from "../../support/source-server.ts";
+
+/** The method tells the authors apart. */
+async function write(url: string, method: "put" | "txn", key = "k"): Promise<void> {
+  const put = { key: btoa(key), value: btoa("v") };
+  const body = JSON.stringify(method === "put" ? put : { success: [{ request_put: put }] });
+  await (await fetch(`${url}/v3/kv/${method}`, { method: "POST", body })).text();
+}
 
 it("history names the authors of the current timeline after a restore", { timeout: 120_000 }, async () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-audit-restore-"));
@@ -15,18 +23,10 @@ it("history names the authors of the current timeline after a restore", { timeou
   const options = { folder: dir, flags: [`--audit-log=${log}`] };
   let server = await startFromSource(options);
   const run = (...args: string[]) => ctl([...args, "--endpoints", server.url]);
-  /** The method tells the authors apart. */
-  const write = (method: "put" | "txn") => {
-    const put = { key: btoa("k"), value: btoa("v") };
-    const body = JSON.stringify(method === "put" ? put : { success: [{ request_put: put }] });
-    return fetch(`${server.url}/v3/kv/${method}`, { method: "POST", body }).then((response) =>
-      response.text(),
-    );
-  };
   try {
-    await write("put");
+    await write(server.url, "put");
     await run("snapshot", "save", snapshot);
-    for (let i = 0; i < 3; i++) await write("put");
+    for (let i = 0; i < 3; i++) await write(server.url, "put");
     await server.stop();
     rmSync(server.dataFolder, { recursive: true });
     const { peerPort } = server;
@@ -39,7 +39,7 @@ it("history names the authors of the current timeline after a restore", { timeou
     const restore = ["snapshot", "restore", snapshot, `--data-dir=${server.dataFolder}`, ...member];
     assert.equal(await runUtl(restore, { out() {}, err() {} }), 0);
     server = await startFromSource({ ...options, peerPort });
-    await write("txn");
+    await write(server.url, "txn");
     for (const source of [[], ["--audit-log", log]]) {
       const calls = async () =>
         (await run("history", "k", "-w", "json", ...source)).out.match(/KV\/\w+/g) ?? [];
@@ -48,6 +48,33 @@ it("history names the authors of the current timeline after a restore", { timeou
       while (found.length < 2) found = await calls();
       assert.deepEqual(found, ["KV/Put", "KV/Txn"]);
     }
+  } finally {
+    await server.kill();
+    rmSync(dir, { recursive: true, force: true });
+  }
+});
+
+it("history names the current author after a disk rollback", { timeout: 120_000 }, async () => {
+  const dir = mkdtempSync(join(tmpdir(), "etclite-audit-rollback-"));
+  const log = join(dir, "audit.log");
+  const options = { folder: dir, flags: [`--audit-log=${log}`] };
+  let server = await startFromSource(options);
+  const { peerPort, dataFolder } = server;
+  try {
+    await server.stop();
+    cpSync(dataFolder, join(dir, "copy"), { recursive: true });
+    server = await startFromSource({ ...options, peerPort });
+    await write(server.url, "put");
+    // Makes the log long enough for a binary search.
+    await Promise.all(Array.from({ length: 100 }, () => write(server.url, "put", "x".repeat(1_000))));
+    await server.stop();
+    rmSync(dataFolder, { recursive: true });
+    renameSync(join(dir, "copy"), dataFolder);
+    server = await startFromSource({ ...options, peerPort });
+    await write(server.url, "txn");
+    await waitFor("the record", () => readFileSync(log, "utf8").includes("KV/Txn"));
+    const { out } = await ctl(["history", "k", "-w", "json", "--endpoints", server.url]);
+    assert.deepEqual(out.match(/KV\/\w+/g), ["KV/Txn"]);
   } finally {
     await server.kill();
     rmSync(dir, { recursive: true, force: true });
