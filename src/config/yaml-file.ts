@@ -52,8 +52,9 @@ export function readYamlSettings(text: string, name: string): FromFile {
     if (root) reader.root(root);
   } catch (cause) {
     if (!(cause instanceof YamlError)) throw cause;
-    // The parser's messages can quote the source.
-    const line = text.split("\n")[cause.at.line - 1] ?? "";
+    // The parser's messages can quote the source, and a value can start on a line after its key.
+    const lines = text.split("\n").slice(0, cause.at.line);
+    const line = lines.findLast((candidate) => /^[^#]*[\w-]:/.test(candidate)) ?? "";
     const secret = secretKeys.find((key) => line.includes(`${key.split(".").at(-1)}:`));
     reader.fault(
       cause.at,

@@ -24,6 +24,7 @@ const flags: readonly Flag[] = [
       "auth-jwt-token",
       "JWT token used for authentication (if this option is used, --user and --password should not be set)",
     ),
+    isSecret: true,
   },
   text("cacert", "verify certificates of TLS-enabled secure servers using this CA bundle"),
   text("cert", "identify secure client using this TLS certificate file"),

@@ -51,6 +51,11 @@ describe("the line that says what a member runs with", () => {
   it("has no password", () => {
     assert.equal(started["discovery-user"], "...");
     assert.doesNotMatch(JSON.stringify(started), /secret/);
+    const discovering = { ...config, discoveryEndpoints: ["http://user:secret@host:2379"] };
+    const line = lineOf((logger) =>
+      announceStart(discovering, { initialized: false, memberDir: "" }, logger),
+    );
+    assert.equal(line["discovery-endpoints"], "http://...@host:2379");
   });
 
   it("is followed, once the ports are open, by one that says which they are", () => {

@@ -96,7 +96,7 @@ const limitFields = (config: Config) => ({
 /** Without the password. */
 const discoveryFields = (config: Config) => ({
   "discovery-token": config.discoveryToken,
-  "discovery-endpoints": config.discoveryEndpoints.join(","),
+  "discovery-endpoints": redactValue("discovery-endpoints", config.discoveryEndpoints.join(",")),
   "discovery-dial-timeout": formatGoDuration(config.discoveryDialTimeoutMs),
   "discovery-request-timeout": formatGoDuration(config.discoveryRequestTimeoutMs),
   "discovery-keepalive-time": formatGoDuration(config.discoveryKeepaliveTimeMs),

@@ -1,6 +1,7 @@
 /** The keys that sign and verify tokens, read as etcd reads them: PEM files, or any bytes for the methods with a shared secret. */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
 import { type CryptoKey, importPKCS8, importSPKI } from "jose";
+import { systemWords } from "../../lib/system-words.ts";
 import type { KeyFiles } from "./key-files.ts";
 import { TokenOptionsError, tokenFaults } from "./token-options.ts";
 
@@ -47,11 +48,21 @@ export interface JwtKeySettings {
 
 export const isSignMethod = (method: string): boolean => Object.hasOwn(families, method);
 
+/** The error names the setting and not its value, which may be the key itself instead of a path. */
+async function readKey(files: KeyFiles, setting: string, path: string | undefined): Promise<Uint8Array> {
+  if (path === undefined) return noBytes;
+  return files.read(path).catch((error: Error) => {
+    throw new Error(
+      `cannot read the file that ${setting} names: ${systemWords(error).replaceAll(path, "...")}`,
+    );
+  });
+}
+
 /** Rejects with a `TokenOptionsError`, or the error of a file that cannot be read. */
 export async function loadJwtKeys(settings: JwtKeySettings, files: KeyFiles): Promise<JwtKeys> {
   const { method, publicPath, privatePath } = settings;
-  const publicBytes = publicPath === undefined ? noBytes : await files.read(publicPath);
-  const privateBytes = privatePath === undefined ? noBytes : await files.read(privatePath);
+  const publicBytes = await readKey(files, "pub-key", publicPath);
+  const privateBytes = await readKey(files, "priv-key", privatePath);
   const family = families[method]!;
   if (family === "HMAC") {
     if (privateBytes.length === 0) throw new TokenOptionsError(tokenFaults.missingKey);

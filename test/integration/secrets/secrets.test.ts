@@ -1,6 +1,7 @@
 /** Plants a marker in every secret and searches everything that the server outputs for it. */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -9,6 +10,8 @@ import { loadConfig } from "../../../src/config/load.ts";
 import { variableOf } from "../../../src/config/option.ts";
 import { redactArgs } from "../../../src/config/redact.ts";
 import { ctl } from "../../../src/ctl/testing/run-ctl.ts";
+import { watchFiles } from "../../../src/runtime/watch-files.ts";
+import { loadJwtKeys } from "../../../src/server/auth/jwt-keys.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { cleanEnvironment } from "../../support/server-process.ts";
 import { startFromSource } from "../../support/source-server.ts";
@@ -82,7 +85,7 @@ describe("secret options", () => {
         {
           env: { [variable]: value, [variable.slice(0, -1)]: value, ETCD_INITIAL_CLUSTER_STATE: "existing" },
         },
-        ...[digits, `*${value}`, `|${value}`, `"${value}`, `[${value}]`].map((text) => ({
+        ...[digits, `*${value}`, `|${value}`, `"${value}`, `[${value}]`, `\n      *${value}`].map((text) => ({
           file: nested(text),
         })),
         { file: value },
@@ -95,6 +98,28 @@ describe("secret options", () => {
       }
     });
   }
+});
+
+it("ctl --debug prints no credential", async () => {
+  const flags = ["user", "password", "auth-jwt-token"].map((flag) => `--${flag}=${secret(flag)}`);
+  const { out, err } = await ctl([
+    "--debug",
+    ...flags,
+    "--endpoints=127.0.0.1:1",
+    "--dial-timeout=1ms",
+    "--command-timeout=1ms",
+    "get",
+    "key",
+  ]);
+  assert.match(err, /ETCDCTL_AUTH_JWT_TOKEN=/);
+  assertClean(new Map([["ctl", out + err]]), [marker]);
+});
+
+it("a signing key given in place of its path is not in the error", async () => {
+  const settings = { method: "HS256", publicPath: undefined, privatePath: secret("signing-key") };
+  await assert.rejects(loadJwtKeys(settings, { read: readFile, watch: watchFiles }), {
+    message: "cannot read the file that priv-key names: no such file or directory",
+  });
 });
 
 /** Every regular file below `root`, by path. */
