@@ -28,7 +28,7 @@ import {
 } from "./testing/plain.ts";
 import { forSeeds, randomBytes, randomMessage } from "./testing/random-message.ts";
 import { encodeTxnResponse, encodeTxnResponseParts } from "./txn-response.ts";
-import { encodeWatchEvent, encodeWatchResponse, watchResponseSize } from "./watch.ts";
+import { encodeWatchEvent, encodeWatchResponse } from "./watch.ts";
 
 const rounds = 300;
 const options = { wide: false, depth: 6 };
@@ -237,7 +237,6 @@ describe("watch answers", () => {
       };
       const bytes = encodeWatchResponse(fields, response);
       assert.deepEqual(bytes, toBinary(pb.WatchResponseSchema, message));
-      assert.equal(watchResponseSize(fields, response), bytes.length);
     }));
 
   function randomEvent(random: Prng): Event {

@@ -157,13 +157,6 @@ export const emptyWatchResponse: WatchResponse = {
   events: [],
 };
 
-/** Size of the encoded answer in bytes: what decides whether it has to be sent in fragments. */
-export function watchResponseSize(header: HeaderFields, response: WatchResponse): number {
-  let size = watchHeadSize(header, response, encodeUtf8(response.cancelReason));
-  for (const event of response.events) size += event.length;
-  return size;
-}
-
 function watchHeadSize(header: HeaderFields, response: WatchResponse, cancelReason: Uint8Array): number {
   return (
     headerSize(header) +
@@ -176,13 +169,11 @@ function watchHeadSize(header: HeaderFields, response: WatchResponse, cancelReas
   );
 }
 
-/**
- * The part of an answer that comes before its events, for one that has nothing else. `header` is from `encodeHeader`: it is
- * the same for all watches that are told at one revision.
- */
-export function encodeWatchHead(header: Uint8Array, watchId: bigint): Uint8Array {
-  const buffer = new Uint8Array(header.length + bigFieldSize(watchId));
-  return sealed(buffer, writeBigField(buffer, writeBytes(buffer, 0, header), 0x10, watchId));
+/** The fields that precede the events in a response with events. Events are the last field, so watchers can share them. */
+export function encodeWatchHead(header: HeaderFields, watchId: bigint, fragment: boolean): Uint8Array {
+  const buffer = new Uint8Array(headerSize(header) + bigFieldSize(watchId) + boolFieldSize(fragment));
+  const at = writeBigField(buffer, writeHeader(buffer, 0, header), 0x10, watchId);
+  return sealed(buffer, writeBoolField(buffer, at, 0x38, fragment));
 }
 
 export function encodeWatchResponse(header: HeaderFields, response: WatchResponse): Uint8Array {

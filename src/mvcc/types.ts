@@ -146,8 +146,8 @@ export interface KeyValueStore {
   /** Applies one request as one revision. `index` and `term` are those of its log entry. */
   applyPut(request: PutRequest, index: RaftIndex, term: Term): PutResponse;
   applyDeleteRange(request: DeleteRangeRequest, index: RaftIndex, term: Term): Steps<DeleteRangeResponse>;
-  /** With `skipRanges` (InternalRaftRequest's skip_range_execution) ranges in it are answered empty: only the member
-   * that has to answer the client needs them. */
+  /** With `skipRanges` (InternalRaftRequest's skip_range_execution) ranges, and the previous values of deletes, are
+   * returned empty: only the member that responds to the client needs them. */
   applyTxn(request: TxnRequest, index: RaftIndex, term: Term, skipRanges?: boolean): Steps<TxnResponse>;
   /** Runs a transaction that only reads, which takes no entry and no revision. May be driven while
    * writes are applied between its steps: it sees one revision throughout. `meter` is told of the bytes of its rows. */

@@ -216,7 +216,7 @@ class TracedCall implements GrpcCall {
   write(message: Uint8Array): boolean {
     return this.#call.write(message);
   }
-  writeNews(head: Uint8Array, news: Uint8Array): boolean {
+  writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean {
     return this.#call.writeNews(head, news);
   }
   onDrain(callback: () => void): void {

@@ -129,7 +129,7 @@ export class ServerCore {
     this.#watches = new WatchDriver({
       hub: this.watchHub,
       clock,
-      runSteps: (steps, done, failed) => this.runSteps(steps, done, failed, never),
+      onBacklog: () => this.slices.throttle(),
       onFatal: (error) => this.#failed(error),
     });
     this.clusterParts = this.#makeClusterParts();
@@ -192,7 +192,10 @@ export class ServerCore {
       wal,
       clock,
       tickMs: settings.tickMs,
-      admit: (entries) => this.storage.current.writer.admit(entries),
+      admit: (entries) => {
+        const count = this.#watches.admit();
+        return this.storage.current.writer.admit(count < entries.length ? entries.slice(0, count) : entries);
+      },
       applyLoop: this.#applyLoop,
       proposals: this.#proposals,
       onReadState: (index, context) => this.#reads.confirmed(index, context),

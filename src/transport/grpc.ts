@@ -64,7 +64,7 @@ export interface GrpcCall {
    * It leaves before the answers that other connections get in the same turn, so that a watch seldom knows less than whoever
    * made the change.
    */
-  writeNews(head: Uint8Array, news: Uint8Array): boolean;
+  writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean;
   /** Bytes of this call that wait to be sent. */
   readonly pendingBytes: number;
   /** `callback` runs each time the waiting bytes fall under half of the high-water mark after `write` said false. */

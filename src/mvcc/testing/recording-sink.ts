@@ -3,6 +3,7 @@ import type { Revision } from "../../lib/ids.ts";
 import type { StoreEvent } from "../types.ts";
 import type { EventBatch } from "../watch/event-batch.ts";
 import type { WatcherInfo, WatchSink } from "../watch/types.ts";
+import type { WatchHub } from "../watch/watch-hub.ts";
 
 export type Received =
   | {
@@ -13,6 +14,14 @@ export type Received =
     }
   | { readonly kind: "progress"; readonly id: bigint; readonly revision: Revision }
   | { readonly kind: "compacted"; readonly id: bigint; readonly revision: Revision };
+
+/** Runs the hub's steps, synced watchers first, until it has no work left. */
+export function deliverAll(hub: WatchHub): void {
+  while (hub.hasWork) {
+    if (hub.hasSyncedWork) hub.stepSynced();
+    else hub.stepCatchUp();
+  }
+}
 
 export class RecordingSink implements WatchSink {
   readonly received: Received[] = [];

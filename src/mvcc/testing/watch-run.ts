@@ -12,7 +12,6 @@ import type { Backend } from "../../backend/backend.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { Revision } from "../../lib/ids.ts";
-import type { Steps } from "../../lib/steps.ts";
 import { checkTxn } from "../check/check-txn.ts";
 import type { StoreEvent } from "../types.ts";
 import { WatchHub } from "../watch/watch-hub.ts";
@@ -97,7 +96,6 @@ export class WatchRun {
   readonly #generator: RandomOps;
   readonly #hub: WatchHub;
   readonly #clients: Client[] = [];
-  #delivery: Steps<void> | undefined;
 
   /** `plant` may put a bug into the hub. */
   constructor(seed: number, backend: Backend, plant?: (hub: WatchHub) => void) {
@@ -160,6 +158,7 @@ export class WatchRun {
       rangeEnd,
       startRevision: start,
       progressNotify: random.chance(0.5),
+      prevKv: random.chance(0.5),
       ...options,
     });
     if ("refused" in created) {
@@ -191,10 +190,9 @@ export class WatchRun {
   }
 
   #deliver(steps: number): void {
-    for (let i = 0; i < steps; i++) {
-      this.#delivery ??= this.#hub.hasWork ? this.#hub.deliver() : undefined;
-      if (this.#delivery === undefined) return;
-      if (this.#delivery.next().done) this.#delivery = undefined;
+    for (let i = 0; i < steps && this.#hub.hasWork; i++) {
+      if (this.#random.chance(0.5)) this.#hub.stepSynced();
+      else this.#hub.stepCatchUp();
     }
   }
 
@@ -203,7 +201,7 @@ export class WatchRun {
     for (let round = 0; round < 100; round++) {
       for (const client of this.#clients) this.#drain(client, Number.POSITIVE_INFINITY);
       this.#deliver(10_000);
-      if (!this.#hub.hasWork && this.#delivery === undefined) break;
+      if (!this.#hub.hasWork) break;
     }
     assert.equal(this.#hub.counts.slow, 0);
     for (const client of this.#clients) {

@@ -1,51 +1,44 @@
 /**
- * A reader of history for watchers that start in the past or fell behind. Many share one: it goes forward from the
- * earliest, and each joins where its own events begin.
+ * The cursors of unsynced watchers: those that start in the past or have fallen behind. Many watchers share a cursor. It
+ * starts at the earliest revision that one of them needs, and each receives events from its own revision on.
  */
 import type { Revision } from "../../lib/ids.ts";
+import { Cursor } from "./cursor.ts";
 import type { Watcher } from "./watcher.ts";
-import { WatcherIndex } from "./watcher-index.ts";
 
-/** How many read at the same time. More would read the same history more often; fewer would make a watcher that is
- * a little behind wait for one that is far behind. */
-const readersMax = 8;
-/** A watcher joins a reader that is not more revisions behind it than this, even if it could have one of its own. */
+/** More cursors would read the same history more often; fewer would make a watcher that is slightly behind wait for one
+ * that is far behind. */
+const cursorsMax = 8;
+/** A watcher shares an idle cursor that is at most this many revisions before it, even if it could have its own. */
 const joinDistance = 1024;
 
-export class CatchUp {
-  /** Everything up to here is delivered to its watchers, or being delivered. */
-  position: Revision;
-  readonly index = new WatcherIndex();
-
-  constructor(position: Revision) {
-    this.position = position;
-  }
-}
-
 export class CatchUps {
-  #readers: CatchUp[] = [];
-  /** Watchers that no reader could take: all were beyond them. */
+  #cursors: Cursor[] = [];
+  /** Watchers that need revisions before the position of every cursor. */
   #waiting = new Set<Watcher>();
-  /** Whose turn it is. */
-  #turn = 0;
+  #nextIndex = 0;
 
   get isEmpty(): boolean {
-    return this.#readers.length === 0 && this.#waiting.size === 0;
+    return this.#cursors.length === 0;
   }
 
-  /** Watchers. */
+  /** The number of watchers. */
   get size(): number {
-    return this.#readers.reduce((sum, reader) => sum + reader.index.size, this.#waiting.size);
+    return this.#cursors.reduce((sum, cursor) => sum + cursor.index.size, this.#waiting.size);
   }
 
-  /** The reader whose turn it is. Turns go around, so that a long way does not hold up the short ones. */
-  next(): CatchUp | undefined {
-    if (this.#readers.length === 0) return undefined;
-    this.#turn = (this.#turn + 1) % this.#readers.length;
-    return this.#readers[this.#turn];
+  /** Returns the cursors in round-robin order, so that a long history or a large revision does not delay other cursors. */
+  next(): Cursor | undefined {
+    if (this.#cursors.length === 0) return undefined;
+    this.#nextIndex = (this.#nextIndex + 1) % this.#cursors.length;
+    return this.#cursors[this.#nextIndex];
   }
 
-  /** Takes watchers, the earliest first, so that the others can join its reader. */
+  rewindAll(): void {
+    for (const cursor of this.#cursors) cursor.rewind();
+  }
+
+  /** Adds the earliest watcher first, so that later ones can share its cursor. */
   addAll(watchers: Iterable<Watcher>): void {
     const sorted = [...watchers].sort((a, b) => a.minRevision - b.minRevision);
     for (const watcher of sorted) this.add(watcher);
@@ -53,14 +46,20 @@ export class CatchUps {
 
   add(watcher: Watcher): void {
     const wanted = watcher.minRevision - 1;
-    let best: CatchUp | undefined;
-    for (const reader of this.#readers) {
-      if (reader.position <= wanted && (best === undefined || reader.position > best.position)) best = reader;
+    let best: Cursor | undefined;
+    for (const cursor of this.#cursors) {
+      if (cursor.position > wanted) continue;
+      if (
+        best === undefined ||
+        cursor.position > best.position ||
+        (best.isBusy && cursor.position === best.position)
+      )
+        best = cursor;
     }
-    const near = best !== undefined && wanted - best.position <= joinDistance;
-    if (!near && this.#readers.length < readersMax) {
-      best = new CatchUp(wanted as Revision);
-      this.#readers.push(best);
+    const isNear = best !== undefined && !best.isBusy && wanted - best.position <= joinDistance;
+    if (!isNear && this.#cursors.length < cursorsMax) {
+      best = new Cursor(wanted as Revision);
+      this.#cursors.push(best);
     }
     if (best === undefined) {
       watcher.state = "waiting";
@@ -69,23 +68,22 @@ export class CatchUps {
     }
     watcher.state = "catchingUp";
     best.index.add(watcher);
-    watcher.reader = best;
+    watcher.cursor = best;
   }
 
-  /** The watcher leaves, for whatever reason. */
   remove(watcher: Watcher): void {
-    const reader = this.#readers.find((one) => one === watcher.reader);
-    if (reader === undefined) {
+    const cursor = this.#cursors.find((one) => one === watcher.cursor);
+    if (cursor === undefined) {
       this.#waiting.delete(watcher);
       return;
     }
-    watcher.reader = undefined;
-    reader.index.remove(watcher);
-    if (reader.index.size === 0) this.#close(reader);
+    watcher.cursor = undefined;
+    cursor.index.remove(watcher);
+    if (cursor.index.size === 0) this.#close(cursor);
   }
 
-  #close(reader: CatchUp): void {
-    this.#readers = this.#readers.filter((other) => other !== reader);
+  #close(cursor: Cursor): void {
+    this.#cursors = this.#cursors.filter((other) => other !== cursor);
     const waiting = this.#waiting;
     this.#waiting = new Set();
     this.addAll(waiting);

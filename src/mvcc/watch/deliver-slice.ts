@@ -1,99 +1,165 @@
 /**
- * Gives a slice of history to the watchers of an index. First every change is matched with the groups that watch its
- * key; then each watcher of a group that was met gets all its events of the slice in one answer.
+ * Delivers one slice of history to the watchers of a cursor. Each change is first matched with the groups that watch its
+ * key, which also reads the previous values that they need. Then each watcher of those groups receives its events.
  */
 import type { Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { ChangeSlice, StoreEvent } from "../types.ts";
+import type { Cursor } from "./cursor.ts";
 import { EventBatch } from "./event-batch.ts";
-import type { EventMaker } from "./types.ts";
-import type { Watcher, WatcherGroup } from "./watcher.ts";
-import type { WatcherIndex } from "./watcher-index.ts";
+import type { WatchSource } from "./types.ts";
+import { VersionEvent } from "./version-event.ts";
+import type { Watcher, WatcherGroup, WatcherStream } from "./watcher.ts";
 
-/** Changes that are matched, and answers that are sent, between two pauses. */
-const matchesPerStep = 256;
-const sendsPerStep = 128;
+/** A slice ends at the first revision boundary after this many changes or bytes, previous values included. */
+const sliceRows = 512;
+const sliceBytes = 256 * 1024;
+/** One step does work of this weight. A match, and an event that is sent, weigh 1. */
+const stepWeight = 256;
+/** The weight of a previous value: a backend read, plus its size. */
+const prevKvWeight = (bytes: number) => 4 + bytes / 1024;
+/** The weight of the previous values that synced watchers wait for in one slice: about 2,000 values or 8 MiB. */
+const syncedPrevKvWeightMax = 32 * stepWeight;
 
 export interface SliceDelivery {
-  readonly index: WatcherIndex;
-  readonly slice: ChangeSlice;
-  readonly makeEvent: EventMaker;
-  /** A watcher's stream is full: it has to leave the index; its `minRevision` is the first revision it missed. */
+  readonly source: WatchSource;
+  readonly cursor: Cursor;
+  readonly isSynced: boolean;
+  /** Removes a watcher whose stream is full from the cursor. Its `minRevision` is the first revision that it missed. */
   readonly fallBehind: (watcher: Watcher) => void;
-  /** Told how many events an answer had. */
+  /** Moves a watcher whose previous values were not read to a catch-up cursor. `minRevision` is set likewise. */
+  readonly defer: (watcher: Watcher) => void;
+  /** Receives the number of events that a watcher was sent. */
   readonly sent: (events: number) => void;
 }
 
-/** Watchers may come and go between the steps; those that come must not want anything of this slice. */
+/** Advances `cursor` by one slice. Watchers may be added and removed between steps. */
 export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
-  const touched = yield* match(delivery);
-  let sent = 0;
-  for (const group of touched) {
-    const shared = new SharedEvents(group.events!);
-    group.events = undefined;
+  const { source, cursor, isSynced } = delivery;
+  const slice = yield* source.changes(cursor.position, sliceRows, sliceBytes);
+  // A compaction during those steps may have removed part of the slice. The synced cursor pins its history.
+  if (!isSynced && source.compactRevision > cursor.position + 1) return;
+  cursor.position = slice.upTo;
+  const matches = yield* match(delivery, slice);
+  let weight = 0;
+  for (const [group, matched] of matches) {
     for (const watcher of group.watchers) {
-      const wanted = shared.for(watcher);
-      if (wanted === undefined) continue;
-      send(delivery, watcher, wanted);
-      if (++sent % sendsPerStep === 0) yield;
+      const batch = matched.batchFor(watcher);
+      if (batch === undefined) continue;
+      if (isFull(watcher.stream) && watcher.stream.sink.keeps?.(batch) !== true) {
+        watcher.minRevision = batch.events[0]!.modRevision;
+        delivery.fallBehind(watcher);
+      } else if (watcher.prevKv && !matched.hasPrevKvsOf(watcher)) {
+        watcher.minRevision = batch.events[0]!.modRevision;
+        delivery.defer(watcher);
+      } else {
+        if (batch.encoded(watcher.prevKv) === undefined) yield* batch.encode(watcher.prevKv);
+        if (watcher.state !== "ended") send(delivery, watcher, batch);
+        weight += batch.events.length;
+      }
+      if (++weight < stepWeight) continue;
+      weight = 0;
+      yield;
     }
   }
 }
 
-function* match({ index, slice, makeEvent }: SliceDelivery): Steps<WatcherGroup[]> {
-  const touched: WatcherGroup[] = [];
-  let event: StoreEvent | undefined;
-  const add = (group: WatcherGroup) => {
-    if (group.events === undefined) {
-      group.events = [];
-      touched.push(group);
-    }
-    group.events.push(event!);
-  };
-  let matched = 0;
+/** Moves the cursor back if previous values fill the slice before its end. */
+function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherGroup, GroupMatch>> {
+  const { source, cursor, isSynced } = delivery;
+  const matches = new Map<WatcherGroup, GroupMatch>();
+  let revision = 0;
+  let prevKvBytes = 0;
+  let prevKvsWeight = 0;
+  let weight = 0;
   for (const version of slice.versions) {
-    // Only a change that somebody watches becomes an event.
-    event = undefined;
-    index.match(version.key, (group) => {
-      event ??= makeEvent(version);
-      add(group);
+    if (prevKvBytes >= sliceBytes && version.modRevision !== revision) {
+      cursor.position = (version.modRevision - 1) as Revision;
+      break;
+    }
+    revision = version.modRevision;
+    // A catch-up cursor cannot read a compacted revision, so that one is never deferred.
+    const defers = isSynced && prevKvsWeight >= syncedPrevKvWeightMax && revision >= source.compactRevision;
+    let event: StoreEvent | undefined;
+    let needsPrevKv = false;
+    cursor.index.match(version.key, (group) => {
+      event ??= new VersionEvent(version, source);
+      let matched = matches.get(group);
+      if (matched === undefined) {
+        matched = new GroupMatch(group);
+        matches.set(group, matched);
+      }
+      matched.events.push(event);
+      weight++;
+      if (!matched.needsPrevKv(event)) return;
+      if (defers) matched.skipPrevKvs();
+      else needsPrevKv = true;
     });
-    if (++matched % matchesPerStep === 0) yield;
+    if (needsPrevKv) {
+      const { length } = event!.bytes(true);
+      prevKvBytes += length;
+      prevKvsWeight += prevKvWeight(length);
+      weight += prevKvWeight(length);
+    }
+    if (++weight < stepWeight) continue;
+    weight = 0;
+    yield;
   }
-  return touched;
+  return matches;
 }
 
-function send({ slice, fallBehind, sent }: SliceDelivery, watcher: Watcher, batch: EventBatch): void {
-  const { stream } = watcher;
+function isFull(stream: WatcherStream): boolean {
   if (!stream.full && stream.sink.hasRoom?.() === false) stream.full = true;
-  if (stream.full && stream.sink.keeps?.(batch) !== true) {
-    watcher.minRevision = batch.events[0]!.modRevision;
-    fallBehind(watcher);
-    return;
-  }
-  watcher.minRevision = (slice.upTo + 1) as Revision;
+  return stream.full;
+}
+
+function send({ cursor, sent }: SliceDelivery, watcher: Watcher, batch: EventBatch): void {
+  const { stream } = watcher;
+  watcher.minRevision = (cursor.position + 1) as Revision;
   watcher.sentSinceTick = true;
   sent(batch.events.length);
-  if (!stream.sink.events(watcher, batch, slice.upTo)) stream.full = true;
+  if (!stream.sink.events(watcher, batch, cursor.position)) stream.full = true;
 }
 
-/** What was matched for a group, and what is left of it for watchers with filters. */
-class SharedEvents {
-  readonly #all: EventBatch;
-  /** `null` before somebody has asked; undefined if there are none. */
+/** The events of the slice in one group's range, and their subsets for watchers with filters. */
+class GroupMatch {
+  readonly events: StoreEvent[] = [];
+  /** The revision from which previous values are read, by kind of event. None are read for a full stream. */
+  readonly #prevKvsFrom = { put: Number.POSITIVE_INFINITY, delete: Number.POSITIVE_INFINITY };
+  #all: EventBatch | undefined;
+  /** `null` until needed; undefined if there are no such events. */
   #puts: EventBatch | undefined | null = null;
   #deletes: EventBatch | undefined | null = null;
 
-  constructor(all: readonly StoreEvent[]) {
-    this.#all = new EventBatch(all);
+  constructor(group: WatcherGroup) {
+    const from = this.#prevKvsFrom;
+    for (const { prevKv, stream, noPut, noDelete, minRevision } of group.watchers) {
+      if (!prevKv || isFull(stream)) continue;
+      if (!noPut) from.put = Math.min(from.put, minRevision);
+      if (!noDelete) from.delete = Math.min(from.delete, minRevision);
+    }
   }
 
-  /** Undefined if the watcher wants none of them. */
-  for(watcher: Watcher): EventBatch | undefined {
-    if (watcher.minRevision > this.#all.events[0]!.modRevision) {
-      return this.#only((event) => watcher.wants(event));
-    }
-    if (watcher.unfiltered) return this.#all;
+  needsPrevKv({ kind, modRevision }: StoreEvent): boolean {
+    return modRevision >= this.#prevKvsFrom[kind];
+  }
+
+  skipPrevKvs(): void {
+    this.#prevKvsFrom.put = Number.POSITIVE_INFINITY;
+    this.#prevKvsFrom.delete = Number.POSITIVE_INFINITY;
+  }
+
+  /** Whether the previous values of all events of `watcher` were read, and so counted against the slice. */
+  hasPrevKvsOf({ noPut, noDelete, minRevision }: Watcher): boolean {
+    const from = this.#prevKvsFrom;
+    return (noPut || from.put <= minRevision) && (noDelete || from.delete <= minRevision);
+  }
+
+  /** Undefined if the watcher needs none of the events. */
+  batchFor(watcher: Watcher): EventBatch | undefined {
+    if (watcher.minRevision > this.events.at(-1)!.modRevision) return undefined;
+    if (watcher.minRevision > this.events[0]!.modRevision) return this.#only((event) => watcher.wants(event));
+    if (watcher.unfiltered) return this.#whole();
     if (watcher.noPut && watcher.noDelete) return undefined;
     if (watcher.noPut) {
       if (this.#deletes === null) this.#deletes = this.#only((event) => event.kind === "delete");
@@ -103,9 +169,14 @@ class SharedEvents {
     return this.#puts;
   }
 
+  #whole(): EventBatch {
+    this.#all ??= new EventBatch(this.events);
+    return this.#all;
+  }
+
   #only(isWanted: (event: StoreEvent) => boolean): EventBatch | undefined {
-    const events = this.#all.events.filter(isWanted);
-    if (events.length === this.#all.events.length) return this.#all;
+    const events = this.events.filter(isWanted);
+    if (events.length === this.events.length) return this.#whole();
     return events.length === 0 ? undefined : new EventBatch(events);
   }
 }

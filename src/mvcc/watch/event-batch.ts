@@ -1,29 +1,37 @@
-/** The events of one slice of history that some watchers want alike. All of them get the same batch, so what is made of it is
- * made once. */
-import { joined } from "../../lib/joined.ts";
+/** The events of one slice of history for one range and filter. Watchers share the batch, so it is encoded once. */
+import { EncodedEvents } from "../../codec/watch-events.ts";
+import type { Steps } from "../../lib/steps.ts";
 import type { StoreEvent } from "../types.ts";
+
+/** Events, and bytes of events, that are encoded in one step. */
+const eventsPerStep = 256;
+const bytesPerStep = 256 * 1024;
 
 export class EventBatch {
   /** At least one, in order. */
   readonly events: readonly StoreEvent[];
-  #bytes: Uint8Array | undefined;
-  #bytesWithPrevKv: Uint8Array | undefined;
+  #plain: EncodedEvents | undefined;
+  #withPrevKv: EncodedEvents | undefined;
 
   constructor(events: readonly StoreEvent[]) {
     this.events = events;
   }
 
-  /** The events as they stand in a WatchResponse, one behind the other. */
-  bytes(withPrevKv: boolean): Uint8Array {
-    if (withPrevKv) {
-      this.#bytesWithPrevKv ??= this.#encode(true);
-      return this.#bytesWithPrevKv;
-    }
-    this.#bytes ??= this.#encode(false);
-    return this.#bytes;
+  /** Undefined until `encode` has completed with the same argument. */
+  encoded(withPrevKv: boolean): EncodedEvents | undefined {
+    return withPrevKv ? this.#withPrevKv : this.#plain;
   }
 
-  #encode(withPrevKv: boolean): Uint8Array {
-    return joined(this.events.map((event) => event.bytes(withPrevKv)));
+  *encode(withPrevKv: boolean): Steps<void> {
+    const encoded = new EncodedEvents();
+    let pauseAtBytes = bytesPerStep;
+    for (const event of this.events) {
+      encoded.append(event.modRevision, event.bytes(withPrevKv));
+      if (encoded.count % eventsPerStep !== 0 && encoded.byteLength < pauseAtBytes) continue;
+      pauseAtBytes = encoded.byteLength + bytesPerStep;
+      yield;
+    }
+    if (withPrevKv) this.#withPrevKv = encoded;
+    else this.#plain = encoded;
   }
 }

@@ -1,8 +1,7 @@
 /** What the watch part asks of the store below it and of the connection above it. */
-import type { Version } from "../../backend/backend.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { ReadPins } from "../read/read-pins.ts";
-import type { KeyValueStore, StoreEvent } from "../types.ts";
+import type { KeyValueStore } from "../types.ts";
 import type { EventBatch } from "./event-batch.ts";
 
 /** The store, as watchers need it. */
@@ -19,9 +18,11 @@ export interface WatcherInfo {
   readonly id: bigint;
   /** Events are wanted with the version before. */
   readonly prevKv: boolean;
-  /** An answer larger than a message may be is to be sent in parts (WatchResponse.fragment). Without it the events of
-   * one call are never parted. */
+  /** A large revision is sent in fragments (WatchResponse.fragment). Otherwise a revision is never divided. */
   readonly fragment: boolean;
+  /** For a watcher that starts in the past, the store's revision at its creation; otherwise 0. Only revisions up to this
+   * one may share a response. */
+  readonly replayUpTo: number;
 }
 
 /**
@@ -29,7 +30,7 @@ export interface WatcherInfo {
  * enough for now. Then nothing more comes until `WatchStream.drained` is called, and no event waits in memory
  * meanwhile: it is read from the history again.
  *
- * Calls come from inside `WatchHub.deliver` and, for progress, from inside `WatchStream.requestProgress` and `tick`;
+ * Calls come from the steps of `WatchHub` and, for progress, from inside `WatchStream.requestProgress` and `tick`;
  * never from inside `create`.
  */
 export interface WatchSink {
@@ -38,7 +39,7 @@ export interface WatchSink {
   hasRoom?(): boolean;
   /**
    * Events for one watcher. `revision` is for the header: the watcher has now seen all its events up to it. The same
-   * batch goes to all watchers that want the same events.
+   * batch goes to all watchers that want the same events, and is already encoded for this watcher.
    */
   events(watcher: WatcherInfo, batch: EventBatch, revision: Revision): boolean;
   /** Whether a stream that has enough still takes `batch`, because it keeps it for another watcher already. */
@@ -71,6 +72,3 @@ export interface WatchOptions {
 /** The watcher's id, or why there is none: etcd's cancel_reason in an answer with `created`, `canceled` and the
  * watch id -1. */
 export type WatchCreated = { readonly id: bigint } | { readonly refused: string };
-
-/** Makes the events of one slice of history. */
-export type EventMaker = (version: Version) => StoreEvent;

@@ -1,4 +1,4 @@
-/** A version as an event. Everything about it is worked out when it is first asked for, and then once for all. */
+/** A version as an event. Only its encodings are cached, so a previous value is held in memory once. */
 import type { Version } from "../../backend/backend.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import { encodeWatchEvent } from "../../codec/watch.ts";
@@ -11,9 +11,6 @@ export class VersionEvent implements StoreEvent {
   readonly kind: "put" | "delete";
   readonly #version: Version;
   readonly #source: Pick<WatchSource, "keyValueAt">;
-  #kv: KeyValue | undefined;
-  #prevKv: KeyValue | undefined;
-  #prevKvKnown = false;
   #bytes: Uint8Array | undefined;
   #bytesWithPrevKv: Uint8Array | undefined;
 
@@ -32,30 +29,20 @@ export class VersionEvent implements StoreEvent {
   }
 
   get kv(): KeyValue {
-    this.#kv ??= toKeyValue(this.#version, keyBytesOf(this.#version));
-    return this.#kv;
-  }
-
-  get prevKv(): KeyValue | undefined {
-    if (!this.#prevKvKnown) {
-      this.#prevKv = this.#lookUpPrevious();
-      this.#prevKvKnown = true;
-    }
-    return this.#prevKv;
+    return toKeyValue(this.#version, keyBytesOf(this.#version));
   }
 
   bytes(withPrevKv: boolean): Uint8Array {
-    const { kind, kv } = this;
-    if (withPrevKv && this.prevKv !== undefined) {
-      this.#bytesWithPrevKv ??= encodeWatchEvent({ kind, kv, prevKv: this.prevKv });
+    if (withPrevKv) {
+      this.#bytesWithPrevKv ??= encodeWatchEvent({ kind: this.kind, kv: this.kv, prevKv: this.prevKv });
       return this.#bytesWithPrevKv;
     }
-    this.#bytes ??= encodeWatchEvent({ kind, kv, prevKv: undefined });
+    this.#bytes ??= encodeWatchEvent({ kind: this.kind, kv: this.kv, prevKv: undefined });
     return this.#bytes;
   }
 
   /** At the revision before, not before the change: of what came earlier in the same transaction etcd tells nothing. */
-  #lookUpPrevious(): KeyValue | undefined {
+  get prevKv(): KeyValue | undefined {
     const version = this.#version;
     if (version.version !== 0 && version.createRevision === version.modRevision) return undefined;
     if (version instanceof OverlayVersion) {

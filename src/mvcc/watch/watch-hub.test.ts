@@ -4,7 +4,7 @@ import type { Revision } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
 import { MvccStore } from "../store.ts";
 import { PlainBackend } from "../testing/plain-backend.ts";
-import { RecordingSink } from "../testing/recording-sink.ts";
+import { deliverAll, RecordingSink } from "../testing/recording-sink.ts";
 import {
   bytes,
   deleteRequest,
@@ -42,7 +42,7 @@ function setUp() {
       const created = stream.create({ key: bytes(key), rangeEnd: bytes(rangeEnd), ...options });
       return "id" in created ? created.id : created.refused;
     },
-    deliver: () => finish(hub.deliver()),
+    deliver: () => deliverAll(hub),
     flush: () => {
       const generation = store.seal();
       if (generation) backend.writeNow(generation);
@@ -164,12 +164,11 @@ describe("events", () => {
     const { hub, watch, put, sink, stream, deliver } = setUp();
     for (let i = 0; i < 300; i++) watch("a");
     put("a", "1");
-    const steps = hub.deliver();
-    steps.next();
+    hub.stepSynced();
     const before = sink.received.length;
     assert.ok(before > 0 && before < 300, `${before} were sent in the first step`);
     stream.cancel(299n);
-    finish(steps);
+    deliverAll(hub);
     assert.equal(sink.received.length, 299);
     stream.close();
     sink.take();
@@ -233,6 +232,68 @@ describe("the version before", () => {
     assert.equal(event!.bytes(false), event!.bytes(false));
     assert.ok(text(event!.bytes(true)).includes("before"));
     assert.ok(!text(event!.bytes(false)).includes("before"));
+  });
+});
+
+describe("previous values", () => {
+  /** Puts `count` keys into the backend, and counts the reads of previous values from then on. */
+  function withKeys(count: number, value: string) {
+    const world = setUp();
+    for (let i = 0; i < count; i++) world.put(`k${i}`, value);
+    world.flush();
+    const { store } = world;
+    const reads = { count: 0 };
+    const keyValueAt = store.keyValueAt.bind(store);
+    store.keyValueAt = (key, revision) => {
+      reads.count++;
+      return keyValueAt(key, revision);
+    };
+    return { ...world, reads };
+  }
+  const eventCounts = ({ received }: RecordingSink) =>
+    received.map((one) => (one.kind === "events" ? one.events.length : 0));
+
+  it("count against the size of a slice, for synced and unsynced watchers", () => {
+    for (const isSynced of [true, false]) {
+      const { watch, remove, sink, deliver } = withKeys(12, "v".repeat(100_000));
+      if (isSynced) watch("k", "l", { prevKv: true });
+      for (let i = 0; i < 12; i++) remove(`k${i}`);
+      if (!isSynced) watch("k", "l", { prevKv: true, startRevision: 14 });
+      deliver();
+      assert.deepEqual(eventCounts(sink), [3, 3, 3, 3]);
+    }
+  });
+
+  it("of a large revision are read in short steps, after other watchers have their events", () => {
+    const { hub, watch, put, remove, sink, reads } = withKeys(5000, "v");
+    const other = new RecordingSink();
+    watch("k", "l", { prevKv: true });
+    hub.openStream(other).create({ key: bytes("k"), rangeEnd: bytes("l") });
+    remove("k", "l");
+    put("k");
+    const step = (run: () => void) => {
+      reads.count = 0;
+      run();
+      assert.ok(reads.count <= 256, `${reads.count} reads in one step`);
+    };
+    while (hub.hasSyncedWork) step(() => hub.stepSynced());
+    assert.deepEqual([eventCounts(sink), eventCounts(other)], [[], [5000, 1]]);
+    while (hub.hasCatchUpWork) step(() => hub.stepCatchUp());
+    assert.deepEqual(eventCounts(sink), [5000, 1]);
+    const [deletes] = sink.received;
+    assert.ok(deletes?.kind === "events" && deletes.events.every((event) => event.prevKv !== undefined));
+    assert.equal(hub.counts.slow, 0);
+  });
+
+  it("are not read for a full stream", () => {
+    const { watch, put, remove, sink, deliver, reads } = withKeys(100, "v");
+    watch("k", "l", { prevKv: true });
+    sink.room = 1;
+    put("k");
+    deliver();
+    remove("k", "l");
+    deliver();
+    assert.equal(reads.count, 0);
   });
 });
 
@@ -394,11 +455,10 @@ describe("progress", () => {
     const { hub, watch, put, sink, stream } = setUp();
     for (let i = 0; i < 300; i++) watch("a");
     put("a", "1");
-    const steps = hub.deliver();
-    steps.next();
+    hub.stepSynced();
     stream.requestProgress();
     assert.ok(sink.received.every((one) => one.kind === "events"));
-    finish(steps);
+    deliverAll(hub);
     assert.equal(sink.received.length, 301);
     assert.equal(sink.received.at(-1)!.kind, "progress");
   });
@@ -443,12 +503,13 @@ describe("the history that watchers need", () => {
       for (let i = 1; i <= 3; i++) put("a", String(i));
       const other = setUp();
       for (let i = 1; i <= 5; i++) other.put("a", String(i));
-      const delivery = hub.deliver();
-      for (let i = 0; i < pause; i++) delivery.next();
+      for (let i = 0; i < pause; i++) {
+        if (i % 2 === 0) hub.stepSynced();
+        else hub.stepCatchUp();
+      }
       hub.restore(other.store);
       stream.requestProgress();
-      finish(delivery);
-      finish(hub.deliver());
+      deliverAll(hub);
       const told = sink.take();
       for (const id of [0, 1]) {
         const mine = told.filter((line) => line.startsWith(`${id}: `)).join(" ");

@@ -58,7 +58,7 @@ export class WatchStream implements WatcherStream {
     }
   }
 
-  /** Adds a watcher. Its events come later, out of `WatchHub.deliver`: the client can be told its id first. */
+  /** Adds a watcher. Its events come later, from the steps of `WatchHub`: the client can be told its id first. */
   create(options: WatchOptions): WatchCreated {
     if (this.#closed) throw new Error("mvcc: the watch stream is closed");
     if ((options.startRevision ?? 0) < 0) return { refused: errors.compacted.text };

@@ -52,8 +52,9 @@ export class Watcher implements WatcherInfo {
   minRevision: Revision;
   /** Events were sent since the last tick, so that no progress need be told. */
   sentSinceTick = false;
-  /** The catch-up that reads for it. */
-  reader: object | undefined = undefined;
+  replayUpTo = 0;
+  /** Its catch-up cursor, if it has one. */
+  cursor: object | undefined = undefined;
 
   constructor(stream: WatcherStream, id: bigint, span: KeySpan, options: WatchOptions) {
     this.stream = stream;
@@ -75,6 +76,11 @@ export class Watcher implements WatcherInfo {
     return !this.noPut && !this.noDelete;
   }
 
+  /** Records that the watcher needs no events up to `revision`. */
+  advanceTo(revision: Revision): void {
+    if (this.minRevision <= revision) this.minRevision = (revision + 1) as Revision;
+  }
+
   wants(event: StoreEvent): boolean {
     if (event.modRevision < this.minRevision) return false;
     return event.kind === "put" ? !this.noPut : !this.noDelete;
@@ -83,8 +89,6 @@ export class Watcher implements WatcherInfo {
 
 /** Watchers of the same key or range: events are matched for all of them at once. */
 export class WatcherGroup {
-  /** Events of the slice that is being delivered. */
-  events: StoreEvent[] | undefined = undefined;
   /** Most watchers are alone with their key. A set for each of them would take up as much as everything else here. */
   #watchers: Watcher | Set<Watcher> | undefined = undefined;
 

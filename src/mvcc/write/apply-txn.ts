@@ -153,7 +153,8 @@ export function* runPlan(layers: Layers, plan: TxnPlan, skipRanges: boolean): St
         break;
       }
       case "deleteRange": {
-        const deleteRange = yield* writeDeleteRange(layers, op.deleteRange);
+        const request = skipRanges ? { ...op.deleteRange, prevKv: false } : op.deleteRange;
+        const deleteRange = yield* writeDeleteRange(layers, request);
         responses.push({ kind: "deleteRange", deleteRange, revision: layers.writeRevision });
         break;
       }

@@ -15,7 +15,10 @@ export const deleteRange: RequestKind<DeleteRangeRequest, DeleteRangeResponse> =
     checkDeleteRange(auth.state, caller, request);
     return undefined;
   },
-  apply: ({ store }, request, { index, term }) => ({ steps: store.applyDeleteRange(request, index, term) }),
+  // Only the member that responds reads the previous values.
+  apply: ({ store }, request, { index, term }, isAwaited) => ({
+    steps: store.applyDeleteRange(isAwaited ? request : { ...request, prevKv: false }, index, term),
+  }),
   count(counts, request) {
     if (countDeleteRange(counts, request) > 1) counts.txns.inc();
   },

@@ -14,7 +14,7 @@ import { statusOfStream } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcStreamMethod } from "../method.ts";
 import type { WatchService } from "../rpc-server.ts";
-import { WatchAnswers } from "./watch-answers.ts";
+import { WatchResponseWriter } from "./response-writer.ts";
 
 export const watchMethod: RpcStreamMethod<WatchService> = {
   path: "/etcdserverpb.Watch/Watch",
@@ -45,7 +45,7 @@ class WatchHandler {
   readonly #server: WatchService;
   readonly #call: GrpcCall;
   readonly #begun: ReturnType<typeof streamBegun>;
-  readonly #answers: WatchAnswers;
+  readonly #responses: WatchResponseWriter;
   readonly #stream: WatchStream;
   /** Who asked for the latest watch, for the audit log. */
   #username: string | undefined;
@@ -59,14 +59,14 @@ class WatchHandler {
     this.#server = server;
     this.#call = call;
     this.#begun = streamBegun(server, call);
-    const goOn = () => {
-      if (!this.#answers.goOn()) return;
+    const resume = () => {
+      if (!this.#responses.flush()) return;
       call.resume();
       this.#stream.drained();
     };
-    this.#answers = new WatchAnswers(server, call, goOn);
-    this.#stream = server.watchHub.openStream(this.#answers);
-    call.onDrain(goOn);
+    this.#responses = new WatchResponseWriter(server, call, resume);
+    this.#stream = server.watchHub.openStream(this.#responses);
+    call.onDrain(resume);
     call.onCancel(() => this.#close());
     call.sendHeaders();
   }
@@ -95,7 +95,7 @@ class WatchHandler {
         this.#createIfAllowed(request.create);
         break;
       case "cancel":
-        if (this.#stream.cancel(request.watchId)) this.#answers.canceled(request.watchId);
+        if (this.#stream.cancel(request.watchId)) this.#responses.canceled(request.watchId);
         break;
       case "progress":
         this.#stream.requestProgress();
@@ -104,7 +104,7 @@ class WatchHandler {
         return;
     }
     // A client that asks without reading the answers is not read either.
-    if (this.#answers.isFull || !this.#answers.hasRoom()) this.#call.pause();
+    if (this.#responses.isFull || !this.#responses.hasRoom()) this.#call.pause();
   }
 
   #createIfAllowed(create: WatchCreateRequest): void {
@@ -161,7 +161,7 @@ class WatchHandler {
     for (const range of denied) {
       this.#stream.cancel(range.id);
       this.#auditDenial(range, error);
-      this.#answers.canceled(range.id, goStatusText(error));
+      this.#responses.canceled(range.id, goStatusText(error));
     }
   }
 
@@ -176,7 +176,7 @@ class WatchHandler {
     if (this.#stream.closed) return;
     this.#auditDenial(create, error);
     const known = error instanceof EtcdError && refusals.has(error.message);
-    this.#answers.refused(goStatusText(known ? error : errors.permissionDenied()));
+    this.#responses.rejected(goStatusText(known ? error : errors.permissionDenied()));
   }
 
   #create(create: WatchCreateRequest, caller: Caller | undefined): void {
@@ -187,10 +187,10 @@ class WatchHandler {
       noDelete: filters.includes(WatchFilter.noDelete),
     });
     if ("refused" in created) {
-      this.#answers.refused(created.refused);
+      this.#responses.rejected(created.refused);
       return;
     }
-    this.#answers.created(created.id);
+    this.#responses.created(created.id);
     if (!this.#isRegistered) {
       this.#isRegistered = true;
       keepAuthorized(this.#server, this.#call, caller, (current) => this.#cancelDenied(current));
@@ -213,6 +213,6 @@ class WatchHandler {
   #close(): void {
     this.#progressTimer?.cancel();
     this.#stream.close();
-    this.#answers.close();
+    this.#responses.close();
   }
 }

@@ -22,7 +22,7 @@ export interface RaftLoopOptions {
   readonly clock: Clock;
   /** `--heartbeat-interval`: one tick. */
   readonly tickMs: number;
-  /** How many of these may be proposed now, from the first on: the others wait for the store, which is behind. */
+  /** How many of these may be proposed now, from the first on: the rest wait for the store or for watch delivery. */
   readonly admit: (entries: readonly Entry[]) => number;
   /** Applies the committed entries. */
   readonly applyLoop: ApplyLoop;

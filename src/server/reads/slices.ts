@@ -44,6 +44,7 @@ export class Slices {
   readonly #long: Job[] = [];
   #lastWasShort = false;
   #scheduled = false;
+  #isThrottled = false;
   /** When the last turn ended, if it left work. */
   #leftMs: number | undefined;
   /** Jobs that stand still. */
@@ -101,6 +102,11 @@ export class Slices {
     if (!mayBegin || !this.#runSlice(job, nowMs + sliceMs)) this.#goOnLater(job);
   }
 
+  /** Limits the next event-loop iteration of queued jobs to one slice, because more urgent work is waiting. */
+  throttle(): void {
+    this.#isThrottled = this.#scheduled;
+  }
+
   #goOnLater(job: Job): void {
     this.#add(job);
     this.#schedule();
@@ -127,13 +133,18 @@ export class Slices {
     const endMs = nowMs + goOnMs;
     const takenMs = nowMs - (this.#leftMs ?? nowMs);
     const shareEndMs = nowMs + Math.min(takenMs, shareMaxMs);
+    const isThrottled = this.#isThrottled;
+    this.#isThrottled = false;
     this.#leftMs = undefined;
     do {
       const job = this.#next();
       if (!job) return;
       if (!this.#runSlice(job, nowMs + sliceMs)) this.#add(job);
       nowMs = this.#clock.monotonicMs();
-    } while (nowMs < shareEndMs || (nowMs < endMs && !this.#clock.turnBudget.isOver(nowMs)));
+    } while (
+      !isThrottled &&
+      (nowMs < shareEndMs || (nowMs < endMs && !this.#clock.turnBudget.isOver(nowMs)))
+    );
     if (this.#queued === 0) return;
     this.#leftMs = nowMs;
     this.#schedule();

@@ -1,48 +1,117 @@
-/** Has events delivered to watchers: after each apply, and when a receiver can take more. One delivery at a time. */
-import type { EtcdError } from "../../errors/etcd-error.ts";
+/**
+ * Schedules the delivery of watch events, and applies backpressure to writers when delivery cannot keep up.
+ *
+ * In each event-loop iteration synced watchers are served first, then watchers that are catching up; neither queues behind
+ * bulk reads. Backpressure depends only on the server's own backlog. A watcher whose client does not read leaves the synced
+ * set, so it never slows a writer.
+ */
 import type { Clock } from "../../lib/clock.ts";
-import type { Steps } from "../../lib/steps.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
+
+/** Time that synced watchers get in an iteration even if other work has used up its budget. */
+const syncedMinMs = 3;
+/** Time that catch-ups get in an iteration. */
+const catchUpMs = 2;
+/** No proposals are admitted while a delivery has been running for longer than this. */
+const lagMaxMs = 10;
+/** Proposals are admitted in groups whose events are expected to take this long to deliver. */
+const groupDeliveryMs = 20;
+const groupSizeMin = 16;
+/** One group is admitted after this long in any case: the backlog may stem from writes through other members. */
+const holdMaxMs = 100;
 
 export interface WatchDriverOptions {
   readonly hub: WatchHub;
   readonly clock: Clock;
-  readonly runSteps: (steps: Steps<void>, done: () => void, failed: (error: EtcdError) => void) => void;
+  /** Called in each iteration that ends with undelivered events for synced watchers. */
+  readonly onBacklog: () => void;
   readonly onFatal: (error: Error) => void;
 }
 
 export class WatchDriver {
   readonly #options: WatchDriverOptions;
-  #scheduled = false;
-  #running = false;
+  #isScheduled = false;
+  #isRunning = false;
+  #hasFailed = false;
+  /** When and where the current delivery to synced watchers started; undefined while they have every event. */
+  #backlog: { readonly sinceMs: number; readonly revision: number } | undefined;
+  #groupSize = Number.POSITIVE_INFINITY;
+  #admittedMs = 0;
 
   constructor(options: WatchDriverOptions) {
     this.#options = options;
-    options.hub.onWork = () => this.#later();
+    // Not at once: the client must receive its watch ID before the first event.
+    options.hub.onWork = () => this.#schedule();
   }
 
-  /** To be called after entries were applied. */
+  /** Delivers the events of the entries just applied, so that they leave together with the responses to the writes. */
   applied(): void {
-    if (!this.#running && this.#options.hub.hasWork) this.#run();
+    if (this.#backlog !== undefined) return;
+    if (this.#options.hub.hasSyncedWork) this.#run(false);
+    // Entries that change no keys, such as lease grants, must not stay limited by an old estimate.
+    else this.#groupSize *= 2;
   }
 
-  /** Work that comes from a client's request waits for the next turn: the client is told its watch id first. */
-  #later(): void {
-    if (this.#scheduled || this.#running) return;
-    this.#scheduled = true;
+  /** Returns the maximum number of proposals that may enter the log now. The caller retries the rest shortly. */
+  admit(): number {
+    const nowMs = this.#options.clock.monotonicMs();
+    const isBehind = this.#backlog !== undefined && nowMs - this.#backlog.sinceMs > lagMaxMs;
+    if (isBehind && nowMs - this.#admittedMs < holdMaxMs) return 0;
+    this.#admittedMs = nowMs;
+    return this.#groupSize;
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
     this.#options.clock.nextTurn(() => {
-      this.#scheduled = false;
-      this.applied();
+      this.#isScheduled = false;
+      this.#run(true);
     });
   }
 
-  #run(): void {
-    const { hub, runSteps, onFatal } = this.#options;
-    this.#running = true;
-    const ended = () => {
-      this.#running = false;
-      if (hub.hasWork) this.#later();
-    };
-    runSteps(hub.deliver(), ended, onFatal);
+  #run(withCatchUps: boolean): void {
+    const { hub, onFatal } = this.#options;
+    if (this.#hasFailed || this.#isRunning) return;
+    this.#isRunning = true;
+    try {
+      this.#deliverSynced();
+      if (withCatchUps && hub.hasCatchUpWork) this.#catchUp();
+    } catch (error) {
+      this.#hasFailed = true;
+      onFatal(error instanceof Error ? error : new Error(String(error)));
+      return;
+    } finally {
+      this.#isRunning = false;
+    }
+    if (hub.hasWork) this.#schedule();
+  }
+
+  #deliverSynced(): void {
+    const { hub, clock, onBacklog } = this.#options;
+    const startMs = clock.monotonicMs();
+    const backlog = this.#backlog ?? { sinceMs: startMs, revision: hub.deliveredRevision };
+    let nowMs = startMs;
+    while (hub.hasSyncedWork) {
+      if (nowMs - startMs >= syncedMinMs && clock.turnBudget.isOver(nowMs)) {
+        this.#backlog = backlog;
+        onBacklog();
+        break;
+      }
+      hub.stepSynced();
+      nowMs = clock.monotonicMs();
+    }
+    if (!hub.hasSyncedWork) this.#backlog = undefined;
+    const revisions = hub.deliveredRevision - backlog.revision;
+    if (revisions <= 0) return;
+    const revisionsPerMs = revisions / (nowMs - backlog.sinceMs);
+    this.#groupSize = Math.max(groupSizeMin, Math.floor(revisionsPerMs * groupDeliveryMs));
+  }
+
+  #catchUp(): void {
+    const { hub, clock } = this.#options;
+    const startMs = clock.monotonicMs();
+    do hub.stepCatchUp();
+    while (hub.hasCatchUpWork && this.#backlog === undefined && clock.monotonicMs() - startMs < catchUpMs);
   }
 }

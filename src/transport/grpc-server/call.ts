@@ -23,7 +23,7 @@ export const callPendingMaxBytes = 128 * 1024 * 1024;
 /** Smaller ones are all counted against the connection's room. */
 const largeAnswerBytes = 1024 * 1024;
 
-const nothing = new Uint8Array(0);
+const nothing: readonly Uint8Array[] = [];
 
 type StreamSink = { onMessage(message: Uint8Array): void; onHalfClose(): void };
 
@@ -261,21 +261,27 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
     return this.#write(message, nothing);
   }
 
-  writeNews(head: Uint8Array, news: Uint8Array): boolean {
+  writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean {
     if (!this.isOver) this.connection.requestFlush(true);
     return this.#write(head, news);
   }
 
-  #write(head: Uint8Array, body: Uint8Array): boolean {
+  #write(head: Uint8Array, body: readonly Uint8Array[]): boolean {
     if (this.isOver) return true;
     this.sendHeaders();
-    const length = head.length + body.length;
+    let { length } = head;
+    for (const part of body) length += part.length;
     this.#countSent(length);
     const { connection } = this;
     const count = length + messagePrefixBytes;
     if (this.#canSendNow(count)) {
       const at = connection.frames.data(this.id, count, false);
-      putMessage(connection.output.bytes, at, head, body);
+      const { bytes } = connection.output;
+      let next = putMessage(bytes, at, head, length);
+      for (const part of body) {
+        bytes.set(part, next);
+        next += part.length;
+      }
       this.sendWindow -= count;
       connection.sending.window -= count;
       connection.keepalive.hasSent = true;
@@ -283,7 +289,7 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
     }
     this.queueData(messagePrefix(length));
     this.queueData(head);
-    this.queueData(body);
+    for (const part of body) this.queueData(part);
     if (count > largeAnswerBytes) connection.room.addLarge(this);
     const { pendingBytes } = this;
     if (pendingBytes > callPendingMaxBytes + count) this.#overflow();

@@ -13,14 +13,12 @@ import type { ResponseBlocks } from "./response-blocks.ts";
  * the message's prefix. */
 export const smallAnswerOverhead = 3 * frameHeaderBytes + 3 + messagePrefixBytes;
 
-/** Writes a message, which is `head` and `body` together, with its prefix; returns the end. */
-export function putMessage(bytes: Uint8Array, at: number, head: Uint8Array, body?: Uint8Array): number {
-  const rest = body === undefined ? 0 : body.length;
+/** Writes the prefix of a message of `length` bytes, followed by its first part, `head`. Returns the end offset. */
+export function putMessage(bytes: Uint8Array, at: number, head: Uint8Array, length = head.length): number {
   bytes[at] = 0;
-  const start = putUint32(bytes, at + 1, head.length + rest);
+  const start = putUint32(bytes, at + 1, length);
   bytes.set(head, start);
-  if (rest > 0) bytes.set(body!, start + head.length);
-  return start + head.length + rest;
+  return start + head.length;
 }
 
 /**

@@ -229,8 +229,8 @@ export class LocalCall implements GrpcCall {
     return this.#write([message]);
   }
 
-  writeNews(head: Uint8Array, news: Uint8Array): boolean {
-    return this.#write([head, news]);
+  writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean {
+    return this.#write([head, ...news]);
   }
 
   #write(parts: MessageParts): boolean {

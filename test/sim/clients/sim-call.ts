@@ -62,8 +62,8 @@ export class SimCall implements GrpcCall {
     return !this.isFull;
   }
 
-  writeNews(head: Uint8Array, news: Uint8Array): boolean {
-    return this.write(Uint8Array.from([...head, ...news]));
+  writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean {
+    return this.write(Uint8Array.from([head, ...news].flatMap((part) => [...part])));
   }
 
   onDrain(callback: () => void): void {

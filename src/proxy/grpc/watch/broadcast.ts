@@ -24,14 +24,13 @@ export class Broadcast {
   /** An answer with events, or with progress. */
   onAnswer(answer: UpstreamAnswer): void {
     const { events, header } = answer;
-    const last = events.at(-1)?.modRevision ?? header.revision;
+    const last = events.lastRevision ?? header.revision;
     const before = this.nextRevision;
-    if (events.length > 0) this.group.countEvents(this.receivers.size);
-    const shared = new Map<string, Uint8Array>();
+    if (events.count > 0) this.group.countEvents(this.receivers.size);
     for (const receiver of [...this.receivers]) {
       // One that is full leaves while others are served.
       if (receiver.broadcast !== this) continue;
-      if (events.length > 0) receiver.takeEvents(answer, shared);
+      if (events.count > 0) receiver.takeEvents(answer);
       else receiver.takeProgress(answer);
     }
     // Behind the others: one that leaves among them has not been sent this. And of many events what is left comes

@@ -48,6 +48,8 @@ export class ClientWatches {
   /** Requests that came while the one before them waits for an answer. */
   #waiting: Uint8Array[] | undefined;
   #isHeld = false;
+  /** Responses that arose while the stream was held, such as the remaining fragments of a revision. */
+  readonly #unsent: { readonly head: Uint8Array; readonly events: readonly Uint8Array[] }[] = [];
   #isClosed = false;
   /** Sessions that have not said yet how far they are, and the least that the others have said. */
   #progress: { readonly sessions: Set<WatchSession>; revision: number } | undefined;
@@ -223,12 +225,17 @@ export class ClientWatches {
 
   #answer(answer: WatchResponse, header: HeaderFields): void {
     this.send(encodeWatchResponse(header, answer));
-    // A client that asks without reading the answers is not read either.
-    if (this.#call.pendingBytes > slowBytesMax) this.#hold();
   }
 
-  send(message: Uint8Array): void {
-    if (!this.#call.write(message) && this.#call.pendingBytes > slowBytesMax) this.#hold();
+  /** Sends the concatenation of `head` and `events`. A client that does not read is not read from either. */
+  send(head: Uint8Array, events: readonly Uint8Array[] = []): void {
+    if (this.#isHeld) this.#unsent.push({ head, events });
+    else if (!this.#write(head, events)) this.#hold();
+  }
+
+  /** Returns false if the client has too much to read. */
+  #write(head: Uint8Array, events: readonly Uint8Array[]): boolean {
+    return this.#call.writeNews(head, events) || this.#call.pendingBytes <= slowBytesMax;
   }
 
   /** Its watches leave those they share with others, so that nothing is kept for it. */
@@ -244,6 +251,9 @@ export class ClientWatches {
 
   #onDrain(): void {
     if (!this.#isHeld || this.#isClosed) return;
+    for (let next = this.#unsent.shift(); next !== undefined; next = this.#unsent.shift()) {
+      if (!this.#write(next.head, next.events)) return;
+    }
     this.#isHeld = false;
     if (this.#waiting === undefined) this.#call.resume();
     for (const receiver of [...this.#receivers.values()]) {

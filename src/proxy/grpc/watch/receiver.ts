@@ -1,10 +1,5 @@
 /** One watch of a client: what it has been sent, and what it wants. */
-import {
-  emptyWatchResponse,
-  encodeWatchResponse,
-  type WatchResponse,
-  watchResponseSize,
-} from "../../../codec/watch.ts";
+import { emptyWatchResponse, encodeWatchHead, encodeWatchResponse } from "../../../codec/watch.ts";
 import type { Broadcast } from "./broadcast.ts";
 import type { ClientWatches } from "./client-watches.ts";
 import type { UpstreamAnswer } from "./watch-answer.ts";
@@ -32,6 +27,8 @@ export class Receiver {
   group: WatchGroup;
   readonly #wantsProgress: boolean;
   readonly #wantsFragments: boolean;
+  /** Only revisions that preceded the watch may share a response, as in etcd. */
+  readonly #replayUpTo: number;
   /** It is sent no events before this revision, which may be far ahead. */
   nextRevision: number;
   /**
@@ -50,6 +47,7 @@ export class Receiver {
     this.from = Math.min(options.nextRevision, options.knownRevision + 1);
     this.#wantsProgress = options.wantsProgress;
     this.#wantsFragments = options.wantsFragments;
+    this.#replayUpTo = options.knownRevision;
   }
 
   /** As `from`, as of now. */
@@ -57,28 +55,23 @@ export class Receiver {
     return Math.max(this.from, this.broadcast?.nextRevision ?? 0);
   }
 
-  /** What it has not seen of an answer with events. `shared` keeps encoded answers, for others who need the same. */
-  takeEvents(answer: UpstreamAnswer, shared: Map<string, Uint8Array>): void {
-    const { events } = answer;
-    const first = events.findIndex(({ modRevision }) => modRevision >= this.nextRevision);
-    if (first < 0) return;
-    this.nextRevision = events.at(-1)!.modRevision + 1;
-    this.from = this.nextRevision;
-    const key = `${this.id} ${first}`;
-    const known = this.#wantsFragments ? undefined : shared.get(key);
-    if (known !== undefined) {
-      this.owner.send(known);
-      return;
+  /** Sends the events that the client has not seen, up to the revision that fills its stream. */
+  takeEvents({ header, events }: UpstreamAnswer): void {
+    const fragmentBytes = this.#wantsFragments ? fragmentBytesMax : Number.POSITIVE_INFINITY;
+    const replayUpTo = this.#replayUpTo;
+    for (const response of events.split({ fromRevision: this.nextRevision, replayUpTo, fragmentBytes })) {
+      const { revision, parts, fragment } = response;
+      if (!fragment) {
+        this.nextRevision = revision + 1;
+        this.from = this.nextRevision;
+      }
+      const isReplayEnd = revision <= replayUpTo && revision === events.lastRevision;
+      this.owner.send(
+        encodeWatchHead(isReplayEnd ? header : { ...header, revision }, this.id, fragment),
+        parts,
+      );
+      if (!fragment && this.broadcast === undefined) return;
     }
-    const bytes = events.slice(first).map((event) => event.bytes);
-    const whole: WatchResponse = { ...emptyWatchResponse, watchId: this.id, events: bytes };
-    if (this.#wantsFragments && watchResponseSize(answer.header, whole) >= fragmentBytesMax) {
-      for (const part of fragments(whole)) this.owner.send(encodeWatchResponse(answer.header, part));
-      return;
-    }
-    const encoded = encodeWatchResponse(answer.header, whole);
-    if (!this.#wantsFragments) shared.set(key, encoded);
-    this.owner.send(encoded);
   }
 
   takeProgress({ header }: UpstreamAnswer): void {
@@ -92,19 +85,4 @@ export class Receiver {
     const end = { ...emptyWatchResponse, watchId: this.id, canceled: true, compactRevision, cancelReason };
     this.owner.ended(this, encodeWatchResponse(header, end));
   }
-}
-
-function* fragments(whole: WatchResponse): Iterable<WatchResponse> {
-  let part: Uint8Array[] = [];
-  let bytes = 0;
-  for (const event of whole.events) {
-    if (part.length > 0 && bytes + event.length >= fragmentBytesMax) {
-      yield { ...whole, events: part, fragment: true };
-      part = [];
-      bytes = 0;
-    }
-    part.push(event);
-    bytes += event.length;
-  }
-  yield { ...whole, events: part };
 }

@@ -2,12 +2,7 @@
 import { type HeaderFields, headerPrefix } from "../../../codec/header.ts";
 import { noBytes, Reader } from "../../../codec/protowire-read.ts";
 import { lengthFieldSize, writeLength } from "../../../codec/protowire-write.ts";
-
-export interface UpstreamEvent {
-  readonly modRevision: number;
-  /** With tag and length, as it stands in the answer. */
-  readonly bytes: Uint8Array;
-}
+import { EncodedEvents } from "../../../codec/watch-events.ts";
 
 export interface UpstreamAnswer {
   readonly header: HeaderFields;
@@ -16,16 +11,22 @@ export interface UpstreamAnswer {
   readonly canceled: boolean;
   readonly compactRevision: number;
   readonly cancelReason: string;
-  /** In order of their revisions. */
-  readonly events: readonly UpstreamEvent[];
+  /** The next response continues this one. */
+  readonly fragment: boolean;
+  /** Includes the events of the preceding fragments. */
+  readonly events: EncodedEvents;
 }
 
 export const noHeader: HeaderFields = { prefix: noBytes, revision: 0, raftTerm: 0 };
 
-/** `editEvent` is given an event without its tag and length. Throws a DecodeError. */
+/**
+ * `editEvent` is given an event without its tag and length. `events` are those of the preceding fragments, and are appended to.
+ * @throws DecodeError
+ */
 export function readWatchAnswer(
   message: Uint8Array,
   editEvent?: (event: Uint8Array) => Uint8Array,
+  events = new EncodedEvents(),
 ): UpstreamAnswer {
   const reader = new Reader(message);
   let header = noHeader;
@@ -34,7 +35,7 @@ export function readWatchAnswer(
   let canceled = false;
   let compactRevision = 0;
   let cancelReason = "";
-  const events: UpstreamEvent[] = [];
+  let fragment = false;
   while (reader.more()) {
     const start = reader.at;
     const tag = reader.tag();
@@ -44,10 +45,11 @@ export function readWatchAnswer(
     else if (tag === 0x20) canceled = reader.bool();
     else if (tag === 0x28) compactRevision = reader.int();
     else if (tag === 0x32) cancelReason = reader.string();
-    else if (tag === 0x5a) events.push(readEvent(reader, start, editEvent));
+    else if (tag === 0x38) fragment = reader.bool();
+    else if (tag === 0x5a) readEvent(reader, start, editEvent, events);
     else reader.skip(tag);
   }
-  return { header, watchId, created, canceled, compactRevision, cancelReason, events };
+  return { header, watchId, created, canceled, compactRevision, cancelReason, fragment, events };
 }
 
 /** The header that an answer begins with; undefined without one. */
@@ -83,12 +85,11 @@ function readEvent(
   reader: Reader,
   start: number,
   editEvent: ((event: Uint8Array) => Uint8Array) | undefined,
-): UpstreamEvent {
+  events: EncodedEvents,
+): void {
   const body = reader.bytesField();
-  const modRevision = modRevisionOf(body);
-  if (editEvent === undefined) return { modRevision, bytes: reader.bytes.subarray(start, reader.at) };
-  const edited = editEvent(body);
-  return { modRevision, bytes: withHead(edited) };
+  const bytes = editEvent === undefined ? reader.bytes.subarray(start, reader.at) : withHead(editEvent(body));
+  events.append(modRevisionOf(body), bytes);
 }
 
 function modRevisionOf(event: Uint8Array): number {

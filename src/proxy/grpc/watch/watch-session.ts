@@ -6,6 +6,7 @@ import type { OpenCall } from "../../../client/channel.ts";
 import type { HeaderFields } from "../../../codec/header.ts";
 import { encode } from "../../../codec/messages.ts";
 import type { PlainInit } from "../../../codec/plain-init.ts";
+import type { EncodedEvents } from "../../../codec/watch-events.ts";
 import { EtcdError, GrpcCode } from "../../../errors/etcd-error.ts";
 import type { WatchRequest } from "../../../gen/plain/etcdserverpb/rpc.ts";
 import { WatchRequestSchema } from "../../../gen/tables/etcdserverpb/rpc.ts";
@@ -49,6 +50,8 @@ export class WatchSession {
   /** Asked for, and not answered: in order. */
   #creating: Creating[] = [];
   #call: OpenCall | undefined;
+  /** The events of an incomplete response. A server sends its fragments consecutively. */
+  #fragments: EncodedEvents | undefined;
   #isOpening = false;
   #isClosed = false;
   #waitMs: number = resumeMs.first;
@@ -156,6 +159,8 @@ export class WatchSession {
           progress_notify: true,
           filters: [...(noPut ? [0] : []), ...(noDelete ? [1] : [])],
           prev_kv: prevKv,
+          // A large revision is then parsed in parts, and stays below --max-recv-bytes.
+          fragment: true,
         },
       }),
     );
@@ -190,6 +195,7 @@ export class WatchSession {
 
   #reset(): void {
     this.#call = undefined;
+    this.#fragments = undefined;
     this.#live.clear();
     this.#creating = [];
     this.#asked = undefined;
@@ -214,17 +220,19 @@ export class WatchSession {
   #onMessage(message: Uint8Array): void {
     if (this.#isClosed) return;
     this.#waitMs = resumeMs.first;
-    const answer = readWatchAnswer(message, this.#hub.editEvent);
-    if (answer.header.revision > 0) this.header = answer.header;
-    if (answer.created) this.#onCreated(answer);
-    else if (answer.watchId === forAll) this.#onProgress(answer);
+    const response = readWatchAnswer(message, this.#hub.editEvent, this.#fragments);
+    this.#fragments = response.fragment ? response.events : undefined;
+    if (response.fragment) return;
+    if (response.header.revision > 0) this.header = response.header;
+    if (response.created) this.#onCreated(response);
+    else if (response.watchId === forAll) this.#onProgress(response);
     else {
-      const broadcast = this.#live.get(answer.watchId);
+      const broadcast = this.#live.get(response.watchId);
       if (broadcast === undefined) return; // canceled by us a moment ago
-      if (!answer.canceled) broadcast.onAnswer(answer);
+      if (!response.canceled) broadcast.onAnswer(response);
       else {
-        this.#live.delete(answer.watchId);
-        broadcast.onCanceled(answer);
+        this.#live.delete(response.watchId);
+        broadcast.onCanceled(response);
       }
     }
   }

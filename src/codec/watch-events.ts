@@ -1,0 +1,137 @@
+/**
+ * The encoded events of one or more revisions, and their division into WatchResponses. The server and the gRPC proxy both
+ * use it, so both apply etcd's rules for message boundaries.
+ */
+import { joined } from "../lib/joined.ts";
+
+/** Small events are copied into chunks of about this size; an event of this size is a chunk of its own. */
+const chunkBytes = 64 * 1024;
+/** Upper bound on the events of a response that spans several revisions. etcd's bound is 1,000 revisions of any size. */
+export const replayResponseBytesMax = 256 * 1024;
+
+export interface SplitOptions {
+  /** Events before this revision are omitted. */
+  readonly fromRevision: number;
+  /** Revisions up to this one may share a response. Each later revision gets its own. */
+  readonly replayUpTo: number;
+  /** A revision with at least this many bytes of events is fragmented. Infinity disables fragmentation. */
+  readonly fragmentBytes: number;
+}
+
+/** The `events` field of one WatchResponse. */
+export interface ResponseEvents {
+  /** The revision of the last event. */
+  readonly revision: number;
+  /** Concatenated, these are the encoded field. They are shared and must not be modified. */
+  readonly parts: readonly Uint8Array[];
+  /** The revision continues in the next response. */
+  readonly fragment: boolean;
+}
+
+/** Size of `fragment = true` on the wire. */
+const fragmentFlagBytes = 2;
+
+export class EncodedEvents {
+  readonly #chunks: Uint8Array[] = [];
+  /** The offset at which each chunk ends. */
+  readonly #chunkEnds: number[] = [];
+  /** Events that are not in a chunk yet. */
+  #loose: Uint8Array[] = [];
+  /** The offset at which each event starts, followed by the total length. */
+  readonly #offsets: number[] = [0];
+  /** Each revision with the index after its last event. */
+  readonly #revisions: { readonly revision: number; end: number }[] = [];
+  /** Most watchers of a range use the same options, so the latest result is cached. */
+  #latest: (SplitOptions & { readonly responses: readonly ResponseEvents[] }) | undefined;
+
+  get count(): number {
+    return this.#offsets.length - 1;
+  }
+
+  get byteLength(): number {
+    return this.#offsets[this.count]!;
+  }
+
+  /** Undefined if there are no events. */
+  get lastRevision(): number | undefined {
+    return this.#revisions.at(-1)?.revision;
+  }
+
+  /** Appends an event, encoded with its tag and length. Revisions must not decrease. */
+  append(revision: number, event: Uint8Array): void {
+    if (event.length >= chunkBytes) this.#closeChunk();
+    this.#loose.push(event);
+    this.#offsets.push(this.byteLength + event.length);
+    const last = this.#revisions.at(-1);
+    if (last?.revision === revision) last.end++;
+    else this.#revisions.push({ revision, end: this.count });
+    if (this.byteLength - (this.#chunkEnds.at(-1) ?? 0) >= chunkBytes) this.#closeChunk();
+    this.#latest = undefined;
+  }
+
+  /**
+   * Divides the events into responses, in order. A revision is only divided if `fragmentBytes` requires it.
+   * @see etcd's `watchableStore.notify` (one revision per response), `syncWatchers` (replay) and `sendFragments`.
+   */
+  split(options: SplitOptions): readonly ResponseEvents[] {
+    const first = this.#revisions[0]?.revision ?? 0;
+    // Normalized, so that options with the same effect share the cached result.
+    const fromRevision = Math.max(options.fromRevision, first);
+    const replayUpTo = Math.min(Math.max(options.replayUpTo, first), this.lastRevision ?? 0);
+    const fragmentBytes = Math.min(options.fragmentBytes, this.byteLength + 1);
+    const latest = this.#latest;
+    const isCached =
+      latest?.fromRevision === fromRevision &&
+      latest.replayUpTo === replayUpTo &&
+      latest.fragmentBytes === fragmentBytes;
+    if (isCached) return latest.responses;
+    const responses = this.#split({ fromRevision, replayUpTo, fragmentBytes });
+    this.#latest = { fromRevision, replayUpTo, fragmentBytes, responses };
+    return responses;
+  }
+
+  #split({ fromRevision, replayUpTo, fragmentBytes }: SplitOptions): ResponseEvents[] {
+    this.#closeChunk();
+    const offsets = this.#offsets;
+    const replayBytes = Math.min(replayResponseBytesMax, fragmentBytes);
+    const responses: ResponseEvents[] = [];
+    let start = 0;
+    for (const [index, { revision, end }] of this.#revisions.entries()) {
+      if (revision >= fromRevision) {
+        const next = this.#revisions[index + 1];
+        const isReplay = next !== undefined && next.revision <= replayUpTo;
+        if (isReplay && offsets[next.end]! - offsets[start]! < replayBytes) continue;
+        const isFragmented = offsets[end]! - offsets[start]! >= fragmentBytes;
+        for (let event = start + 1; isFragmented && event < end; event++) {
+          if (offsets[event + 1]! - offsets[start]! + fragmentFlagBytes < fragmentBytes) continue;
+          responses.push({ revision, parts: this.#parts(start, event), fragment: true });
+          start = event;
+        }
+        responses.push({ revision, parts: this.#parts(start, end), fragment: false });
+      }
+      start = end;
+    }
+    return responses;
+  }
+
+  /** Views of the events with indexes in [first, end). */
+  #parts(first: number, end: number): Uint8Array[] {
+    const from = this.#offsets[first]!;
+    const to = this.#offsets[end]!;
+    const parts: Uint8Array[] = [];
+    for (const [index, chunk] of this.#chunks.entries()) {
+      const chunkStart = this.#chunkEnds[index]! - chunk.length;
+      if (chunkStart >= to) break;
+      if (chunkStart + chunk.length <= from) continue;
+      parts.push(chunk.subarray(Math.max(0, from - chunkStart), to - chunkStart));
+    }
+    return parts;
+  }
+
+  #closeChunk(): void {
+    if (this.#loose.length === 0) return;
+    this.#chunks.push(joined(this.#loose));
+    this.#chunkEnds.push(this.byteLength);
+    this.#loose = [];
+  }
+}

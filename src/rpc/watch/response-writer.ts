@@ -1,0 +1,133 @@
+/** Writes the WatchResponses of one stream, with etcd's message boundaries. */
+import {
+  emptyWatchResponse,
+  encodeWatchHead,
+  encodeWatchResponse,
+  type WatchResponse,
+} from "../../codec/watch.ts";
+import type { ResponseEvents } from "../../codec/watch-events.ts";
+import type { Revision } from "../../lib/ids.ts";
+import type { EventBatch } from "../../mvcc/watch/event-batch.ts";
+import { noWatchId, type WatcherInfo, type WatchSink } from "../../mvcc/watch/types.ts";
+import { type GrpcCall, grpcOverheadBytes } from "../../transport/grpc.ts";
+import { StreamRoom } from "../answer-room.ts";
+import type { WatchService } from "../rpc-server.ts";
+
+/** The responses of one watcher to one batch. They are shared with other watchers and only get a header when written. */
+interface EventResponses {
+  readonly watchId: bigint;
+  readonly responses: readonly ResponseEvents[];
+  /** The revision in the header of the last response. */
+  readonly lastRevision: number;
+  /** The index of the next response to write. */
+  next: number;
+}
+
+/** Responses with events, or one encoded response without. */
+type Output = EventResponses | Uint8Array;
+
+export class WatchResponseWriter implements WatchSink {
+  readonly #server: WatchService;
+  readonly #call: GrpcCall;
+  readonly #sendBudget: StreamRoom;
+  /** The call's send buffer is above its high-water mark. */
+  isFull = false;
+  #queue: Output[] = [];
+  /** The batch that filled the call. Other watchers may still receive it, because it is in memory anyway. */
+  #kept: EventBatch | undefined;
+
+  /** `onCapacity` is called when the connection has send budget again after `hasRoom` returned false. */
+  constructor(server: WatchService, call: GrpcCall, onCapacity: () => void) {
+    this.#server = server;
+    this.#call = call;
+    this.#sendBudget = new StreamRoom(call, onCapacity);
+  }
+
+  hasRoom(): boolean {
+    return this.#sendBudget.hasRoom;
+  }
+
+  keeps(batch: EventBatch): boolean {
+    return batch === this.#kept;
+  }
+
+  /** Writes queued responses after the call has drained. Returns false if they fill it again. */
+  flush(): boolean {
+    this.isFull = false;
+    let written = 0;
+    while (written < this.#queue.length && this.#write(this.#queue[written]!)) written++;
+    this.#queue.splice(0, written);
+    if (this.isFull) return false;
+    this.#kept = undefined;
+    return true;
+  }
+
+  close(): void {
+    this.#queue = [];
+    this.#kept = undefined;
+  }
+
+  created(watchId: bigint): void {
+    this.#notify({ watchId, created: true }, this.#server.store.revision);
+  }
+
+  rejected(cancelReason: string): void {
+    const response = { watchId: noWatchId, created: true, canceled: true, cancelReason };
+    this.#notify(response, this.#server.store.revision);
+  }
+
+  canceled(watchId: bigint, cancelReason = ""): void {
+    this.#notify({ watchId, canceled: true, cancelReason }, this.#server.store.revision);
+  }
+
+  compacted(watchId: bigint, compactRevision: Revision): boolean {
+    return this.#notify({ watchId, canceled: true, compactRevision }, 0);
+  }
+
+  progress(watchId: bigint, revision: Revision): boolean {
+    return this.#notify({ watchId }, revision);
+  }
+
+  events(watcher: WatcherInfo, batch: EventBatch, revision: Revision): boolean {
+    const { id: watchId, prevKv, fragment, replayUpTo } = watcher;
+    const fragmentBytes = fragment ? this.#fragmentBytes(watchId, revision) : Number.POSITIVE_INFINITY;
+    const responses = batch.encoded(prevKv)!.split({ fromRevision: 0, replayUpTo, fragmentBytes });
+    // As in etcd, the header of a new event has that event's revision, and the header of replayed events may have a later one.
+    const last = responses.at(-1)!.revision;
+    this.#send({ watchId, responses, lastRevision: last <= replayUpTo ? revision : last, next: 0 });
+    if (this.isFull) this.#kept = batch;
+    return !this.isFull;
+  }
+
+  /** etcd fragments a response that reaches the request size limit plus gRPC's overhead. */
+  #fragmentBytes(watchId: bigint, revision: Revision): number {
+    const head = encodeWatchHead(this.#server.headerAt(revision), watchId, false);
+    return this.#server.maxRequestBytes + grpcOverheadBytes - head.length;
+  }
+
+  #notify(response: Partial<WatchResponse>, revision: number): boolean {
+    this.#send(encodeWatchResponse(this.#server.headerAt(revision), { ...emptyWatchResponse, ...response }));
+    return !this.isFull;
+  }
+
+  #send(output: Output): void {
+    if (!this.#write(output)) this.#queue.push(output);
+  }
+
+  /** Writes until the call is full. Returns true if nothing of `output` is left. */
+  #write(output: Output): boolean {
+    if (this.isFull) return false;
+    if (output instanceof Uint8Array) {
+      this.isFull = !this.#call.writeNews(output, []);
+      return true;
+    }
+    const { watchId, responses, lastRevision } = output;
+    const last = responses.at(-1)!.revision;
+    while (!this.isFull && output.next < responses.length) {
+      const { revision, parts, fragment } = responses[output.next++]!;
+      const header = this.#server.headerAt(revision === last ? lastRevision : revision);
+      this.isFull = !this.#call.writeNews(encodeWatchHead(header, watchId, fragment), parts);
+    }
+    return output.next === responses.length;
+  }
+}
