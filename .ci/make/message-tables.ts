@@ -99,7 +99,7 @@ function textOf(file: DescFile): string {
   ].join("\n");
 }
 
-/** No table has maps. The one field that is one is Health.List's: rpc/health.ts writes it. */
+/** Plain messages have no maps. The only map field is Health.List's, which rpc/health/list.ts encodes. */
 const hasRow = ({ fieldKind }: DescField): boolean => fieldKind !== "map";
 
 const withNested = (message: DescMessage): DescMessage[] => [
@@ -138,7 +138,6 @@ export const ${tableName(desc)}: EnumTable = { kind: "enum", numbers: { ${number
 
 function messageText(desc: DescMessage): string {
   const rows = desc.fields
-    .filter(hasRow)
     .toSorted((a, b) => a.number - b.number)
     .map((field) => `    ${rowText(field)},\n`)
     .join("");
@@ -152,7 +151,8 @@ function messageText(desc: DescMessage): string {
 }
 
 function rowText(field: DescField): string {
-  const how = field.fieldKind === "list" ? "repeated" : field.oneof?.name;
+  const hows: Partial<Record<DescField["fieldKind"], string>> = { list: "repeated", map: "map" };
+  const how = hows[field.fieldKind] ?? field.oneof?.name;
   const inner = field.message ?? field.enum;
   const scalar = field.fieldKind === "map" ? undefined : scalarNames[field.scalar ?? 0];
   if (!inner && !scalar) throw new Error(`${field.toString()}: no table has a type for it`);

@@ -14,7 +14,7 @@ export interface EnumTable {
 
 export type FieldType = ScalarName | EnumTable | MessageTable;
 
-/** Number and name as in the .proto file; "repeated", or the name of the oneof that it is in. */
+/** Number and name as in the .proto file; "repeated", "map" (string keys; the type is that of the values), or the name of the oneof that it is in. */
 export type FieldRow = readonly [number: number, name: string, type: FieldType, how?: string];
 
 export interface MessageTable<Desc = unknown, Plain = unknown> {
@@ -51,6 +51,7 @@ export interface TableField {
   /** As in TypeScript and in JSON. In plain messages it is `name`. */
   readonly localName: string;
   readonly isRepeated: boolean;
+  readonly isMap: boolean;
   /** Whether a message says that it has the field, so that zero is a value and undefined is none. */
   readonly hasPresence: boolean;
   /** The oneof that it is in, by its names in the .proto file and in TypeScript. Plain messages have none. */
@@ -65,6 +66,8 @@ export interface TableField {
 export interface Layout {
   readonly fields: readonly TableField[];
   readonly byNumber: ReadonlyMap<number, TableField>;
+  /** Map fields by number. They are not among `fields`, because only the JSON writer handles them. */
+  readonly maps: ReadonlyMap<number, TableField>;
   /** Whether none of them is a message. */
   readonly isFlat: boolean;
 }
@@ -87,9 +90,11 @@ const layouts = new WeakMap<MessageTable, Layout>();
 export function layoutOf(table: MessageTable): Layout {
   let layout = layouts.get(table);
   if (layout === undefined) {
-    const fields = table.rows().map((row) => fieldOf(row, table.isPlain === true));
+    const all = table.rows().map((row) => fieldOf(row, table.isPlain === true));
+    const fields = all.filter(({ isMap }) => !isMap);
+    const maps = new Map(all.filter(({ isMap }) => isMap).map((field) => [field.number, field]));
     const byNumber = new Map(fields.map((field) => [field.number, field]));
-    layout = { fields, byNumber, isFlat: fields.every(({ message }) => !message) };
+    layout = { fields, byNumber, maps, isFlat: all.every(({ message }) => !message) };
     layouts.set(table, layout);
   }
   return layout;
@@ -98,13 +103,15 @@ export function layoutOf(table: MessageTable): Layout {
 function fieldOf([number, name, type, how]: FieldRow, isPlain: boolean): TableField {
   const isScalar = typeof type === "string";
   const message = !isScalar && type.kind === "message" ? type : undefined;
-  const isRepeated = how === "repeated";
+  const isMap = how === "map";
+  const isRepeated = isMap || how === "repeated";
   const oneof = isRepeated ? undefined : how;
   return {
     number,
     name,
     localName: isPlain ? name : camelCase(name),
     isRepeated,
+    isMap,
     hasPresence: !isRepeated && (message !== undefined || oneof !== undefined),
     oneof: isPlain || oneof === undefined ? undefined : { name: oneof, localName: camelCase(oneof) },
     scalar: isScalar ? type : undefined,

@@ -74,6 +74,7 @@ describe("the tables of messages", () => {
           name: field.name,
           localName: field.localName,
           isRepeated: field.fieldKind === "list",
+          isMap: false,
           hasPresence: field.fieldKind !== "list" && Boolean(field.message ?? field.oneof),
           oneof: field.oneof && { name: field.oneof.name, localName: field.oneof.localName },
           type:

@@ -17,7 +17,7 @@ import { addHealth, type HealthSource, refuseOtherMethods } from "./health.ts";
 import { checkHost } from "./host-whitelist.ts";
 import { redirectToCleanPath } from "./redirect.ts";
 import { addScrape } from "./scrape.ts";
-import { addServices } from "./services.ts";
+import { addServices, type ServicesOptions } from "./services.ts";
 import { refusal, wholeText } from "./whole-text.ts";
 
 export interface HttpOptions {
@@ -30,6 +30,7 @@ export interface HttpOptions {
   readonly records?: CallRecords | undefined;
   /** Whether who calls has to be somebody. */
   readonly isAuthEnabled?: () => boolean;
+  readonly authenticate?: ServicesOptions["authenticate"];
   /** What /version says. */
   readonly versions: () => MemberVersions;
   /** `--cors`: the origins that may call, `*` for all. */

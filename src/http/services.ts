@@ -4,45 +4,39 @@
  */
 import { type Context, Hono } from "hono";
 import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
-import type { GrpcRoutes, Peer } from "../transport/grpc.ts";
-import type { CallRecords } from "../transport/grpc-server/call-records.ts";
+import type { Peer } from "../transport/grpc.ts";
+import type { ConnectOptions } from "./connect/connect.ts";
 
-export interface ServicesOptions {
+export interface ServicesOptions extends ConnectOptions {
   readonly services: readonly ServiceTable[];
-  readonly routes: GrpcRoutes;
-  readonly records?: CallRecords | undefined;
-  readonly maxReceiveBytes: number;
 }
 
 /** Adds the services' paths to `app`. `finish` gives what is loaded the answers of `app` itself. */
 export function addServices(app: Hono, options: ServicesOptions, finish: (part: Hono) => void): void {
   const peerOf = (context: Context) => (context.env as { peer: Peer }).peer;
-  const part = (load: (into: Hono) => Promise<void>) => {
-    let made: Promise<Hono> | undefined;
-    const make = async (): Promise<Hono> => {
-      const made = new Hono();
-      await load(made);
-      finish(made);
-      // Its errors are for the application that it is part of.
-      made.onError((error) => {
-        throw error;
-      });
-      return made;
-    };
-    return async (context: Context): Promise<Response> => {
-      made ??= make();
-      return (await made).fetch(context.req.raw, context.env);
-    };
-  };
-  const connect = part(async (into) => {
-    const { loadConnect } = await import("./connect/load.ts");
-    await loadConnect(into, { ...options, peerOf });
-  });
-  for (const { path } of options.services.flatMap(methodsOf)) app.all(path, connect);
-  const gateway = part(async (into) => {
+  let connect: typeof import("./connect/connect.ts") | undefined;
+  for (const method of options.services.flatMap(methodsOf)) {
+    app.all(method.path, async (context) => {
+      connect ??= await import("./connect/connect.ts");
+      return connect.serveConnect(context.req.raw, method, peerOf(context), options);
+    });
+  }
+  const loadGateway = async (): Promise<Hono> => {
     const { addGateway } = await import("./json/gateway.ts");
-    addGateway(into, { ...options, peerOf });
-  });
+    const part = new Hono();
+    addGateway(part, { ...options, peerOf });
+    finish(part);
+    // The enclosing application handles errors.
+    part.onError((error) => {
+      throw error;
+    });
+    return part;
+  };
+  let loaded: Promise<Hono> | undefined;
+  const gateway = async (context: Context): Promise<Response> => {
+    loaded ??= loadGateway();
+    return (await loaded).fetch(context.req.raw, context.env);
+  };
   app.all("/v3/*", gateway);
   app.all("/v3beta/*", gateway);
 }

@@ -1,14 +1,29 @@
+import type { Steps } from "../lib/steps.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 
 /** With `no`, nginx passes each part of an answer on as it comes, not when it has many. */
 export const bufferingField = "X-Accel-Buffering";
+
+/** Resolves in the next event-loop iteration if the time budget of this one is used up. */
+export function yieldIfOverBudget(): Promise<void> | undefined {
+  return systemClock.turnBudget.isOver() ? new Promise<void>(systemClock.nextTurn) : undefined;
+}
+
+/** Runs `steps` to completion within the time budget of each event-loop iteration. */
+export async function runSteps<T>(steps: Steps<T>): Promise<T> {
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+    await yieldIfOverBudget();
+  }
+}
 
 /**
  * A response body of pieces of text. `next` is asked for one when the reader has taken the last, so a slow reader costs
  * no memory; undefined is the end. `cancel` is told that the reader wants no more.
  */
 export function streamOf(
-  next: () => Promise<string | undefined>,
+  next: () => Promise<string | Uint8Array | undefined>,
   cancel: () => void,
 ): ReadableStream<Uint8Array> {
   const encoder = new TextEncoder();
@@ -16,10 +31,10 @@ export function streamOf(
     {
       async pull(controller) {
         // A source that never waits would never let go of the event loop.
-        if (systemClock.turnBudget.isOver()) await new Promise<void>(systemClock.nextTurn);
+        await yieldIfOverBudget();
         const piece = await next();
         if (piece === undefined) controller.close();
-        else controller.enqueue(encoder.encode(piece));
+        else controller.enqueue(typeof piece === "string" ? encoder.encode(piece) : piece);
       },
       cancel,
     },

@@ -1,5 +1,6 @@
 /** All methods that a server serves. One that it does not know is answered with Unimplemented. */
 
+import { checkUser } from "../auth/permission.ts";
 import type { ServiceTable } from "../codec/message-table.ts";
 import { methodsOf } from "../codec/message-table.ts";
 import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../gen/tables/etcdserverpb/rpc.ts";
@@ -8,7 +9,7 @@ import { Health } from "../gen/tables/grpc/health/v1/health.ts";
 import { Election } from "../gen/tables/v3electionpb/v3election.ts";
 import { Lock } from "../gen/tables/v3lockpb/v3lock.ts";
 import { Metrics } from "../lib/metrics.ts";
-import type { GrpcHandler } from "../transport/grpc.ts";
+import type { GrpcCall, GrpcHandler } from "../transport/grpc.ts";
 import { guardAccess } from "./access.ts";
 import { authDisableMethod } from "./auth/auth-disable.ts";
 import { authEnableMethod } from "./auth/auth-enable.ts";
@@ -27,6 +28,7 @@ import { userGetMethod } from "./auth/user-get.ts";
 import { userGrantRoleMethod } from "./auth/user-grant-role.ts";
 import { userListMethod } from "./auth/user-list.ts";
 import { userRevokeRoleMethod } from "./auth/user-revoke-role.ts";
+import { type AuthSource, asCaller } from "./caller.ts";
 import { ClientRequests } from "./client-requests.ts";
 import { memberAddMethod } from "./cluster/member-add.ts";
 import { memberListMethod } from "./cluster/member-list.ts";
@@ -155,6 +157,16 @@ export const methods: readonly (RpcMethod<ServerOfAll> | RpcStreamMethod<ServerO
   healthListMethod,
   healthWatchMethod,
 ];
+
+/**
+ * Checks a call's credentials without its request, for protocols whose requests are expensive to parse. The handler still
+ * authorizes the call.
+ * @throws EtcdError `userEmpty` or `invalidAuthToken`, unless authentication is disabled or anyone may call the method.
+ */
+export async function authenticateCall(server: AuthSource, call: GrpcCall): Promise<void> {
+  if (methods.find(({ path }) => path === call.path)?.access === "anyone") return;
+  await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
+}
 
 export function createRoutes(
   server: ServerOfAll,

@@ -11,7 +11,7 @@ import type { Metrics } from "../../lib/metrics.ts";
 import { formatId } from "../../membership/member.ts";
 import { callTimes } from "../../rpc/call-times.ts";
 import { HealthStatus } from "../../rpc/health/health-status.ts";
-import { createRoutes, ownServices, services } from "../../rpc/services.ts";
+import { authenticateCall, createRoutes, ownServices, services } from "../../rpc/services.ts";
 import { type CallTracer, traceRoutes } from "../../rpc/trace-routes.ts";
 import { registerWatchMetrics } from "../../rpc/watch/watch-metrics.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
@@ -82,6 +82,7 @@ export function makeServed({ config, logger, server, room, metrics, tracer, moni
     routes,
     fetch: createHttpHandler({
       ...http,
+      authenticate: (call) => authenticateCall(server, call),
       gateway: config.enableGrpcGateway,
       console: config.enableConsole,
     }),

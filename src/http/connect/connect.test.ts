@@ -4,6 +4,7 @@ import { create, type DescMethodServerStreaming } from "@bufbuild/protobuf";
 import { Code, ConnectError, cors, createClient, type Transport } from "@connectrpc/connect";
 import { createConnectTransport, createGrpcWebTransport } from "@connectrpc/connect-web";
 import {
+  Auth,
   Cluster,
   KV,
   Maintenance,
@@ -11,10 +12,10 @@ import {
   WatchCreateRequestSchema,
   WatchRequestSchema,
 } from "../../gen/etcdserverpb/rpc_pb.ts";
+import { Health } from "../../gen/grpc/health/v1/health_pb.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
 import { leavingFetch } from "../testing/leaving-fetch.ts";
-import { startTestApp, type TestApp } from "../testing/test-app.ts";
-import { answerBytesMax } from "./connect.ts";
+import { maxReceiveBytes, startTestApp, type TestApp } from "../testing/test-app.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (value: Uint8Array | undefined): string => new TextDecoder().decode(value);
@@ -56,6 +57,8 @@ after(() => app.stop());
 type MakeTransport = (options?: { readonly fetch?: typeof fetch }) => Transport;
 const transports: Record<string, MakeTransport> = {
   "gRPC-web": (options) => createGrpcWebTransport({ baseUrl: app.url, ...options }),
+  "gRPC-web, JSON": (options) =>
+    createGrpcWebTransport({ baseUrl: app.url, useBinaryFormat: false, ...options }),
   "Connect, binary": (options) =>
     createConnectTransport({ baseUrl: app.url, useBinaryFormat: true, ...options }),
   "Connect, JSON": (options) => createConnectTransport({ baseUrl: app.url, ...options }),
@@ -157,6 +160,25 @@ for (const [name, transport] of Object.entries(transports)) {
       }
     });
 
+    it("returns a transaction's response that spans many chunks", async () => {
+      const kv = createClient(KV, transport());
+      const key = bytes(`${name}/large`);
+      const value = Uint8Array.from({ length: 300_000 }, (_, i) => i % 251);
+      await kv.put({ key, value });
+      const get = { request: { case: "requestRange", value: { key } } } as const;
+      const { responses } = await kv.txn({ success: [get, get, get, get] });
+      assert.equal(responses.length, 4);
+      for (const { response } of responses) {
+        assert.ok(response.case === "responseRange");
+        assert.equal(Buffer.compare(response.value.kvs[0]!.value, value), 0);
+      }
+    });
+
+    it("returns a map field", async () => {
+      const { statuses } = await createClient(Health, transport()).list({});
+      assert.deepEqual(Object.keys(statuses), [""]);
+    });
+
     it("streams a snapshot", async () => {
       let total = 0;
       let last: bigint | undefined;
@@ -170,32 +192,72 @@ for (const [name, transport] of Object.entries(transports)) {
   });
 }
 
-describe("a large answer", () => {
-  it("comes as one message up to a limit, and can be had as a stream", { timeout: 60_000 }, async () => {
-    const large = await startTestApp();
-    const kv = createClient(KV, createConnectTransport({ baseUrl: large.url, useBinaryFormat: true }));
-    const web = createClient(KV, createGrpcWebTransport({ baseUrl: large.url }));
-    const json = createClient(KV, createConnectTransport({ baseUrl: large.url }));
-    const piece = new Uint8Array(1024 * 1024).fill(7);
-    for (let i = 0; i <= answerBytesMax / piece.length; i++)
-      await kv.put({ key: bytes(`${i}`), value: piece });
-    const range = { key: bytes("0"), rangeEnd: bytes("a") };
-    const some = { ...range, limit: 10n };
-    const isTooLarge = (error: unknown) => ConnectError.from(error).code === Code.ResourceExhausted;
-    await assert.rejects(kv.range(range), isTooLarge);
-    for (const client of [kv, web]) {
-      const { kvs } = await client.range(some);
-      assert.equal(kvs.length, 10);
-      assert.ok(kvs.every(({ value }) => Buffer.compare(value, piece) === 0));
+describe("an invalid request", () => {
+  const post = (type: string, body: string | number[], headers: Record<string, string> = {}, url = app.url) =>
+    fetch(`${url}/etcdserverpb.KV/Put`, {
+      method: "POST",
+      headers: { "Content-Type": `application/${type}`, ...headers },
+      body: typeof body === "string" ? body : Uint8Array.from(body),
+    });
+  const errorOf = async (response: Response) => {
+    const { code, message } = (await response.json()) as { code: string; message: string };
+    return `${response.status} ${code}: ${message}`;
+  };
+
+  it("gets an HTTP status if it selects no protocol", async () => {
+    for (const type of ["xml", "connect+proto", "grpc-web-text"]) {
+      const response = await post(type, "");
+      await response.arrayBuffer();
+      assert.equal(response.status, 415, type);
     }
-    await assert.rejects(json.range(some), isTooLarge);
-    assert.equal((await json.range({ ...range, limit: 2n })).kvs.length, 2);
-    let received = 0;
-    for await (const { rangeResponse } of kv.rangeStream(range)) {
-      for (const { value } of rangeResponse?.kvs ?? []) received += value.length;
+    const response = await fetch(`${app.url}/etcdserverpb.KV/Put`);
+    await response.arrayBuffer();
+    assert.equal(response.status, 405);
+  });
+
+  it("gets a Connect error for its headers or its JSON", async () => {
+    assert.match(await errorOf(await post("json", "{}", { "Content-Encoding": "br" })), /^501 unimplemented/);
+    assert.match(
+      await errorOf(await post("json", "{}", { "Connect-Timeout-Ms": "1s" })),
+      /^400 invalid_argument/,
+    );
+    for (const json of ["", "1", '{"key":', '{"key":"YQ=="}{}', '{"key":"YQ=="}1', '{"key":1}']) {
+      assert.match(await errorOf(await post("json; charset=utf-8", json)), /^400 invalid_argument/, json);
     }
-    assert.equal(received, answerBytesMax + piece.length);
-    await large.stop();
+  });
+
+  it("gets a gRPC-web status for its envelopes, and has no effect", async () => {
+    const put = [0, 0, 0, 0, 3, 0x0a, 1, 0x21];
+    const oversized = Buffer.alloc(5);
+    oversized.writeUInt32BE(maxReceiveBytes + 1, 1);
+    for (const [body, code] of [
+      [[], Code.Unimplemented],
+      [[...put, ...put], Code.Unimplemented],
+      [[...put, 0], Code.InvalidArgument],
+      [put.with(0, 1), Code.InvalidArgument],
+      [[...oversized], Code.ResourceExhausted],
+    ] as const) {
+      assert.match(await (await post("grpc-web", [...body])).text(), new RegExp(`grpc-status: ${code}\r\n`));
+    }
+    const { count } = await createClient(KV, transports["gRPC-web"]!()).range({ key: bytes("!") });
+    assert.equal(count, 0n);
+  });
+
+  it("is not parsed before authentication if it is large JSON", async () => {
+    const secured = await startTestApp();
+    try {
+      const auth = createClient(Auth, createConnectTransport({ baseUrl: secured.url }));
+      await auth.userAdd({ name: "root", options: { noPassword: true } });
+      await auth.userGrantRole({ user: "root", role: "root" });
+      await auth.authEnable({});
+      const malformed = `{${" ".repeat(20_000)}?`;
+      assert.match(await errorOf(await post("json", malformed, {}, secured.url)), /user name is empty/);
+      const forged = { token: "x" };
+      assert.match(await errorOf(await post("json", malformed, forged, secured.url)), /^401 unauthenticated/);
+      await assert.rejects(auth.authenticate({ name: "n".repeat(20_000) }), /authentication failed/);
+    } finally {
+      await secured.stop();
+    }
   });
 });
 

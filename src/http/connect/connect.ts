@@ -1,218 +1,226 @@
 /**
- * gRPC-web and Connect, for browsers, on the same port and with the same handlers as gRPC. The protocols are those of
- * `@connectrpc/connect`; what it hands over is passed on as a call from this process.
+ * Connect and gRPC-web as a framing layer over the gRPC handlers. Protobuf messages pass through as bytes; JSON is
+ * transcoded in steps by the gateway's parser and writer.
  *
- * Streams of requests (Watch, LeaseKeepAlive) work over either version of HTTP, but a browser can only send one request
- * and then listen: it calls them as if they were server-streaming, which looks the same on the wire.
+ * Request streams (Watch, LeaseKeepAlive) work over both HTTP versions. A browser can send only one request and then read,
+ * so it calls them as server-streaming methods, which is identical on the wire.
  */
-import {
-  create,
-  type DescMethod,
-  type DescService,
-  fromBinary,
-  type Message,
-  toBinary,
-} from "@bufbuild/protobuf";
-import {
-  ConnectError,
-  type ConnectRouter,
-  createConnectRouter,
-  createContextKey,
-  createContextValues,
-  type HandlerContext,
-  type MethodImpl,
-} from "@connectrpc/connect";
-import {
-  type UniversalHandler,
-  universalServerRequestFromFetch,
-  universalServerResponseToFetch,
-} from "@connectrpc/connect/protocol";
-import type { Context, Hono } from "hono";
+import type { TableMethod } from "../../codec/message-table.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import type { GrpcRoutes, Metadata, Peer } from "../../transport/grpc.ts";
+import type { Steps } from "../../lib/steps.ts";
+import type { GrpcCall, GrpcRoutes, Metadata, Peer } from "../../transport/grpc.ts";
 import type { CallRecords } from "../../transport/grpc-server/call-records.ts";
-import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
-import { bufferingField } from "../text-stream.ts";
-import { AnswerBudget, releasing } from "./answer-budget.ts";
-import { opaqueMessage } from "./opaque-message.ts";
-
-/** A larger answer is refused: copying it would hold the event loop. There is RangeStream for more. */
-export const answerBytesMax = 32 * 1024 * 1024;
-/** Of an answer that becomes JSON, which is made in one go. */
-export const jsonAnswerBytesMax = 4 * 1024 * 1024;
+import { Deframer } from "../../transport/grpc-server/deframer.ts";
+import { LocalCall, type MessageParts, sizeOf } from "../../transport/local/local-call.ts";
+import { jsonBytesMax, parseDocument } from "../json/parse-message.ts";
+import { writeMessage } from "../json/write-message.ts";
+import { httpStatusOf, messageTooLarge } from "../status.ts";
+import { bufferingField, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
+import { wholeText } from "../whole-text.ts";
+import { checkHeaders, connectError, envelopePrefix, type Protocol, protocolOf } from "./protocols.ts";
 
 export interface ConnectOptions {
-  readonly services: readonly DescService[];
   readonly routes: GrpcRoutes;
-  readonly peerOf: (context: Context) => Peer;
-  /** Where calls are counted. */
   readonly records?: CallRecords | undefined;
-  /** A larger request message is refused. */
+  /** Maximum size of a request message, as protobuf. */
   readonly maxReceiveBytes: number;
+  /** Rejects with an EtcdError if the method requires credentials and the call has no valid ones. */
+  readonly authenticate?: ((call: GrpcCall) => Promise<void>) | undefined;
 }
 
-const peerKey = createContextKey<Peer>({ address: "", secure: false });
-/** Told of an answer that is kept until it is out, and of the call that it is of. */
-const keepKey = createContextKey<(bytes: number, call: LocalCall) => void>(() => {});
-/** Of smaller ones nobody waits for the end. */
-const smallAnswerBytes = 16 * 1024;
+/** Response parts are coalesced into HTTP chunks of about this size. */
+const chunkBytes = 64 * 1024;
+/** A larger JSON request is parsed only after its caller has been authenticated. */
+const unauthenticatedJsonBytesMax = 16 * 1024;
+/** The JSON of a larger response message is generated twice, to measure and to send it, rather than held in memory. */
+const heldJsonBytesMax = 1024 * 1024;
 
-/** Adds a path for each method of each service to `app`. What serves a method is made when it is first called. */
-export function addConnect(app: Hono, options: ConnectOptions): void {
-  const budget = new AnswerBudget();
-  for (const service of options.services) {
-    for (const method of service.methods) {
-      let made: UniversalHandler | undefined;
-      app.all(pathOf(method), (context) => {
-        made ??= makeHandler(method, options);
-        // A stream of requests with one answer: etcd has no such method.
-        if (made === undefined) return context.notFound();
-        const isStream = method.methodKind !== "unary";
-        return serve(made, { context, budget, peer: options.peerOf(context), isStream });
-      });
-    }
-  }
-}
-
-const pathOf = (method: DescMethod): string => `/${method.parent.typeName}/${method.name}`;
-
-function makeHandler(method: DescMethod, options: ConnectOptions): UniversalHandler | undefined {
-  const router = createConnectRouter({ grpc: false, readMaxBytes: options.maxReceiveBytes });
-  addMethod(router, method, options);
-  return router.handlers[0];
-}
-
-interface Served {
-  readonly context: Context;
-  readonly peer: Peer;
-  readonly budget: AnswerBudget;
-  readonly isStream: boolean;
-}
-
-async function serve(
-  handler: UniversalHandler,
-  { context, peer, budget, isStream }: Served,
+/** Serves one Connect or gRPC-web call. RPC errors are reported in the protocol's format. */
+export async function serveConnect(
+  request: Request,
+  method: TableMethod,
+  peer: Peer,
+  options: ConnectOptions,
 ): Promise<Response> {
-  // Over HTTP/1.1 the library would refuse streams of requests. They do end there before the answers begin, and work.
-  const request = universalServerRequestFromFetch(context.req.raw, { httpVersion: "2" });
-  let release: (() => void) | undefined;
-  const contextValues = createContextValues()
-    .set(peerKey, peer)
-    .set(keepKey, (bytes, call) => {
-      if (bytes <= smallAnswerBytes) {
-        call.release();
-        return;
-      }
-      const giveBack = budget.take(bytes);
-      release = () => {
-        giveBack?.();
-        call.release();
-      };
-    });
-  const response = universalServerResponseToFetch(await handler({ ...request, contextValues }));
-  if (isStream) response.headers.set(bufferingField, "no");
-  return release === undefined ? response : releasing(response, release);
-}
-
-function addMethod(
-  router: ConnectRouter,
-  method: DescMethod,
-  { routes, records }: Pick<ConnectOptions, "routes" | "records">,
-): void {
-  const path = pathOf(method);
-  const open = (context: HandlerContext): LocalCall => {
-    const call = new LocalCall(routes, {
-      path,
-      metadata: metadataOf(context.requestHeader),
-      peer: context.values.get(peerKey),
-      timeoutMs: context.timeoutMs(),
-      records,
-    });
-    const { signal } = context;
+  if (request.method !== "POST") return new Response(null, { status: 405, headers: { Allow: "POST" } });
+  const { headers, signal } = request;
+  const protocol = protocolOf(headers.get("content-type") ?? "", method.kind === "unary");
+  if (protocol === undefined) return new Response(null, { status: 415 });
+  try {
+    const { routes, records } = options;
+    const timeoutMs = checkHeaders(protocol, headers);
+    const metadata: Metadata = {
+      get: (name) => headers.get(name) ?? undefined,
+      entries: () => headers.entries(),
+    };
+    const call = new LocalCall(routes, { path: method.path, metadata, peer, timeoutMs, records });
     if (signal.aborted) call.cancel(signal.reason);
     else signal.addEventListener("abort", () => call.cancel(signal.reason), { once: true });
-    return call;
-  };
-  const implementations = {
-    unary: async (request: Message, context: HandlerContext) => {
-      const call = open(context);
-      await call.send(toBinary(method.input, request));
-      const answer = await nextAnswer(call, method, context);
-      return answer ?? create(method.output);
-    },
-    server_streaming: async function* (request: Message, context: HandlerContext) {
-      const call = open(context);
-      await call.send(toBinary(method.input, request));
-      yield* answers(call, method, context);
-    },
-    bidi_streaming: async function* (requests: AsyncIterable<Message>, context: HandlerContext) {
-      const call = open(context);
-      void sendAll(call, method, requests);
-      yield* answers(call, method, context);
-    },
-  };
-  if (method.methodKind === "client_streaming") return;
-  router.rpc(method, implementations[method.methodKind] as MethodImpl<DescMethod>);
-}
-
-async function sendAll(call: LocalCall, method: DescMethod, requests: AsyncIterable<Message>): Promise<void> {
-  try {
-    for await (const request of requests) {
-      await call.send(toBinary(method.input, request));
-      if (call.isOver) return;
-    }
-    call.halfClose();
-  } catch (error) {
-    call.fail(toEtcdError(error));
+    const exchange = { call, method, protocol, options };
+    forwardRequests(exchange, request.body).catch((error: unknown) => call.fail(EtcdError.from(error)));
+    return await respond(exchange);
+  } catch (cause) {
+    const error = EtcdError.from(cause);
+    if (protocol.trailer) return completeResponse(protocol, [protocol.trailer(error)]);
+    return wholeText(JSON.stringify(connectError(error)), httpStatusOf(error.code), {
+      "Content-Type": "application/json",
+    });
   }
 }
 
-async function* answers(
-  call: LocalCall,
-  method: DescMethod,
-  context: HandlerContext,
-): AsyncGenerator<Message> {
+interface Exchange {
+  readonly call: LocalCall;
+  readonly method: TableMethod;
+  readonly protocol: Protocol;
+  readonly options: ConnectOptions;
+}
+
+/** Passes the messages of the request body to the handler. A method with one request runs only once the body is complete. */
+async function forwardRequests(exchange: Exchange, body: Request["body"]): Promise<void> {
+  const { call, method, protocol, options } = exchange;
+  const bytesMax = protocol.isJson ? jsonBytesMax(options.maxReceiveBytes) : options.maxReceiveBytes;
+  const send = async (message: Uint8Array) =>
+    call.send(protocol.isJson ? await toProtobuf(exchange, message) : message);
+  const envelopes = new Deframer();
+  const chunks: Uint8Array[] = [];
+  let bodyBytes = 0;
+  const reader = body?.getReader();
   try {
-    for (;;) {
-      const answer = await nextAnswer(call, method, context);
-      if (answer === undefined) return;
-      yield answer;
+    for (let read = await reader?.read(); read?.done === false; read = await reader!.read()) {
+      if (call.isOver) return;
+      if (protocol.trailer === undefined) {
+        chunks.push(read.value);
+        bodyBytes += read.value.length;
+        if (bodyBytes > bytesMax) throw messageTooLarge(bodyBytes, bytesMax);
+        continue;
+      }
+      envelopes.append(read.value, 0, read.value.length);
+      for (let message = take(envelopes, bytesMax); message; message = take(envelopes, bytesMax)) {
+        if (method.kind !== "bidi_streaming") {
+          if (chunks.push(message) > 1) throw cardinalityError("more than one");
+          continue;
+        }
+        await send(message);
+        await yieldIfOverBudget();
+      }
     }
   } finally {
-    call.cancel();
+    reader?.cancel().catch(() => {});
   }
+  if (envelopes.heldBytes > 0) throw protocolError("the request body ends inside a message");
+  if (method.kind === "bidi_streaming") call.halfClose();
+  else if (protocol.trailer && chunks.length === 0) throw cardinalityError("none");
+  else await send(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks));
 }
 
-async function nextAnswer(
-  call: LocalCall,
-  method: DescMethod,
-  { requestHeader, values }: HandlerContext,
-): Promise<Message | undefined> {
-  const isJson = /json/.test(requestHeader.get("content-type") ?? "");
-  const bytesMax = isJson ? jsonAnswerBytesMax : answerBytesMax;
+/** The next complete message, if any. An oversized one is rejected as soon as its prefix has arrived. */
+function take(envelopes: Deframer, bytesMax: number): Uint8Array | undefined {
+  if (!envelopes.hasPrefix) return undefined;
+  const { messageFlag, messageLength } = envelopes;
+  if (messageFlag !== 0) throw protocolError(`expected an uncompressed message, got flags ${messageFlag}`);
+  if (messageLength > bytesMax) throw messageTooLarge(messageLength, bytesMax);
+  return envelopes.hasMessage ? envelopes.take() : undefined;
+}
+
+const protocolError = (problem: string) =>
+  new EtcdError(GrpcCode.invalidArgument, `protocol error: ${problem}`);
+
+const cardinalityError = (count: string) =>
+  new EtcdError(GrpcCode.unimplemented, `protocol error: expected one request message, got ${count}`);
+
+async function toProtobuf({ call, method, options }: Exchange, json: Uint8Array): Promise<Uint8Array> {
+  if (json.length > unauthenticatedJsonBytesMax) await options.authenticate?.(call);
+  const message = await runSteps(parseDocument(method.input, json));
+  if (message.length > options.maxReceiveBytes)
+    throw messageTooLarge(message.length, options.maxReceiveBytes);
+  return message;
+}
+
+/** Waits for the first response message, then streams the rest as the client reads. Rejects if the call fails before that. */
+async function respond(exchange: Exchange): Promise<Response> {
+  const { call, method, protocol } = exchange;
+  const first = await call.next();
+  const parts = first === undefined ? [] : await encode(exchange, first);
+  if (method.kind === "unary" && sizeOf(first ?? []) <= chunkBytes) {
+    call.release();
+    return completeResponse(
+      protocol,
+      protocol.trailer ? [...parts, protocol.trailer(undefined)] : [...parts],
+    );
+  }
+  const chunks = responseChunks(exchange, parts);
+  const body = streamOf(
+    async () => (await chunks.next()).value,
+    () => call.cancel(),
+  );
+  return new Response(body, { headers: { "Content-Type": protocol.contentType, [bufferingField]: "no" } });
+}
+
+function completeResponse({ contentType }: Protocol, parts: MessageParts): Response {
+  const body = Buffer.concat(parts);
+  return new Response(body, { headers: { "Content-Type": contentType, "Content-Length": `${body.length}` } });
+}
+
+/** Every message starts a new chunk. A message counts against the connection's send budget until its last chunk is read. */
+async function* responseChunks(
+  exchange: Exchange,
+  first: Iterable<Uint8Array>,
+): AsyncGenerator<Uint8Array, undefined> {
+  const { call, protocol } = exchange;
+  let error: EtcdError | undefined;
+  yield* coalesce(first);
   try {
-    const parts = await call.next();
-    if (parts === undefined) return undefined;
-    const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-    if (bytes <= bytesMax) {
-      if (method.methodKind === "unary") values.get(keepKey)(bytes, call);
-      return isJson
-        ? fromBinary(method.output, joinParts(parts))
-        : opaqueMessage(method.output, joinParts(parts));
+    for (let message = await call.next(); message; message = await call.next()) {
+      yield* coalesce(await encode(exchange, message));
     }
-    const text = `an answer of ${bytes} bytes is too large (${bytesMax} at most): ask for less at a time`;
-    throw new EtcdError(GrpcCode.resourceExhausted, text);
-  } catch (error) {
-    const { message, code } = EtcdError.from(error);
-    throw new ConnectError(message, code as number);
+  } catch (cause) {
+    error = EtcdError.from(cause);
   }
+  if (protocol.trailer) yield protocol.trailer(error);
+  return undefined;
 }
 
-function toEtcdError(error: unknown): EtcdError {
-  if (!(error instanceof ConnectError)) return EtcdError.from(error);
-  return new EtcdError(error.code as number as GrpcCode, error.rawMessage);
+/** One response message in the protocol's encoding, with its envelope prefix if the protocol has one. */
+async function encode({ method, protocol }: Exchange, message: MessageParts): Promise<Iterable<Uint8Array>> {
+  if (!protocol.isJson) return protocol.trailer ? prefixed(sizeOf(message), message) : message;
+  function* json(): Generator<Uint8Array> {
+    for (const text of writeMessage(method.output, message, { camelCase: true })) yield Buffer.from(text);
+  }
+  if (protocol.trailer === undefined) return json();
+  const { length, parts } = await runSteps(measure(json()));
+  return prefixed(length, parts ?? json());
 }
 
-function metadataOf(headers: Headers): Metadata {
-  return { get: (name) => headers.get(name) ?? undefined, entries: () => headers.entries() };
+/** The total length of `source`, and its parts unless they exceed `heldJsonBytesMax`. */
+function* measure(source: Iterable<Uint8Array>): Steps<{ length: number; parts: Uint8Array[] | undefined }> {
+  let parts: Uint8Array[] | undefined = [];
+  let length = 0;
+  for (const part of source) {
+    if (length > 0) yield;
+    length += part.length;
+    if (length > heldJsonBytesMax) parts = undefined;
+    parts?.push(part);
+  }
+  return { length, parts };
+}
+
+function* prefixed(length: number, parts: Iterable<Uint8Array>): Generator<Uint8Array> {
+  yield envelopePrefix(0, length);
+  yield* parts;
+}
+
+/** Joins small parts into chunks. Large parts pass through without being copied. */
+function* coalesce(parts: Iterable<Uint8Array>): Generator<Uint8Array> {
+  let held: Uint8Array[] = [];
+  let heldBytes = 0;
+  for (const part of parts) {
+    if (heldBytes > 0 && heldBytes + part.length > chunkBytes) {
+      yield held.length === 1 ? held[0]! : Buffer.concat(held);
+      held = [];
+      heldBytes = 0;
+    }
+    held.push(part);
+    heldBytes += part.length;
+  }
+  if (heldBytes > 0) yield held.length === 1 ? held[0]! : Buffer.concat(held);
 }

@@ -13,17 +13,13 @@ import type { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import { parseGrpcTimeout } from "../../transport/grpc-server/timeout.ts";
 import { LocalCall } from "../../transport/local/local-call.ts";
 import { metadataOf } from "../metadata.ts";
-import { bufferingField, streamOf } from "../text-stream.ts";
-import { fromBase64, parseMessage } from "./parse-message.ts";
+import { httpStatusOf, messageTooLarge } from "../status.ts";
+import { bufferingField, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
+import { fromBase64, jsonBytesMax, parseMessage } from "./parse-message.ts";
 import { gatewayPaths } from "./paths.ts";
 import { bytesOfPlainText, plainTextOf } from "./plain-text.ts";
 import { ValueSplitter } from "./value-splitter.ts";
 import { escapeHtml, pieceCharacters, type WriteOptions, writeMessage } from "./write-message.ts";
-
-/** The HTTP status of each gRPC code, as grpc-gateway maps them. */
-const httpStatus: readonly number[] = [
-  200, 499, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500, 503, 500, 401,
-];
 
 export interface GatewayOptions {
   readonly services: readonly ServiceTable[];
@@ -122,15 +118,16 @@ class Exchange {
   }
 
   async *#messages(): AsyncGenerator<Uint8Array, void, undefined> {
-    const { maxReceiveBytes } = this.#options;
-    // Base64 and names take room.
-    const splitter = new ValueSplitter(2 * maxReceiveBytes + 64 * 1024);
+    const splitter = new ValueSplitter(jsonBytesMax(this.#options.maxReceiveBytes));
     const reader = this.#request.body?.getReader();
     try {
       for (;;) {
         const read = await reader?.read();
         if (read === undefined || read.done) break;
-        for (const value of splitter.push(read.value)) yield this.#parse(value);
+        for (const value of splitter.pushInSteps(read.value)) {
+          if (value === undefined) await yieldIfOverBudget();
+          else yield this.#parse(value);
+        }
       }
       const last = splitter.end();
       if (last !== undefined) yield this.#parse(last);
@@ -139,12 +136,12 @@ class Exchange {
     }
   }
 
-  #parse(value: Uint8Array): Uint8Array {
-    const message = parseMessage(this.#method.input, value, this.#isPlain ? bytesOfPlainText : fromBase64);
+  async #parse(value: Uint8Array): Promise<Uint8Array> {
+    const bytesOf = this.#isPlain ? bytesOfPlainText : fromBase64;
+    const message = await runSteps(parseMessage(this.#method.input, value, bytesOf));
     const { maxReceiveBytes } = this.#options;
-    if (message.length <= maxReceiveBytes) return message;
-    const text = `grpc: received message larger than max (${message.length} vs. ${maxReceiveBytes})`;
-    throw new EtcdError(GrpcCode.resourceExhausted, text);
+    if (message.length > maxReceiveBytes) throw messageTooLarge(message.length, maxReceiveBytes);
+    return message;
   }
 
   // ---- the answer ----
@@ -186,7 +183,7 @@ class Exchange {
     } catch (error) {
       const { code, message } = EtcdError.from(error);
       const headers = { "Content-Type": "application/json" };
-      return new Response(errorLine(code, message), { status: httpStatus[code] ?? 500, headers });
+      return new Response(errorLine(code, message), { status: httpStatusOf(code), headers });
     }
     const next = async (): Promise<string | undefined> => {
       try {
@@ -261,5 +258,5 @@ function errorResponse({ code, message }: EtcdError): Response {
   const body = JSON.stringify({ code, message });
   const headers: Record<string, string> = { "Content-Type": "application/json", ...lengthOf(body) };
   if (code === GrpcCode.unauthenticated) headers["WWW-Authenticate"] = message;
-  return new Response(body, { status: httpStatus[code] ?? 500, headers });
+  return new Response(body, { status: httpStatusOf(code), headers });
 }

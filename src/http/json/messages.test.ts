@@ -22,6 +22,7 @@ import {
 } from "../../gen/etcdserverpb/rpc_pb.ts";
 import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
 import { Prng } from "../../lib/prng.ts";
+import { finish } from "../../lib/steps.ts";
 import { parseMessage } from "./parse-message.ts";
 import { ValueSplitter } from "./value-splitter.ts";
 import { writeMessage } from "./write-message.ts";
@@ -116,16 +117,29 @@ describe("messages as JSON", () => {
       [WatchRequestSchema, { create_request: { filters: ["NODELETE", 0, "NOSUCH"], fragment: true } }],
     ];
     for (const [desc, json] of requests) {
-      const mine = fromBinary(desc, parseMessage(tableOf(desc), encode(JSON.stringify(json))));
+      const mine = fromBinary(desc, finish(parseMessage(tableOf(desc), encode(JSON.stringify(json)))));
       assert.deepEqual(mine, fromJson(desc, json, { ignoreUnknownFields: true }));
     }
+  });
+
+  it("are read in steps when they have many fields", () => {
+    const json = encode(JSON.stringify({ success: Array(5_000).fill({ requestRange: { key: "YQ==" } }) }));
+    const steps = parseMessage(tables.TxnRequestSchema, json);
+    let count = 0;
+    let step = steps.next();
+    for (; !step.done; step = steps.next()) count++;
+    assert.ok(count > 20, `${count} steps`);
+    assert.equal(fromBinary(TxnRequestSchema, step.value).success.length, 5_000);
   });
 
   it("are refused soon when a number is long", () => {
     const zeros = "0".repeat(50_000);
     const json = encode(`{"limit":1.${zeros}1${zeros}}`);
     const start = process.cpuUsage();
-    assert.throws(() => parseMessage(tables.RangeRequestSchema, json), /invalid value for int64 field limit/);
+    assert.throws(
+      () => finish(parseMessage(tables.RangeRequestSchema, json)),
+      /invalid value for int64 field limit/,
+    );
     const { user } = process.cpuUsage(start);
     assert.ok(user < 200_000, `it took ${user} us`);
   });

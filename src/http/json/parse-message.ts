@@ -8,32 +8,60 @@ import { encodeUtf8 } from "../../codec/protowire-write.ts";
 import type { ScalarName } from "../../codec/scalars.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { goQuote } from "../../lib/go-quote.ts";
+import type { Steps } from "../../lib/steps.ts";
+import { ValueSplitter } from "./value-splitter.ts";
 import { WireWriter } from "./wire-writer.ts";
 
 /** Takes a string of the request where its bytes are wanted: base64, or for people plain text. */
 export type BytesOf = (text: string, field: TableField) => Uint8Array | undefined;
 
-/** Throws an EtcdError that says what is wrong. */
-export function parseMessage(
+const charactersPerStep = 4096;
+
+/** Maximum size of the JSON form of a request whose protobuf form may have `maxReceiveBytes`: base64 and names add to it. */
+export const jsonBytesMax = (maxReceiveBytes: number): number => 2 * maxReceiveBytes + 64 * 1024;
+
+/**
+ * Like `parseMessage`, for unvalidated bytes that must hold exactly one JSON value.
+ * @throws EtcdError InvalidArgument.
+ */
+export function* parseDocument(desc: MessageTable, json: Uint8Array): Steps<Uint8Array> {
+  const splitter = new ValueSplitter(json.length);
+  let document: Uint8Array | undefined;
+  for (const value of splitter.pushInSteps(json)) {
+    if (value === undefined) yield;
+    else if (document === undefined) document = value;
+    else throw refusal("expected one JSON value, got several");
+  }
+  if (splitter.end() !== undefined || document === undefined) throw refusal("expected one JSON object");
+  return yield* parseMessage(desc, document);
+}
+
+/**
+ * Transcodes one syntactically valid JSON value to protobuf.
+ * @throws EtcdError InvalidArgument, with protojson's text.
+ */
+export function* parseMessage(
   desc: MessageTable,
   json: Uint8Array,
   bytesOf: BytesOf = fromBase64,
-): Uint8Array {
+): Steps<Uint8Array> {
   let text: string;
   try {
-    text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(json);
+    text = utf8.decode(json);
   } catch {
     throw refusal("proto: syntax error: invalid UTF-8 in string");
   }
   const writer = new WireWriter();
   try {
-    new MessageParser(text, bytesOf).message(desc, writer);
+    yield* new MessageParser(text, bytesOf).message(desc, writer);
   } catch (error) {
     if (error instanceof RangeError) throw refusal("proto: exceeded max recursion depth");
     throw error;
   }
-  return writer.finish();
+  return yield* writer.finish();
 }
+
+const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 interface Names {
   readonly fields: ReadonlyMap<string, TableField>;
@@ -59,23 +87,28 @@ const integerRanges: Readonly<Partial<Record<ScalarName, readonly [bigint, bigin
   uint32: [0n, (1n << 32n) - 1n],
 };
 
+const spaces = /[ \n\r\t]*/y;
+const literal = /[^,\]} \n\r\t]*/y;
+
 class MessageParser {
   readonly #text: string;
   readonly #bytesOf: BytesOf;
   #at = 0;
+  #stepEnd = charactersPerStep;
 
   constructor(text: string, bytesOf: BytesOf) {
     this.#text = text;
     this.#bytesOf = bytesOf;
   }
 
-  message(desc: MessageTable, writer: WireWriter): void {
+  *message(desc: MessageTable, writer: WireWriter): Steps<void> {
     this.#space();
     if (this.#text[this.#at] !== "{") throw this.#unexpectedToken();
     this.#at++;
     const seenFields = new Set<TableField>();
     const seenOneofs = new Set<string>();
     for (;;) {
+      if (this.#isStepOver()) yield;
       this.#space();
       if (this.#skipOver("}")) return;
       this.#skipOver(",");
@@ -87,7 +120,7 @@ class MessageParser {
       this.#space();
       const field = fieldNamed(desc, name);
       if (field === undefined) {
-        this.#skipValue();
+        yield* this.#skipValue();
         continue;
       }
       if (seenFields.has(field)) throw this.#error(at, `duplicate field ${goQuote(name)}`);
@@ -102,32 +135,28 @@ class MessageParser {
         if (seenOneofs.has(oneof.name)) throw this.#error(at, `error parsing ${goQuote(name)}, ${taken}`);
         seenOneofs.add(oneof.name);
       }
-      this.#field(field, writer);
+      yield* field.isRepeated ? this.#list(field, writer) : this.#element(field, writer);
     }
   }
 
-  #field(field: TableField, writer: WireWriter): void {
-    if (field.isRepeated) this.#list(field, writer);
-    else this.#element(field, writer);
-  }
-
-  #list(field: TableField, writer: WireWriter): void {
+  *#list(field: TableField, writer: WireWriter): Steps<void> {
     if (this.#text[this.#at] !== "[") throw this.#unexpectedToken();
     this.#at++;
     for (;;) {
+      if (this.#isStepOver()) yield;
       this.#space();
       if (this.#skipOver("]")) return;
       this.#skipOver(",");
       this.#space();
-      this.#element(field, writer);
+      yield* this.#element(field, writer);
     }
   }
 
-  #element(field: TableField, writer: WireWriter): void {
+  *#element(field: TableField, writer: WireWriter): Steps<void> {
     if (field.message) {
-      writer.begin();
-      this.message(field.message, writer);
-      writer.end(field.number);
+      writer.begin(field.number);
+      yield* this.message(field.message, writer);
+      writer.end();
     } else if (field.enum) this.#enum(field, writer);
     else this.#scalar(field, writer);
   }
@@ -157,7 +186,7 @@ class MessageParser {
     if (range !== undefined) {
       const value = integerOf(isString ? unquoted(raw) : raw, range);
       if (value === undefined) throw invalid();
-      if (value !== 0n || field.oneof) writer.varint(field.number, value);
+      if (value !== 0n || field.oneof || field.isRepeated) writer.varint(field.number, value);
     } else if (type === "bool") {
       if (raw !== "true" && raw !== "false") throw invalid();
       if (raw === "true" || field.oneof) writer.varint(field.number, raw === "true" ? 1n : 0n);
@@ -173,8 +202,20 @@ class MessageParser {
 
   // ---- reading ----
 
+  #isStepOver(): boolean {
+    if (this.#at < this.#stepEnd) return false;
+    this.#stepEnd = this.#at + charactersPerStep;
+    return true;
+  }
+
   #space(): void {
-    while (" \n\r\t".includes(this.#text[this.#at] ?? "x")) this.#at++;
+    if (this.#text.charCodeAt(this.#at) <= 0x20) this.#skipRun(spaces);
+  }
+
+  #skipRun(run: RegExp): void {
+    run.lastIndex = this.#at;
+    run.test(this.#text);
+    this.#at = run.lastIndex;
   }
 
   #skipOver(character: string): boolean {
@@ -206,13 +247,14 @@ class MessageParser {
     const start = this.#at;
     if (this.#text[start] === '"') this.#skipString();
     else if ("[{".includes(this.#text[start]!)) this.#at++;
-    else while (!",]} \n\r\t".includes(this.#text[this.#at] ?? ",")) this.#at++;
+    else this.#skipRun(literal);
     return this.#text.slice(start, this.#at);
   }
 
-  #skipValue(): void {
+  *#skipValue(): Steps<void> {
     let depth = 0;
     do {
+      if (this.#isStepOver()) yield;
       this.#space();
       const character = this.#text[this.#at]!;
       if ("{[".includes(character)) {
@@ -230,11 +272,11 @@ class MessageParser {
 
   #unexpectedToken(): EtcdError {
     const at = this.#at;
-    return refusal(`proto: syntax error ${this.#place(at)}: unexpected token ${this.#raw()}`);
+    return refusal(`proto: syntax error ${this.#place(at)}: unexpected token ${excerpt(this.#raw())}`);
   }
 
   #invalidValue(at: number, kind: string, field: TableField, raw: string): EtcdError {
-    return this.#error(at, `invalid value for ${kind} field ${field.localName}: ${raw}`);
+    return this.#error(at, `invalid value for ${kind} field ${field.localName}: ${excerpt(raw)}`);
   }
 
   #error(at: number, what: string): EtcdError {
@@ -243,12 +285,21 @@ class MessageParser {
 
   /** Columns count characters, from 1. */
   #place(at: number): string {
-    const before = this.#text.slice(0, at);
-    const line = before.split("\n").length;
-    const column = [...before.slice(before.lastIndexOf("\n") + 1)].length + 1;
+    let line = 1;
+    let column = 1;
+    for (let index = 0; index < at; index++) {
+      const unit = this.#text.charCodeAt(index);
+      if (unit === 0x0a) {
+        line++;
+        column = 1;
+      } else if (unit < 0xdc00 || unit > 0xdfff) column++; // a low surrogate continues a character
+    }
     return `(line ${line}:${column})`;
   }
 }
+
+/** An error quotes only the start of a token, which can be megabytes long. */
+const excerpt = (token: string): string => (token.length > 1024 ? `${token.slice(0, 1024)}...` : token);
 
 function refusal(message: string): EtcdError {
   return new EtcdError(GrpcCode.invalidArgument, message);
@@ -281,6 +332,9 @@ function zerosAtEnd(digits: string): number {
 
 /** Base64 in the standard or the URL alphabet, padded or, if its length says so, not. */
 export function fromBase64(text: string): Uint8Array | undefined {
+  // Almost all input is canonical, which re-encoding proves much faster than the patterns below.
+  const bytes = Buffer.from(text, "base64");
+  if (bytes.toString("base64") === text) return bytes;
   const encoded = /[\r\n]/.test(text) ? text.replaceAll(/[\r\n]/g, "") : text;
   const isPadded = text.length % 4 === 0;
   const isUrl = /[-_]/.test(encoded);

@@ -7,6 +7,7 @@ import { goQuote } from "../../lib/go-quote.ts";
 
 /** How deep values may lie in each other: Go's limit. */
 const depthMax = 10_000;
+const bytesPerStep = 16 * 1024;
 
 /** What the next character may be. */
 const Expect = {
@@ -89,6 +90,14 @@ export class ValueSplitter {
       }
     }
     if (this.#begun) this.#hold(chunk.subarray(start));
+  }
+
+  /** Like `push`, but also yields undefined wherever a caller may pause in a large chunk. */
+  *pushInSteps(chunk: Uint8Array): Generator<Uint8Array | undefined, void, undefined> {
+    for (let at = 0; at < chunk.length; at += bytesPerStep) {
+      if (at > 0) yield undefined;
+      yield* this.push(chunk.subarray(at, at + bytesPerStep));
+    }
   }
 
   /** The body ends: a number that could have gone on, if there is one. */

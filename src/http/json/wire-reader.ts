@@ -1,8 +1,9 @@
 /**
- * Reads the fields of a protobuf message that lies in several arrays, one after the other. Only a field that lies across
- * two of them is put together. The bytes are our own: what is malformed is a fault and not a refusal.
+ * Reads the fields of a protobuf message that is split over several arrays, without joining them. The server encoded the
+ * message, so malformed input is a bug.
  */
 import { assert } from "../../lib/assert.ts";
+import { joined } from "../../lib/joined.ts";
 
 /** protobuf's numbers. */
 const varintType = 0;
@@ -20,8 +21,8 @@ export class WireReader {
   #high = 0;
 
   fieldNumber = 0;
-  /** The value of a length-delimited field. */
-  bytes: Uint8Array = empty;
+  /** The value of a length-delimited field, as views into the parts. */
+  parts: readonly Uint8Array[] = [];
 
   constructor(parts: readonly Uint8Array[]) {
     this.#parts = parts;
@@ -32,24 +33,24 @@ export class WireReader {
     while (this.#parts[this.#nextPart]?.length === 0) this.#nextPart++;
     if (this.#at === this.#bytes.length) {
       if (this.#nextPart === this.#parts.length) return false;
-      this.#need(1);
+      this.#advance();
     }
     this.#varint();
     const type = this.#low & 7;
     this.fieldNumber = this.#low >>> 3;
-    this.bytes = empty;
     if (type === varintType) this.#varint();
     else {
       assert(type === lengthDelimitedType, "fields are varints or have a length");
       this.#varint();
-      const length = this.#low;
-      this.#need(length);
-      this.bytes = this.#bytes.subarray(this.#at, this.#at + length);
-      this.#at += length;
-      this.#low = length;
+      this.parts = this.#take(this.#low);
       this.#high = 0;
     }
     return true;
+  }
+
+  /** The value of a length-delimited field in one array. */
+  get bytes(): Uint8Array {
+    return joined(this.parts);
   }
 
   /** Whether the value is 0, false, or empty. */
@@ -74,7 +75,7 @@ export class WireReader {
     let low = 0;
     let high = 0;
     for (let shift = 0; ; shift += 7) {
-      if (this.#at === this.#bytes.length) this.#need(1);
+      if (this.#at === this.#bytes.length) this.#advance();
       const byte = this.#bytes[this.#at++]!;
       const bits = byte & 0x7f;
       if (shift < 28) low |= bits << shift;
@@ -89,19 +90,25 @@ export class WireReader {
     this.#high = high;
   }
 
-  /** Puts so many parts together that `count` bytes lie in one array. */
-  #need(count: number): void {
-    let have = this.#bytes.length - this.#at;
-    if (have >= count) return;
-    const pieces = [this.#bytes.subarray(this.#at)];
-    while (have < count) {
-      const part = this.#parts[this.#nextPart++];
-      assert(part !== undefined, "an answer is cut off");
-      pieces.push(part);
-      have += part.length;
+  #take(count: number): Uint8Array[] {
+    const views: Uint8Array[] = [];
+    for (let left = count; left > 0; ) {
+      if (this.#at === this.#bytes.length) this.#advance();
+      const view = this.#bytes.subarray(this.#at, this.#at + left);
+      views.push(view);
+      this.#at += view.length;
+      left -= view.length;
     }
-    const filled = pieces.filter(({ length }) => length > 0);
-    this.#bytes = filled.length === 1 ? filled[0]! : Buffer.concat(filled);
+    return views;
+  }
+
+  /** Moves to the next part that is not empty. */
+  #advance(): void {
+    do {
+      const part = this.#parts[this.#nextPart++];
+      assert(part !== undefined, "a response is truncated");
+      this.#bytes = part;
+    } while (this.#bytes.length === 0);
     this.#at = 0;
   }
 }

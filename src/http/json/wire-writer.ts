@@ -1,42 +1,71 @@
-/** Writes the fields of a protobuf message one after the other, messages inside it included. */
+/**
+ * Writes a protobuf message field by field. The length of a nested message precedes it but is known only at its end, so
+ * fields go into one buffer and `finish` inserts the prefixes: the cost is linear at any nesting depth.
+ */
 import { bigVarintSize, varintSize, writeBigVarint, writeVarint } from "../../codec/protowire-write.ts";
-import { joined } from "../../lib/joined.ts";
+import type { Steps } from "../../lib/steps.ts";
+
+const prefixesPerStep = 4096;
 
 export class WireWriter {
-  /** Of the message that is being written, and, before it, of those that it is in. */
-  readonly #open: Uint8Array[][] = [[]];
+  #buffer = new Uint8Array(64);
+  #length = 0;
+  /** For each nested message, in order of its start: offset in the buffer, tag and encoded length. */
+  readonly #offsets: number[] = [];
+  readonly #tags: number[] = [];
+  readonly #lengths: number[] = [];
+  /** Indexes of the nested messages that have not ended. */
+  readonly #open: number[] = [];
+  /** Bytes that the prefixes of the ended messages will add. */
+  #prefixBytes = 0;
 
-  /** Of any integer's type. */
+  /** Writes a field of any integer type. */
   varint(field: number, value: bigint): void {
-    const tag = field * 8;
-    const piece = new Uint8Array(varintSize(tag) + bigVarintSize(value));
-    writeBigVarint(piece, writeVarint(piece, 0, tag), value);
-    this.#open.at(-1)!.push(piece);
+    this.#reserve(varintSize(field * 8) + bigVarintSize(value));
+    this.#length = writeBigVarint(this.#buffer, writeVarint(this.#buffer, this.#length, field * 8), value);
   }
 
   bytes(field: number, value: Uint8Array): void {
-    this.#open.at(-1)!.push(head(field, value.length), value);
+    const tag = field * 8 + 2;
+    this.#reserve(varintSize(tag) + varintSize(value.length) + value.length);
+    const at = writeVarint(this.#buffer, writeVarint(this.#buffer, this.#length, tag), value.length);
+    this.#buffer.set(value, at);
+    this.#length = at + value.length;
   }
 
-  /** What follows until `end` is a message inside this one. */
-  begin(): void {
-    this.#open.push([]);
+  /** Starts a nested message, which extends to the matching `end`. */
+  begin(field: number): void {
+    this.#open.push(this.#offsets.push(this.#length) - 1);
+    this.#tags.push(field * 8 + 2);
+    this.#lengths.push(-this.#length - this.#prefixBytes);
   }
 
-  end(field: number): void {
-    const message = joined(this.#open.pop()!);
-    this.bytes(field, message);
+  end(): void {
+    const index = this.#open.pop()!;
+    const length = this.#lengths[index]! + this.#length + this.#prefixBytes;
+    this.#lengths[index] = length;
+    this.#prefixBytes += varintSize(this.#tags[index]!) + varintSize(length);
   }
 
-  finish(): Uint8Array {
-    return joined(this.#open[0]!);
+  *finish(): Steps<Uint8Array> {
+    const message = new Uint8Array(this.#length + this.#prefixBytes);
+    let from = 0;
+    let at = 0;
+    for (const [index, offset] of this.#offsets.entries()) {
+      message.set(this.#buffer.subarray(from, offset), at);
+      at = writeVarint(message, at + offset - from, this.#tags[index]!);
+      at = writeVarint(message, at, this.#lengths[index]!);
+      from = offset;
+      if ((index + 1) % prefixesPerStep === 0) yield;
+    }
+    message.set(this.#buffer.subarray(from, this.#length), at);
+    return message;
   }
-}
 
-/** Tag and length of a field that has a length. */
-function head(field: number, length: number): Uint8Array {
-  const tag = field * 8 + 2;
-  const piece = new Uint8Array(varintSize(tag) + varintSize(length));
-  writeVarint(piece, writeVarint(piece, 0, tag), length);
-  return piece;
+  #reserve(bytes: number): void {
+    if (this.#length + bytes <= this.#buffer.length) return;
+    const larger = new Uint8Array(2 * this.#buffer.length + bytes);
+    larger.set(this.#buffer);
+    this.#buffer = larger;
+  }
 }

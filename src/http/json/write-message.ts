@@ -17,6 +17,8 @@ export interface WriteOptions {
   /** Streams escape `<`, `>` and `&` as Go's encoding/json does. */
   readonly escapeHtml?: boolean;
   readonly textOf?: TextOf;
+  /** Use protobuf's JSON names (`rangeEnd`), as Connect does, instead of the names in the .proto files. */
+  readonly camelCase?: boolean;
 }
 
 /** Yields the JSON of a message that lies in `parts`. */
@@ -33,11 +35,13 @@ export function* writeMessage(
 class MessageWriter {
   #text = "";
   readonly #escapeHtml: boolean;
-  readonly #textOf: TextOf;
+  readonly #textOf: TextOf | undefined;
+  readonly #camelCase: boolean;
 
-  constructor({ escapeHtml = false, textOf = toBase64 }: WriteOptions) {
+  constructor({ escapeHtml = false, textOf, camelCase = false }: WriteOptions) {
     this.#escapeHtml = escapeHtml;
     this.#textOf = textOf;
+    this.#camelCase = camelCase;
   }
 
   take(): string {
@@ -47,57 +51,58 @@ class MessageWriter {
   }
 
   *message(desc: MessageTable, reader: WireReader): Generator<string, void, undefined> {
-    const { byNumber } = layoutOf(desc);
-    let list: TableField | undefined;
-    const written = new Set<TableField>();
+    const { byNumber, maps } = layoutOf(desc);
+    const written: TableField[] = [];
     this.#text += "{";
     while (reader.next()) {
-      const field = byNumber.get(reader.fieldNumber);
-      if (field === undefined) continue;
-      if (list !== undefined && list !== field) {
-        this.#text += "]";
-        list = undefined;
-      }
-      if (list === field) this.#text += ",";
-      else if (this.#begin(field, reader, written)) list = field.isRepeated ? field : undefined;
-      else continue;
+      const field = byNumber.get(reader.fieldNumber) ?? maps.get(reader.fieldNumber);
+      if (field === undefined || !this.#begin(field, reader, written)) continue;
       if (field.message === undefined) this.#value(field, reader);
-      else if (layoutOf(field.message).isFlat) this.#flat(field.message, reader.bytes);
-      else yield* this.message(field.message, new WireReader([reader.bytes]));
+      else if (field.isMap) yield* this.#mapEntry(field.message, new WireReader(reader.parts));
+      else if (layoutOf(field.message).isFlat) this.#flat(field.message, new WireReader(reader.parts));
+      else yield* this.message(field.message, new WireReader(reader.parts));
       if (this.#text.length >= pieceCharacters) yield this.take();
     }
-    this.#text += list === undefined ? "}" : "]}";
+    this.#text += `${closerOf(written.at(-1))}}`;
   }
 
-  /** A message without messages in it: no need to stop there. */
-  #flat(desc: MessageTable, bytes: Uint8Array): void {
+  /** Writes a message without nested messages, such as a key-value pair, without the cost of a generator. */
+  #flat(desc: MessageTable, reader: WireReader): void {
     const { byNumber } = layoutOf(desc);
-    const reader = new WireReader([bytes]);
-    let list: TableField | undefined;
-    const written = new Set<TableField>();
+    const written: TableField[] = [];
     this.#text += "{";
     while (reader.next()) {
       const field = byNumber.get(reader.fieldNumber);
-      if (field === undefined) continue;
-      if (list !== undefined && list !== field) {
-        this.#text += "]";
-        list = undefined;
-      }
-      if (list === field) this.#text += ",";
-      else if (this.#begin(field, reader, written)) list = field.isRepeated ? field : undefined;
-      else continue;
-      this.#value(field, reader);
+      if (field !== undefined && this.#begin(field, reader, written)) this.#value(field, reader);
     }
-    this.#text += list === undefined ? "}" : "]}";
+    this.#text += `${closerOf(written.at(-1))}}`;
   }
 
-  /** The name of a field; false if its value is the default one, which is left out. */
-  #begin(field: TableField, reader: WireReader, written: Set<TableField>): boolean {
+  /** An entry of a map is encoded as a message with the key in field 1 and the value in field 2. */
+  *#mapEntry(valueDesc: MessageTable, entry: WireReader): Generator<string, void, undefined> {
+    let key = "";
+    let value: readonly Uint8Array[] = [];
+    while (entry.next()) {
+      if (entry.fieldNumber === 1) key = decoder.decode(entry.bytes);
+      else value = entry.parts;
+    }
+    this.#text += `${this.#quoted(key)}:`;
+    yield* this.message(valueDesc, new WireReader(value));
+  }
+
+  /** Writes what precedes a value: a comma or the field's name. Returns false for a default value, which is omitted. */
+  #begin(field: TableField, reader: WireReader, written: TableField[]): boolean {
+    const previous = written.at(-1);
+    if (previous === field && field.isRepeated) {
+      this.#text += ",";
+      return true;
+    }
     if (!field.isRepeated && !field.message && !field.oneof && reader.isZero) return false;
-    assert(!written.has(field), `${field.name} comes twice in an answer`);
-    const separator = written.size === 0 ? "" : ",";
-    this.#text += `${separator}"${field.name}":${field.isRepeated ? "[" : ""}`;
-    written.add(field);
+    assert(!written.includes(field), "a field occurs twice in a response");
+    if (previous !== undefined) this.#text += `${closerOf(previous)},`;
+    this.#text += `"${this.#camelCase ? field.localName : field.name}":`;
+    if (field.isRepeated) this.#text += field.isMap ? "{" : "[";
+    written.push(field);
     return true;
   }
 
@@ -110,7 +115,9 @@ class MessageWriter {
     }
     switch (field.scalar) {
       case "bytes":
-        this.#text += this.#quoted(this.#textOf(reader.bytes, field));
+        this.#text += this.#textOf
+          ? this.#quoted(this.#textOf(reader.bytes, field))
+          : `"${toBase64(reader.bytes)}"`;
         break;
       case "string":
         this.#text += this.#quoted(decoder.decode(reader.bytes));
@@ -130,9 +137,14 @@ class MessageWriter {
   }
 
   #quoted(text: string): string {
-    const quoted = needsNoEscape.test(text) ? `"${text}"` : JSON.stringify(text);
+    const quoted = JSON.stringify(text);
     return this.#escapeHtml ? escapeHtml(quoted) : quoted;
   }
+}
+
+function closerOf(field: TableField | undefined): string {
+  if (field?.isRepeated !== true) return "";
+  return field.isMap ? "}" : "]";
 }
 
 function nameOf({ numbers }: EnumTable, number: number): string | undefined {
@@ -141,7 +153,6 @@ function nameOf({ numbers }: EnumTable, number: number): string | undefined {
 }
 
 const decoder = new TextDecoder();
-const needsNoEscape = /^[A-Za-z0-9+/=]*$/;
 
 /** What encoding/json escapes besides, so that its output may stand in HTML and in JavaScript. */
 export function escapeHtml(json: string): string {

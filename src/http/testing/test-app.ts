@@ -2,7 +2,7 @@
 import { Metrics } from "../../lib/metrics.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { HealthStatus } from "../../rpc/health/health-status.ts";
-import { createRoutes, services } from "../../rpc/services.ts";
+import { authenticateCall, createRoutes, services } from "../../rpc/services.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { newLog, startTestServer } from "../../server/testing/test-server.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
@@ -48,7 +48,11 @@ export async function startTestApp(
   });
   const { wrapRoutes = (routes) => routes } = options;
   const routes = wrapRoutes(createRoutes(server, new HealthStatus()));
-  const fetch = createHttpHandler({ ...testHttpOptions(routes), ...options });
+  const fetch = createHttpHandler({
+    ...testHttpOptions(routes),
+    authenticate: (call) => authenticateCall(server, call),
+    ...options,
+  });
   const http = await TestServer.start({ routes, fetch });
   return {
     url: `http://127.0.0.1:${http.port}`,

@@ -323,7 +323,8 @@ export function joinParts(parts: MessageParts): Uint8Array {
   return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
 }
 
-function sizeOf(parts: MessageParts): number {
+/** The length of a message in bytes. */
+export function sizeOf(parts: MessageParts): number {
   let bytes = 0;
   for (const part of parts) bytes += part.length;
   return bytes;

@@ -10,6 +10,7 @@ import { parseMessage } from "../../../../src/http/json/parse-message.ts";
 import { ValueSplitter } from "../../../../src/http/json/value-splitter.ts";
 import { writeMessage } from "../../../../src/http/json/write-message.ts";
 import { Prng } from "../../../../src/lib/prng.ts";
+import { finish } from "../../../../src/lib/steps.ts";
 import type { Random } from "../../../support/random.ts";
 import { type Target, unlessRefused } from "../target.ts";
 
@@ -50,7 +51,7 @@ function check(input: Uint8Array): void {
     return last ? [...found, last] : found;
   });
   for (const json of values ?? []) {
-    const bytes = unlessRefused([EtcdError], () => parseMessage(tableOf(schema), json));
+    const bytes = unlessRefused([EtcdError], () => finish(parseMessage(tableOf(schema), json)));
     if (bytes !== undefined) compare(schema, json, bytes);
   }
 }

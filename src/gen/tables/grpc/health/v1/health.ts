@@ -38,7 +38,9 @@ export const HealthListRequestSchema: MessageTable<typeof pb.HealthListRequestSc
 export const HealthListResponseSchema: MessageTable<typeof pb.HealthListResponseSchema, plain.HealthListResponse> = {
   kind: "message",
   typeName: "grpc.health.v1.HealthListResponse",
-  rows: () => [],
+  rows: () => [
+    [1, "statuses", HealthCheckResponseSchema, "map"],
+  ],
 };
 
 export const Health: ServiceTable<plain.Health> = {
