@@ -40,6 +40,17 @@ describe("finding keys by any part", () => {
     }
   });
 
+  it("ends a page of long keys by size, as listing a level does", () => {
+    const fixture = storeFixture();
+    const keys = ["a", "b", "c"].map((name) => name + "-".repeat(400_000));
+    for (const key of keys) fixture.put(key);
+    const found = findIn(fixture, "-");
+    assert.deepEqual([found.keys.length, found.lookedAt, found.next === keys[2]], [2, 2, true]);
+    const request = { span: everything, prefixLength: 0, separator: "/", limit: 10, count: false };
+    const level = finish(fixture.store.listLevel(request, 0));
+    assert.deepEqual([level.entries.length, level.next === keys[2]], [2, true]);
+  });
+
   it("ends after so many keys, and goes on where it ended", () => {
     const fixture = storeFixture();
     const keys = Array.from({ length: 1000 }, (_, i) => `key/${String(i).padStart(4, "0")}`);

@@ -1,6 +1,8 @@
-/** Keys that have some bytes anywhere in them. There is no index for that: all keys are looked at, so many at a time. */
+/** Substring search over keys. There is no index: the keys of the span are scanned in steps. */
 import type { BinaryKey, KeySpan, Version } from "../../backend/backend.ts";
 import type { Steps } from "../../lib/steps.ts";
+import { SubstringSearch } from "../../lib/substring-search.ts";
+import { pageBytesMax } from "./level.ts";
 import { keysPerStep, MergedScan } from "./merged-scan.ts";
 import { isEmpty, type ReadView } from "./read-view.ts";
 
@@ -23,9 +25,10 @@ export interface FoundKeys {
 
 export function* findKeys(view: ReadView, request: FindRequest): Steps<FoundKeys> {
   const { span, limit, lookedAtMax } = request;
-  const pattern = patternOf(request.part);
+  const search = yield* SubstringSearch.of(request.part, { ignoreCase: true });
   const keys: BinaryKey[] = [];
   let lookedAt = 0;
+  let bytes = 0;
   if (isEmpty(span)) return { keys, next: undefined, lookedAt };
   const scan = new MergedScan(view, span, { keysOnly: true });
   while (!scan.done) {
@@ -33,17 +36,14 @@ export function* findKeys(view: ReadView, request: FindRequest): Steps<FoundKeys
     scan.fill(rows, keysPerStep);
     for (const { key } of rows) {
       if (keys.length === limit || lookedAt === lookedAtMax) return { keys, next: key, lookedAt };
+      if ((yield* search.indexIn(key)) >= 0) {
+        bytes += key.length;
+        if (bytes > pageBytesMax && keys.length > 0) return { keys, next: key, lookedAt };
+        keys.push(key);
+      }
       lookedAt++;
-      if (pattern.test(key)) keys.push(key);
     }
     yield;
   }
   return { keys, next: undefined, lookedAt };
-}
-
-/** `i` as a flag would take other bytes for letters as well. */
-function patternOf(part: BinaryKey): RegExp {
-  const either = (letter: string) => `[${letter.toLowerCase()}${letter.toUpperCase()}]`;
-  const escaped = part.replaceAll(/[\\^$.*+?()[\]{}|/]/g, "\\$&");
-  return new RegExp(escaped.replaceAll(/[a-zA-Z]/g, either), "s");
 }

@@ -4,6 +4,7 @@
  */
 import type { BinaryKey, KeySpan, Version } from "../../backend/backend.ts";
 import type { Steps } from "../../lib/steps.ts";
+import { SubstringSearch } from "../../lib/substring-search.ts";
 import { countLive } from "./count.ts";
 import { MergedScan } from "./merged-scan.ts";
 import type { ReadView } from "./read-view.ts";
@@ -35,6 +36,8 @@ export interface Level {
   readonly next: BinaryKey | undefined;
 }
 
+/** A page of keys ends before it exceeds this size, unless it would be empty. With `next` it stays below gRPC's default 4 MiB. */
+export const pageBytesMax = 1024 * 1024;
 /** Rows that are read at a time: few, for most of them may be passed over. */
 const rowsPerReadMin = 2;
 const rowsPerReadMax = 64;
@@ -57,6 +60,7 @@ export function* readLevel(view: ReadView, request: LevelRequest): Steps<Level> 
   for (const entry of found.entries) {
     if (!entry.isBranch) entries.push(entry);
     else entries.push({ ...entry, count: yield* countLive(view, within(request.span, entry.key)) });
+    if (entries.length % readsPerStep === 0) yield;
   }
   return { entries, next: found.next };
 }
@@ -70,6 +74,8 @@ function within({ from, to }: KeySpan, branch: BinaryKey): KeySpan {
 
 function* namesOf(view: ReadView, { span, prefixLength, separator, limit }: LevelRequest): Steps<Level> {
   const entries: LevelEntry[] = [];
+  const search = yield* SubstringSearch.of(separator);
+  let bytes = 0;
   let rest: KeySpan = span;
   let rowsPerRead = rowsPerReadMin;
   for (let reads = 1; !isEmpty(rest); reads++) {
@@ -78,7 +84,9 @@ function* namesOf(view: ReadView, { span, prefixLength, separator, limit }: Leve
     let branchEnd: BinaryKey | undefined;
     for (const { key } of rows) {
       if (entries.length === limit) return { entries, next: key };
-      const at = key.indexOf(separator, prefixLength);
+      const at = yield* search.indexIn(key, prefixLength);
+      bytes += at < 0 ? key.length : at + separator.length;
+      if (bytes > pageBytesMax && entries.length > 0) return { entries, next: key };
       if (at < 0) {
         entries.push({ key, isBranch: false, count: 1 });
         continue;
