@@ -4,9 +4,12 @@ import { describe, it } from "node:test";
 import type { DescEnum, DescMessage, DescService } from "@bufbuild/protobuf";
 import * as generated from "@bufbuild/protobuf";
 import { tableFiles } from "../../.ci/make/message-tables.ts";
+import { LeaseTimeToLiveResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
+import { joined } from "../lib/joined.ts";
 import { Prng } from "../lib/prng.ts";
+import { finish } from "../lib/steps.ts";
 import { type EnumTable, layoutOf, type MessageTable, type ServiceTable } from "./message-table.ts";
-import { create, decode, encode, fromBinary, toBinary } from "./messages.ts";
+import { create, decode, encode, fromBinary, toBinary, toBinaryParts } from "./messages.ts";
 import { DecodeError } from "./protowire-read.ts";
 import { forSeeds, randomBytes, randomMessage } from "./testing/random-message.ts";
 
@@ -109,11 +112,22 @@ describe("messages by tables", () => {
         const message = randomMessage(random, desc, { wide: true, depth: 3 });
         const bytes = generated.toBinary(desc, message);
         assert.deepEqual(toBinary(table, message), bytes, desc.typeName);
+        assert.deepEqual(joined(finish(toBinaryParts(table, message))), bytes, desc.typeName);
         const back = generated.fromBinary(desc, bytes);
         assert.deepEqual(fromBinary(table, bytes), { ...back }, desc.typeName);
         assert.deepEqual(create(table, message), { ...back }, desc.typeName);
       }
     });
+  });
+
+  it("are written in parts, and read up to a limit, when a list is long", () => {
+    const table = LeaseTimeToLiveResponseSchema;
+    const init = { ID: 7n, keys: Array.from({ length: 3_000 }, (_, i) => Uint8Array.of(i)) };
+    const parts = finish(toBinaryParts(table, init));
+    assert.ok(parts.length > 3, `${parts.length} parts`);
+    assert.deepEqual(joined(parts), toBinary(table, create(table, init)));
+    assert.equal(fromBinary(table, joined(parts), 3_000).keys.length, 3_000);
+    assert.throws(() => fromBinary(table, joined(parts), 2_999), /keys has more than 2999 elements/);
   });
 
   it("are plain objects with the names of the .proto files, for clients", () => {

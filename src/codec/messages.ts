@@ -4,6 +4,7 @@
  * only fields that a table does not know are not kept. The bytes are those of protobuf-go.
  */
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
+import type { Steps } from "../lib/steps.ts";
 import {
   layoutOf,
   type MessageTable,
@@ -12,7 +13,7 @@ import {
   type TableField,
 } from "./message-table.ts";
 import type { PlainInit } from "./plain-init.ts";
-import { Reader } from "./protowire-read.ts";
+import { DecodeError, Reader } from "./protowire-read.ts";
 import {
   bigVarintSize,
   encodeUtf8,
@@ -81,6 +82,38 @@ export function toBinary<Desc extends DescMessage>(
   message: MessageShape<Desc>,
 ): Uint8Array<ArrayBuffer> {
   return written(table, message as unknown as Fields);
+}
+
+const partBytes = 64 * 1024;
+const partElements = 512;
+
+/** Encodes a message with long repeated fields in steps. Concatenated, the parts equal `toBinary(table, create(table, init))`. */
+export function* toBinaryParts<Desc extends DescMessage>(
+  table: MessageTable<Desc>,
+  init: MessageInitShape<Desc>,
+): Steps<Uint8Array[]> {
+  const parts: Uint8Array[] = [];
+  let pending: Fields = {};
+  for (const field of layoutOf(table).fields) {
+    const name = field.oneof?.localName ?? field.localName;
+    const value = (init as Fields)[name];
+    pending[name] = value;
+    if (!field.isRepeated || isPacked(field) || value === undefined) continue;
+    let batch: unknown[] = [];
+    let bytes = 0;
+    for (const element of value as unknown[]) {
+      if (bytes >= partBytes || batch.length === partElements) {
+        parts.push(written(table, filled(table, { ...pending, [name]: batch })));
+        [pending, batch, bytes] = [{}, [], 0];
+        yield;
+      }
+      batch.push(element);
+      bytes += bodySize(field, field.message ? filled(field.message, element as Fields) : element);
+    }
+    pending[name] = batch;
+  }
+  parts.push(written(table, filled(table, pending)));
+  return parts;
 }
 
 function written(table: MessageTable, message: Fields): Uint8Array<ArrayBuffer> {
@@ -164,41 +197,51 @@ function writeBody(field: TableField, value: unknown, buffer: Uint8Array, at: nu
 
 // ---- reading ----
 
-/** Bytes of the message are views into `bytes`. Throws a DecodeError. */
+/**
+ * Bytes of the message are views into `bytes`.
+ * @throws DecodeError if it is malformed, or if a repeated field at its top level has more than `elementsMax` elements.
+ */
 export function fromBinary<Desc extends DescMessage>(
   table: MessageTable<Desc>,
   bytes: Uint8Array,
+  elementsMax?: number,
 ): MessageShape<Desc> {
-  return readWhole(table, bytes) as unknown as MessageShape<Desc>;
+  return readWhole(table, bytes, elementsMax) as unknown as MessageShape<Desc>;
 }
 
-function readWhole(table: MessageTable, bytes: Uint8Array): Fields {
+function readWhole(table: MessageTable, bytes: Uint8Array, elementsMax?: number): Fields {
   const message = filled(table, {});
-  read(table, new Reader(bytes), message);
+  read(table, new Reader(bytes), message, elementsMax);
   return message;
 }
 
-function read(table: MessageTable, reader: Reader, into: Fields): void {
+function read(
+  table: MessageTable,
+  reader: Reader,
+  into: Fields,
+  elementsMax = Number.POSITIVE_INFINITY,
+): void {
   const { byNumber } = layoutOf(table);
   while (reader.more()) {
     const tag = reader.tag();
     const field = byNumber.get(tag >>> 3);
     const wireType = tag & 7;
     if (field === undefined) reader.skip(tag);
-    else if (wireType === wireTypeOf(field)) put(field, reader, into);
+    else if (wireType === wireTypeOf(field)) put(field, reader, into, elementsMax);
     else if (wireType === lengthDelimited && isPacked(field)) {
       const outer = reader.enter();
-      while (reader.more()) put(field, reader, into);
+      while (reader.more()) put(field, reader, into, elementsMax);
       reader.leave(outer);
     } else reader.skip(tag);
   }
 }
 
 /** Reads a value to its place. A message that comes in several pieces is put together, as protobuf says. */
-function put(field: TableField, reader: Reader, into: Fields): void {
+function put(field: TableField, reader: Reader, into: Fields, elementsMax: number): void {
   const { localName, oneof } = field;
   if (field.isRepeated) {
-    (into[localName] as unknown[]).push(readValue(field, reader, undefined));
+    const count = (into[localName] as unknown[]).push(readValue(field, reader, undefined));
+    if (count > elementsMax) throw new DecodeError(`${field.name} has more than ${elementsMax} elements`);
   } else if (oneof) {
     const chosen = into[oneof.localName] as Chosen;
     const before = chosen.case === localName ? chosen.value : undefined;

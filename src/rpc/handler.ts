@@ -1,7 +1,7 @@
 /** How a method becomes a handler of the transport. */
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import type { MessageTable } from "../codec/message-table.ts";
-import { create, fromBinary, toBinary } from "../codec/messages.ts";
+import { create, fromBinary, toBinary, toBinaryParts } from "../codec/messages.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
 import type { ProposedRequest } from "../requests/request-kind.ts";
@@ -37,15 +37,17 @@ function singleRequest(
   };
 }
 
+type Handle<Input extends DescMessage, Output extends DescMessage> = (
+  request: MessageShape<Input>,
+  call: GrpcCall,
+  bytes: Uint8Array,
+) => Promise<MessageInitShape<Output>>;
+
 /** A method on messages that go by tables: for all that is not called thousands of times a second. */
 export function unaryMessages<Input extends DescMessage, Output extends DescMessage>(
   input: MessageTable<Input>,
   output: MessageTable<Output>,
-  handle: (
-    request: MessageShape<Input>,
-    call: GrpcCall,
-    bytes: Uint8Array,
-  ) => Promise<MessageInitShape<Output>>,
+  handle: Handle<Input, Output>,
 ): SingleRequestHandler {
   return unary((call, bytes) => {
     handle(parse(input, bytes), call, bytes).then(
@@ -55,12 +57,30 @@ export function unaryMessages<Input extends DescMessage, Output extends DescMess
   });
 }
 
+/** Like `unaryMessages`, for a response with a list that grows with the data: it is encoded in steps. */
+export function unaryList<Input extends DescMessage, Output extends DescMessage>(
+  server: RpcServer,
+  input: MessageTable<Input>,
+  output: MessageTable<Output>,
+  handle: Handle<Input, Output>,
+): SingleRequestHandler {
+  return unary((call, bytes) => {
+    handle(parse(input, bytes), call, bytes).then(
+      (response) => respondInSteps(server, call, toBinaryParts(output, response)),
+      (error: unknown) => call.fail(statusOf(error)),
+    );
+  });
+}
+
+/** Bounds the time to decode a request. The longest useful list is TimesOf's, with 1,000 revisions. */
+const requestElementsMax = 2048;
+
 /** Throws a DecodeError. */
 export function parse<Input extends DescMessage>(
   input: MessageTable<Input>,
   bytes: Uint8Array,
 ): MessageShape<Input> {
-  return fromBinary(input, bytes);
+  return fromBinary(input, bytes, requestElementsMax);
 }
 
 /** Answers with a message that is encoded in steps. Most are done with the first one, and need not wait among long reads. */

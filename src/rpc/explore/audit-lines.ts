@@ -1,7 +1,7 @@
 /** Explore.AuditLines: who made changes, as the members' audit logs know it. */
 import { AuditLinesRequestSchema, AuditLinesResponseSchema } from "../../gen/tables/etclitepb/explore.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
-import { unaryMessages } from "../handler.ts";
+import { unaryList } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { MaintenanceSource } from "../rpc-server.ts";
 import { invalid } from "./invalid.ts";
@@ -17,7 +17,7 @@ export const auditLinesMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function auditLinesHandler(server: MaintenanceSource): SingleRequestHandler {
-  return unaryMessages(AuditLinesRequestSchema, AuditLinesResponseSchema, async ({ revisions }) => {
+  return unaryList(server, AuditLinesRequestSchema, AuditLinesResponseSchema, async ({ revisions }) => {
     if (revisions.length > revisionsMax) throw invalid(`more than ${revisionsMax} revisions`);
     return { lines: await server.allAuditLines(revisions.map(Number)) };
   });

@@ -9,7 +9,7 @@ import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { spanOf } from "../../mvcc/read/read-view.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { asCaller, checkNotStale } from "../caller.ts";
-import { linearized, stepped, unaryMessages } from "../handler.ts";
+import { linearized, stepped, unaryList } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import { responseHeader } from "../response-header.ts";
 import type { RpcServer } from "../rpc-server.ts";
@@ -27,7 +27,7 @@ export const findKeysMethod: RpcMethod = {
 };
 
 function findKeysHandler(server: RpcServer): SingleRequestHandler {
-  return unaryMessages(FindKeysRequestSchema, FindKeysResponseSchema, async (request, call) => {
+  return unaryList(server, FindKeysRequestSchema, FindKeysResponseSchema, async (request, call) => {
     const { part, key, rangeEnd, limit, serializable } = request;
     if (key.length === 0) throw errors.emptyKey();
     if (part.length === 0) throw invalid("the part to find is empty");

@@ -7,7 +7,7 @@ import type { LevelRequest } from "../../mvcc/read/level.ts";
 import { spanOf } from "../../mvcc/read/read-view.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { asCaller, checkNotStale } from "../caller.ts";
-import { linearized, stepped, unaryMessages } from "../handler.ts";
+import { linearized, stepped, unaryList } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import { responseHeader } from "../response-header.ts";
 import type { RpcServer } from "../rpc-server.ts";
@@ -24,7 +24,7 @@ export const listLevelMethod: RpcMethod = {
 };
 
 function listLevelHandler(server: RpcServer): SingleRequestHandler {
-  return unaryMessages(ListLevelRequestSchema, ListLevelResponseSchema, async (request, call) => {
+  return unaryList(server, ListLevelRequestSchema, ListLevelResponseSchema, async (request, call) => {
     const { key, rangeEnd, separator, limit, count, prefixLength, revision, serializable } = request;
     if (key.length === 0) throw errors.emptyKey();
     if (separator.length === 0) throw invalid("the separator is empty");

@@ -1,7 +1,7 @@
 /** Lease.LeaseLeases. */
 import { LeaseLeasesRequestSchema, LeaseLeasesResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
-import { stepped, unaryMessages } from "../handler.ts";
+import { stepped, unaryList } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import { responseHeader } from "../response-header.ts";
 import type { LeaseSource } from "../rpc-server.ts";
@@ -15,7 +15,7 @@ export const leasesMethod: RpcMethod<LeaseSource> = {
 };
 
 function leasesHandler(server: LeaseSource): SingleRequestHandler {
-  return unaryMessages(LeaseLeasesRequestSchema, LeaseLeasesResponseSchema, async (_request, call) => {
+  return unaryList(server, LeaseLeasesRequestSchema, LeaseLeasesResponseSchema, async (_request, call) => {
     const ids = await stepped(server, call, server.lessor.list());
     await checkLeases(server, call, (caller) => checkLeasesReadable(server, caller, ids));
     return { header: responseHeader(server), leases: ids.map((ID) => ({ ID })) };

@@ -9,7 +9,7 @@ import {
 import type { LeaseId } from "../../lib/ids.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { asCaller } from "../caller.ts";
-import { unaryMessages } from "../handler.ts";
+import { unaryList } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import { responseHeader } from "../response-header.ts";
 import type { LeaseSource } from "../rpc-server.ts";
@@ -23,22 +23,27 @@ export const timeToLiveMethod: RpcMethod<LeaseSource> = {
 };
 
 function timeToLiveHandler(server: LeaseSource): SingleRequestHandler {
-  return unaryMessages(LeaseTimeToLiveRequestSchema, LeaseTimeToLiveResponseSchema, async (request, call) => {
-    const id = request.ID as LeaseId;
-    await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
-    try {
-      const { grantedTtlSeconds, remainingSeconds, keys } = await server.leaseTimes(id, request.keys);
-      if (request.keys) await checkLeases(server, call, (caller) => checkReadable(server, caller, keys));
-      return {
-        header: responseHeader(server),
-        ID: id,
-        TTL: BigInt(remainingSeconds),
-        grantedTTL: BigInt(grantedTtlSeconds),
-        keys: [...keys],
-      };
-    } catch (error) {
-      if (EtcdError.from(error).message !== errors.leaseNotFound.text) throw error;
-      return { header: responseHeader(server), ID: id, TTL: -1n };
-    }
-  });
+  return unaryList(
+    server,
+    LeaseTimeToLiveRequestSchema,
+    LeaseTimeToLiveResponseSchema,
+    async (request, call) => {
+      const id = request.ID as LeaseId;
+      await asCaller(server, call, async (caller) => checkUser(server.auth.state, caller));
+      try {
+        const { grantedTtlSeconds, remainingSeconds, keys } = await server.leaseTimes(id, request.keys);
+        if (request.keys) await checkLeases(server, call, (caller) => checkReadable(server, caller, keys));
+        return {
+          header: responseHeader(server),
+          ID: id,
+          TTL: BigInt(remainingSeconds),
+          grantedTTL: BigInt(grantedTtlSeconds),
+          keys: [...keys],
+        };
+      } catch (error) {
+        if (EtcdError.from(error).message !== errors.leaseNotFound.text) throw error;
+        return { header: responseHeader(server), ID: id, TTL: -1n };
+      }
+    },
+  );
 }
