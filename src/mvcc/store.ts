@@ -31,11 +31,12 @@ import type { RangeBatches } from "./read/range-batches.ts";
 import { rangeInBatches } from "./read/range-batches.ts";
 import { ReadPins, whilePinned } from "./read/read-pins.ts";
 import { ReadView } from "./read/read-view.ts";
+import { TxnReads } from "./read/txn-reads.ts";
 import type { ChangeSlice, KeyValueStore, LeaseBook, RangeResult, RevisionHash } from "./types.ts";
 import { writeDeleteRange } from "./write/apply-delete-range.ts";
 import type { KeyReader } from "./write/apply-put.ts";
 import { checkPut, writePut } from "./write/apply-put.ts";
-import { checkPlan, planTxn, runPlan, runReadPlan } from "./write/apply-txn.ts";
+import { checkPlan, opsOf, planTxn, runPlan, runReadPlan, type TxnPlan } from "./write/apply-txn.ts";
 
 export interface StoreOptions extends CacheLimits {
   readonly backend: ReadableBackend;
@@ -180,24 +181,32 @@ export class MvccStore implements KeyValueStore {
     return { ...found, revision };
   }
 
-  *readTxn(request: TxnRequest, meter?: Meter): Steps<TxnResponse> {
+  readTxn(request: TxnRequest, meter?: Meter): Steps<TxnResponse> {
+    return this.#evaluateTxn(request, meter, (view, plan, reads, compacted) => {
+      checkPlan(view, compacted, this.#leases, plan);
+      return runReadPlan(view, plan, reads);
+    });
+  }
+
+  checkTxnResponseSize(request: TxnRequest, meter?: Meter): Steps<void> {
+    return this.#evaluateTxn(request, meter, (view, plan, reads) => reads.estimate(view, opsOf(plan)));
+  }
+
+  /** Chooses a transaction's branches at the current revision, and passes them to `read`. */
+  *#evaluateTxn<T>(
+    request: TxnRequest,
+    meter: Meter | undefined,
+    read: (view: ReadView, plan: TxnPlan, reads: TxnReads, compacted: Revision) => Steps<T>,
+  ): Steps<T> {
     const layers = this.#layers;
     const { compactRevision } = layers;
     const view = new ReadView(layers, layers.revision);
+    function* steps(): Steps<T> {
+      const plan = yield* planTxn(view, request);
+      return yield* read(view, plan, TxnReads.rejecting(compactRevision, meter), compactRevision);
+    }
     // Its ranges may read any revision that is not compacted now.
-    const oldest = Math.max(compactRevision, 0) as Revision;
-    return yield* whilePinned(this.#pins, oldest, this.#readTxn(view, compactRevision, request, meter));
-  }
-
-  *#readTxn(
-    view: ReadView,
-    compacted: Revision,
-    request: TxnRequest,
-    meter: Meter | undefined,
-  ): Steps<TxnResponse> {
-    const plan = yield* planTxn(view, request);
-    checkPlan(view, compacted, this.#leases, plan);
-    return yield* runReadPlan(view, compacted, plan, meter);
+    return yield* whilePinned(this.#pins, Math.max(compactRevision, 0) as Revision, steps());
   }
 
   changes(after: Revision, limitRows: number, limitBytes: number): Steps<ChangeSlice> {

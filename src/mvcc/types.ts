@@ -152,6 +152,11 @@ export interface KeyValueStore {
   /** Runs a transaction that only reads, which takes no entry and no revision. May be driven while
    * writes are applied between its steps: it sees one revision throughout. `meter` is told of the bytes of its rows. */
   readTxn(request: TxnRequest, meter?: Meter): Steps<TxnResponse>;
+  /**
+   * Estimates the response that a transaction would have now, and writes nothing.
+   * @throws EtcdError ResourceExhausted above `txnResponseBytesMax`, as `readTxn` does; ErrCompacted; ErrFutureRev.
+   */
+  checkTxnResponseSize(request: TxnRequest, meter?: Meter): Steps<void>;
   /** Deletes the keys attached to a lease, in one revision (none if there are no keys). Gives them as binary strings. */
   applyLeaseRevoke(lease: LeaseId, index: RaftIndex, term: Term): Steps<readonly string[]>;
   /** Sets the compact revision. Throws ErrCompacted or ErrFutureRev. The physical part is the backend's. */

@@ -71,6 +71,8 @@ export interface RpcServer extends ClusterSource {
   physicallyCompacted(revision: number): Promise<void>;
   /** `--max-txn-ops`. */
   readonly maxTxnOps: number;
+  /** `--max-request-bytes`. */
+  readonly maxRequestBytes: number;
 }
 
 /** What the maintenance service needs besides. */

@@ -97,13 +97,26 @@ export function spanOfRequest(request: RangeRequest): KeySpan {
   return spanOf(toBinaryKey(request.key), toBinaryKey(request.rangeEnd));
 }
 
-/** The rows and sums of a request at `view`, whose revision was chosen with `readRevision`. */
-export function* rangeRows(view: ReadView, request: RangeRequest, meter?: Meter): Steps<RangeRows> {
+/** The memory that a row takes in a response that is held as objects: its key, its value, and 256 bytes of overhead. */
+export function heldBytesOf(request: RangeRequest, { key, value }: Pick<Version, "key" | "value">): number {
+  return key.length + (request.keysOnly ? 0 : value.length) + 256;
+}
+
+/**
+ * The rows and sums of a request at `view`, whose revision was chosen with `readRevision`. A read in key order stops early
+ * once its rows exceed `bytesMax` by `heldBytesOf`; the caller must check for that.
+ */
+export function* rangeRows(
+  view: ReadView,
+  request: RangeRequest,
+  meter?: Meter,
+  bytesMax = Number.POSITIVE_INFINITY,
+): Steps<RangeRows> {
   if (isSingleKey(request)) return oneKey(view, request);
   const span = spanOfRequest(request);
   if (request.countOnly) return { rows: [], count: yield* countLive(view, span), more: false };
   if (isEmpty(span)) return { rows: [], count: 0, more: false };
-  if (isKeyOrdered(request)) return yield* inKeyOrder(view, request, span, meter);
+  if (isKeyOrdered(request)) return yield* inKeyOrder(view, request, span, meter, bytesMax);
   return yield* inOtherOrder(view, request, span, meter);
 }
 
@@ -121,6 +134,7 @@ function* inKeyOrder(
   request: RangeRequest,
   span: KeySpan,
   meter: Meter | undefined,
+  bytesMax: number,
 ): Steps<RangeRows> {
   const wanted = request.limit > 0 ? request.limit + 1 : Number.POSITIVE_INFINITY;
   const collector = new Collector(view, span, request, {
@@ -129,7 +143,7 @@ function* inKeyOrder(
     meter,
     ...expectedRows(request),
   });
-  yield* collector.collect(wanted);
+  yield* collector.collect(wanted, bytesMax);
   const count = yield* collector.countAll();
   return cut(request, collector.rows, count);
 }
@@ -238,10 +252,13 @@ export class Collector {
     if (found.length > 0) this.#last = found[found.length - 1]!.key;
   }
 
-  *collect(wanted: number): Steps<void> {
-    for (;;) {
+  *collect(wanted: number, bytesMax = Number.POSITIVE_INFINITY): Steps<void> {
+    let bytes = 0;
+    for (let counted = 0; ; ) {
       this.step(wanted);
       if (this.#scan.done || this.rows.length >= wanted) return;
+      while (counted < this.rows.length) bytes += heldBytesOf(this.#request, this.rows[counted++]!);
+      if (bytes > bytesMax) return;
       yield;
     }
   }

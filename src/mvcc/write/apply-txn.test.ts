@@ -4,7 +4,7 @@ import type { Compare, ResponseOp, TxnResponse } from "../../codec/kv.ts";
 import { CompareResult } from "../../codec/kv.ts";
 import { finish } from "../../lib/steps.ts";
 import { keysOf, storeFixture } from "../testing/fixture.ts";
-import { bytes, compare, leaseId, ops, term, text, txnRequest } from "../testing/requests.ts";
+import { bytes, compare, leaseId, ops, putRequest, term, text, txnRequest } from "../testing/requests.ts";
 
 const { equal, greater, less, notEqual } = CompareResult;
 
@@ -171,5 +171,17 @@ describe("a transaction that only reads", () => {
     const [all, one] = step.value.responses;
     assert.ok(all?.kind === "range" && all.range.kvs.every((kv) => text(kv.value) === "old"));
     assert.ok(one?.kind === "range" && text(one.range.kvs[0]!.value) === "old");
+  });
+});
+
+describe("a response that outgrows its limit in apply", () => {
+  it("is truncated and marked, and the writes take effect", () => {
+    const { store, next, txn, range } = storeFixture();
+    store.applyPut({ ...putRequest("a"), value: new Uint8Array(8_000_000) }, next(), term);
+    const { responses } = txn({ success: [...Array(40).fill(ops.range("a", "b")), ops.put("z")] });
+    const ranges = responses.flatMap((op) => (op.kind === "range" ? [op.range] : []));
+    assert.equal(ranges.filter(({ kvs, more }) => kvs.length === 1 && !more).length, 33);
+    assert.deepEqual(ranges.at(-1), { kvs: [], count: 1, more: true });
+    assert.equal(range("z").count, 1);
   });
 });

@@ -6,7 +6,6 @@
 import type {
   DeleteRangeRequest,
   PutRequest,
-  RangeRequest,
   RangeResponse,
   RequestOp,
   ResponseOp,
@@ -18,16 +17,9 @@ import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { Layers } from "../overlay/layers.ts";
-import {
-  isSingleKey,
-  type Meter,
-  oneKey,
-  rangeRows,
-  readRevision,
-  toKeyValues,
-  toRangeKeyValue,
-} from "../read/range.ts";
+import { isSingleKey } from "../read/range.ts";
 import { ReadView } from "../read/read-view.ts";
+import { TxnReads } from "../read/txn-reads.ts";
 import type { LeaseBook } from "../types.ts";
 import { writeDeleteRange } from "./apply-delete-range.ts";
 import { checkPut, writePut } from "./apply-put.ts";
@@ -50,6 +42,15 @@ export function* planTxn(view: ReadView, request: TxnRequest): Steps<TxnPlan> {
     if (op.kind === "txn") nested.push(yield* planTxn(view, op.txn));
   }
   return { succeeded, ops, nested };
+}
+
+/** The operations that a plan executes, in order, with nested transactions flattened. */
+export function* opsOf(plan: TxnPlan): Generator<RequestOp, void, undefined> {
+  let child = 0;
+  for (const op of plan.ops) {
+    if (op.kind === "txn") yield* opsOf(plan.nested[child++]!);
+    else yield op;
+  }
 }
 
 /** Throws what etcd refuses a transaction with: a revision that cannot be read, a lease or a key that is missing. */
@@ -106,24 +107,17 @@ function checkRangeRevision(requested: number, current: Revision, compacted: Rev
 }
 
 /** Runs a plan with nothing but ranges, also in its nested transactions. */
-export function* runReadPlan(
-  view: ReadView,
-  compacted: Revision,
-  plan: TxnPlan,
-  meter?: Meter,
-): Steps<TxnResponse> {
+export function* runReadPlan(view: ReadView, plan: TxnPlan, reads: TxnReads): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
   let child = 0;
   for (const op of plan.ops) {
     if (op.kind === "txn") {
-      const txn = yield* runReadPlan(view, compacted, plan.nested[child++]!, meter);
+      const txn = yield* runReadPlan(view, plan.nested[child++]!, reads);
       responses.push({ kind: "txn", txn: { ...txn, revision: 0 } });
       continue;
     }
     if (op.kind !== "range") throw new Error("mvcc: a transaction that writes cannot be read");
-    const range = isSingleKey(op.range)
-      ? readKeyInside(view, compacted, op.range)
-      : yield* readInside(view, compacted, op.range, meter);
+    const range = isSingleKey(op.range) ? reads.key(view, op.range) : yield* reads.range(view, op.range);
     responses.push({ kind: "range", range, revision: view.revision });
     if (responses.length % 32 === 0) yield;
   }
@@ -131,7 +125,12 @@ export function* runReadPlan(
 }
 
 /** Runs a plan that was checked. Its reads see its writes. */
-export function* runPlan(layers: Layers, plan: TxnPlan, skipRanges: boolean): Steps<TxnResponse> {
+export function* runPlan(
+  layers: Layers,
+  plan: TxnPlan,
+  skipRanges: boolean,
+  reads = TxnReads.truncating(layers.compactRevision),
+): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
   let child = 0;
   for (const op of plan.ops) {
@@ -140,9 +139,7 @@ export function* runPlan(layers: Layers, plan: TxnPlan, skipRanges: boolean): St
         let range = emptyRange;
         if (!skipRanges) {
           const view = new ReadView(layers, layers.writeRevision);
-          range = isSingleKey(op.range)
-            ? readKeyInside(view, layers.compactRevision, op.range)
-            : yield* readInside(view, layers.compactRevision, op.range);
+          range = isSingleKey(op.range) ? reads.key(view, op.range) : yield* reads.range(view, op.range);
         }
         responses.push({ kind: "range", range, revision: layers.writeRevision });
         break;
@@ -159,7 +156,10 @@ export function* runPlan(layers: Layers, plan: TxnPlan, skipRanges: boolean): St
         break;
       }
       case "txn":
-        responses.push({ kind: "txn", txn: yield* runPlan(layers, plan.nested[child++]!, skipRanges) });
+        responses.push({
+          kind: "txn",
+          txn: yield* runPlan(layers, plan.nested[child++]!, skipRanges, reads),
+        });
         break;
       default:
         throw new Error("mvcc: an empty operation in a transaction");
@@ -170,22 +170,3 @@ export function* runPlan(layers: Layers, plan: TxnPlan, skipRanges: boolean): St
 }
 
 const emptyRange: RangeResponse = { kvs: [], count: 0, more: false };
-
-/** A single key needs no steps, and most transactions read nothing else. */
-function readKeyInside(view: ReadView, compacted: Revision, request: RangeRequest): RangeResponse {
-  const revision = readRevision(request.revision, view.revision, compacted);
-  const { rows, count, more } = oneKey(view.at(revision), request);
-  return { kvs: rows.map((row) => toRangeKeyValue(request, row)), count, more };
-}
-
-function* readInside(
-  view: ReadView,
-  compacted: Revision,
-  request: RangeRequest,
-  meter?: Meter,
-): Steps<RangeResponse> {
-  const revision = readRevision(request.revision, view.revision, compacted);
-  const found = yield* rangeRows(view.at(revision), request, meter);
-  const kvs = yield* toKeyValues(request, found.rows);
-  return { kvs, count: found.count, more: found.more };
-}

@@ -4,9 +4,10 @@ import { checkTxn as checkTxnPermission } from "../../auth/permission.ts";
 import type { RequestOp, TxnRequest, TxnResponse } from "../../codec/kv.ts";
 import { decodeTxnRequest } from "../../codec/txn-request.ts";
 import { encodeTxnResponse, encodeTxnResponseParts, isSmallTxnResponse } from "../../codec/txn-response.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
+import { type EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { checkTxn } from "../../mvcc/check/check-txn.ts";
+import { mayExceedResponseLimit } from "../../mvcc/read/txn-reads.ts";
 import { everyOp, txn } from "../../requests/kv/txn.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { type AnswerGate, runRead, runWholeRead } from "../answer-room.ts";
@@ -46,12 +47,67 @@ function txnHandler(server: RpcServer): SingleRequestHandler {
       else server.linearizable(read, failed);
       return;
     }
-    proposeFor(server, call, { kind: txn, request, bytes: message, waiter: call }, (error, response) => {
-      if (error) call.fail(error);
-      else if (isSmallTxnResponse(response!)) call.respond(encodeTxnResponse(server.header(), response!));
-      else respondInSteps(server, call, encodeTxnResponseParts(server.header(), response!));
-    });
+    const propose = (gate?: AnswerGate) => proposeTxn(server, call, { request, bytes: message, gate });
+    if (mayExceedResponseLimit(request, server.maxRequestBytes)) {
+      checkResponseSize(server, call, { request, bytes: message }, propose);
+    } else propose();
   });
+}
+
+interface TxnWrite {
+  readonly request: TxnRequest;
+  readonly bytes: Uint8Array;
+  /** Holds the send budget that the size check reserved, until the response is queued. */
+  readonly gate?: AnswerGate | undefined;
+}
+
+function proposeTxn(server: RpcServer, call: GrpcCall, { request, bytes, gate }: TxnWrite): void {
+  proposeFor(server, call, { kind: txn, request, bytes, waiter: call }, (error, response) => {
+    if (error || isSmallTxnResponse(response!)) {
+      gate?.end();
+      if (error) call.fail(error);
+      else call.respond(encodeTxnResponse(server.header(), response!));
+      return;
+    }
+    const steps = encodeTxnResponseParts(server.header(), response!);
+    const done = (parts: Uint8Array[]) => call.respondParts(parts);
+    if (gate === undefined) respondInSteps(server, call, steps);
+    else runRead(server, { call, gate, steps, done, failed: (failure) => call.fail(failure) });
+  });
+}
+
+/**
+ * Rejects a transaction with an oversized response before it is proposed, so that the rejection has no effect and apply stays
+ * the same as in etcd. Every other error is left to apply, which reports them in etcd's order.
+ */
+function checkResponseSize(
+  server: RpcServer,
+  call: GrpcCall,
+  { request, bytes }: TxnWrite,
+  propose: (gate?: AnswerGate) => void,
+): void {
+  const check = (caller: Caller | undefined) => {
+    try {
+      checkTxnPermission(server.auth.state, caller, request);
+    } catch {
+      propose();
+      return;
+    }
+    runWholeRead(server, {
+      call,
+      requestBytes: bytes.length,
+      steps: (gate) => server.store.checkTxnResponseSize(request, (size) => gate.add(size)),
+      done: (_, gate) => {
+        propose(gate);
+        return true;
+      },
+      failed: (error) => (error.code === GrpcCode.resourceExhausted ? call.fail(error) : propose()),
+    });
+  };
+  server.linearizable(
+    () => withCaller(server, call, check),
+    (error) => call.fail(error),
+  );
 }
 
 /** A transaction that only reads. */
