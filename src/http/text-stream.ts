@@ -1,6 +1,8 @@
 import type { Steps } from "../lib/steps.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 
+const encoder = new TextEncoder();
+
 /** With `no`, nginx passes each part of an answer on as it comes, not when it has many. */
 export const bufferingField = "X-Accel-Buffering";
 
@@ -26,7 +28,6 @@ export function streamOf(
   next: () => Promise<string | Uint8Array | undefined>,
   cancel: () => void,
 ): ReadableStream<Uint8Array> {
-  const encoder = new TextEncoder();
   return new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
@@ -40,4 +41,23 @@ export function streamOf(
     },
     { highWaterMark: 0 },
   );
+}
+
+/** Encodes and concatenates `texts` as UTF-8, yielding to the event loop whenever its budget is spent. */
+export async function encodeJoined(texts: Iterable<string>): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for (const text of texts) {
+    const chunk = encoder.encode(text);
+    length += chunk.length;
+    if (chunks.push(chunk) > 1) await yieldIfOverBudget();
+  }
+  if (chunks.length === 1) return chunks[0]!;
+  const joined = Buffer.allocUnsafeSlow(length);
+  for (let chunk = chunks.pop(); chunk !== undefined; chunk = chunks.pop()) {
+    length -= chunk.length;
+    joined.set(chunk, length);
+    await yieldIfOverBudget();
+  }
+  return joined;
 }

@@ -14,7 +14,7 @@ import { parseGrpcTimeout } from "../../transport/grpc-server/timeout.ts";
 import { LocalCall } from "../../transport/local/local-call.ts";
 import { metadataOf } from "../metadata.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
-import { bufferingField, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
+import { bufferingField, encodeJoined, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
 import { fromBase64, jsonBytesMax, parseMessage } from "./parse-message.ts";
 import { gatewayPaths } from "./paths.ts";
 import { bytesOfPlainText, plainTextOf } from "./plain-text.ts";
@@ -175,25 +175,21 @@ class Exchange {
 
   /** The status depends on how the stream begins, so the answer waits for its first message. */
   async #lines(call: LocalCall): Promise<Response> {
-    let pieces: Iterator<string, void> | undefined;
+    let first: readonly Uint8Array[] | undefined;
     try {
-      const message = await call.next();
-      if (message === undefined) return new Response(null, { status: 200 });
-      pieces = this.#line(message);
+      first = await call.next();
+      if (first === undefined) return new Response(null, { status: 200 });
     } catch (error) {
       const { code, message } = EtcdError.from(error);
       const headers = { "Content-Type": "application/json" };
       return new Response(errorLine(code, message), { status: httpStatusOf(code), headers });
     }
-    const next = async (): Promise<string | undefined> => {
+    // Each message is one write and therefore one HTTP chunk, as in etcd: etcd3gw and etcd3-py parse chunk by chunk.
+    const next = async (): Promise<string | Uint8Array | undefined> => {
       try {
-        for (;;) {
-          const piece = pieces?.next();
-          if (piece?.done === false) return piece.value;
-          const message = await call.next();
-          if (message === undefined) return undefined;
-          pieces = this.#line(message);
-        }
+        const message = first ?? (await call.next());
+        first = undefined;
+        return message && (await encodeJoined(this.#line(message)));
       } catch (error) {
         if (failed) return undefined;
         failed = true;
@@ -210,7 +206,6 @@ class Exchange {
 
   *#line(message: readonly Uint8Array[]): Generator<string, void, undefined> {
     const options = { ...this.#writeOptions, escapeHtml: true };
-    // A short line is one piece: there are clients that take each chunk for a line.
     let held = '{"result":';
     for (const piece of writeMessage(this.#method.output, message, options)) {
       if (held.length >= pieceCharacters) {

@@ -135,7 +135,7 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
   }
 
   write(bytes: Uint8Array): Promise<void> | undefined {
-    this.queueData(bytes);
+    this.queueMessage([bytes]);
     if (this.pendingBytes < this.#service.limits.bodyHighWaterBytes || this.localClosed) return undefined;
     return new Promise((resolve) => {
       this.#writable = resolve;
@@ -154,7 +154,7 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
   flush(): void {}
 
   end(last?: Uint8Array): void {
-    if (last !== undefined) this.queueData(last);
+    if (last !== undefined) this.queueMessage([last]);
     this.finish(undefined);
   }
 

@@ -243,8 +243,7 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
     this.#answer = parts;
     this.sendHeaders();
     this.#countSent(length);
-    this.queueData(messagePrefix(length));
-    for (const part of parts) this.queueData(part);
+    this.queueMessage([messagePrefix(length), ...parts]);
     if (length > largeAnswerBytes) this.connection.room.addLarge(this);
     this.end();
   }
@@ -287,9 +286,7 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
       connection.keepalive.hasSent = true;
       return true;
     }
-    this.queueData(messagePrefix(length));
-    this.queueData(head);
-    for (const part of body) this.queueData(part);
+    this.queueMessage([messagePrefix(length), head, ...body]);
     if (count > largeAnswerBytes) connection.room.addLarge(this);
     const { pendingBytes } = this;
     if (pendingBytes > callPendingMaxBytes + count) this.#overflow();

@@ -34,36 +34,13 @@ function framesOf(
 }
 
 describe("DATA frames", () => {
-  it("take what the same stream says next", () => {
+  it("are never merged", () => {
     const frames = framesOf((data) => {
       data(1, "a");
       data(1, "b");
       data(3, "c");
-      data(1, "d");
-      data(1, "e", true);
-      data(1, "f");
+      data(1, "d", true);
     });
-    assert.deepEqual(frames, ["1 ab", "3 c", "1 de.", "1 f"]);
-  });
-
-  it("become no larger than frames may be", () => {
-    const part = "x".repeat(40);
-    const frames = framesOf((data) => {
-      for (let count = 0; count < 5; count++) data(1, part);
-    });
-    assert.deepEqual(frames, [`1 ${part}${part}`, `1 ${part}${part}`, `1 ${part}`]);
-  });
-
-  it("are left alone once they are with the socket", () => {
-    const frames = framesOf((data, output) => {
-      data(1, "abc");
-      output.send();
-      data(1, "def");
-      output.send();
-      // As far into its buffer as the frame before it was.
-      data(3, "ghi");
-      data(1, "jkl");
-    });
-    assert.deepEqual(frames, ["1 abc", "1 def", "3 ghi", "1 jkl"]);
+    assert.deepEqual(frames, ["1 a", "1 b", "3 c", "1 d."]);
   });
 });

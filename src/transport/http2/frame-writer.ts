@@ -50,10 +50,6 @@ export class FrameWriter {
   readonly #maxFrameBytes: number;
   /** The peer lowered its table's size: the next block has to say that we follow (RFC 7541, 4.2). */
   mustEmptyTable = false;
-  /** The newest DATA frame without END_STREAM: whose it is, how long, and where it ends in all that is sent. */
-  #openStreamId = 0;
-  #openBytes = 0;
-  #openEnd = 0;
 
   constructor(output: Output, maxFrameBytes: number) {
     this.#output = output;
@@ -83,28 +79,12 @@ export class FrameWriter {
     } while (start < block.length);
   }
 
-  /**
-   * Space for `length` bytes of DATA: returns where the caller puts them in `output.bytes`. If a frame of the same stream was
-   * written last, they become a part of it: so a client is woken once for a hundred small answers.
-   */
+  /** Starts a DATA frame of `length` bytes. Returns the offset in `output.bytes` at which the caller writes the payload. */
   data(streamId: number, length: number, isEnd: boolean): number {
     const output = this.#output;
     const at = output.reserve(frameHeaderBytes + length);
-    const sum = this.#openBytes + length;
-    const isOpen =
-      this.#openStreamId === streamId &&
-      this.#openEnd === output.sentBytes + at &&
-      sum <= this.#maxFrameBytes &&
-      // What was handed to the socket cannot be changed.
-      at >= this.#openBytes + frameHeaderBytes;
-    const flags = isEnd ? flagEndStream : 0;
-    const start = isOpen ? at - this.#openBytes - frameHeaderBytes : at;
-    this.#openBytes = isOpen ? sum : length;
-    putFrameHeader(output.bytes, start, this.#openBytes, frameData, flags, streamId);
-    const payload = isOpen ? at : at + frameHeaderBytes;
+    const payload = putFrameHeader(output.bytes, at, length, frameData, isEnd ? flagEndStream : 0, streamId);
     output.length = payload + length;
-    this.#openStreamId = isEnd ? 0 : streamId;
-    this.#openEnd = output.sentBytes + output.length;
     return payload;
   }
 

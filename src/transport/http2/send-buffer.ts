@@ -14,21 +14,36 @@ export class SendBuffer {
   isFinishing = false;
   trailers: BlockMaker | undefined = undefined;
   pendingBytes = 0;
-  #pieces: Uint8Array[] = [];
+  /** Each message is its length in bytes, followed by its chunks. */
+  #pieces: (Uint8Array | number)[] = [];
   #first = 0;
   /** How much of the first piece was sent. */
   #offset = 0;
+  /** Unsent bytes of the current message. */
+  #messageBytes = 0;
 
-  push(piece: Uint8Array): void {
-    this.#pieces.push(piece);
-    this.pendingBytes += piece.length;
+  /** Queues one message of `length` bytes (more than 0), the concatenation of `chunks`. */
+  push(chunks: readonly Uint8Array[], length: number): void {
+    this.#pieces.push(length);
+    for (const chunk of chunks) if (chunk.length > 0) this.#pieces.push(chunk);
+    this.pendingBytes += length;
   }
 
-  /** Moves the next `count` bytes into `target`. */
+  /**
+   * Returns the unsent bytes of the first message, which is the most that the next DATA frame may carry. As in grpc-go,
+   * every message starts a frame: some clients (eetcd) decode only one message per frame.
+   */
+  nextMessageBytes(): number {
+    if (this.#messageBytes === 0 && this.pendingBytes > 0) this.#messageBytes = this.#pieces[this.#first++] as number;
+    return this.#messageBytes;
+  }
+
+  /** Moves the next `count` bytes, at most `nextMessageBytes()`, into `target`. */
   take(target: Uint8Array, at: number, count: number): void {
     this.pendingBytes -= count;
+    this.#messageBytes -= count;
     while (count > 0) {
-      const piece = this.#pieces[this.#first]!;
+      const piece = this.#pieces[this.#first] as Uint8Array;
       const length = Math.min(count, piece.length - this.#offset);
       target.set(piece.subarray(this.#offset, this.#offset + length), at);
       at += length;
@@ -39,7 +54,7 @@ export class SendBuffer {
       // What was sent is not kept until the list is cut.
       this.#pieces[this.#first++] = nothing;
     }
-    if (this.pendingBytes === 0 || this.#first >= compactAfter) {
+    if (this.pendingBytes === 0 || this.#first >= Math.max(compactAfter, this.#pieces.length >> 1)) {
       this.#pieces.splice(0, this.#first);
       this.#first = 0;
     }
@@ -51,6 +66,7 @@ export class SendBuffer {
     this.#pieces = [];
     this.#first = 0;
     this.#offset = 0;
+    this.#messageBytes = 0;
     this.pendingBytes = 0;
     return dropped;
   }

@@ -62,7 +62,7 @@ export class SendQueue {
     const { frames, output } = this.#connection;
     let count = 0;
     if (outgoing.pendingBytes > 0) {
-      count = Math.min(defaultMaxFrameBytes, stream.sendWindow, this.window, outgoing.pendingBytes);
+      count = Math.min(defaultMaxFrameBytes, stream.sendWindow, this.window, outgoing.nextMessageBytes());
       if (count <= 0) return 0;
     }
     const isLast = count === outgoing.pendingBytes && outgoing.isFinishing;

@@ -75,13 +75,15 @@ export abstract class Http2Stream {
     if (isEnd) this.closeLocal();
   }
 
-  /** Queues body bytes. They must not change until they are sent. */
-  queueData(bytes: Uint8Array): void {
-    if (this.localClosed || bytes.length === 0) return;
+  /** Queues one message, the concatenation of `chunks`, to start a DATA frame. The bytes must not change until they are sent. */
+  queueMessage(chunks: readonly Uint8Array[]): void {
+    let length = 0;
+    for (const chunk of chunks) length += chunk.length;
+    if (this.localClosed || length === 0) return;
     this.outgoing ??= new SendBuffer();
     if (this.outgoing.isFinishing) return;
-    this.outgoing.push(bytes);
-    this.connection.addPending(bytes.length);
+    this.outgoing.push(chunks, length);
+    this.connection.addPending(length);
     this.connection.schedule(this);
   }
 
