@@ -189,6 +189,25 @@ describe("JSON gateway", () => {
     );
   });
 
+  it("writes each message of a stream as one HTTP chunk", async () => {
+    const key = base64("chunked");
+    const value = base64("v".repeat(700_000));
+    const { json } = await ask("/v3/kv/put", { key, value });
+    const start_revision = (json["header"] as { revision: string }).revision;
+    const body = JSON.stringify({ create_request: { key, start_revision } });
+    const socket = connect(Number(new URL(app.url).port), "127.0.0.1");
+    socket.write(`POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
+    let text = "";
+    for await (const bytes of socket) {
+      text += bytes;
+      if (text.length > value.length && text.endsWith("\n\r\n")) break;
+    }
+    const lines = text.slice(text.indexOf("\r\n\r\n") + 4).split("\r\n");
+    const results = lines.filter((_, index) => index % 2 === 1).map((chunk) => JSON.parse(chunk).result);
+    assert.equal(results.length, 2);
+    assert.equal(results[1].events[0].kv.value, value);
+  });
+
   it("watches with several requests in one body, live", async () => {
     const create = { create_request: { key: base64("w") } };
     const body = `${JSON.stringify(create)} ${JSON.stringify(create)}`;

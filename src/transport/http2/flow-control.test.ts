@@ -211,6 +211,28 @@ describe("receiving", () => {
 });
 
 describe("sending", () => {
+  for (const [name, window] of [
+    ["sent at once", MiB],
+    ["queued behind a closed window", 0],
+  ] as const) {
+    it(
+      `starts a DATA frame for each message ${name}`,
+      withClient({}, async (client) => {
+        client.settings([[4, window]]);
+        client.call(1, "/test.Echo/Stream");
+        const messages = [3, 0, 7, 20_000, 1].map((bytes) => grpcMessage(Buffer.alloc(bytes)));
+        const all = Buffer.concat(messages);
+        client.data(1, all.subarray(0, 16_000), false);
+        client.data(1, all.subarray(16_000), true);
+        await client.sync();
+        client.windowUpdate(1, MiB);
+        await client.answer(1);
+        const lengths = dataFrames(client, 1).map(({ payload }) => payload.length);
+        assert.deepEqual(lengths, [8, 5, 12, 16_384, 3_621, 6]);
+      }),
+    );
+  }
+
   it(
     "keeps to the stream's window",
     withClient({}, async (client) => {

@@ -34,7 +34,8 @@ export class SendBuffer {
    * every message starts a frame: some clients (eetcd) decode only one message per frame.
    */
   nextMessageBytes(): number {
-    if (this.#messageBytes === 0 && this.pendingBytes > 0) this.#messageBytes = this.#pieces[this.#first++] as number;
+    if (this.#messageBytes === 0 && this.pendingBytes > 0)
+      this.#messageBytes = this.#pieces[this.#first++] as number;
     return this.#messageBytes;
   }
 
