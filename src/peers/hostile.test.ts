@@ -63,6 +63,27 @@ const chunk = (bytes: Uint8Array) =>
   Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from("\r\n")]);
 
 describe("hostile requests", () => {
+  it("that fill the port neither lock a member out nor cut its streams", async () => {
+    const a = await TestMember.start({ id: 1, connectionsMax: 12 });
+    const b = await TestMember.start({ id: 2 });
+    const fill = async () => {
+      const stalled = `POST /raft HTTP/1.1\r\n${identity}Content-Length: 100\r\n\r\nx`;
+      const flood = Array.from({ length: 40 }, (_, index) => raw(a, index % 4 === 0 ? "" : stalled));
+      await until("the excess is closed", () => flood.filter(({ isClosed }) => !isClosed).length <= 12);
+      return flood;
+    };
+    const first = await fill();
+    a.transport.add(peerOf(b));
+    b.transport.add(peerOf(a));
+    await untilConnected([a, b]);
+    const second = await fill();
+    a.transport.send([heartbeat(a, b)]);
+    await until("the heartbeat arrives", () => b.received.length === 1);
+    assert.equal(a.logged(/lost TCP streaming connection.*stream-writer-type/), undefined);
+    for (const { socket } of [...first, ...second]) socket.destroy();
+    await Promise.all([a.stop(), b.stop()]);
+  });
+
   it("that are no HTTP end their connection only", async () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];

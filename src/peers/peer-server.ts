@@ -3,7 +3,9 @@ import type { Socket } from "node:net";
 import type { TlsOptions } from "node:tls";
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
+import { openFilesMax } from "../runtime/process-stats.ts";
 import type { Peer } from "../transport/grpc.ts";
+import { peerConnectionsMaxFor } from "../transport/listen/admission.ts";
 import { parseListenUrl } from "../transport/listen/listen-url.ts";
 import { Listener } from "../transport/listen/listener.ts";
 import type { TlsGate } from "../transport/listen/tls-gate.ts";
@@ -12,12 +14,15 @@ import type { Exchange } from "./http1/exchange.ts";
 import { ServerConnection } from "./http1/server-connection.ts";
 import { defaultPeerLimits, type PeerLimits } from "./limits.ts";
 import type { PeerRoutes } from "./routes.ts";
+import { snapshotPath } from "./snapshot/snapshot-uploader.ts";
 
 export interface PeerServerOptions {
   readonly routes: PeerRoutes;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits?: Partial<PeerLimits>;
+  /** Defaults to a share of the limit of open files. */
+  readonly connectionsMax?: number | undefined;
 }
 
 /** Browsers add one of these headers to every POST and every cross-origin fetch, and scripts cannot remove them. Members send neither. */
@@ -30,13 +35,16 @@ export class PeerServer {
   readonly #logger: Logger;
   readonly #timers = new CoarseTimers();
   readonly #listeners = new Set<Listener>();
-  readonly #connections = new Set<ServerConnection>();
+  /** With the time of their arrival, oldest first. */
+  readonly #connections = new Map<ServerConnection, number>();
+  readonly #connectionsMax: number;
   #isClosing = false;
   #onIdle: (() => void) | undefined;
 
   constructor(options: PeerServerOptions) {
     this.#options = options;
     this.#limits = { ...defaultPeerLimits, ...options.limits };
+    this.#connectionsMax = options.connectionsMax ?? peerConnectionsMaxFor(openFilesMax());
     this.#logger = options.logger.at("peers/peer-server.ts");
   }
 
@@ -74,6 +82,7 @@ export class PeerServer {
               },
             },
             timers: this.#timers,
+            admission: { admit: () => this.#admit() },
             prefaceTimeoutMs: this.#limits.http.headTimeoutMs,
           }),
         );
@@ -86,9 +95,33 @@ export class PeerServer {
     return opened;
   }
 
+  /**
+   * At the connection limit, closes the oldest connection that carries neither a Raft stream nor a snapshot. Rejecting the
+   * new connection instead would let anyone who fills the port lock the members out. Activity does not count, because
+   * it can be faked.
+   */
+  #admit(): boolean {
+    let count = this.#connections.size;
+    for (const { undecided } of this.#listeners) count += undecided.size;
+    if (count < this.#connectionsMax) return true;
+    for (const [connection, sinceMs] of this.#connections) {
+      if (connection.isStreaming || connection.path === snapshotPath) continue;
+      if (this.#closeUndecided(this.#timers.now() - sinceMs)) return true;
+      this.#connections.delete(connection);
+      connection.destroy();
+      return true;
+    }
+    return this.#closeUndecided(0);
+  }
+
+  /** Closes one connection that has sent no request for at least `ageMs`. Returns false if there is none. */
+  #closeUndecided(ageMs: number): boolean {
+    return [...this.#listeners].some(({ undecided }) => undecided.endLongest(ageMs));
+  }
+
   /** Serves a socket that somebody else accepted. `first` is what was read from it. */
   accept(socket: Socket, peer: Peer, first: Uint8Array): void {
-    if (this.#isClosing || this.#connections.size >= this.#limits.connections) {
+    if (this.#isClosing) {
       socket.destroy();
       return;
     }
@@ -107,7 +140,7 @@ export class PeerServer {
         if (this.#connections.size === 0) this.#onIdle?.();
       },
     });
-    this.#connections.add(connection);
+    this.#connections.set(connection, this.#timers.now());
     connection.start(first);
   }
 
@@ -119,7 +152,7 @@ export class PeerServer {
     this.#isClosing = true;
     for (const listener of this.#listeners) listener.close();
     this.#listeners.clear();
-    for (const connection of this.#connections) connection.close();
+    for (const connection of this.#connections.keys()) connection.close();
     if (this.#connections.size > 0) {
       await new Promise<void>((resolve) => {
         const timer = this.#options.clock.after(graceMs, resolve);
@@ -129,6 +162,6 @@ export class PeerServer {
         };
       });
     }
-    for (const connection of this.#connections) connection.destroy();
+    for (const connection of this.#connections.keys()) connection.destroy();
   }
 }

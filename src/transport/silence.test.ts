@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { describe, it } from "node:test";
 import { connect as tlsConnect } from "node:tls";
-import { Admission, connectionsMaxFor } from "./listen/admission.ts";
+import { Admission, connectionsMaxFor, peerConnectionsMaxFor } from "./listen/admission.ts";
 import type { RpcServerOptions } from "./rpc-server.ts";
 import { testCertificates } from "./testing/certificates.ts";
 import { FakeTimerHost } from "./testing/fake-timer-host.ts";
@@ -183,7 +183,12 @@ describe("clients that do not read", () => {
 
 describe("admission", () => {
   it("is for as many as a process may open files, without what it needs itself", () => {
-    assert.deepEqual([1024, 200, Number.NaN].map(connectionsMaxFor), [874, 100, 9850]);
+    assert.deepEqual(
+      [1024, 200, Number.NaN].map((files) => connectionsMaxFor(files)),
+      [874, 100, 9850],
+    );
+    assert.deepEqual([200, 1024, 2 ** 20].map(peerConnectionsMaxFor), [64, 64, 1024]);
+    assert.equal(connectionsMaxFor(10_000, 1024), 8890);
   });
 
   it("is granted to whoever comes while somebody has nothing to ask", async () => {

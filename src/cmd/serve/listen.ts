@@ -9,7 +9,7 @@ import {
   grpcOverheadBytes,
 } from "../../transport/grpc.ts";
 import type { CallRecords } from "../../transport/grpc-server/call-records.ts";
-import { Admission, connectionsMaxFor } from "../../transport/listen/admission.ts";
+import { Admission, connectionsMaxFor, peerConnectionsMaxFor } from "../../transport/listen/admission.ts";
 import type { Listener } from "../../transport/listen/listener.ts";
 import { probeListen } from "../../transport/listen/probe.ts";
 import { RpcServer, type TransportObserver } from "../../transport/rpc-server.ts";
@@ -73,7 +73,8 @@ export async function openPorts(
     logger.info("configuring socket options", fields);
   }
   const observer = observerOf(logger.at("transport/rpc-server.ts"));
-  const admission = new Admission(connectionsMaxFor(openFilesMax()));
+  const files = openFilesMax();
+  const admission = new Admission(connectionsMaxFor(files, peerConnectionsMaxFor(files)));
   const noRoutes: GrpcRoutes = new Map();
   const separateHttp = config.listenClientHttpUrls.length > 0;
   const serverOf = (routes: GrpcRoutes, fetch: FetchHandler, records?: CallRecords) => {

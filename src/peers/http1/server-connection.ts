@@ -75,6 +75,16 @@ export class ServerConnection implements ExchangeConnection {
     return this.#exchange === undefined && this.#parser.isIdle;
   }
 
+  /** The path of the request in progress, if there is one. */
+  get path(): string | undefined {
+    return this.#exchange?.path;
+  }
+
+  /** Whether the connection carries a streamed response that has not ended. */
+  get isStreaming(): boolean {
+    return this.#stream !== undefined && this.#socket.writable;
+  }
+
   /** Closes after the answer under way, or now. */
   close(): void {
     this.#closing = true;

@@ -38,6 +38,7 @@ export interface TestMemberOptions extends Partial<PeerTransportOptions> {
   /** Instead of a port of 127.0.0.1. */
   readonly listenUrl?: string;
   readonly serverTls?: TlsOptions;
+  readonly connectionsMax?: number;
   /** What differs from a member that only keeps what it gets. */
   readonly member?: Partial<LocalMember>;
   /** For the snapshots that come in, instead of `disk`: then `member` has to take them. */
@@ -101,7 +102,13 @@ export class TestMember {
     this.transport.serve(member);
     const { limits } = this.transport;
     const routes = createPeerRoutes({ transport: this.transport, member, clock: systemClock, logger });
-    this.server = new PeerServer({ routes, clock: systemClock, logger, limits });
+    this.server = new PeerServer({
+      routes,
+      clock: systemClock,
+      logger,
+      limits,
+      connectionsMax: options.connectionsMax,
+    });
   }
 
   static async start(options: TestMemberOptions): Promise<TestMember> {

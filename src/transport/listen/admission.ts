@@ -3,10 +3,19 @@ const reservedFiles = 150;
 /** Where a system does not tell how many files there may be. */
 const defaultOpenFiles = 10_000;
 
-/** How many clients may be connected where a process may have so many files open; NaN: nobody knows. */
-export function connectionsMaxFor(openFilesMax: number): number {
+/** The part of `reservedFiles` that is set aside for connections to the peer port. */
+const reservedPeerFiles = 64;
+
+/** Returns the connection limit of the peer port, from 64 to 1,024, for a limit of open files (NaN if unknown). */
+export function peerConnectionsMaxFor(openFilesMax: number): number {
   const files = openFilesMax > 0 ? openFilesMax : defaultOpenFiles;
-  return files - Math.min(reservedFiles, files >> 1);
+  return Math.max(reservedPeerFiles, Math.min(1024, Math.floor((files - 1024) / 8)));
+}
+
+/** Returns the limit of client connections for a limit of open files (NaN if unknown), beside `peerConnections`. */
+export function connectionsMaxFor(openFilesMax: number, peerConnections = 0): number {
+  const files = openFilesMax > 0 ? openFilesMax : defaultOpenFiles;
+  return files - Math.min(reservedFiles, files >> 1) - Math.max(0, peerConnections - reservedPeerFiles);
 }
 
 /** Who has said nothing for so long goes first. Before that, a client may be about to speak: many come at once. */

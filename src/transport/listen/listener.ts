@@ -39,7 +39,7 @@ export interface ListenerOptions {
    * who means it is through in a moment. */
   readonly undecidedMax?: number;
   /** Has a say in how many connections there may be. */
-  readonly admission?: Admission;
+  readonly admission?: Pick<Admission, "admit">;
 }
 
 /** As etcd's listeners: lets the kernel find out that a silent client's machine is gone. */
