@@ -5,7 +5,7 @@ export interface PeerLimits {
   /** Messages, and their bytes, that wait for one stream. Beyond that messages are dropped, and Raft is told. */
   readonly streamMessages: number;
   readonly streamBytes: number;
-  /** Messages that wait for one member's pipeline, and posts of them at a time. */
+  /** Messages other than proposals that wait for one member's pipeline, and posts of them at a time. */
   readonly pipelineMessages: number;
   readonly pipelinePosts: number;
   /** Messages that are encoded together, in bytes; one larger than this goes alone. */
@@ -22,8 +22,6 @@ export interface PeerLimits {
   readonly snapshotsReceiving: number;
   /** Members that we know from their requests only. */
   readonly remotes: number;
-  /** Connections to the members' port. */
-  readonly connections: number;
   /** How long a stream may bring nothing before it is given up (`--raft-read-timeout`; etcd: 5 s). */
   readonly streamTimeoutMs: number;
   /** How long a stream may take nothing before it is given up (`--raft-write-timeout`; etcd: 5 s). */
@@ -55,8 +53,8 @@ export interface PeerLimits {
 const mib = 1024 * 1024;
 
 export const defaultPeerLimits: PeerLimits = {
-  streamMessages: 4096,
-  streamBytes: 64 * mib,
+  streamMessages: 8192,
+  streamBytes: 128 * mib,
   pipelineMessages: 64,
   pipelinePosts: 4,
   batchBytes: 64 * 1024,
@@ -67,7 +65,6 @@ export const defaultPeerLimits: PeerLimits = {
   snapshotsSending: 16,
   snapshotsReceiving: 4,
   remotes: 128,
-  connections: 4096,
   streamTimeoutMs: 5_000,
   streamStallTimeoutMs: 5_000,
   linkHeartbeatMs: 5_000 / 3,

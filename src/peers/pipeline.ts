@@ -3,6 +3,7 @@
  * one yet.
  */
 import { encodeMessage } from "../codec/raft-message.ts";
+import type { Clock } from "../lib/clock.ts";
 import type { MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import { type Message, MessageType } from "../lib/raft-message.ts";
@@ -13,6 +14,7 @@ import type { PeerLimits } from "./limits.ts";
 import type { PeerSeries } from "./peer-metrics.ts";
 import type { PeerStatus } from "./peer-status.ts";
 import { checkPostAnswer, LocalRemovedError } from "./post-answer.ts";
+import { SendQueue } from "./streams/send-queue.ts";
 import type { UrlPicker } from "./url-picker.ts";
 
 export const pipelinePath = "/raft";
@@ -25,6 +27,7 @@ export interface PipelineOptions {
   readonly series: PeerSeries;
   readonly client: HttpClient;
   readonly limits: PeerLimits;
+  readonly clock: Clock;
   readonly logger: Logger;
   readonly onLost: () => void;
   readonly onLocalRemoved: () => void;
@@ -35,18 +38,23 @@ export class Pipeline {
   readonly #logger: Logger;
   readonly #stopping = new AbortController();
   readonly #queue: Message[] = [];
+  /** Raft does not resend proposals, so they get as long a queue as on a stream. */
+  readonly #proposals: SendQueue;
   #posts = 0;
 
   constructor(options: PipelineOptions) {
     this.#options = options;
+    this.#proposals = new SendQueue(options.limits);
     this.#logger = options.logger.at("peers/pipeline.ts");
     this.#log("started HTTP pipelining with remote peer");
   }
 
   /** False: there is no room, and the message is not taken. */
   send(message: Message): boolean {
-    if (this.#queue.length >= this.#options.limits.pipelineMessages) return false;
-    this.#queue.push(message);
+    if (message.type === MessageType.prop) {
+      if (!this.#proposals.push(message)) return false;
+    } else if (this.#queue.length < this.#options.limits.pipelineMessages) this.#queue.push(message);
+    else return false;
     this.#pump();
     return true;
   }
@@ -54,12 +62,13 @@ export class Pipeline {
   stop(): void {
     this.#stopping.abort();
     this.#queue.length = 0;
+    this.#proposals.clear();
     this.#log("stopped HTTP pipelining with remote peer");
   }
 
   #pump(): void {
     while (this.#posts < this.#options.limits.pipelinePosts && !this.#stopping.signal.aborted) {
-      const message = this.#queue.shift();
+      const message = this.#queue.shift() ?? this.#proposals.shift();
       if (message === undefined) return;
       this.#posts++;
       void this.#post(message).finally(() => {
@@ -71,6 +80,8 @@ export class Pipeline {
 
   async #post(message: Message): Promise<void> {
     const { local, peerId, picker, status, series, client, limits, onLost, onLocalRemoved } = this.#options;
+    const { clock } = this.#options;
+    const startMs = clock.monotonicMs();
     const url = picker.pick();
     const body = encodeMessage(message);
     const headers = { ...identityHeaders(local), "Content-Type": "application/protobuf" };
@@ -92,6 +103,8 @@ export class Pipeline {
     } catch (error) {
       if (this.#stopping.signal.aborted) return;
       picker.unreachable(url);
+      // Behind posts that time out, proposals would arrive long after their clients have retried.
+      if (clock.monotonicMs() - startMs > limits.postTimeoutMs / 2) this.#proposals.clear();
       status.deactivate({ source: "pipeline", action: "write" }, (error as Error).message);
       series.sentFailures.inc();
       onLost();

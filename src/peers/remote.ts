@@ -21,7 +21,7 @@ export class Remote {
     this.#series = series;
     this.#status = new PeerStatus(id, clock, logger, series);
     const picker = new UrlPicker(urls);
-    const shared = { local, peerId: id, picker, status: this.#status, series, client, limits, logger };
+    const shared = { local, peerId: id, picker, status: this.#status, series, client, limits, clock, logger };
     this.#pipeline = new Pipeline({ ...shared, onLost: () => onUnreachable(id), onLocalRemoved });
   }
 

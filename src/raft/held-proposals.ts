@@ -1,14 +1,15 @@
 /**
  * Proposals that another member has passed on to this one while nobody can take them: leadership is being handed
- * over, there is no leader yet, or a change of the configuration has to wait for the one before it. So a handover
+ * over, there is no leader yet, too many bytes are uncommitted, or a change of the configuration has to wait for the one before it. So a handover
  * costs nobody a write, and of two clients who change the members at once neither is forgotten. A held proposal is in
  * nobody's log yet, and leaves only once: to this member's own log, or to the leader.
  */
 import type { Message } from "../lib/raft-message.ts";
 import type { Raft } from "./raft.ts";
 
-const messagesMax = 1000;
-const bytesMax = 16 * 1024 * 1024;
+/** Enough for the proposal windows of two followers (server/consensus/proposal-window.ts). */
+const messagesMax = 4096;
+const bytesMax = 72 * 1024 * 1024;
 
 interface Held {
   readonly message: Message;

@@ -94,8 +94,10 @@ export interface BootstrapOptions {
   readonly makeNode?: (config: RaftConfig, start: RaftStart) => RawNode;
 }
 
-/** Bytes that a leader may have appended and not committed; beyond it proposals are refused. */
+/** Bytes that a leader may have appended and not committed; beyond it proposals wait. */
 const maxUncommittedBytes = 256 * 1024 * 1024;
+/** Unacknowledged appends to one follower. Less than a peer stream's queue holds, so that the leader waits and drops none. */
+const maxInflightBytes = 32 * 1024 * 1024;
 
 export async function bootstrap(options: BootstrapOptions): Promise<EtcdServer> {
   const { appliedIndex } = options.stores.current.position;
@@ -157,6 +159,7 @@ async function bootstrapWith(
       electionTicks: settings.electionTicks,
       heartbeatTicks: 1,
       maxUncommittedBytes,
+      maxInflightBytes,
       logger: logger.named("raft"),
       ...options.raft,
     },

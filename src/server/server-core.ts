@@ -200,7 +200,7 @@ export class ServerCore {
       proposals: this.#proposals,
       onReadState: (index, context) => this.#reads.confirmed(index, context),
       onSoftState: (state) => this.#softStateChanged(state),
-      onRefused: (entries, why) => this.#proposer.refused(entries, why),
+      onRejected: (entries) => this.#proposer.rejected(entries),
       onTick: () => this.#tick(),
       send: (messages) => this.#send(messages),
       onSnapshot: ({ metadata }) => this.storage.accept(metadata),
@@ -333,7 +333,7 @@ export class ServerCore {
 
   /** A message to this member was lost. */
   reportUnreachable(id: MemberId): void {
-    this.#raftLoop.tell((node) => node.reportUnreachable(id));
+    this.#raftLoop.reportUnreachable(id);
   }
 
   /** This member is no longer in the cluster: applied here, or told by another. */

@@ -5,6 +5,7 @@ import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics.ts";
 import { clusterFinder } from "../../peers/ask/cluster-finder.ts";
+import { defaultPeerLimits } from "../../peers/limits.ts";
 import { PeerServer } from "../../peers/peer-server.ts";
 import { PeerTransport } from "../../peers/peer-transport.ts";
 import { createPeerRoutes } from "../../peers/routes.ts";
@@ -78,6 +79,9 @@ export class PeerPort {
       snapshots: this.#snapshots,
       metrics,
       limits: {
+        // A message holds at least one entry, however large --max-request-bytes allows it to be.
+        messageBytes: Math.max(defaultPeerLimits.messageBytes, 2 * config.maxRequestBytes),
+        streamBytes: Math.max(defaultPeerLimits.streamBytes, 4 * config.maxRequestBytes),
         streamTimeoutMs: config.raftReadTimeoutMs,
         streamStallTimeoutMs: config.raftWriteTimeoutMs,
       },

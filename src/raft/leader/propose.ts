@@ -59,8 +59,7 @@ export function takeForwarded(raft: Raft, { entries }: Message): boolean {
   if (refuses(raft) !== undefined || waitsForChange(raft, entries)) return false;
   // Copies, because the message belongs to its sender and may even come twice.
   const copies = entries.map((entry) => ({ ...entry }));
-  appendProposals(raft, copies);
-  return true;
+  return appendProposals(raft, copies) === undefined;
 }
 
 /**

@@ -5,15 +5,15 @@
  */
 
 import type { Clock, Timer } from "../../lib/clock.ts";
-import type { RaftIndex } from "../../lib/ids.ts";
+import type { MemberId, RaftIndex } from "../../lib/ids.ts";
 import type { ConfState, Entry } from "../../lib/raft-entry.ts";
 import type { Message, Snapshot } from "../../lib/raft-message.ts";
-import type { ProposeRefusal } from "../../raft/leader/propose.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { Ready, SoftState } from "../../raft/ready.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { ApplyLoop } from "../apply/apply-loop.ts";
 import type { Proposals } from "../propose/proposal.ts";
+import { ProposalWindow } from "./proposal-window.ts";
 import { Staleness } from "./staleness.ts";
 
 export interface RaftLoopOptions {
@@ -30,8 +30,8 @@ export interface RaftLoopOptions {
   readonly proposals: Proposals;
   readonly onReadState: (index: RaftIndex, context: Uint8Array) => void;
   readonly onSoftState: (state: SoftState) => void;
-  /** A batch was not taken: its entries will not be applied. */
-  readonly onRefused: (entries: readonly Entry[], why: ProposeRefusal) => void;
+  /** Raft rejected these entries because this member was removed from the cluster. */
+  readonly onRejected: (entries: readonly Entry[]) => void;
   readonly onTick: () => void;
   readonly send: (messages: readonly Message[]) => void;
   /** A leader's snapshot is about to be noted in the log. */
@@ -48,8 +48,9 @@ export class RaftLoop {
   readonly staleness: Staleness;
   readonly #options: RaftLoopOptions;
   #batch: Entry[] = [];
-  /** The batch was refused for want of a leader, and is kept for the next one. */
-  #waitsForLeader = false;
+  readonly #window: ProposalWindow;
+  /** The queued entries wait for a leader or for earlier proposals to complete. */
+  #isBlocked = false;
   #turnScheduled = false;
   /** Looks again at what waits for the store. */
   #paceTimer: Timer | undefined;
@@ -64,6 +65,7 @@ export class RaftLoop {
   constructor(options: RaftLoopOptions) {
     this.#options = options;
     this.staleness = new Staleness(options);
+    this.#window = new ProposalWindow(options.proposals);
   }
 
   /** Starts the clock of elections and heartbeats. */
@@ -80,7 +82,7 @@ export class RaftLoop {
   /** Adds an entry to the batch of this turn. */
   propose(entry: Entry): void {
     this.#batch.push(entry);
-    if (!this.#turnScheduled && !this.#waitsForLeader) this.#runSoon();
+    if (!this.#isBlocked) this.#runSoon();
   }
 
   /** Proposes at once, and only if this member leads: the entry is never passed on to another. False if it was not taken. */
@@ -95,6 +97,12 @@ export class RaftLoop {
   /** A message from another member. What it leads to is done together with the rest of this turn. */
   receive(message: Message): void {
     this.tell((node) => node.step(message));
+  }
+
+  /** Messages to the member `id` were lost. */
+  reportUnreachable(id: MemberId): void {
+    if (id === this.#options.node.leader) this.#window.reset();
+    this.tell((node) => node.reportUnreachable(id));
   }
 
   /** Puts something into the core; what it leads to is done together with the rest of this turn. */
@@ -133,41 +141,43 @@ export class RaftLoop {
     this.process();
   }
 
+  /** Proposes queued entries in batches until the window, the store or Raft accepts no more. The rest stay queued. */
   #proposeAdmitted(): void {
     if (this.#paceTimer !== undefined) return;
-    const later = this.#batch.splice(this.#options.admit(this.#batch));
-    if (this.#batch.length > 0) this.#proposeBatch();
-    if (later.length === 0) return;
-    this.#batch = this.#batch.concat(later);
+    const { node, proposals, admit, onRejected } = this.#options;
+    const queued = this.#batch;
+    this.#batch = [];
+    this.#isBlocked = false;
+    // Proposals expire in order. An expired one must not be proposed: its client may have retried.
+    let start = 0;
+    while (start < queued.length && !proposals.isWanted(queued[start]!)) start++;
+    while (start < queued.length && this.#paceTimer === undefined) {
+      const length = this.#window.nextBatchLength(queued, start);
+      this.#isBlocked = length === 0;
+      if (this.#isBlocked) break;
+      const batch = queued.slice(start, start + length);
+      batch.length = admit(batch);
+      if (batch.length < length) this.#flushAfterPace();
+      const refusal = node.propose(batch);
+      this.#isBlocked = refusal !== undefined && refusal !== "removed";
+      if (this.#isBlocked) break;
+      start += batch.length;
+      if (refusal === undefined) {
+        proposals.sent(batch, node.term);
+        this.#window.add(batch);
+      } else onRejected(batch);
+    }
+    if (start === queued.length) return;
+    // `onRejected` runs callbacks, which may have queued more.
+    queued.splice(0, start);
+    this.#batch = this.#batch.length === 0 ? queued : queued.concat(this.#batch);
+  }
+
+  #flushAfterPace(): void {
     this.#paceTimer = this.#options.clock.after(paceMs, () => {
       this.#paceTimer = undefined;
-      this.#forgetUnwanted();
       this.flush();
     });
-  }
-
-  #proposeBatch(): void {
-    const { node } = this.#options;
-    if (this.#waitsForLeader) this.#forgetUnwanted();
-    const batch = this.#batch;
-    this.#batch = [];
-    this.#waitsForLeader = false;
-    const refusal = node.propose(batch);
-    if (refusal === undefined) {
-      this.#options.proposals.sent(batch, node.term);
-      return;
-    }
-    if (refusal === "no leader" || refusal === "transferring") {
-      this.#batch = batch;
-      this.#waitsForLeader = batch.length > 0;
-    } else {
-      this.#options.onRefused(batch, refusal);
-    }
-  }
-
-  /** Entries that wait may have waited for too long. Their clients may have asked again by now. */
-  #forgetUnwanted(): void {
-    this.#batch = this.#batch.filter((entry) => this.#options.proposals.isWanted(entry));
   }
 
   /** Carries out all work that the core has. To be called after anything was put into it. */
@@ -199,7 +209,8 @@ export class RaftLoop {
     const ready = node.ready();
     if (ready.softState) {
       onSoftState(ready.softState);
-      if (this.#waitsForLeader) this.#runSoon();
+      this.#window.reset();
+      if (this.#isBlocked) this.#runSoon();
     }
     if (ready.messages.length > 0) send(ready.messages);
     if (ready.snapshot) {
@@ -271,6 +282,7 @@ export class RaftLoop {
       this.#fail(error);
       return;
     }
+    if (this.#isBlocked) this.#runSoon();
     this.process();
   }
 
@@ -287,7 +299,7 @@ export class RaftLoop {
         return;
       }
       // A leader may have been found, or what waits for one may have waited for too long.
-      if (this.#waitsForLeader) this.flush();
+      if (this.#isBlocked) this.flush();
       else this.process();
       this.#tickLater();
     });

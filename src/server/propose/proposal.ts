@@ -106,6 +106,11 @@ export class Proposals {
     return decoded instanceof Proposal && this.isPending(decoded);
   }
 
+  /** Whether the proposal with this ID suffix is pending. */
+  has(suffix: number): boolean {
+    return this.#pending.has(suffix);
+  }
+
   /** False once its end was told. */
   isPending(proposal: Proposal): boolean {
     return this.#pending.get(proposal.suffix) === proposal;

@@ -4,7 +4,6 @@ import { errors } from "../../errors/table.ts";
 import { isBefore, parseVersion } from "../../lib/minor-version.ts";
 import type { Entry } from "../../lib/raft-entry.ts";
 import type { TurnClock } from "../../lib/turn-clock.ts";
-import type { ProposeRefusal } from "../../raft/leader/propose.ts";
 import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
 import type { Leadership } from "../consensus/leadership.ts";
@@ -70,11 +69,10 @@ export class Proposer {
     this.#options.pending.finish(entry.decoded as Proposal, errors.notLeader());
   }
 
-  /** Raft did not take these. */
-  refused(entries: readonly Entry[], why: ProposeRefusal): void {
+  /** Fails entries that Raft rejected because this member was removed. */
+  rejected(entries: readonly Entry[]): void {
     this.#options.metrics.proposalsFailed.inc(entries.length);
-    const error = why === "too many uncommitted bytes" ? errors.tooManyRequests : errors.stopped;
-    this.#options.pending.failEntries(entries, error);
+    this.#options.pending.failEntries(entries, errors.stopped);
   }
 
   tick(nowMs: number): void {
