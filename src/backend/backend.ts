@@ -19,7 +19,9 @@
  * Keys are "binary strings": one UTF-16 unit (0..255) a byte, so that comparing strings compares bytes, and a key can
  * be a Map's key. `lib/binary-key.ts` converts.
  */
+
 import type { LeaseId, RaftIndex, Revision, Term } from "../lib/ids.ts";
+import type { BackendCorruptError } from "./errors.ts";
 
 /** A key as a binary string. */
 export type BinaryKey = string;
@@ -149,8 +151,31 @@ export interface CompactionProgress {
   readonly removed: number;
 }
 
+/** A version whose head is intact and whose value is corrupt. `value` is empty. */
+export interface CorruptVersion extends Version {
+  readonly corruption: BackendCorruptError;
+}
+
+export type CorruptionRecord =
+  | { readonly event: "detected"; readonly error: string }
+  | { readonly event: "disarmed" }
+  /** The log entry `index` had no effect because it needed the corrupt row `place`. */
+  | { readonly event: "rejected"; readonly index: number; readonly place: string };
+
+/** Durable records that stay writable when the database is not, and that are removed together with it. */
+export interface CorruptionJournal {
+  /** The records that existed when the backend was opened. */
+  readonly records: readonly CorruptionRecord[];
+  /** Resolves when the record is durable. */
+  append(record: CorruptionRecord): Promise<void>;
+}
+
 export interface Backend {
   readonly name: string;
+  /** Undefined for a backend that cannot become corrupt. */
+  readonly corruptionJournal?: CorruptionJournal | undefined;
+  /** Sets the function that receives every corruption error before the caller does, including the last one so far. */
+  onCorruption?(listener: (error: BackendCorruptError) => void): void;
   /** What is readable for certain. */
   readonly position: BackendPosition;
   /** What survives a loss of power: at or behind `position`. A log whose entries are all at or before
@@ -176,8 +201,9 @@ export interface Backend {
   count(span: KeySpan, atRevision: Revision, limit: number): { count: number; next: BinaryKey | undefined };
   /** All versions, tombstones included, in order of (modRevision, sub), strictly after (revision, sub), at most
    * `limit` rows, ending with the row that brings keys and values to `bytes` bytes: what a watcher that starts in the
-   * past reads. Nothing newer than `position.revision` at the time of the call. An empty answer is the end. */
-  history(after: Place, limit: number, bytes: number): Version[];
+   * past reads. Nothing newer than `position.revision` at the time of the call. An empty answer is the end.
+   * With `isLenient`, a corrupt value yields a `CorruptVersion`, and other corruption is thrown only if no intact row precedes it. */
+  history(after: Place, limit: number, bytes: number, isLenient?: boolean): Version[];
   /** The lengths of what `history` gives. Keys and values are not read, so damage to them is not noticed: only for who reads
    * them too before anybody relies on it. */
   historySizes(after: Place, limit: number): VersionSize[];
@@ -191,7 +217,7 @@ export interface Backend {
   meta(bucket: string, after: BinaryKey | undefined, limit: number): { key: BinaryKey; value: Uint8Array }[];
 
   /** Hands a generation over; calls may follow each other without waiting, and are done in their order. Resolves when
-   * it is readable here; a rejection is fatal for the server: nothing more is written then. Only when the disk was full
+   * it is readable here; after a rejection nothing more is written. Only when the disk was full
    * (`isStoreFull`) the same generation may be handed over again, and it has to come before any other. */
   write(generation: Generation): Promise<void>;
   /** Makes `durable` catch up with what `position` is now. */

@@ -1,9 +1,8 @@
-/**
- * What can go wrong in a backend. None of these is for clients: the server stops serving, says why, and exits.
- */
+/** The errors of a backend. */
+import { CorruptionError } from "../errors/etcd-error.ts";
 
-/** The file is damaged. `message` names the file and the place. */
-export class BackendCorruptError extends Error {
+/** The database is corrupt. `message` names the file and the row or page. docs/corruption.md describes what the server does. */
+export class BackendCorruptError extends CorruptionError {
   readonly file: string;
   /** Which row, page or rule: "log row 17", "key \\"a\\" in cur". */
   readonly place: string;
@@ -13,6 +12,19 @@ export class BackendCorruptError extends Error {
     this.name = "BackendCorruptError";
     this.file = file;
     this.place = place;
+  }
+}
+
+/** The database is an inconsistent copy of a running one. Its rows may all be intact. */
+export class BackendCopyError extends BackendCorruptError {}
+
+/** Returns undefined if `read` encounters corruption. For optional data: the backend has already reported the error. */
+export function unlessCorrupt<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof BackendCorruptError) return undefined;
+    throw error;
   }
 }
 

@@ -18,7 +18,7 @@ import type { Entry } from "../lib/raft-entry.ts";
 import type { EntryRun } from "../wal/entry-runs.ts";
 import { entryOverheadBytes, RecordKind, writeEntry } from "../wal/records.ts";
 import type { RecoveryPoint } from "./names.ts";
-import { redactEntries } from "./redact-entries.ts";
+import { type IsRejected, redactEntries } from "./redact-entries.ts";
 
 const magic = new TextEncoder().encode("etclbak\n");
 const version = 1;
@@ -91,8 +91,8 @@ export class EntriesWriter {
   }
 
   /** Copies entries from the WAL, without their credentials. Every entry of a backup passes through here. */
-  addRun(run: EntryRun): void {
-    const { records, firstIndex, lastIndex } = redactEntries(run);
+  addRun(run: EntryRun, isRejected?: IsRejected): void {
+    const { records, firstIndex, lastIndex } = redactEntries(run, isRejected);
     this.#goOn(firstIndex, lastIndex);
     this.#add(records);
   }

@@ -2,20 +2,25 @@
  * Removes credentials from log entries on their way into a backup. The reader of a backup must not be able to act on the
  * running cluster, and a restore needs neither auth tokens nor plaintext passwords.
  */
+
 import { DecodeError } from "../codec/protowire-read.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../codec/raft-internal.ts";
+import type { RaftIndex } from "../lib/ids.ts";
 import { EntryType } from "../lib/raft-entry.ts";
 import { kindOf } from "../requests/all-kinds.ts";
 import type { EntryRun } from "../wal/entry-runs.ts";
 import { entryOverheadBytes, readRecords, writeEntry } from "../wal/records.ts";
 
+export type IsRejected = (index: RaftIndex) => boolean;
+
 const ignore = (): void => {};
 
 /**
- * Returns `run` with the `secretFields` of every request cleared; indexes and terms are unchanged. The input is never
+ * Returns `run` with the `secretFields` of every request cleared; indexes and terms are unchanged. Entries that the
+ * member rejected because of local corruption become empty, because they would succeed in a restore. The input is never
  * modified, and is returned itself if it holds no such request.
  */
-export function redactEntries(run: EntryRun): EntryRun {
+export function redactEntries(run: EntryRun, isRejected?: IsRejected): EntryRun {
   const chunks: Uint8Array[] = [];
   let copiedTo = 0;
   readRecords(run.records, {
@@ -24,8 +29,10 @@ export function redactEntries(run: EntryRun): EntryRun {
     snapshot: ignore,
     position: ignore,
     entry(type, term, index, records, from, to, start) {
-      if (type !== EntryType.normal || from === to || isDataRequest(records[from]!)) return;
-      const data = redactRequest(records.subarray(from, to));
+      if (type !== EntryType.normal || from === to) return;
+      const isEmptied = isRejected?.(index) === true;
+      if (!isEmptied && isDataRequest(records[from]!)) return;
+      const data = isEmptied ? new Uint8Array(0) : redactRequest(records.subarray(from, to));
       if (data === undefined) return;
       const record = new Uint8Array(entryOverheadBytes + data.length);
       const length = writeEntry(record, 0, { type, term, index, data });

@@ -1,6 +1,9 @@
 /** The server as a program: runs until it is told to stop or cannot go on. */
+
 import { join, resolve } from "node:path";
+import { BackendCopyError } from "../backend/errors.ts";
 import { type Config, ConfigError, withPlace } from "../config/config.ts";
+import { isCorruption } from "../errors/etcd-error.ts";
 import type { Logger } from "../lib/logger.ts";
 import { formatId } from "../membership/member.ts";
 import { giveBackWhenQuiet } from "../runtime/garbage.ts";
@@ -23,28 +26,55 @@ export async function serve(
   onReady: (clientPorts: readonly number[]) => void,
 ): Promise<number> {
   const stop = untilStopped(logger);
-  let data: DataFolder | undefined;
   try {
     await probePorts(config);
-    if (config.initialClusterState === "auto") {
-      const { serveAuto } = await import("./serve/auto/auto-host.ts");
-      return await serveAuto({
-        config,
-        logger,
-        stop,
-        run: (folder, ending, auto) => run({ config, logger, data: folder, stop: ending, onReady, auto }),
-      });
+    try {
+      return await runUntilCorrupt({ config, logger, stop, onReady });
+    } catch (error) {
+      // An inconsistent copy is a deployment error, like a wrong flag.
+      if (!isCorruption(error) || error instanceof BackendCopyError) throw error;
+      const { serveHalted } = await import("./serve/halted.ts");
+      // systemd restarts a unit that does not report readiness in time.
+      tellSystemd(logger, "READY=1\nSTATUS=halted by corruption");
+      await serveHalted({ config, logger }, error, stop.asked);
+      return await stop.asked;
     }
-    data = await openData(config, logger);
-    return await run({ config, logger, data, stop, onReady });
   } catch (cause) {
     const error = withPlace(cause, config.places);
     const message = error instanceof Error ? error.message : String(error);
     logger.at("cmd/serve.ts").fatal("failed to start etcd", { error: message });
     return error instanceof ConfigError ? error.exitStatus : 1;
-  } finally {
-    data?.release();
   }
+}
+
+/** Resolves with the exit status. Rejects, with the data directory unlocked, if the server cannot start or corruption stops it. */
+async function runUntilCorrupt({ config, logger, stop: outer, onReady }: Omit<Run, "data">): Promise<number> {
+  const halted = Promise.withResolvers<number>();
+  let corruption: Error | undefined;
+  const stop: Stop = {
+    ...outer,
+    asked: Promise.race([outer.asked, halted.promise]),
+    fatal: (error) => {
+      if (!isCorruption(error)) return outer.fatal(error);
+      corruption = error;
+      halted.resolve(1);
+    },
+  };
+  let status: number;
+  if (config.initialClusterState === "auto") {
+    const { serveAuto } = await import("./serve/auto/auto-host.ts");
+    status = await serveAuto({
+      config,
+      logger,
+      stop,
+      run: (data, ending, auto) => run({ config, logger, data, stop: ending, onReady, auto }),
+    });
+  } else {
+    const data = await openData(config, logger);
+    status = await run({ config, logger, data, stop, onReady }).finally(() => data.release());
+  }
+  if (corruption !== undefined) throw corruption;
+  return status;
 }
 
 interface Run {
@@ -73,7 +103,8 @@ async function run({ config, logger, data, stop, onReady, auto }: Run): Promise<
     onReady(running.clientPorts);
   }
   const status = await stop.asked;
-  tellSystemd(logger, "STOPPING=1");
+  // After an error the process may continue, halted or with new data.
+  if (status === 0) tellSystemd(logger, "STOPPING=1");
   collector.stop();
   await running.stop();
   return status;

@@ -25,6 +25,13 @@ export const GrpcCode = {
 } as const;
 export type GrpcCode = (typeof GrpcCode)[keyof typeof GrpcCode];
 
+/** Local data is corrupt. Not an `EtcdError`, because those are outcomes on which all members agree. Clients get `DataLoss`. */
+export class CorruptionError extends Error {}
+
+/** Whether `error` is, or was caused by, a `CorruptionError`. */
+export const isCorruption = (error: unknown): error is Error =>
+  error instanceof CorruptionError || (error instanceof Error && isCorruption(error.cause));
+
 /** An error with a gRPC status. `message` is what the client reads, so it must be etcd's text where etcd has one. */
 export class EtcdError extends Error {
   readonly code: GrpcCode;
@@ -38,6 +45,11 @@ export class EtcdError extends Error {
   /** Any thrown thing as an `EtcdError`; what is not one already becomes `Unknown`, as in grpc-go. */
   static from(cause: unknown): EtcdError {
     if (cause instanceof EtcdError) return cause;
+    if (cause instanceof CorruptionError) {
+      return new EtcdError(GrpcCode.dataLoss, `etclite: corrupt data on this member: ${cause.message}`, {
+        cause,
+      });
+    }
     const message = cause instanceof Error ? cause.message : String(cause);
     return new EtcdError(GrpcCode.unknown, message, { cause });
   }

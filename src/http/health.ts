@@ -8,6 +8,8 @@ import { refusal, wholeText } from "./whole-text.ts";
 export interface HealthSource {
   /** The names of raised alarms: "NOSPACE", "CORRUPT". */
   alarms(): readonly string[];
+  /** Whether this member's backend is corrupt. That fails `/readyz` only: probes restart a member that fails `/health`. */
+  isCorrupt?(): boolean;
   hasLeader(): boolean;
   isLearner(): boolean;
   /** Reads a key; rejects if that cannot be done in the time of a request. */
@@ -43,7 +45,8 @@ export function addHealth(app: Hono, source: HealthSource, metrics: Metrics, log
     "readyz",
     {
       data_corruption: async () => {
-        if (source.alarms().includes("CORRUPT")) throw new Error("alarm activated: CORRUPT");
+        if (source.alarms().includes("CORRUPT") || source.isCorrupt?.())
+          throw new Error("alarm activated: CORRUPT");
       },
       serializable_read: serializableRead,
       linearizable_read: () => source.tryRead(false),

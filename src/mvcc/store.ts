@@ -10,7 +10,6 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../codec/kv.ts";
-import { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import { fromBinaryKey, toBinaryKey } from "../lib/binary-key.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../lib/ids.ts";
@@ -34,7 +33,6 @@ import { ReadView } from "./read/read-view.ts";
 import { TxnReads } from "./read/txn-reads.ts";
 import type { ChangeSlice, KeyValueStore, LeaseBook, RangeResult, RevisionHash } from "./types.ts";
 import { writeDeleteRange } from "./write/apply-delete-range.ts";
-import type { KeyReader } from "./write/apply-put.ts";
 import { checkPut, writePut } from "./write/apply-put.ts";
 import { checkPlan, opsOf, planTxn, runPlan, runReadPlan, type TxnPlan } from "./write/apply-txn.ts";
 
@@ -48,7 +46,6 @@ export class MvccStore implements KeyValueStore {
   readonly #leases: LeaseBook;
   readonly #pins = new ReadPins();
   readonly #keyCount: KeyCount;
-  readonly #now: KeyReader = { versionAt: (key) => this.#layers.newest(key) };
   /** The applied index of the last generation that was sealed. */
   #sealedIndex: RaftIndex;
 
@@ -158,6 +155,11 @@ export class MvccStore implements KeyValueStore {
     return this.#layers.rows.bytes;
   }
 
+  /** Makes later point reads consult the backend again. */
+  dropCaches(): void {
+    this.#layers.dropCaches();
+  }
+
   forgetUnusedRows(): boolean {
     return this.#layers.rows.forgetUnused();
   }
@@ -226,10 +228,10 @@ export class MvccStore implements KeyValueStore {
     layers.begin(index);
     let response: PutResponse;
     try {
-      checkPut(this.#now, this.#leases, request);
+      checkPut(layers, this.#leases, request);
       response = writePut(layers, request);
     } catch (error) {
-      layers.cancel(index, term, error instanceof EtcdError);
+      layers.cancel(index, term, error);
       throw error;
     }
     layers.commit(index, term);
@@ -261,6 +263,8 @@ export class MvccStore implements KeyValueStore {
     const layers = this.#layers;
     const keys = yield* leaseKeys(new ReadView(layers, layers.revision), lease);
     for (let i = 0; i < keys.length; i++) {
+      // A corrupt index row must fail this entry, and not the write of the whole generation.
+      layers.headWritten(keys[i]!);
       layers.remove(keys[i]!, fromBinaryKey(keys[i]!));
       if (i % 256 === 255) yield;
     }
@@ -272,18 +276,18 @@ export class MvccStore implements KeyValueStore {
     const layers = this.#layers;
     layers.begin(index);
     let isFinished = false;
-    let isRefused = false;
+    let failure: unknown;
     try {
       const result = yield* start();
       isFinished = true;
       return result;
     } catch (error) {
-      isRefused = error instanceof EtcdError;
+      failure = error;
       throw error;
     } finally {
       // Whoever drives the steps may also give them up.
       if (isFinished) layers.commit(index, term);
-      else layers.cancel(index, term, isRefused);
+      else layers.cancel(index, term, failure);
     }
   }
 

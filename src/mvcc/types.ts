@@ -6,6 +6,7 @@
  */
 
 import type { BackendPosition, BinaryKey, Generation, MetaChange, Version } from "../backend/backend.ts";
+import type { BackendCorruptError } from "../backend/errors.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -62,6 +63,8 @@ export interface RevisionHash {
 
 /** Changes in order, whole revisions only. */
 export interface ChangeSlice {
+  /** Set if the revision `upTo` is unreadable; `versions` is then empty. A corrupt value alone yields a `CorruptVersion`. */
+  readonly corruption?: BackendCorruptError;
   readonly versions: readonly Version[];
   /** All changes up to and including this revision are in, or came before. */
   readonly upTo: Revision;

@@ -78,6 +78,8 @@ export interface RpcServer extends ClusterSource {
 /** What the maintenance service needs besides. */
 export interface MaintenanceSource extends RpcServer, Omit<StatusSource, "cluster" | "store"> {
   alarms(): readonly AlarmMember[];
+  /** Clears this member's local CORRUPT alarm if `alarm` names it. */
+  disarmLocal(alarm: Pick<AlarmMember, "memberID" | "alarm">): void;
   readonly memberStates: MemberStates;
   /** Undefined unless this member writes the backup. */
   backupProgress(): BackupProgress | undefined;

@@ -74,9 +74,6 @@ const hashedBuckets = [
 
 type QuotaSource = Omit<NearQuotaOptions, "clock" | "logger" | "compacts">;
 
-const isNoSpaceOf = ({ memberID, alarm }: AlarmMember, id: MemberId): boolean =>
-  memberID === id && alarm === AlarmType.NOSPACE;
-
 export class EtcdServer extends ServerCore {
   readonly downgrades: Downgrades;
   readonly readTimes: ReadTimes;
@@ -87,7 +84,7 @@ export class EtcdServer extends ServerCore {
   /** Metrics that go with this member's reports. */
   reportedMetrics: () => string = () => "";
   readonly #headerPrefix: Uint8Array;
-  readonly #corruption: CorruptionChecks;
+  readonly #hashChecks: CorruptionChecks;
 
   constructor(parts: EtcdServerParts) {
     super(parts);
@@ -109,7 +106,7 @@ export class EtcdServer extends ServerCore {
     });
     const { cluster, peers } = parts;
     this.memberStates = new MemberStates({ cluster, peers, own: () => this.report() });
-    this.#corruption = new CorruptionChecks({
+    this.#hashChecks = new CorruptionChecks({
       parts,
       isLeader: () => this.isLeader,
       hash: () => this.store.hashByRevision(0),
@@ -126,7 +123,7 @@ export class EtcdServer extends ServerCore {
   }
 
   override start(): Promise<void> {
-    this.#corruption.start();
+    this.#hashChecks.start();
     const published = super.start();
     void published.then(this.catchingUp.resolve);
     return published;
@@ -141,7 +138,7 @@ export class EtcdServer extends ServerCore {
   }
 
   override stop(): Promise<void> {
-    this.#corruption.stop();
+    this.#hashChecks.stop();
     return super.stop();
   }
 
@@ -156,7 +153,7 @@ export class EtcdServer extends ServerCore {
 
   /** Compares this member's data with the others', before it serves anybody. Rejects with a BootstrapError. */
   checkInitialHash(): Promise<void> {
-    return this.#corruption.initial();
+    return this.#hashChecks.initial();
   }
 
   header(): HeaderFields {
@@ -267,12 +264,27 @@ export class EtcdServer extends ServerCore {
     return this.clusterParts.transfer.moveTo(target, this.requestTimeoutMs);
   }
 
-  /** Those that all members know, and this one's own while its disk is full: that is nobody else's concern. */
+  /** The replicated alarms, and this member's local ones: NOSPACE for a full disk, and CORRUPT for a corrupt backend. */
   alarms(): AlarmMember[] {
-    const known = this.parts.alarms.list();
+    const alarms = this.parts.alarms.list();
     const memberID = this.cluster.localId;
-    if (!this.parts.room.isFull || known.some((raised) => isNoSpaceOf(raised, memberID))) return known;
-    return [...known, create(AlarmMemberSchema, { memberID, alarm: AlarmType.NOSPACE })];
+    const add = (alarm: AlarmType) => {
+      if (alarms.some((raised) => raised.memberID === memberID && raised.alarm === alarm)) return;
+      alarms.push(create(AlarmMemberSchema, { memberID, alarm }));
+    };
+    if (this.parts.room.isFull) add(AlarmType.NOSPACE);
+    if (this.corruption.alarm !== undefined) add(AlarmType.CORRUPT);
+    return alarms;
+  }
+
+  /** Whether a replicated CORRUPT alarm blocks requests in the whole cluster. */
+  get isClusterCorrupt(): boolean {
+    return this.parts.alarms.has(AlarmType.CORRUPT);
+  }
+
+  /** Clears this member's local CORRUPT alarm if `alarm` names it. */
+  disarmLocal({ memberID, alarm }: Pick<AlarmMember, "memberID" | "alarm">): void {
+    if (memberID === this.cluster.localId && alarm === AlarmType.CORRUPT) this.corruption.disarm();
   }
 
   get isDiskFull(): boolean {
@@ -290,7 +302,7 @@ export class EtcdServer extends ServerCore {
   *hashAll(): DiskSteps<{ hash: number; revision: number }> {
     const { revision } = this.store;
     const startMs = this.monotonicMs();
-    const hash = yield* this.#corruption.watched(this.store.hash(hashedBuckets));
+    const hash = yield* this.store.hash(hashedBuckets);
     this.metrics.hashSeconds.observe((this.monotonicMs() - startMs) / 1000);
     return { hash, revision };
   }
@@ -301,7 +313,7 @@ export class EtcdServer extends ServerCore {
     const kept = this.storage.current.hashes.at(revision);
     if (kept) return { ...kept, currentRevision: this.store.revision };
     const startMs = this.monotonicMs();
-    const answer = yield* this.#corruption.watched(this.store.hashByRevision(revision));
+    const answer = yield* this.store.hashByRevision(revision);
     this.metrics.hashRevisionSeconds.observe((this.monotonicMs() - startMs) / 1000);
     return { ...answer, currentRevision: answer.revision };
   }

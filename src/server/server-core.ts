@@ -2,6 +2,7 @@
  * How the parts of a member are tied together: who hears of what, how it starts and stops, and the way that requests take
  * through it. What the services ask besides is in etcd-server.ts.
  */
+
 import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import type { Lessor } from "../lease/lessor.ts";
@@ -25,6 +26,7 @@ import { Authentication } from "./auth/authentication.ts";
 import { noticeLateHeartbeats } from "./consensus/late-heartbeats.ts";
 import { Leadership } from "./consensus/leadership.ts";
 import { RaftLoop } from "./consensus/raft-loop.ts";
+import { CorruptionPolicy } from "./corruption/corruption-policy.ts";
 import { LeaseCalls } from "./leases/lease-calls.ts";
 import { LeaseKeeper } from "./leases/lease-keeper.ts";
 import { type ClusterParts, makeClusterParts } from "./members/cluster-parts.ts";
@@ -48,6 +50,7 @@ export class ServerCore {
   readonly cluster: Cluster;
   readonly lessor: Lessor;
   readonly slices: Slices;
+  readonly corruption: CorruptionPolicy;
   readonly turnClock: TurnClock;
   readonly watchHub: WatchHub;
   readonly metrics: ServerMetrics;
@@ -86,8 +89,16 @@ export class ServerCore {
     this.cluster = cluster;
     this.lessor = lessor;
     this.metrics = parts.metrics;
-    const mayEnd = parts.settings.auto?.replacesDamagedData === true;
-    this.slices = new Slices(clock, mayEnd ? (damage) => this.#failed(damage) : undefined);
+    this.corruption = new CorruptionPolicy({
+      cluster,
+      clock,
+      logger: parts.logger.at("server/corruption/corruption-policy.ts"),
+      replacesData: parts.settings.auto?.replacesDamagedData === true,
+      replayedIndex: node.lastIndex,
+      // Corruption may be detected inside a constructor or an apply.
+      halt: (error) => clock.nextTurn(() => this.#failed(error)),
+    });
+    this.slices = new Slices(clock);
     this.turnClock = new TurnClock(clock);
     this.store = parts.store;
     this.watchHub = new WatchHub(parts.store);
@@ -142,6 +153,7 @@ export class ServerCore {
     return new MemberStorage({
       parts: this.parts,
       slices: this.slices,
+      corruption: this.corruption,
       raftLoop: () => this.#raftLoop,
       propose: (request, done) => this.#proposer.propose(request, done),
       isStopped: () => this.isStopped,
@@ -160,6 +172,7 @@ export class ServerCore {
       alarms,
       auth: this.auth,
       proposals: this.#proposals,
+      rejections: this.corruption,
       logger,
       leaseClockMs: () => this.leases.nowMs(),
       hasSpaceFor: (bytes) => this.storage.quota.hasSpaceFor(bytes),
@@ -354,8 +367,10 @@ export class ServerCore {
   // The way of a request.
 
   propose<Request, Result>(asked: ProposedRequest<Request, Result>, done: ProposalDone<Result>): void {
-    const { quota } = this.storage;
+    const { quota, current } = this.storage;
+    const corrupt = asked.kind.touchesData && this.corruption.writeError(current.writer.hasRoom);
     if (this.#removed) done(errors.stopped());
+    else if (corrupt) done(corrupt);
     else if (quota.takes(asked.kind.addedBytes(asked.request))) this.#proposer.propose(asked, done);
     else quota.refuse(() => done(errors.noSpace()));
   }

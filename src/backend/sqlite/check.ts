@@ -12,7 +12,7 @@ import {
   sqliteDriver,
 } from "../../runtime/sqlite.ts";
 import type { BinaryKey } from "../backend.ts";
-import { BackendCorruptError } from "../errors.ts";
+import { BackendCopyError, BackendCorruptError } from "../errors.ts";
 import { curRow, headCheck, leasedCheck, metaCheck, valueCheck } from "./checks.ts";
 import { openReader, pragmaValue, requireDiskSpace, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
@@ -26,13 +26,15 @@ import {
   type LogRow,
   type MetaRow,
 } from "./schema.ts";
-import { isCopy, sealBucket, sealProblems } from "./seal.ts";
+import { isCopy, isOtherFile, sealBucket, sealProblems } from "./seal.ts";
 import { readState, type State } from "./state.ts";
 import { keyName } from "./verify-row.ts";
 
 export interface StoreReport {
   /** What is wrong, in words; empty if all is well. At most 100. */
   readonly problems: readonly string[];
+  /** Whether rows that fail their checksums explain the problems. A mix of pages from different times has no such rows. */
+  readonly hasOnlyCorruptRows?: boolean;
   readonly versions: number;
   readonly keys: number;
   /** Undefined if it could not be read. */
@@ -62,12 +64,15 @@ export async function checkStore(
     return { problems: [`${file} is missing`], versions: 0, keys: 0, state: undefined, meta: new Map() };
   const problems: string[] = [];
   let check: StoreCheck | undefined;
+  let hasOnlyCorruptRows = false;
   try {
     problems.push(...headerProblems(file));
+    const isHeaderValid = problems.length === 0;
     const db = openReader(await sqliteDriver(driver), file, cacheBytes);
     try {
       check = new StoreCheck(db, file, problems, onProgress);
       check.run();
+      hasOnlyCorruptRows = isHeaderValid && check.hasOnlyCorruptRows;
     } finally {
       db.close();
     }
@@ -75,30 +80,34 @@ export async function checkStore(
     if (!(error instanceof Enough)) problems.push(toBackendError(error, file).message);
   }
   const { versions = 0, keys = 0, state, meta = new Map() } = check ?? {};
-  return { problems, versions, keys, state, meta };
+  return { problems, hasOnlyCorruptRows, versions, keys, state, meta };
 }
 
 /**
  * Runs `checkStore` on a database that was not closed and has been copied since. A copy made after a crash, or from a file
- * system snapshot, passes. Call it before the database is opened for writing: that would merge the two files.
+ * system snapshot, passes, and so does a database with corrupt rows, which reads detect by themselves.
+ * Call it before the database is opened for writing: that would merge the two files.
  * @throws BackendCorruptError if the files are inconsistent.
  */
 export async function verifyIfCopied(file: string, driver: SqliteDriverName | undefined): Promise<void> {
   if (!existsSync(file) || !existsSync(`${file}-wal`)) return;
   requireDiskSpace(file);
   let db: SqliteDatabase | undefined;
+  let ErrorType = BackendCorruptError;
   try {
     db = openReader(await sqliteDriver(driver), file, cacheBytes);
     if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file)) return;
+    if (isOtherFile(db, file)) ErrorType = BackendCopyError;
   } catch (error) {
     // The writer reports I/O errors.
     if (!(toBackendError(error, file) instanceof BackendCorruptError)) return;
   } finally {
     db?.close();
   }
-  const [problem] = (await checkStore(dirname(file), driver)).problems;
-  if (problem === undefined) return;
-  throw new BackendCorruptError(
+  const { problems, hasOnlyCorruptRows } = await checkStore(dirname(file), driver);
+  const [problem] = problems;
+  if (problem === undefined || hasOnlyCorruptRows) return;
+  throw new ErrorType(
     file,
     problem,
     "the database is corrupt or was copied while the server was running; restore from a snapshot or backup",
@@ -123,6 +132,10 @@ class StoreCheck {
   #milestones = 0;
   /** Keys attached to a lease. */
   #leased = 0;
+  #corruptValues = 0;
+  /** Rows with a corrupt key or link. They also break the checks between tables. */
+  #corruptHeads = 0;
+  #hasCorruptPages = false;
 
   constructor(db: SqliteDatabase, file: string, problems: string[], onProgress: OnCheckProgress) {
     this.#db = db;
@@ -134,6 +147,11 @@ class StoreCheck {
       db.prepare(`SELECT seq, main, sub, create_rev, version, lease, prev, chain, head_check, key
       FROM log WHERE seq = +?`);
     this.#milestone = db.prepare("SELECT seq FROM milestone WHERE key = +? AND seq = +?");
+  }
+
+  get hasOnlyCorruptRows(): boolean {
+    if (this.#hasCorruptPages) return false;
+    return this.#corruptHeads > 0 || this.#corruptValues === this.#problems.length;
   }
 
   run(): void {
@@ -150,11 +168,16 @@ class StoreCheck {
     if (this.versions !== this.keys + this.#linked) {
       const extra = this.versions - this.keys - this.#linked;
       this.#wrong(`log: ${Math.abs(extra)} rows ${extra > 0 ? "belong to no key" : "are linked twice"}`);
-    } else if (this.#unreferenced !== 0 && this.#problems.length === 0) {
+    } else if (this.#unreferenced !== 0 && this.#problems.length === this.#corruptValues) {
       this.#wrong("cur: a key points to a superseded version");
     }
-    if (this.#problems.length > 0) return;
+    if (this.#problems.length > this.#corruptValues) return;
     for (const problem of sealProblems(this.#db, this.#file, state)) this.#wrong(problem);
+  }
+
+  #corruptHead(problem: string): void {
+    this.#corruptHeads++;
+    this.#wrong(problem);
   }
 
   #wrong(problem: string): void {
@@ -167,7 +190,12 @@ class StoreCheck {
     const rows = this.#db
       .prepare<{ integrity_check: string }>(`PRAGMA integrity_check(${problemsMax})`)
       .all();
-    for (const row of rows) if (row.integrity_check !== "ok") this.#wrong(`sqlite: ${row.integrity_check}`);
+    for (const { integrity_check: problem } of rows) {
+      if (problem === "ok") continue;
+      // A corrupt key is out of order, or missing from its index.
+      this.#hasCorruptPages ||= !/PRIMARY KEY order|index cur_tombstone/.test(problem);
+      this.#wrong(`sqlite: ${problem}`);
+    }
   }
 
   #checkState(state: State): void {
@@ -199,8 +227,9 @@ class StoreCheck {
   #checkLogRow(row: LogRow, state: State, before: LogRow | undefined): void {
     const name = `log row ${row.seq}`;
     if (headCheck(row, row.prev, row.key) !== row.head_check)
-      this.#wrong(`${name}: the head fails its checksum`);
+      this.#corruptHead(`${name}: the head fails its checksum`);
     if (valueCheck(row.value, row.head_check) !== row.value_check) {
+      this.#corruptValues++;
       this.#wrong(`${name}: the value fails its checksum`);
     }
     if (row.main > state.revision) this.#wrong(`${name}: revision ${row.main} is beyond ${state.revision}`);
@@ -246,7 +275,8 @@ class StoreCheck {
       // What has no versions is no key: there are at most so many.
       if (++this.keys % rowsPerReport === 0) this.#onProgress("keys", this.keys, this.versions);
       const name = `cur ${keyName(row.key)}`;
-      if (headCheck(row, curRow, row.key) !== row.head_check) this.#wrong(`${name}: fails its checksum`);
+      if (headCheck(row, curRow, row.key) !== row.head_check)
+        this.#corruptHead(`${name}: fails its checksum`);
       this.#unreferenced = (this.#unreferenced - row.seq) >>> 0;
       if (row.lease !== null) this.#leased++;
       if (row.seq >= state.next_seq) this.#wrong(`${name}: points beyond the log`);
@@ -267,7 +297,7 @@ class StoreCheck {
     for (const row of this.#db.prepare<LeasedRow>("SELECT * FROM leased").iterate()) {
       stored++;
       const name = `leased ${keyName(row.key)}`;
-      if (leasedCheck(row.lease, row.key) !== row.row_check) this.#wrong(`${name}: fails its checksum`);
+      if (leasedCheck(row.lease, row.key) !== row.row_check) this.#corruptHead(`${name}: fails its checksum`);
       const lease = find.get(row.key)?.lease;
       if (!lease || Buffer.compare(lease, row.lease) !== 0) this.#wrong(`${name}: not the lease of the key`);
     }

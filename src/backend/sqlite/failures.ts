@@ -1,7 +1,7 @@
 /** What SQLite and the checks throw, as the errors of the contract, and how those cross between threads. */
 import { refusalOfDatabase } from "../../runtime/refusal.ts";
 import { SqliteCode, sqliteCodeOf } from "../../runtime/sqlite.ts";
-import { BackendClosedError, BackendCorruptError, BackendIoError } from "../errors.ts";
+import { BackendClosedError, BackendCopyError, BackendCorruptError, BackendIoError } from "../errors.ts";
 
 /** What SQLite says of a header that it does not know, and has no code for. */
 const unsupported = /^(unsupported file format|.*malformed database schema)/;
@@ -41,7 +41,7 @@ export function toBackendError(error: unknown, file: string): Error {
 
 /** An error as a plain object, so that its kind survives the way to another thread. */
 export interface Failure {
-  readonly kind: "corrupt" | "io" | "closed" | "other";
+  readonly kind: "corrupt" | "copy" | "io" | "closed" | "other";
   readonly message: string;
   readonly stack: string | undefined;
   readonly file: string;
@@ -52,7 +52,8 @@ export interface Failure {
 export function toFailure(error: Error): Failure {
   const base = { message: error.message, stack: error.stack, file: "", place: "", diskFull: false };
   if (error instanceof BackendCorruptError) {
-    return { ...base, kind: "corrupt", file: error.file, place: error.place };
+    const kind = error instanceof BackendCopyError ? "copy" : "corrupt";
+    return { ...base, kind, file: error.file, place: error.place };
   }
   if (error instanceof BackendIoError) {
     return { ...base, kind: "io", file: error.file, diskFull: error.diskFull };
@@ -71,6 +72,8 @@ function revive({ kind, file, place, diskFull, message }: Failure): Error {
   switch (kind) {
     case "corrupt":
       return new BackendCorruptError(file, place, message);
+    case "copy":
+      return new BackendCopyError(file, place, message);
     case "io":
       return new BackendIoError(file, message, diskFull);
     case "closed":

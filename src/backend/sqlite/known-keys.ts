@@ -70,6 +70,7 @@ export const keysMax = (8 * filterBytesMax) / 5;
 
 /** The reader's side. */
 export class KnownKeys {
+  #isDiscarded = false;
   readonly #searchesMin: number;
   #filter: KeyFilter | undefined;
   #isBeingMade = false;
@@ -82,6 +83,7 @@ export class KnownKeys {
 
   /** Whether a key is surely not in the file. */
   isMissing(key: Uint8Array): boolean {
+    if (this.#isDiscarded) return false;
     return this.#filter !== undefined && !this.#filter.mayHave(key);
   }
 
@@ -117,5 +119,10 @@ export class KnownKeys {
     this.#filter = new KeyFilter(memory);
     this.#isBeingMade = false;
     this.#searches = 0;
+  }
+
+  /** Stops using the filter for the life of this process. */
+  discard(): void {
+    this.#isDiscarded = true;
   }
 }

@@ -2,14 +2,14 @@
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
-import type { BinaryKey, Version, VersionSize } from "../backend.ts";
+import type { BinaryKey, CorruptVersion, Place, Version, VersionSize } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
-import { leaseBytes, leaseOf, versionFrom } from "./heads.ts";
+import { leaseBytes, leaseOf, noBytes, versionFrom } from "./heads.ts";
 import type { Horizon } from "./horizon.ts";
 import type { PastReader } from "./past.ts";
 import type { LogPlace } from "./read-ahead.ts";
 import type { LeasedRow, LogHeadRow, LogRow, MetaRow } from "./schema.ts";
-import { outOfOrder, verifyLeased, verifyLogRow, verifyMeta } from "./verify-row.ts";
+import { outOfOrder, verifyLeased, verifyLogHead, verifyMeta, verifyValue } from "./verify-row.ts";
 
 type LogSizeRow = Pick<LogHeadRow, "seq" | "main" | "sub" | "create_rev" | "version" | "lease"> &
   Pick<VersionSize, "keyBytes" | "valueBytes">;
@@ -52,28 +52,56 @@ export class ListReader {
       ORDER BY bucket, key LIMIT 1`);
   }
 
-  history(after: { revision: number; sub: number }, limit: number, bytes: number): Version[] {
+  /** With `onCorruption`, the read is lenient (see `Backend.history`) and reports the errors that it does not throw. */
+  history(after: Place, limit: number, bytes: number, onCorruption?: (error: unknown) => void): Version[] {
+    const versions: Version[] = [];
+    try {
+      this.#readHistory(versions, after, { limit, bytes }, onCorruption);
+    } catch (error) {
+      if (onCorruption === undefined || versions.length === 0) throw error;
+      onCorruption(error);
+    }
+    return versions;
+  }
+
+  #readHistory(
+    versions: Version[],
+    after: Place,
+    { limit, bytes }: { readonly limit: number; readonly bytes: number },
+    onCorruption: ((error: unknown) => void) | undefined,
+  ): void {
     const { writtenRevision, writtenSeq, compactRevision } = this.#horizon;
     const place = this.#placeOf(after, this.#historyEnd);
     // What is newer than the compact revision has no holes.
     let expected = after.revision > compactRevision ? place + 1 : undefined;
-    const versions: Version[] = [];
     let size = 0;
     for (const row of this.#history.iterate(place, limit)) {
-      verifyLogRow(row, this.#file);
-      if (row.main > writtenRevision) return versions;
+      verifyLogHead(row, this.#file);
+      if (row.main > writtenRevision) return;
       if (expected !== undefined && row.seq !== expected) throw this.#hole(expected, row.seq);
       if (row.main > compactRevision) expected = row.seq + 1;
-      versions.push(versionFrom(row, toBinaryKey(row.key), row.value));
-      size += row.key.length + row.value.length;
+      const version = this.#versionOf(row, onCorruption);
+      versions.push(version);
+      size += row.key.length + version.value.length;
       if (size < bytes && versions.length < limit) continue;
       this.#historyEnd = { seq: row.seq, main: row.main, sub: row.sub };
-      return versions;
+      return;
     }
     if (expected !== undefined && expected <= writtenSeq) {
       throw this.#hole(expected, writtenSeq + 1);
     }
-    return versions;
+  }
+
+  #versionOf(row: LogRow, onCorruption: ((error: unknown) => void) | undefined): Version | CorruptVersion {
+    const key = toBinaryKey(row.key);
+    try {
+      verifyValue(row, this.#file);
+    } catch (error) {
+      if (onCorruption === undefined || !(error instanceof BackendCorruptError)) throw error;
+      onCorruption(error);
+      return { ...versionFrom(row, key, noBytes), corruption: error };
+    }
+    return versionFrom(row, key, row.value);
   }
 
   historySizes(after: { revision: number; sub: number }, limit: number): VersionSize[] {

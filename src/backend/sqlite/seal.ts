@@ -89,6 +89,12 @@ export function isCopy(db: SqliteDatabase, file: string): boolean {
   return hasFrames && seal.mtimeNs !== undefined && seal.mtimeNs !== mtimeNs;
 }
 
+/** Whether an intact seal names another file, as opposed to this file before it was modified in place. */
+export function isOtherFile(db: SqliteDatabase, file: string): boolean {
+  const seal = readSeal(db);
+  return seal !== undefined && seal.fileId !== identify(file).fileId;
+}
+
 /** Compares the seal with the tables. Scans `log` and `meta`. */
 export function sealProblems(db: SqliteDatabase, file: string, state: State): string[] {
   const seal = readSeal(db);

@@ -1,6 +1,7 @@
 /**
  * The backend on SQLite: reads on this thread through a connection of its own, writes in a worker.
  */
+
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../lib/assert.ts";
@@ -14,6 +15,7 @@ import type {
   BinaryKey,
   CompactionPace,
   CompactionProgress,
+  CorruptionJournal,
   Generation,
   HistoryAhead,
   KeySpan,
@@ -27,6 +29,7 @@ import type {
 } from "../backend.ts";
 import { BackendClosedError, BackendCorruptError } from "../errors.ts";
 import { assertPageSize, openReader } from "./connection.ts";
+import { openCorruptionJournal } from "./corruption-journal.ts";
 import { CountReader } from "./count.ts";
 import { toBackendError } from "./failures.ts";
 import { Horizon } from "./horizon.ts";
@@ -63,8 +66,6 @@ export interface SqliteBackendOptions {
   readonly isFilling?: boolean;
   /** Keys that are looked for in vain before a filter of all keys is made. Default 5,000. */
   readonly searchesBeforeFilter?: number;
-  /** Hears of damage that a read or work in the background comes upon, before the caller does. */
-  readonly onDamage?: (error: BackendCorruptError) => void;
 }
 
 /** How long one slice of background work may hold up the generations behind it. */
@@ -89,8 +90,9 @@ export async function openSqliteBackend(options: SqliteBackendOptions): Promise<
   });
   try {
     const driver = await sqliteDriver(options.driver);
+    const journal = await openCorruptionJournal(options.dir);
     const db = openReader(driver, file, options.cacheBytes ?? 16 * 1024 * 1024);
-    return new SqliteBackend(file, db, client, options);
+    return new SqliteBackend(file, db, client, options, journal);
   } catch (error) {
     await client.close();
     throw toBackendError(error, file);
@@ -109,7 +111,9 @@ export class SqliteBackend implements Backend {
   readonly #counts: CountReader;
   readonly #lists: ListReader;
   readonly #readState: SqliteStatement<StateRow>;
-  readonly #onDamage: SqliteBackendOptions["onDamage"];
+  readonly corruptionJournal: CorruptionJournal | undefined;
+  #onCorruption: ((error: BackendCorruptError) => void) | undefined;
+  #lastCorruption: BackendCorruptError | undefined;
   #position: BackendPosition;
   #durable: BackendPosition;
   /** Without a journal a reader would wait for the writer, and the writer for it. */
@@ -123,9 +127,10 @@ export class SqliteBackend implements Backend {
     db: SqliteDatabase,
     client: WriterClient,
     options: Partial<SqliteBackendOptions> = {},
+    journal?: CorruptionJournal,
   ) {
     this.#isFilling = options.isFilling ?? false;
-    this.#onDamage = options.onDamage;
+    this.corruptionJournal = journal;
     this.#keys = new KnownKeys(options.searchesBeforeFilter);
     const { state, durable } = client.standing;
     this.file = file;
@@ -150,6 +155,11 @@ export class SqliteBackend implements Backend {
     return this.#durable;
   }
 
+  onCorruption(listener: (error: BackendCorruptError) => void): void {
+    this.#onCorruption = listener;
+    if (this.#lastCorruption !== undefined) listener(this.#lastCorruption);
+  }
+
   versionAt(key: BinaryKey, atRevision: Revision): Version | undefined {
     return this.#read(() => this.#points.versionAt(key, atRevision));
   }
@@ -170,8 +180,9 @@ export class SqliteBackend implements Backend {
     return this.#read(() => this.#counts.count(span, atRevision, limit));
   }
 
-  history(after: Place, limit: number, bytes: number): Version[] {
-    return this.#read(() => this.#lists.history(after, limit, bytes));
+  history(after: Place, limit: number, bytes: number, isLenient = false): Version[] {
+    const onSkipped = isLenient ? (error: unknown) => this.#report(error) : undefined;
+    return this.#read(() => this.#lists.history(after, limit, bytes, onSkipped));
   }
 
   historySizes(after: Place, limit: number): VersionSize[] {
@@ -214,7 +225,7 @@ export class SqliteBackend implements Backend {
         if (done) return this.#keys.complete(memory);
       }
     }).catch(() => {
-      // Damage, if that is why, is told to whoever reads that key.
+      // Corruption has been reported, and reads work without the filter.
     });
   }
 
@@ -301,9 +312,17 @@ export class SqliteBackend implements Backend {
   }
 
   #fail(cause: unknown): never {
+    throw this.#report(cause);
+  }
+
+  #report(cause: unknown): Error {
     const error = toBackendError(cause, this.file);
-    if (error instanceof BackendCorruptError) this.#onDamage?.(error);
-    throw error;
+    if (!(error instanceof BackendCorruptError)) return error;
+    this.#lastCorruption = error;
+    // The filter would hide corrupt rows from lookups that find them after a restart.
+    this.#keys.discard();
+    this.#onCorruption?.(error);
+    return error;
   }
 
   #inBackground<T>(work: () => Promise<T>): Promise<T> {

@@ -1,8 +1,10 @@
 /**
  * All that writes to the file, synchronously. It lives in a thread of its own (worker.ts).
  */
+
 import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../runtime/sqlite.ts";
+import { BackendCorruptError } from "../errors.ts";
 import { GenerationWriter } from "./apply-generation.ts";
 import { Compactor, type CompactRequest } from "./compactor.ts";
 import {
@@ -58,7 +60,7 @@ export class SqliteWriter {
   #filling: Filling | undefined;
   #state: State;
   #durable: State;
-  /** The generation that found no room. Until it is written no other is, for they have to follow each other. */
+  /** The generation that failed. Until it is written no other is, for they have to follow each other. */
   #refused: { readonly appliedIndex: number; readonly error: unknown } | undefined;
   /** Why nothing more is written, if so. */
   #broken: Error | undefined;
@@ -257,7 +259,7 @@ export class SqliteWriter {
       this.#db.exec(`PRAGMA incremental_vacuum(${pages})`);
     } catch (error) {
       // SQLite has rolled the statement back, and it held nothing of what was acknowledged: writing can go on.
-      if (isDiskFull(error)) throw toBackendError(error, this.file);
+      if (this.#canContinueAfter(error)) throw toBackendError(error, this.file);
       this.giveUp(error);
       throw this.#broken;
     }
@@ -283,15 +285,20 @@ export class SqliteWriter {
       this.#state = next;
     } catch (error) {
       this.#rollBack();
-      if (!isDiskFull(error) || !this.#canRepeat) {
+      if (!this.#canContinueAfter(error) || !this.#canRepeat) {
         this.giveUp(error);
         throw this.#broken;
       }
       this.#compactor.startOver();
       // Old versions of the same pages may be what takes the room.
-      this.checkpoint();
+      if (isDiskFull(error)) this.checkpoint();
       throw toBackendError(error, this.file);
     }
+  }
+
+  /** After a full disk or a corrupt row, the rollback leaves the database as it was. Other transactions may still succeed. */
+  #canContinueAfter(error: unknown): boolean {
+    return isDiskFull(error) || toBackendError(error, this.file) instanceof BackendCorruptError;
   }
 
   /** Whether a transaction that was taken back can be done again: what is filled has no journal, and an import keeps in

@@ -1,4 +1,5 @@
 /** The settings of a `BackupWriter`, and the components that it uses. */
+
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Revision } from "../../lib/ids.ts";
@@ -7,6 +8,7 @@ import type { DiskSteps } from "../../lib/steps.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../server/snapshot/database-snapshot.ts";
 import type { LogPosition } from "../../wal/entry-runs.ts";
 import type { FollowedLog } from "../../wal/log-follower.ts";
+import type { IsRejected } from "../redact-entries.ts";
 import type { BackupTarget } from "../target.ts";
 import type { TimelineInfo } from "../timeline-file.ts";
 import type { Backlog } from "./backlog.ts";
@@ -27,6 +29,8 @@ export interface BackupSettings extends RetentionPolicy {
 export interface BackedUpServer {
   /** Whether this member is the leader and has applied everything committed in earlier terms. */
   readonly isLeaderReady: boolean;
+  /** Whether an applied entry had no effect because of local corruption. */
+  readonly isRejected?: IsRejected;
   /** The last applied entry and the revision after it. */
   readonly applied: LogPosition & { readonly revision: Revision };
   /** Rejects with etcd's errors. */

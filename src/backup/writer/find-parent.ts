@@ -114,7 +114,7 @@ async function logHolds(
   let next = 0;
   const compare = (run: EntryRun) => {
     // Earlier versions uploaded entries without redacting them.
-    const redacted = entriesOf(redactEntries(run));
+    const redacted = entriesOf(redactEntries(run, server.isRejected));
     for (const entry of entriesOf(run)) {
       const expected = entries[next];
       if (expected === undefined) return;

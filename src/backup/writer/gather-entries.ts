@@ -1,7 +1,9 @@
 /** Makes files of entries from the log, one at a time. */
+
 import type { LogFollower } from "../../wal/log-follower.ts";
 import { type EntriesFile, EntriesWriter } from "../entries-file.ts";
 import type { RecoveryPoint } from "../names.ts";
+import type { IsRejected } from "../redact-entries.ts";
 import type { RecoveryPointIndex } from "./recovery-points.ts";
 
 /** Looks without anything new after which the memory of large files is given back. */
@@ -12,6 +14,7 @@ const fileBytesMax = 16 * 1024 * 1024;
 export class EntriesGatherer {
   readonly #reader: LogFollower;
   readonly #points: RecoveryPointIndex;
+  readonly #isRejected: IsRejected | undefined;
   #writer = new EntriesWriter();
   /** The writer's file was taken, and is gone with the next call of `gather`. */
   #isTaken = false;
@@ -23,7 +26,8 @@ export class EntriesGatherer {
   #failure: unknown;
 
   /** `reader` begins behind `last`. */
-  constructor(reader: LogFollower, last: RecoveryPoint, points: RecoveryPointIndex) {
+  constructor(reader: LogFollower, last: RecoveryPoint, points: RecoveryPointIndex, isRejected?: IsRejected) {
+    this.#isRejected = isRejected;
     this.#reader = reader;
     this.#last = last;
     this.#points = points;
@@ -66,7 +70,7 @@ export class EntriesGatherer {
     const point = this.#points.after(reader.index);
     if (point === undefined) return false;
     try {
-      await reader.read(point, (run) => writer.addRun(run), fileBytesMax - writer.bytes);
+      await reader.read(point, (run) => writer.addRun(run, this.#isRejected), fileBytesMax - writer.bytes);
     } finally {
       const { index } = reader;
       if (index > this.#last.index) {

@@ -80,7 +80,12 @@ export class TimelineWriter {
       writer.#sent = chain.to;
       writer.#base = chain.snapshot;
       writer.#sources = chain.sources;
-      writer.#gatherer = new EntriesGatherer(reader, chain.to, context.points);
+      writer.#gatherer = new EntriesGatherer(
+        reader,
+        chain.to,
+        context.points,
+        context.deps.server.isRejected,
+      );
       // A label in the future does not tell the snapshot's age. Members' clocks may differ slightly.
       const ageMs = clock.wallMs() - chain.snapshot.atMs;
       if (ageMs > -60_000)
@@ -119,7 +124,7 @@ export class TimelineWriter {
       try {
         const after = Math.max(0, from.index - count) as RaftIndex;
         const reader = await LiveReader.open(this.#context.deps.log, after);
-        await reader.read(from, (run) => writer.addRun(run));
+        await reader.read(from, (run) => writer.addRun(run, this.#context.deps.server.isRejected));
         writer.addMoment(from);
         // After a failure the next entries serve the same purpose.
         return await this.#sendFile(writer.finish()).catch(() => {});
@@ -233,6 +238,7 @@ export class TimelineWriter {
         await LogFollower.open(deps.log, this.#sent.index),
         this.#sent,
         points,
+        deps.server.isRejected,
       );
       await this.#gatherer.gather();
     } catch (error) {

@@ -83,6 +83,7 @@ async function startWriter(
         const { appliedIndex: index, appliedTerm: term, revision } = server.store.position;
         return { index, term, revision };
       },
+      isRejected: (index) => server.corruption.isRejected(index),
       openSnapshot: (reader) => server.openSnapshot(reader),
       runSteps: (steps, done, failed, isCancelled) => server.runSteps(steps, done, failed, isCancelled),
     },

@@ -16,7 +16,6 @@ import { databaseIn, isBeingAdopted, isEtcdMember, putNotice } from "../../utl/d
 import { type DataPlaces, placesIn } from "../../utl/data-folder/places.ts";
 import { rejectIncomplete } from "../../utl/data-folder/staging.ts";
 import { bindWal, lockWalDir, unbindWal, verifyWalBinding } from "../../utl/data-folder/wal-binding.ts";
-import { damageLog } from "./damage-log.ts";
 import { makeAccessible } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
 import { storeCacheBytes } from "./settings.ts";
@@ -80,7 +79,6 @@ export async function openData(config: Config, logger: Logger): Promise<DataFold
         walBytesMax: disks[0]!.reserveBytes / 2,
         sync: !config.unsafeNoFsync,
         isFilling,
-        onDamage: damageLog(logger, systemClock),
       }),
     );
     return {

@@ -44,6 +44,7 @@ export function makeServed({ config, logger, server, room, metrics, tracer, moni
     "1 while a member of --initial-cluster serves a separate cluster.",
     () => (monitor?.splitBrain === undefined ? 0 : 1),
   );
+  registerCorruptionMetric(metrics, () => server.corruption.alarm !== undefined);
   registerDiskMetrics(metrics, room);
   registerGauges(metrics, gaugesOf(server));
   registerWatchMetrics(metrics, server.watchHub);
@@ -93,6 +94,11 @@ export function makeServed({ config, logger, server, room, metrics, tracer, moni
   return { served, health };
 }
 
+export function registerCorruptionMetric(metrics: Metrics, isCorrupt: () => boolean): void {
+  const help = "1 if this member has detected corruption in its backend.";
+  metrics.observed("gauge", "etclite_backend_corrupt", help, () => (isCorrupt() ? 1 : 0));
+}
+
 /** What the console's first page shows of all members: how long disks, backups, certificates and clocks will do. */
 const saysHowLong = /^etclite_(backup_newest|disk|certificate|peer_clock)_/;
 
@@ -126,7 +132,12 @@ const alarmName = (alarm: AlarmType): string => (alarm === AlarmType.NOSPACE ? "
 
 function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
   return {
-    alarms: () => server.alarms().map(({ alarm }) => alarmName(alarm)),
+    alarms: () =>
+      server
+        .alarms()
+        .filter(({ alarm }) => alarm === AlarmType.NOSPACE || server.isClusterCorrupt)
+        .map(({ alarm }) => alarmName(alarm)),
+    isCorrupt: () => server.corruption.alarm !== undefined,
     hasLeader: () => server.hasLeader,
     isLearner: () => server.cluster.isLearner,
     tryRead: async (serializable) => {

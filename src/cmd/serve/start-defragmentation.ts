@@ -1,5 +1,7 @@
 /** `--bootstrap-defrag-threshold-megabytes`: gives space back before the server serves, if it is much. */
+
 import type { Config } from "../../config/config.ts";
+import { isCorruption } from "../../errors/etcd-error.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { DataFolder } from "./open-data.ts";
@@ -23,5 +25,8 @@ export async function defragmentIfWorthIt(config: Config, logger: Logger, data: 
     return;
   }
   from.info("defragmenting", fields);
-  await backend.defragment();
+  await backend.defragment().catch((error: unknown) => {
+    // The server reports corruption once it runs.
+    if (!isCorruption(error)) throw error;
+  });
 }

@@ -151,6 +151,15 @@ export class OverlayGeneration {
     return version;
   }
 
+  /** Undoes the last `append`. The key's chain stays, possibly empty, because readers may hold cursors on it. */
+  removeLast(): OverlayVersion {
+    const version = this.versions.pop()!;
+    this.chains.get(version.key)!.newest = version.older;
+    if (version.older === undefined) this.readKeys.delete(version.key);
+    this.bytes -= version.key.length + version.value.length + versionOverheadBytes;
+    return version;
+  }
+
   setMeta(change: MetaChange): void {
     let bucket = this.meta.get(change.bucket);
     if (bucket === undefined) {

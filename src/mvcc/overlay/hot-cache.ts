@@ -50,6 +50,11 @@ export class HotCache {
     if (this.#bytes > this.#limitBytes) this.#evict();
   }
 
+  clear(): void {
+    this.#entries.clear();
+    this.#bytes = 0;
+  }
+
   /** Whether there was a version of it. */
   delete(key: BinaryKey): boolean {
     const entry = this.#entries.get(key);

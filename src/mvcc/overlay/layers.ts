@@ -5,7 +5,10 @@
  * One transaction is written at a time. Its versions go straight into the active generation with the revision after
  * the current one, so no reader at `revision` sees them; `commit` makes them visible by moving `revision`.
  */
+
 import type { Backend, BinaryKey, Version, VersionHead } from "../../backend/backend.ts";
+import { BackendCorruptError, unlessCorrupt } from "../../backend/errors.ts";
+import { EtcdError } from "../../errors/etcd-error.ts";
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { detached, OverlayGeneration, tombstone } from "./generation.ts";
 import { HotCache } from "./hot-cache.ts";
@@ -80,7 +83,7 @@ export class Layers {
     this.appliedIndex = position.appliedIndex;
     this.appliedTerm = position.appliedTerm;
     this.active = new OverlayGeneration(position.revision);
-    this.#lastKey = lastLivingKey(backend, position.revision);
+    this.#lastKey = unlessCorrupt(() => lastLivingKey(backend, position.revision));
   }
 
   /** The newest revision that the backend answers for; what is after it is in the generations. */
@@ -107,6 +110,11 @@ export class Layers {
   newestWritten(key: BinaryKey): Version | undefined {
     const chain = this.active.chains.get(key);
     return chain?.newest ?? this.#newestBelowActive(key, chain === undefined);
+  }
+
+  /** Like `newestWritten`, but does not read the value. */
+  headWritten(key: BinaryKey): VersionHead | undefined {
+    return this.active.chains.get(key)?.newest ?? this.#headBelowActive(key);
   }
 
   #newestBelowActive(key: BinaryKey, cacheable: boolean): Version | undefined {
@@ -193,13 +201,30 @@ export class Layers {
   }
 
   /**
-   * Ends a transaction that did not reach its commit. One that was refused, before its first change, counts as applied: the entry is
-   * done with. After anything else, such as a disk that cannot be read, the next start has to apply the entry again. So the
-   * store is broken, which is fatal for the server, and `writing` stays true: nothing more goes to the backend.
+   * Ends a transaction that failed with `error`. One that was rejected before its first change counts as applied. One that
+   * encountered corruption is rolled back and does not count as applied. After any other error the store is unusable, and
+   * `writing` stays true so that nothing more reaches the backend: the next start applies the entry again.
    */
-  cancel(index: RaftIndex, term: Term, isRefused: boolean): void {
-    if (isRefused && this.pending === 0) this.commit(index, term);
+  cancel(index: RaftIndex, term: Term, error: unknown): void {
+    if (error instanceof EtcdError && this.pending === 0) this.commit(index, term);
+    else if (error instanceof BackendCorruptError) this.#rollBack();
     else this.#broken = true;
+  }
+
+  #rollBack(): void {
+    for (; this.pending > 0; this.pending--) {
+      const { key, version } = this.active.removeLast();
+      if (version <= 1) this.liveCounts.add(key, version === 0 ? 1 : -1);
+    }
+    this.rows.clear();
+    this.#pendingKeys = 0;
+    this.writing = false;
+  }
+
+  /** Makes later point reads consult the backend again. */
+  dropCaches(): void {
+    this.cache.clear();
+    this.#lastKey = undefined;
   }
 
   seal(): OverlayGeneration {

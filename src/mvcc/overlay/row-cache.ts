@@ -122,6 +122,10 @@ export class RowCache {
     this.#resize(entry, bytes);
   }
 
+  clear(): void {
+    for (const entry of this.#queue) this.#remove(entry);
+  }
+
   /** Forgets what was not read since the last call. True if nothing is left. */
   forgetUnused(): boolean {
     for (const entry of this.#queue) {

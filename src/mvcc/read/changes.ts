@@ -2,7 +2,9 @@
  * The history in order, from wherever it lies: backend, sealed generation, active generation. A revision is never cut
  * in two, because watchers get whole revisions.
  */
+
 import type { Version } from "../../backend/backend.ts";
+import { BackendCorruptError } from "../../backend/errors.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { OverlayGeneration } from "../overlay/generation.ts";
@@ -22,7 +24,7 @@ const lastSub = Number.MAX_SAFE_INTEGER;
 export function* changesAfter(layers: Layers, after: Revision, limits: ChangeLimits): Steps<ChangeSlice> {
   if (after < layers.baseRevision) {
     const slice = yield* fromBackend(layers, after, limits);
-    if (slice.versions.length > 0) return slice;
+    if (slice.versions.length > 0 || slice.corruption) return slice;
     after = slice.upTo;
   }
   const { sealed, active, revision } = layers;
@@ -60,18 +62,36 @@ function fromGeneration(
 }
 
 function* fromBackend(layers: Layers, after: Revision, limits: ChangeLimits): Steps<ChangeSlice> {
-  const { backend, baseRevision } = layers;
   const versions: Version[] = [];
+  try {
+    return yield* readBackend(layers, after, limits, versions);
+  } catch (error) {
+    if (!(error instanceof BackendCorruptError)) throw error;
+    // The corrupt row may belong to the last revision that was read.
+    const last = versions.at(-1)?.modRevision;
+    const complete = versions.filter(({ modRevision }) => modRevision !== last);
+    if (complete.length > 0) return { versions: complete, upTo: (last! - 1) as Revision };
+    return { versions: [], upTo: (after + 1) as Revision, corruption: error };
+  }
+}
+
+function* readBackend(
+  layers: Layers,
+  after: Revision,
+  limits: ChangeLimits,
+  versions: Version[],
+): Steps<ChangeSlice> {
+  const { backend, baseRevision } = layers;
   let place = { revision: after, sub: lastSub };
   for (;;) {
-    const page = backend.history(place, limits.rows, limits.bytes);
+    const page = backend.history(place, limits.rows, limits.bytes, true);
     // The generation on its way to the backend may be visible there already; it is read from the overlay.
     while (page.length > 0 && page[page.length - 1]!.modRevision > baseRevision) page.pop();
     if (page.length === 0) return { versions, upTo: baseRevision };
     for (const version of page) versions.push(version);
     const last = page[page.length - 1]!;
     place = { revision: last.modRevision, sub: last.sub };
-    const [next] = backend.history(place, 1, 1);
+    const [next] = backend.history(place, 1, 1, true);
     if (next === undefined || next.modRevision > baseRevision) return { versions, upTo: baseRevision };
     if (next.modRevision !== last.modRevision) return { versions, upTo: (next.modRevision - 1) as Revision };
     if (versions[0]!.modRevision !== last.modRevision) {

@@ -3,7 +3,9 @@
  * member's own beside etcd's data, with the revision that it belongs to, and follows what is written. A store without the
  * right row (it was restored, or came from a leader) is counted once.
  */
+
 import type { MetaChange } from "../../backend/backend.ts";
+import { unlessCorrupt } from "../../backend/errors.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { Layers } from "../overlay/layers.ts";
 import { countLive } from "./count.ts";
@@ -23,7 +25,7 @@ export class KeyCount {
 
   constructor(layers: Layers) {
     this.#layers = layers;
-    const row = metaRowAfter(layers, keyCountBucket, "");
+    const row = unlessCorrupt(() => metaRowAfter(layers, keyCountBucket, ""));
     const [count, revision] = row === undefined ? [0, 1] : decodeRow(row.value);
     // A program that does not keep the row may have written since.
     if (revision !== layers.revision) return;

@@ -2,7 +2,9 @@
  * The key space at one revision. A view holds on to the layers as they were when it was made: later writes, seals and
  * drops do not change what it sees. (Compaction may, unless the revision is pinned: see read-pins.ts.)
  */
-import type { BinaryKey, KeySpan, Version } from "../../backend/backend.ts";
+
+import type { BinaryKey, KeySpan, Version, VersionHead } from "../../backend/backend.ts";
+import { BackendCorruptError } from "../../backend/errors.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { OverlayGeneration } from "../overlay/generation.ts";
 import type { Layers, ReadableBackend } from "../overlay/layers.ts";
@@ -50,6 +52,19 @@ export class ReadView {
       if (version !== undefined) return version;
     }
     return this.backend.versionAt(key, this.backendRevision);
+  }
+
+  /** Like `versionAt`, but succeeds if only the value is corrupt. */
+  headAt(key: BinaryKey): VersionHead | undefined {
+    try {
+      // Reading the value too fills the cache for the operations that usually follow.
+      return this.versionAt(key);
+    } catch (error) {
+      if (!(error instanceof BackendCorruptError)) throw error;
+      const head = this.backend.newestHead(key);
+      if (head === undefined || head.modRevision > this.backendRevision) throw error;
+      return head;
+    }
   }
 
   overlayVersionAt(key: BinaryKey): Version | undefined {

@@ -44,6 +44,10 @@ export class RecordingSink implements WatchSink {
     return this.#take({ kind: "progress", id, revision });
   }
 
+  canceled(id: bigint, reason: string): void {
+    throw new Error(`watcher ${id} was canceled: ${reason}`);
+  }
+
   compacted(id: bigint, revision: Revision): boolean {
     return this.#take({ kind: "compacted", id, revision });
   }

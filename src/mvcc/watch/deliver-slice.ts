@@ -2,6 +2,7 @@
  * Delivers one slice of history to the watchers of a cursor. Each change is first matched with the groups that watch its
  * key, which also reads the previous values that they need. Then each watcher of those groups receives its events.
  */
+import { BackendCorruptError, unlessCorrupt } from "../../backend/errors.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { ChangeSlice, StoreEvent } from "../types.ts";
@@ -29,6 +30,8 @@ export interface SliceDelivery {
   readonly fallBehind: (watcher: Watcher) => void;
   /** Moves a watcher whose previous values were not read to a catch-up cursor. `minRevision` is set likewise. */
   readonly defer: (watcher: Watcher) => void;
+  /** Cancels a watcher that needs a corrupt row. */
+  readonly cancel: (watcher: Watcher, error: BackendCorruptError) => void;
   /** Receives the number of events that a watcher was sent. */
   readonly sent: (events: number) => void;
 }
@@ -40,6 +43,12 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
   // A compaction during those steps may have removed part of the slice. The synced cursor pins its history.
   if (!isSynced && source.compactRevision > cursor.position + 1) return;
   cursor.position = slice.upTo;
+  if (slice.corruption !== undefined) {
+    // The keys of this revision are unknown, so any watcher may need it.
+    for (const watcher of cursor.index.all()) {
+      if (watcher.minRevision <= slice.upTo) delivery.cancel(watcher, slice.corruption);
+    }
+  }
   const matches = yield* match(delivery, slice);
   let weight = 0;
   for (const [group, matched] of matches) {
@@ -53,7 +62,7 @@ export function* deliverSlice(delivery: SliceDelivery): Steps<void> {
         watcher.minRevision = batch.events[0]!.modRevision;
         delivery.defer(watcher);
       } else {
-        if (batch.encoded(watcher.prevKv) === undefined) yield* batch.encode(watcher.prevKv);
+        if (batch.encoded(watcher.prevKv) === undefined) yield* encodeFor(delivery, watcher, batch);
         if (watcher.state !== "ended") send(delivery, watcher, batch);
         weight += batch.events.length;
       }
@@ -96,7 +105,7 @@ function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherG
       else needsPrevKv = true;
     });
     if (needsPrevKv) {
-      const { length } = event!.bytes(true);
+      const length = unlessCorrupt(() => event!.bytes(true).length) ?? 0;
       prevKvBytes += length;
       prevKvsWeight += prevKvWeight(length);
       weight += prevKvWeight(length);
@@ -106,6 +115,16 @@ function* match(delivery: SliceDelivery, slice: ChangeSlice): Steps<Map<WatcherG
     yield;
   }
   return matches;
+}
+
+/** Cancels the watcher if a value or a previous value that it needs is corrupt. */
+function* encodeFor(delivery: SliceDelivery, watcher: Watcher, batch: EventBatch): Steps<void> {
+  try {
+    yield* batch.encode(watcher.prevKv);
+  } catch (error) {
+    if (!(error instanceof BackendCorruptError)) throw error;
+    delivery.cancel(watcher, error);
+  }
 }
 
 function isFull(stream: WatcherStream): boolean {

@@ -50,6 +50,8 @@ export interface WatchSink {
   /** The watcher is cancelled: what it wants is compacted. etcd's answer has `canceled`, this `compact_revision`, no
    * reason, and a header without a revision. */
   compacted(watchId: bigint, compactRevision: Revision): boolean;
+  /** The watcher is canceled because it needs a corrupt row. Called even if the stream is full. */
+  canceled(watchId: bigint, reason: string): void;
 }
 
 /** A WatchCreateRequest; only `key` is needed. */

@@ -1,5 +1,5 @@
 /** A version as an event. Only its encodings are cached, so a previous value is held in memory once. */
-import type { Version } from "../../backend/backend.ts";
+import type { CorruptVersion, Version } from "../../backend/backend.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import { encodeWatchEvent } from "../../codec/watch.ts";
 import type { Revision } from "../../lib/ids.ts";
@@ -28,7 +28,10 @@ export class VersionEvent implements StoreEvent {
     return this.#version.key;
   }
 
+  /** @throws BackendCorruptError if the value is corrupt. */
   get kv(): KeyValue {
+    const { corruption } = this.#version as Partial<CorruptVersion>;
+    if (corruption !== undefined) throw corruption;
     return toKeyValue(this.#version, keyBytesOf(this.#version));
   }
 

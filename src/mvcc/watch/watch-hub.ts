@@ -3,6 +3,7 @@
  * Synced watchers share one cursor at the end of the history; unsynced watchers read it with catch-up cursors until they get
  * there. The caller drives both kinds step by step and so sets their priority. See DESIGN.md of `mvcc`.
  */
+import { EtcdError } from "../../errors/etcd-error.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { ReadPin } from "../read/read-pins.ts";
@@ -154,6 +155,11 @@ export class WatchHub implements StreamOwner {
       defer: (watcher) => {
         this.#detach(watcher);
         this.#catchUps.add(watcher);
+      },
+      cancel: (watcher, error) => {
+        if (watcher.state === "ended") return;
+        this.end(watcher);
+        watcher.stream.sink.canceled(watcher.id, EtcdError.from(error).message);
       },
       sent: (events) => {
         this.#events += events;

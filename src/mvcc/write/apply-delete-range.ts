@@ -33,8 +33,9 @@ export function* writeDeleteRange(layers: Layers, request: DeleteRangeRequest): 
 }
 
 function deleteOne(layers: Layers, key: string, request: DeleteRangeRequest): DeleteRangeResponse {
-  const newest = layers.newestWritten(key);
+  const previous = request.prevKv ? layers.newestWritten(key) : undefined;
+  const newest = request.prevKv ? previous : layers.headWritten(key);
   if (newest === undefined || newest.version === 0) return { deleted: 0, prevKvs: [] };
   layers.remove(key, request.key);
-  return { deleted: 1, prevKvs: request.prevKv ? [toKeyValue(newest, request.key)] : [] };
+  return { deleted: 1, prevKvs: previous ? [toKeyValue(previous, request.key)] : [] };
 }

@@ -1,6 +1,5 @@
 /** Put, as one revision. Not in steps: it touches one key. */
 
-import type { BinaryKey, Version } from "../../backend/backend.ts";
 import type { PutRequest, PutResponse } from "../../codec/kv.ts";
 import { errors } from "../../errors/table.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
@@ -9,21 +8,16 @@ import { toKeyValue } from "../overlay/generation.ts";
 import type { Layers } from "../overlay/layers.ts";
 import type { LeaseBook } from "../types.ts";
 
-/** Whoever knows the newest version of a key before the transaction. */
-export interface KeyReader {
-  versionAt(key: BinaryKey): Version | undefined;
-}
-
 const noPrevious: PutResponse = { prevKv: undefined };
 
 /**
  * Throws what etcd answers before it writes anything. Inside a transaction all puts are checked against the state
  * before the transaction.
  */
-export function checkPut(reader: KeyReader, leases: LeaseBook, request: PutRequest): void {
+export function checkPut(layers: Layers, leases: LeaseBook, request: PutRequest): void {
   if (request.lease !== noLease && !leases.has(request.lease)) throw errors.leaseNotFound();
   if (!request.ignoreValue && !request.ignoreLease) return;
-  const previous = reader.versionAt(toBinaryKey(request.key));
+  const previous = layers.headWritten(toBinaryKey(request.key));
   if (previous === undefined || previous.version === 0) throw errors.keyNotFound();
 }
 
@@ -35,17 +29,23 @@ export function writePut(layers: Layers, request: PutRequest): PutResponse {
     layers.put(key, request.key, request.value, request.lease);
     return noPrevious;
   }
-  const newest = layers.newestWritten(key);
-  const previous = newest === undefined || newest.version === 0 ? undefined : newest;
-  if (previous === undefined && (ignoreValue || ignoreLease)) {
+  const version = prevKv || ignoreValue ? layers.newestWritten(key) : undefined;
+  const previous = version?.version === 0 ? undefined : version;
+  const head = previous ?? layers.headWritten(key);
+  if ((head === undefined || head.version === 0) && (ignoreValue || ignoreLease)) {
     throw new Error("mvcc: a put without its own value or lease, and no version before it");
   }
   layers.put(
     key,
     request.key,
     ignoreValue ? previous!.value : request.value,
-    ignoreLease ? previous!.lease : request.lease,
+    ignoreLease ? head!.lease : request.lease,
   );
   if (!prevKv || previous === undefined) return noPrevious;
   return { prevKv: toKeyValue(previous, request.key) };
+}
+
+/** The same request for an entry whose response no client awaits: its outcome must not depend on reading previous values. */
+export function withoutPrevKv<T extends { readonly prevKv: boolean }>(request: T): T {
+  return request.prevKv ? { ...request, prevKv: false } : request;
 }

@@ -22,7 +22,7 @@ import { ReadView } from "../read/read-view.ts";
 import { TxnReads } from "../read/txn-reads.ts";
 import type { LeaseBook } from "../types.ts";
 import { writeDeleteRange } from "./apply-delete-range.ts";
-import { checkPut, writePut } from "./apply-put.ts";
+import { checkPut, withoutPrevKv, writePut } from "./apply-put.ts";
 import { comparesHold } from "./compare.ts";
 
 /** A transaction with its branches chosen. */
@@ -86,7 +86,7 @@ class PlanCheck {
    * the deletion goes to the end of all keys (see check-txn.ts). etcd panics then; here the key is simply missing.
    */
   #put(request: PutRequest): void {
-    checkPut(this.#view, this.#leases, request);
+    checkPut(this.#view.layers, this.#leases, request);
     if (this.#deletedFrom === undefined || !(request.ignoreValue || request.ignoreLease)) return;
     if (toBinaryKey(request.key) >= this.#deletedFrom) throw errors.keyNotFound();
   }
@@ -124,11 +124,11 @@ export function* runReadPlan(view: ReadView, plan: TxnPlan, reads: TxnReads): St
   return { succeeded: plan.succeeded, responses, revision: view.revision };
 }
 
-/** Runs a plan that was checked. Its reads see its writes. */
+/** Runs a plan that was checked. Its reads see its writes. `skipReads` omits the reads that only the response needs. */
 export function* runPlan(
   layers: Layers,
   plan: TxnPlan,
-  skipRanges: boolean,
+  skipReads: boolean,
   reads = TxnReads.truncating(layers.compactRevision),
 ): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
@@ -137,7 +137,7 @@ export function* runPlan(
     switch (op.kind) {
       case "range": {
         let range = emptyRange;
-        if (!skipRanges) {
+        if (!skipReads) {
           const view = new ReadView(layers, layers.writeRevision);
           range = isSingleKey(op.range) ? reads.key(view, op.range) : yield* reads.range(view, op.range);
         }
@@ -145,20 +145,22 @@ export function* runPlan(
         break;
       }
       case "put": {
-        const put = writePut(layers, op.put);
+        const put = writePut(layers, skipReads ? withoutPrevKv(op.put) : op.put);
         responses.push({ kind: "put", put, revision: layers.writeRevision });
         break;
       }
       case "deleteRange": {
-        const request = skipRanges ? { ...op.deleteRange, prevKv: false } : op.deleteRange;
-        const deleteRange = yield* writeDeleteRange(layers, request);
+        const deleteRange = yield* writeDeleteRange(
+          layers,
+          skipReads ? withoutPrevKv(op.deleteRange) : op.deleteRange,
+        );
         responses.push({ kind: "deleteRange", deleteRange, revision: layers.writeRevision });
         break;
       }
       case "txn":
         responses.push({
           kind: "txn",
-          txn: yield* runPlan(layers, plan.nested[child++]!, skipRanges, reads),
+          txn: yield* runPlan(layers, plan.nested[child++]!, skipReads, reads),
         });
         break;
       default:

@@ -22,7 +22,9 @@ const missing = {
   value: noBytes,
 };
 
-type Comparable = Pick<Version, "createRevision" | "modRevision" | "version" | "lease" | "value">;
+type Comparable = Pick<Version, "createRevision" | "modRevision" | "version" | "lease"> & {
+  readonly value?: Uint8Array;
+};
 
 /** Whether all comparisons hold at the view's revision. The first that does not ends the look. */
 export function* comparesHold(view: ReadView, compares: readonly Compare[]): Steps<boolean> {
@@ -35,7 +37,8 @@ export function* comparesHold(view: ReadView, compares: readonly Compare[]): Ste
 }
 
 function holdsForKey(view: ReadView, compare: Compare): boolean {
-  const version = view.versionAt(toBinaryKey(compare.key));
+  const key = toBinaryKey(compare.key);
+  const version = compare.target === CompareTarget.value ? view.versionAt(key) : view.headAt(key);
   if (version === undefined || version.version === 0) return holdsForNothing(compare);
   return holdsFor(compare, version);
 }
@@ -84,7 +87,7 @@ function orderOf(compare: Compare, version: Comparable): number {
   const { operand } = compare;
   switch (compare.target) {
     case CompareTarget.value:
-      return compareBytes(version.value, operand instanceof Uint8Array ? operand : noBytes);
+      return compareBytes(version.value ?? noBytes, operand instanceof Uint8Array ? operand : noBytes);
     case CompareTarget.create:
       return version.createRevision - toNumber(operand);
     case CompareTarget.mod:

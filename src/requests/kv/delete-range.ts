@@ -1,6 +1,7 @@
 import { checkDeleteRange } from "../../auth/permission.ts";
 import { decodeDeleteRangeRequest } from "../../codec/delete-range.ts";
 import type { DeleteRangeRequest, DeleteRangeResponse } from "../../codec/kv.ts";
+import { withoutPrevKv } from "../../mvcc/write/apply-put.ts";
 import { fieldsText } from "../describe.ts";
 import type { OperationCounts } from "../operation-counts.ts";
 import { addsNothing, type RequestKind } from "../request-kind.ts";
@@ -15,9 +16,8 @@ export const deleteRange: RequestKind<DeleteRangeRequest, DeleteRangeResponse> =
     checkDeleteRange(auth.state, caller, request);
     return undefined;
   },
-  // Only the member that responds reads the previous values.
   apply: ({ store }, request, { index, term }, isAwaited) => ({
-    steps: store.applyDeleteRange(isAwaited ? request : { ...request, prevKv: false }, index, term),
+    steps: store.applyDeleteRange(isAwaited ? request : withoutPrevKv(request), index, term),
   }),
   count(counts, request) {
     if (countDeleteRange(counts, request) > 1) counts.txns.inc();

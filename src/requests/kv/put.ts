@@ -3,6 +3,7 @@ import type { PutRequest, PutResponse } from "../../codec/kv.ts";
 import { decodePutRequest } from "../../codec/put.ts";
 import { errors } from "../../errors/table.ts";
 import { noLease } from "../../lib/ids.ts";
+import { withoutPrevKv } from "../../mvcc/write/apply-put.ts";
 import { keysOfLeases } from "../authorize.ts";
 import { fieldsText } from "../describe.ts";
 import type { OperationCounts } from "../operation-counts.ts";
@@ -18,10 +19,10 @@ export const put: RequestKind<PutRequest, PutResponse> = {
     checkPut(state.auth.state, caller, request);
     return request.lease === noLease ? undefined : keysOfLeases(state, caller, [request.lease]);
   },
-  apply(state, request, { index, term }) {
+  apply(state, request, { index, term }, isAwaited) {
     // Over its quota a member applies the entry as the others do, and still tells the client that there is no space.
     const hasSpace = state.hasSpaceFor(putBytes(request));
-    const response = state.store.applyPut(request, index, term);
+    const response = state.store.applyPut(isAwaited ? request : withoutPrevKv(request), index, term);
     return hasSpace ? { result: response } : { error: errors.noSpace(), result: response };
   },
   count(counts, request) {

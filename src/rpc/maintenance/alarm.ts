@@ -21,7 +21,8 @@ export const alarmMethod: RpcMethod<MaintenanceSource> = {
   handler: alarmHandler,
 };
 
-const isSame = (a: AlarmMember, b: AlarmMember): boolean => a.memberID === b.memberID && a.alarm === b.alarm;
+const isSame = (a: AlarmMember, b: Pick<AlarmMember, "memberID" | "alarm">): boolean =>
+  a.memberID === b.memberID && a.alarm === b.alarm;
 
 /** What cannot be read is for the handler to refuse, but not for everybody to find out about. */
 function isList(message: Uint8Array): boolean {
@@ -35,8 +36,14 @@ function isList(message: Uint8Array): boolean {
 function alarmHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages(AlarmRequestSchema, AlarmResponseSchema, async (request, call, bytes) => {
     const alarms = await proposed(server, { kind: alarm, request, bytes, by: call });
+    if (request.action === AlarmRequest_AlarmAction.DEACTIVATE) {
+      const local = server.alarms().filter((raised) => isSame(raised, request));
+      server.disarmLocal(request);
+      const isCleared = alarms.length === 0 && !server.alarms().some((raised) => isSame(raised, request));
+      return { header: responseHeader(server), alarms: isCleared ? local : alarms };
+    }
     if (request.action !== AlarmRequest_AlarmAction.GET) return { header: responseHeader(server), alarms };
-    // What only this member knows: that its disk is full.
+    // Alarms that only this member knows.
     const own = server.alarms().filter((raised) => !alarms.some((known) => isSame(known, raised)));
     const isAskedFor = (raised: AlarmMember) =>
       request.alarm === AlarmType.NONE || request.alarm === raised.alarm;

@@ -69,6 +69,10 @@ export class KeyWatch implements WatchSink {
     return true;
   }
 
+  canceled(): void {
+    this.compacted();
+  }
+
   compacted(): boolean {
     this.#lost = true;
     this.#wake();

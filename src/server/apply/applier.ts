@@ -2,14 +2,16 @@
  * Applies committed entries to the replicated state. The same entries give the same state on every member: time and ids
  * come from the entries, and nothing here asks a clock. What single requests do stands in `requests`.
  */
+
 import type { Caller } from "../../auth/caller.ts";
+import { BackendCorruptError } from "../../backend/errors.ts";
 import { decodeRaftRequest, type RequestHeader } from "../../codec/raft-internal.ts";
 import type { V2Request } from "../../codec/v2-request.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { type Entry, EntryType } from "../../lib/raft-entry.ts";
-import type { Steps } from "../../lib/steps.ts";
+import type { DiskSteps, Steps } from "../../lib/steps.ts";
 import { kindOf } from "../../requests/all-kinds.ts";
 import { fromV2 } from "../../requests/from-v2.ts";
 import type { EntryPosition, Outcome, ProposedRequest } from "../../requests/request-kind.ts";
@@ -27,10 +29,14 @@ export class Applier {
   }
 
   /** Applies an entry; returns what is left to do when it is long. Throws only what is fatal. */
-  apply(entry: Entry): Steps<void> | undefined {
+  apply(entry: Entry): DiskSteps<void> | undefined {
     const { index, term } = entry;
     if (entry.type !== EntryType.normal) {
-      applyConfChange(this.#context, entry);
+      applyConfChange(this.#context, entry, !this.#context.rejections?.hasRejectedBefore(index));
+      return undefined;
+    }
+    if (this.#context.rejections?.isRejected(index)) {
+      this.#context.store.applyNothing(index, term);
       return undefined;
     }
     if (entry.data.length === 0) {
@@ -56,7 +62,7 @@ export class Applier {
     return this.#applyRequest({ entry, asked, proposal });
   }
 
-  #applyV2(entry: Entry, request: V2Request): Steps<void> | undefined {
+  #applyV2(entry: Entry, request: V2Request): DiskSteps<void> | undefined {
     const asked = fromV2(request);
     if (asked) return this.#applyRequest({ entry, asked, proposal: undefined });
     const { index, term } = entry;
@@ -70,8 +76,35 @@ export class Applier {
     return undefined;
   }
 
+  #applyRequest(applying: Applying): DiskSteps<void> | undefined {
+    try {
+      const rest = this.#start(applying);
+      return rest && this.#continue(rest, applying);
+    } catch (error) {
+      return this.#rejectIfCorrupt(error, applying);
+    }
+  }
+
+  *#continue(rest: Steps<void>, applying: Applying): DiskSteps<void> {
+    try {
+      yield* rest;
+    } catch (error) {
+      yield* this.#rejectIfCorrupt(error, applying);
+    }
+  }
+
+  /** The store has rolled the entry back. No later entry is applied, and no client is notified, until the rejection is durable. */
+  *#rejectIfCorrupt(error: unknown, applying: Applying): DiskSteps<void> {
+    const { rejections, store } = this.#context;
+    if (!(error instanceof BackendCorruptError) || rejections === undefined) throw error;
+    const { index, term } = applying.entry;
+    yield rejections.reject(index, error);
+    store.applyNothing(index, term);
+    this.#finish({ error: EtcdError.from(error) }, applying);
+  }
+
   /** What each request passes, in etcd's order: a client hears of an alarm, and not of a permission that it would need. */
-  #applyRequest(applying: Applying): Steps<void> | undefined {
+  #start(applying: Applying): Steps<void> | undefined {
     const context = this.#context;
     const { entry, asked } = applying;
     const { kind, request, caller } = asked;

@@ -1,5 +1,5 @@
 /** Changes of the membership: Raft's and the cluster's state change in one step. */
-import { EtcdError } from "../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { noMember } from "../../lib/ids.ts";
 import { type Entry, EntryType } from "../../lib/raft-entry.ts";
 import type { MemberChange } from "../../membership/cluster.ts";
@@ -7,7 +7,8 @@ import { confStateRow } from "../../membership/conf-state-row.ts";
 import { decodeConfChange, decodeConfChangeV2 } from "../../raft/confchange/wire.ts";
 import type { MembershipContext } from "./apply-context.ts";
 
-export function applyConfChange(context: MembershipContext, entry: Entry): void {
+/** `mayGrow` is false if a new member would diverge by replaying the log. */
+export function applyConfChange(context: MembershipContext, entry: Entry, mayGrow = true): void {
   const { store, cluster, proposals } = context;
   // etcd proposes the older form only; the newer one comes from Raft itself, to leave a joint configuration.
   if (entry.type === EntryType.confChangeV2) {
@@ -25,6 +26,12 @@ export function applyConfChange(context: MembershipContext, entry: Entry): void 
   const proposal = proposals.find(wire.id);
   try {
     cluster.validate(change);
+    if (!mayGrow && cluster.member(change.nodeId) === undefined) {
+      throw new EtcdError(
+        GrpcCode.failedPrecondition,
+        "etclite: corruption has made this member reject writes; run `etclite utl repair` before adding members",
+      );
+    }
   } catch (error) {
     if (!(error instanceof EtcdError)) throw error;
     // Raft waits for each change it logged, also for one that comes to nothing.

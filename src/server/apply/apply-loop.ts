@@ -7,7 +7,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import { Portions } from "../../lib/portions.ts";
 import type { Entry } from "../../lib/raft-entry.ts";
-import type { Steps } from "../../lib/steps.ts";
+import type { DiskSteps } from "../../lib/steps.ts";
 import type { Applier } from "./applier.ts";
 import type { ApplyTimer } from "./apply-timer.ts";
 
@@ -19,7 +19,7 @@ export interface ApplyLoopOptions {
   readonly applier: Pick<Applier, "apply">;
   /** After each turn that applied something. */
   readonly onApplied: (index: RaftIndex) => void;
-  /** An entry could not be applied: a bug or damage, and nothing after it may be applied either. */
+  /** An entry could not be applied: a bug or corruption, and nothing after it may be applied either. */
   readonly onFatal: (error: Error) => void;
   /** Takes the time of what is applied. */
   readonly timer?: Pick<ApplyTimer, "begin" | "look">;
@@ -31,7 +31,9 @@ export class ApplyLoop {
   #batches: Entry[][] = [];
   #batch: readonly Entry[] = [];
   #next = 0;
-  #steps: Steps<void> | undefined;
+  #steps: DiskSteps<void> | undefined;
+  /** What the current entry waits for. */
+  #blockedBy: Promise<void> | undefined;
   #scheduled = false;
   #running = false;
   #applied: RaftIndex;
@@ -109,13 +111,18 @@ export class ApplyLoop {
     } finally {
       this.#running = false;
     }
+    // The callbacks below may push entries, which must not resume a blocked entry.
+    const blockedBy = this.#blockedBy;
+    this.#blockedBy = undefined;
+    this.#scheduled = blockedBy !== undefined;
     if (this.#applied !== before) {
       this.#options.onApplied(this.#applied);
       this.#wake();
     }
     if (this.#hasWork) {
       this.#scheduled = true;
-      this.#options.clock.nextTurn(() => this.#run());
+      if (blockedBy) void blockedBy.then(() => this.#run());
+      else this.#options.clock.nextTurn(() => this.#run());
     }
   }
 
@@ -129,7 +136,10 @@ export class ApplyLoop {
     let sinceLook = 0;
     while (this.#hasWork) {
       if (this.#steps) {
-        if (!this.#steps.next().done) {
+        const step = this.#steps.next();
+        if (!step.done) {
+          this.#blockedBy = step.value;
+          if (this.#blockedBy) return;
           if (clock.turnBudget.isOver()) return;
           continue;
         }

@@ -18,13 +18,14 @@ import { Authentication, noTokens } from "../auth/authentication.ts";
 import { loadState } from "../load-state.ts";
 import { StoreWriter } from "../store/store-writer.ts";
 import { Applier } from "./applier.ts";
-import type { ApplyContext } from "./apply-context.ts";
+import type { ApplyContext, EntryRejections } from "./apply-context.ts";
 
 export interface ReplayOptions {
   /** Has everything up to some entry. */
   readonly backend: Backend;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly rejections?: EntryRejections;
 }
 
 const mebibyte = 1024 * 1024;
@@ -49,14 +50,14 @@ export class Replay {
   #room: PromiseWithResolvers<void> | undefined;
   #failure: Error | undefined;
 
-  constructor({ backend, clock, logger }: ReplayOptions) {
+  constructor({ backend, clock, logger, rejections }: ReplayOptions) {
     const lessor = new Lessor({ minTtlSeconds: minLeaseTtlSeconds(usualTiming) });
     const cluster = new Cluster(0n as ClusterId, noMember, Number.POSITIVE_INFINITY);
     const parts = { cluster, lessor, alarms: new Alarms(), auth: new AuthState() };
     this.#backend = backend;
     this.#store = new MvccStore({ ...caches, backend, leases: lessor });
     const confState = finish(loadState(this.#store, parts, logger)) ?? emptyConfState;
-    this.#applier = new Applier(this.#context({ ...parts, confState }, clock, logger));
+    this.#applier = new Applier({ ...this.#context({ ...parts, confState }, clock, logger), rejections });
     this.#writer = new StoreWriter({
       store: this.#store,
       backend,

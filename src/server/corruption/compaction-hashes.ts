@@ -3,6 +3,7 @@
  * it had been the last, and taken before any version goes. Members compact at the same revisions, so these can be compared
  * at leisure, while hashes of now would have to be taken by everybody at the same revision.
  */
+import { isCorruption } from "../../errors/etcd-error.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
@@ -61,9 +62,12 @@ export class CompactionHashes {
     const due = this.#scheduled.filter((compaction) => compaction.revision <= revision);
     this.#scheduled = this.#scheduled.filter((compaction) => compaction.revision > revision);
     for (const compaction of due) {
-      const hash = await this.#options.run(
-        untilAborted(this.#options.hash(compaction.revision, compaction.previous), signal),
-      );
+      const hash = await this.#options
+        .run(untilAborted(this.#options.hash(compaction.revision, compaction.previous), signal))
+        .catch((error: unknown) => {
+          // The compaction continues without a hash. It may even remove the corrupt version.
+          if (!isCorruption(error)) throw error;
+        });
       if (hash === undefined) return;
       this.#store(hash);
     }

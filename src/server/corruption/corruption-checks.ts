@@ -1,6 +1,5 @@
 /** When a leader compares the members' data, and what follows when one differs. */
 
-import { BackendCorruptError } from "../../backend/errors.ts";
 import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
@@ -58,7 +57,7 @@ export class CorruptionChecks {
       localId: cluster.localId,
       logger: log,
       timeoutMs: requestTimeoutMs(settings),
-      hashNow: () => options.run(this.watched(options.hash())),
+      hashNow: () => options.run(options.hash()),
       compactionHashes: options.compactionHashes,
       askPeers: (revision) => askPeerHashes({ cluster, peers, logger: log }, revision),
       linearize: options.linearize,
@@ -80,34 +79,11 @@ export class CorruptionChecks {
     return this.#options.parts.settings.auto?.replacesDamagedData === true;
   }
 
-  /**
-   * A hash that is being made. If what it reads turns out to be damaged, this member raises the alarm for itself, as a check that finds
-   * another hash would. The alarm stops all writes, so it is for clusters that are checked. Elsewhere one damaged member of three stops
-   * nobody: who asked for the hash gets the error.
-   */
-  *watched<T>(hash: DiskSteps<T>): DiskSteps<T> {
-    try {
-      return yield* hash;
-    } catch (error) {
-      if (error instanceof BackendCorruptError) {
-        this.#check.logger.error("found damaged data while hashing", { error: error.message });
-        // A member that looks after itself is gone before anybody could read from it.
-        if (this.#isChecked && !this.#replacesData) this.#raise(this.#check.localId);
-      }
-      throw error;
-    }
-  }
-
   /** Members that look after themselves are compared once a day, if nobody has said how often. */
   get #pauses(): CorruptionSettings {
     const { corruption, auto } = this.#options.parts.settings;
     const { checkMs = 0, compactHashCheckMs = 0 } = corruption ?? {};
     return { checkMs: checkMs || (auto ? readAllEveryMs : 0), compactHashCheckMs };
-  }
-
-  get #isChecked(): boolean {
-    const { checkMs, compactHashCheckMs } = this.#pauses;
-    return checkMs > 0 || compactHashCheckMs > 0;
   }
 
   start(): void {

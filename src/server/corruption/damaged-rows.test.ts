@@ -1,40 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { BackendCorruptError } from "../../backend/errors.ts";
-import { AlarmType } from "../../gen/etcdserverpb/rpc_pb.ts";
 import { startTestServer, testSettings } from "../testing/test-server.ts";
-
-describe("damage that a hash comes upon", () => {
-  const alarmsAfter = async (checkMs: number) => {
-    const corruption = { checkMs, compactHashCheckMs: 0 };
-    const test = await startTestServer({ settings: { ...testSettings, corruption } });
-    Object.defineProperty(test.server.store, "hashByRevision", {
-      // biome-ignore lint/correctness/useYield: it fails at once
-      value: function* () {
-        throw new BackendCorruptError("db", "log row 17", "checksum mismatch");
-      },
-    });
-    const ended = Promise.withResolvers<string>();
-    test.server.runSteps(
-      test.server.hashKv(0),
-      () => ended.resolve("a hash"),
-      (error) => ended.resolve(error.message),
-      () => false,
-    );
-    await test.pass(100);
-    assert.match(await ended.promise, /checksum mismatch|log row 17/);
-    const { localId } = test.server.cluster;
-    return test.server.alarms().map(({ alarm, memberID }) => [alarm, memberID === localId]);
-  };
-
-  it("raises CORRUPT for the member, where the members are compared", async () => {
-    assert.deepEqual(await alarmsAfter(60_000), [[AlarmType.CORRUPT, true]]);
-  });
-
-  it("stops no writes elsewhere", async () => {
-    assert.deepEqual(await alarmsAfter(0), []);
-  });
-});
 
 describe("members that look after themselves", () => {
   it("read all their data soon after each start, and then once a day", async () => {

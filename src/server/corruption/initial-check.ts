@@ -1,4 +1,5 @@
 /** Before a member that was stopped serves anybody: its data is compared with the others', at the revision it is at. */
+import { isCorruption } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
@@ -30,6 +31,8 @@ export async function initialCheck(parts: CheckParts): Promise<void> {
   try {
     local = await parts.hashNow();
   } catch (cause) {
+    // `CorruptionPolicy` has been notified, and decides whether the member serves.
+    if (isCorruption(cause)) return;
     throw new BootstrapError(`${id} failed to fetch hash (${(cause as Error).message})`);
   }
   let differing = 0;

@@ -2,7 +2,6 @@
  * Runs long reads in slices, a part of each turn of the event loop for all of them together, each getting its share in turn:
  * however many and large they are, everything else goes on.
  */
-import { BackendCorruptError } from "../../backend/errors.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { DiskSteps, Pause } from "../../lib/steps.ts";
@@ -49,15 +48,9 @@ export class Slices {
   #leftMs: number | undefined;
   /** Jobs that stand still. */
   #waiting = 0;
-  readonly #onDamage: ((error: BackendCorruptError) => void) | undefined;
 
-  /**
-   * `onDamage` hears of damaged data before the one who asked for the job: for a member that gets a good copy from the others. One
-   * that stays alone goes on without what is damaged.
-   */
-  constructor(clock: Clock, onDamage?: (error: BackendCorruptError) => void) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#onDamage = onDamage;
   }
 
   /** How many jobs are under way. */
@@ -183,7 +176,6 @@ export class Slices {
     try {
       return { result: steps.next() };
     } catch (error) {
-      if (error instanceof BackendCorruptError) this.#onDamage?.(error);
       return { error: EtcdError.from(error) };
     }
   }

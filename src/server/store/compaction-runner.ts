@@ -3,7 +3,7 @@
  * backend removes superseded versions in the background. What a crash cut short is taken up again at the next start.
  */
 import type { Backend, CompactionPace } from "../../backend/backend.ts";
-import { isStoreFull } from "../../backend/errors.ts";
+import { BackendCorruptError, isStoreFull } from "../../backend/errors.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Revision } from "../../lib/ids.ts";
@@ -47,6 +47,8 @@ export class CompactionRunner {
   #wakeUp: (() => void) | undefined;
   #running: Promise<void> | undefined;
   #waiting = false;
+  /** The compaction that corruption has stopped. The next compaction tries again. */
+  #failed: { readonly revision: Revision; readonly error: Error } | undefined;
   /** Those who want the history to stay as it is. */
   #holds = 0;
   #waiters: { revision: number; resolve: () => void; reject: (error: Error) => void }[] = [];
@@ -71,6 +73,10 @@ export class CompactionRunner {
     if (this.#running || this.#waiting || this.#abort.aborted) return;
     if (compactRevision <= 0 || compactedRevision >= compactRevision) {
       this.#wake();
+      return;
+    }
+    if (this.#failed?.revision === compactRevision) {
+      for (const { reject } of this.#waiters.splice(0)) reject(this.#failed.error);
       return;
     }
     if (this.#holds > 0) return;
@@ -149,9 +155,13 @@ export class CompactionRunner {
         this.#waitForRoom(error);
         return;
       }
-      this.#abort.aborted = true;
-      onFatal(error instanceof Error ? error : new Error(String(error)));
-      return;
+      if (!(error instanceof BackendCorruptError)) {
+        this.#abort.aborted = true;
+        onFatal(error instanceof Error ? error : new Error(String(error)));
+        return;
+      }
+      logger.warn("failed to compact", { "compact-revision": revision, error: error.message });
+      this.#failed = { revision, error };
     } finally {
       this.#running = undefined;
     }

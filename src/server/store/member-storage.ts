@@ -10,6 +10,7 @@ import type { Message } from "../../lib/raft-message.ts";
 import { MvccStore } from "../../mvcc/store.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
 import type { RaftLoop } from "../consensus/raft-loop.ts";
+import type { CorruptionPolicy } from "../corruption/corruption-policy.ts";
 import { loadState } from "../load-state.ts";
 import { SpaceQuota } from "../propose/space-quota.ts";
 import type { Slices } from "../reads/slices.ts";
@@ -22,6 +23,7 @@ import { Storage } from "./storage.ts";
 export interface MemberStorageOptions {
   readonly parts: EtcdServerParts;
   readonly slices: Slices;
+  readonly corruption: Pick<CorruptionPolicy, "attach" | "writeFailed">;
   readonly raftLoop: () => RaftLoop;
   readonly propose: (request: ProposedRequest, done: ProposalDone<unknown>) => void;
   /** Whether the server takes no more requests. */
@@ -88,7 +90,8 @@ export class MemberStorage {
   }
 
   #makeStorage(backend: Backend, store: MvccStore): Storage {
-    const { parts, slices, raftLoop, onFatal } = this.#options;
+    const { parts, slices, raftLoop, onFatal, corruption } = this.#options;
+    corruption.attach(backend, store);
     const { settings, clock, logger, metrics, node, wal, peers } = parts;
     return new Storage({
       backend,
@@ -106,6 +109,7 @@ export class MemberStorage {
       compactionPace: settings.compactionPace,
       isBehind: () => raftLoop().staleness.isBehind(),
       runSteps: (steps, done, failed, isCancelled) => slices.run(steps, done, failed, isCancelled),
+      onCorruptWrite: (error) => corruption.writeFailed(error),
       onFull: () => peers.pauseAppends(),
       onRoom: () => peers.resumeAppends(),
       whenFull: (error) => parts.room.whenFull(error),

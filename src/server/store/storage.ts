@@ -2,7 +2,9 @@
  * A store with all that serves it: what writes it, compacts it, trims the log behind it and copies it. When a leader's
  * snapshot takes the place of a member's store, a second one of these takes the place of the first.
  */
+
 import type { Backend } from "../../backend/backend.ts";
+import { BackendCorruptError, unlessCorrupt } from "../../backend/errors.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
@@ -51,6 +53,8 @@ export interface StorageOptions {
   /** Called before so many bytes, about, go to the store. Undefined if they may, or resolves when they may; rejects when the
    * server stops. */
   readonly beforeWrite: (bytes: number) => Promise<void> | undefined;
+  /** Corruption has prevented the write of a generation. No later generation is written. */
+  readonly onCorruptWrite: (error: BackendCorruptError) => void;
   readonly onFatal: (error: Error) => void;
 }
 
@@ -81,14 +85,15 @@ export class Storage {
     this.times = new RevisionTimes(store, clock, options.isBehind);
     this.writer = new StoreWriter({
       store,
-      note: () => this.times.note(),
+      note: () => unlessCorrupt(() => this.times.note()),
       backend,
       clock,
       limits: options.limits,
       entriesMax: options.snapshotCount,
       whenFull: options.whenFull,
       beforeWrite: options.beforeWrite,
-      onFatal,
+      onFatal: (error) =>
+        error instanceof BackendCorruptError ? options.onCorruptWrite(error) : onFatal(error),
       onFull: options.onFull,
       onRoom: options.onRoom,
       onWritten: (applied) => {

@@ -34,7 +34,7 @@ export interface StoreWriterOptions {
   /** Called before so many bytes, about, are written. Undefined if they may be, or resolves when they may; rejects when the
    * server stops. */
   readonly beforeWrite?: (bytes: number) => Promise<void> | undefined;
-  /** A generation could not be written: the server has to stop, for what it answers next could not be kept. */
+  /** A generation could not be written, and no later one will be. */
   readonly onFatal: (error: Error) => void;
   /** The overlay is over its limit. */
   readonly onFull: () => void;
@@ -88,6 +88,8 @@ export class StoreWriter {
 
   /** How many of these entries, from the first on, may be proposed now. The others are to be asked for again soon. */
   admit(entries: readonly Entry[]): number {
+    // Waiting for a writer that has failed would also block the entries that the server needs to report the failure.
+    if (this.#failure) return entries.length;
     if (this.#full) return 0;
     const { store, limits, clock } = this.#options;
     const roomBytes = limits.overlayBytesMax + this.#largeBytes - store.overlayBytes;

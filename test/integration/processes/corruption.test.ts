@@ -1,6 +1,6 @@
 /** A member whose store was altered behind its back, with all checksums right, is found by each of the three checks. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
@@ -156,23 +156,4 @@ describe("a member with altered data", () => {
       members.some((member) => member.log().includes("same compact revision then hashes must match")),
     );
   });
-});
-
-it("damage that a client's read comes upon is in the server's log", slow, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "etclite-damage-"));
-  const [member] = (await startCluster({ folder, size: 1 })) as [MemberProcess];
-  try {
-    for (const key of ["a", "b", "c"]) await member.put(key, `the value of ${key}`);
-    await member.stop();
-    const file = join(member.dataDir, "member", "store", "store.db");
-    writeFileSync(file, readFileSync(file, "latin1").replaceAll("value of b", "value of x"), "latin1");
-    member.start(flagsOf([member], []));
-    await member.ready();
-    await assert.rejects(member.call("kv/range", { key: btoa("b") }), /a value fails its checksum/);
-    await member.stop();
-    assert.match(member.log(), /"level":"error".*"found damaged data in the store".*checksum.*store\.db/);
-  } finally {
-    await member.stop("SIGKILL");
-    rmSync(folder, { recursive: true, force: true });
-  }
 });

@@ -161,26 +161,45 @@ const cells = ({ right, older, refused, wrong }: Counts): number[] => [right, ol
 /** Starts the server on a copy and reads everything from it. */
 async function tryOut(options: Options, prepared: Prepared, copy: string): Promise<Outcome> {
   const server = await ServerProcess.start({ program: options.program, folder: copy, flags: options.flags });
+  const halted = server
+    .logged(/member halted by corruption/, 20_000)
+    .then(() => Promise.reject(new Error("halted")));
   try {
-    await server.ready(20_000);
+    await Promise.race([server.ready(20_000), halted]);
   } catch (error) {
-    const ended = server.exit !== undefined && server.exit.status !== 0;
     const log = server.logTail(30);
+    const ended = server.exit !== undefined && server.exit.status !== 0;
+    const isReported = ended || (await reportsCorruption(server));
     await server.kill();
-    return ended ? { kind: "refused", log } : { kind: "wrong", why: `neither serves nor ends: ${error}` };
+    return isReported
+      ? { kind: "refused", log }
+      : { kind: "wrong", why: `neither serves nor reports: ${error}` };
   }
   const api = new Api(server.url);
   try {
     return await compare(api, prepared.model);
   } catch (error) {
     if (error instanceof WrongData) return { kind: "wrong", why: error.message };
-    // The server noticed when it read: it said so to the caller, or ended. Its log must say what it found.
-    await sleep(100);
+    // A read has detected the corruption. The server must stay up and report it, and its log must name the file.
+    if (!(await reportsCorruption(server))) {
+      return { kind: "wrong", why: `does not report corruption after ${error}:\n${server.logTail(30)}` };
+    }
     return { kind: "refused", log: server.logTail(30) };
   } finally {
     api.close();
     await server.kill();
   }
+}
+
+/** Whether the process is up and fails its `data_corruption` check within 5 s. A member that halts reopens its port first. */
+async function reportsCorruption(server: ServerProcess): Promise<boolean> {
+  const deadlineMs = performance.now() + 5_000;
+  while (server.exit === undefined && performance.now() < deadlineMs) {
+    const response = await fetch(`${server.url}/readyz/data_corruption`).catch(() => undefined);
+    if (response?.status === 503) return true;
+    await sleep(50);
+  }
+  return false;
 }
 
 /** Throws `WrongData` unless what the server holds is the model at its newest or at an older revision. */

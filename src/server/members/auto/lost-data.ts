@@ -1,10 +1,10 @@
 /** Which errors mean that a member cannot go on with its data, though the other members may have a good copy. */
-import { BackendCorruptError } from "../../../backend/errors.ts";
+import { CorruptionError } from "../../../errors/etcd-error.ts";
 import { LostEntriesError } from "../../../lib/assert.ts";
 import { LostDataError } from "../../../lib/lost-data-error.ts";
 import { WalCorruptError } from "../../../wal/wal.ts";
 
-const kinds = [LostDataError, LostEntriesError, WalCorruptError, BackendCorruptError];
+const kinds = [LostDataError, LostEntriesError, WalCorruptError, CorruptionError];
 
 export const isLostData = (error: unknown): error is Error =>
   error instanceof Error && (kinds.some((kind) => error instanceof kind) || isLostData(error.cause));
