@@ -12,6 +12,9 @@ groups:
       - alert: SplitBrain
         expr: etclite_split_brain == 1
         annotations: { summary: "split brain: {{ $labels.instance }} and one of its peers serve separate clusters; see docs/clusters.md" }
+      - alert: BackendCorrupt
+        expr: etclite_backend_corrupt == 1
+        annotations: { summary: "{{ $labels.instance }} has detected corruption in its database; see docs/corruption.md" }
       - alert: LeaderChangesOften
         expr: increase(etcd_server_leader_changes_seen_total[15m]) >= 4
         annotations: { summary: "elections: look for a slow disk, a slow network, or a busy processor" }

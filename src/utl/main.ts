@@ -147,6 +147,24 @@ export const utlCommands: Command = {
       run: async (call) => (await import("./migrate.ts")).migrate(call),
     },
     {
+      use: "repair --data-dir {data dir}",
+      short: "Rebuilds the corrupt database of a single member, and reports what was lost",
+      flags: [
+        {
+          ...text("data-dir", "Required. The data directory of a stopped or halted member."),
+          isRequired: true,
+        },
+        text("wal-dir", "Path to the WAL, if it is not in the data directory"),
+        {
+          name: "dry-run",
+          kind: "bool",
+          default: false,
+          usage: "Report what would be lost, and change nothing",
+        },
+      ],
+      run: async (call) => (await import("./repair.ts")).repair(call),
+    },
+    {
       use: "restore --from {target} --data-dir {output dir} [options]",
       short: "Makes a data directory as of any moment that the backups of a server with --backup-to have",
       flags: backupRestoreFlags,

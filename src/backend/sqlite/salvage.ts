@@ -1,0 +1,254 @@
+/**
+ * Copies what is intact in a corrupt database into an empty backend. The `log` table is the source. `cur` confirms the latest
+ * version of each key, and names the keys whose row in `log` is lost. All other index tables are rebuilt by the copy.
+ */
+import { join } from "node:path";
+import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
+import { type SqliteDatabase, sqliteDriver } from "../../runtime/sqlite.ts";
+import type { Backend, BackendPosition, BinaryKey, MetaChange, Version } from "../backend.ts";
+import { BackendCorruptError } from "../errors.ts";
+import { curRow, headCheck, metaCheck, valueCheck } from "./checks.ts";
+import { openReader, verify } from "./connection.ts";
+import { toBackendError } from "./failures.ts";
+import { noBytes, versionFrom } from "./heads.ts";
+import { type CurRow, fileName, type LogRow, type MetaRow } from "./schema.ts";
+import { emptyState, readState, type State, toPosition } from "./state.ts";
+import { isWholeHead, keyName } from "./verify-row.ts";
+
+const cacheBytes = 16 * 1024 * 1024;
+const generationBytes = 4 * 1024 * 1024;
+const rowOverheadBytes = 100;
+/** The most keys of unidentified rows that are listed. */
+const keysListedMax = 100;
+
+export interface SalvageOptions {
+  /** The buckets to copy. */
+  readonly buckets: readonly string[];
+  /** The buckets that may lose rows. A corrupt row in any other bucket fails the salvage. */
+  readonly expendableBuckets: readonly string[];
+}
+
+export interface Salvaged {
+  /** Versions that were copied without a valid value, or that may not be their key's latest. The caller must remove them. */
+  readonly placeholders: readonly Version[];
+  /** Whether any version is missing from the copy or is a placeholder. */
+  readonly hasLostVersions: boolean;
+  /** Describes rows that were lost in both `log` and `cur`, so that their keys are unknown. */
+  readonly unidentified: readonly string[];
+  readonly incompleteBuckets: readonly string[];
+}
+
+export class Salvage {
+  readonly position: BackendPosition;
+  readonly #db: SqliteDatabase;
+  readonly #file: string;
+  readonly #state: State;
+
+  private constructor(db: SqliteDatabase, file: string) {
+    verify(db, file);
+    this.#db = db;
+    this.#file = file;
+    this.#state = readState(db, file);
+    this.position = toPosition(this.#state);
+  }
+
+  /** Opens the database read-only. @throws BackendCorruptError if its header, schema or position is unreadable. */
+  static async open(dir: string): Promise<Salvage> {
+    const file = join(dir, fileName);
+    let db: SqliteDatabase | undefined;
+    try {
+      db = openReader(await sqliteDriver(), file, cacheBytes);
+      return new Salvage(db, file);
+    } catch (error) {
+      db?.close();
+      throw toBackendError(error, file);
+    }
+  }
+
+  close(): void {
+    this.#db.close();
+  }
+
+  /** Holds every key in memory, but no values. @throws BackendCorruptError for a corrupt row that is not expendable. */
+  async copyTo(target: Pick<Backend, "write">, options: SalvageOptions): Promise<Salvaged> {
+    const { meta, incompleteBuckets } = this.#readMeta(options);
+    const { replacements, unconfirmed, isIndexIntact, unexplained, hasLostRows } = this.#survey();
+    const lastUnexplained = isIndexIntact ? 0 : (unexplained.at(-1) ?? 0);
+    const placeholders: Version[] = [];
+    const empty = toPosition(emptyState);
+    let versions: Version[] = [];
+    let sizeBytes = 0;
+    for (const { row, value } of this.#merged(replacements)) {
+      const last = versions.at(-1);
+      if (last !== undefined && sizeBytes >= generationBytes && last.modRevision < row.main) {
+        await target.write({ ...empty, meta: [], versions, revision: last.modRevision, isImport: true });
+        [versions, sizeBytes] = [[], 0];
+      }
+      const version = versionFrom(row, toBinaryKey(row.key), value ?? noBytes);
+      // Without its row in `cur`, nothing proves that a lost row did not supersede this one.
+      const mayBeStale = unconfirmed.get(version.key) === row.seq && row.seq < lastUnexplained;
+      if (row.version !== 0 && (value === undefined || mayBeStale)) placeholders.push(version);
+      versions.push(version);
+      sizeBytes += row.key.length + version.value.length + rowOverheadBytes;
+    }
+    await target.write({ ...this.position, versions, meta, isImport: true });
+    return {
+      placeholders: placeholders.map((version) => ({ ...version, value: noBytes })),
+      hasLostVersions: hasLostRows || placeholders.length > 0,
+      unidentified: isIndexIntact ? [] : this.#describe(unexplained),
+      incompleteBuckets,
+    };
+  }
+
+  /** Compares `log` with `cur`. */
+  #survey() {
+    /** The seq of the latest intact head of each key, until `cur` confirms it. */
+    const unconfirmed = new Map<BinaryKey, number>();
+    const lost = new Set<number>();
+    const superseded = new Set<number>();
+    for (const row of this.#logRows((seq) => lost.add(seq))) {
+      unconfirmed.set(toBinaryKey(row.key), row.seq);
+      if (lost.has(row.prev)) superseded.add(row.prev);
+    }
+    const replacements: CurRow[] = [];
+    let isIndexIntact = true;
+    const onCorrupt = () => {
+      isIndexIntact = false;
+    };
+    for (const row of this.#curRows([...unconfirmed.keys()].sort(), onCorrupt)) {
+      const key = toBinaryKey(row.key);
+      const latest = unconfirmed.get(key) ?? 0;
+      if (row.seq > latest) replacements.push(row);
+      unconfirmed.delete(key);
+    }
+    for (const { seq } of replacements) lost.delete(seq);
+    return {
+      replacements: replacements.sort((a, b) => a.seq - b.seq),
+      unconfirmed,
+      isIndexIntact: isIndexIntact && unconfirmed.size === 0,
+      unexplained: [...lost].filter((seq) => !superseded.has(seq)),
+      hasLostRows: lost.size > 0,
+    };
+  }
+
+  /** The intact heads of `log` and the replacements from `cur`, in order. `value` is undefined if it is lost. */
+  *#merged(replacements: readonly CurRow[]): Generator<{ row: CurRow; value: Uint8Array | undefined }> {
+    let next = 0;
+    for (const row of this.#logRows(() => {})) {
+      while (next < replacements.length && replacements[next]!.seq < row.seq) {
+        yield this.#recover(replacements[next++]!);
+      }
+      yield { row, value: valueCheck(row.value, row.head_check) === row.value_check ? row.value : undefined };
+    }
+    for (const row of replacements.slice(next)) yield this.#recover(row);
+  }
+
+  /** The value of a row with a corrupt head is intact if the head from `cur` makes its checksum valid. */
+  #recover(row: CurRow): { row: CurRow; value: Uint8Array | undefined } {
+    const stored = this.#logRow(row.seq);
+    const isIntact =
+      stored && valueCheck(stored.value, headCheck(row, stored.prev, row.key)) === stored.value_check;
+    return { row, value: isIntact ? stored.value : undefined };
+  }
+
+  #logRow(seq: number): LogRow | undefined {
+    return (
+      this.#attempt(() => this.#db.prepare<LogRow>("SELECT * FROM log WHERE seq = +?").get(seq)) ?? undefined
+    );
+  }
+
+  /** The rows of `log` with intact heads. `onLost` receives, in ascending order, every other seq that may have had a row. */
+  *#logRows(onLost: (seq: number) => void): Generator<LogRow> {
+    const select = this.#db.prepare<LogRow>("SELECT * FROM log WHERE seq >= +? ORDER BY seq LIMIT 1");
+    const { next_seq: end, compact_revision: compactRevision } = this.#state;
+    // Only compaction leaves gaps.
+    let mayHaveGaps = compactRevision > 0;
+    for (let seq = 1; seq < end; seq++) {
+      const row = this.#attempt(() => select.get(seq) ?? null);
+      if (row === null && mayHaveGaps) return;
+      if (row && row.seq >= seq && isWholeHead(row) && (mayHaveGaps || row.seq === seq)) {
+        mayHaveGaps &&= row.main <= compactRevision;
+        seq = row.seq;
+        yield row;
+      } else {
+        onLost(seq);
+      }
+    }
+  }
+
+  /** The intact rows of `cur`. After a corrupt row or page, the scan resumes at the next of the sorted `knownKeys`. */
+  *#curRows(knownKeys: readonly BinaryKey[], onCorrupt: () => void): Generator<CurRow> {
+    const select = this.#db.prepare<CurRow>("SELECT * FROM cur WHERE key >= +? ORDER BY key LIMIT 1");
+    let next = 0;
+    for (let from: BinaryKey | undefined = ""; from !== undefined; ) {
+      const bytes: Uint8Array = fromBinaryKey(from);
+      const row = this.#attempt(() => select.get(bytes) ?? null);
+      if (row === null) return;
+      if (row && headCheck(row, curRow, row.key) === row.head_check && toBinaryKey(row.key) >= from) {
+        yield row;
+        from = `${toBinaryKey(row.key)}\0`;
+        continue;
+      }
+      onCorrupt();
+      while (next < knownKeys.length && knownKeys[next]! <= from) next++;
+      from = knownKeys[next];
+    }
+  }
+
+  #readMeta({ buckets, expendableBuckets }: SalvageOptions) {
+    const incomplete = new Set<string>();
+    const lose = (bucket: string) => {
+      if (!expendableBuckets.includes(bucket)) {
+        throw new BackendCorruptError(
+          this.#file,
+          `bucket ${keyName(bucket)}`,
+          "a row that cannot be dropped is corrupt",
+        );
+      }
+      incomplete.add(bucket);
+    };
+    const meta: MetaChange[] = [];
+    const select = this.#db.prepare<MetaRow>("SELECT * FROM meta WHERE bucket = +?");
+    for (const bucket of buckets) {
+      const rows = this.#attempt(() => select.all(bucket));
+      if (rows === undefined) lose(bucket);
+      for (const { key, value, row_check } of rows ?? []) {
+        if (metaCheck(bucket, key, value) === row_check) meta.push({ bucket, key: toBinaryKey(key), value });
+        else lose(bucket);
+      }
+    }
+    // The queries above miss a row whose bucket name is corrupt.
+    const all = this.#attempt(() =>
+      this.#db.prepare<MetaRow & { bucket: string }>("SELECT * FROM meta").all(),
+    );
+    for (const { bucket, key, value, row_check } of all ?? []) {
+      if (metaCheck(bucket, key, value) !== row_check) lose(bucket);
+    }
+    return { meta, incompleteBuckets: [...incomplete] };
+  }
+
+  /** One line per run of consecutive seqs, with the keys that can still be read there. Those keys may be corrupt themselves. */
+  #describe(seqs: readonly number[]): string[] {
+    const runs: number[][] = [];
+    for (const seq of seqs) {
+      if (runs.at(-1)?.at(-1) === seq - 1) runs.at(-1)!.push(seq);
+      else runs.push([seq]);
+    }
+    return runs.map((run) => {
+      const rows = run.slice(-keysListedMax).map((seq) => this.#logRow(seq));
+      const keys = rows.flatMap((row) => (row ? [keyName(row.key)] : []));
+      return `history rows ${run[0]} to ${run.at(-1)}${keys.length > 0 ? `, whose keys now read ${keys.join(", ")}` : ""}`;
+    });
+  }
+
+  /** Undefined if `read` encounters a corrupt page. */
+  #attempt<T>(read: () => T): T | undefined {
+    try {
+      return read();
+    } catch (cause) {
+      const error = toBackendError(cause, this.#file);
+      if (error instanceof BackendCorruptError) return undefined;
+      throw error;
+    }
+  }
+}

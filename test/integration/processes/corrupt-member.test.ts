@@ -1,0 +1,409 @@
+/** The policy of docs/corruption.md, as clients and operators observe it. */
+import assert from "node:assert/strict";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, afterEach, describe, it } from "node:test";
+import { type InProcessServer, openInProcess } from "../../../src/cmd/serve/in-process.ts";
+import { configFromObject } from "../../../src/config/from-object.ts";
+import { isCorruption } from "../../../src/errors/etcd-error.ts";
+import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
+import { sqliteDriver } from "../../../src/runtime/sqlite.ts";
+import { runUtl } from "../../../src/utl/main.ts";
+import { freePort } from "../../support/ports.ts";
+import { MemberProcess, until } from "./member-process.ts";
+
+const root = mkdtempSync(join(tmpdir(), "etclite-corrupt-member-"));
+after(() => rmSync(root, { recursive: true, force: true }));
+const slow = { timeout: 120_000 };
+const corrupt = /^Error: 15 etclite: corrupt data on this member: .*store\.db/;
+const running = new Set<Member>();
+const stopAll = () => Promise.all([...running].map((member) => member.stop()));
+
+// biome-ignore lint/suspicious/noExplicitAny: the gateway's JSON
+type Json = any;
+const key = (name: string) => ({ key: btoa(name) });
+const put = (name: string, value = `value of ${name}`) => ({ ...key(name), value: btoa(value) });
+const all = { key: btoa("\0"), range_end: btoa("\0") };
+
+class Member {
+  readonly dataDir: string;
+  readonly database: string;
+  readonly fatal: Error[] = [];
+  #server: InProcessServer | undefined;
+
+  constructor(name: string) {
+    this.dataDir = join(root, name);
+    this.database = join(this.dataDir, "member", "store", "store.db");
+  }
+
+  async open(settings: object = {}): Promise<void> {
+    const config = configFromObject({
+      dataDir: this.dataDir,
+      listenClientUrls: "http://127.0.0.1:0",
+      advertiseClientUrls: "http://127.0.0.1:0",
+      unsafeNoFsync: true,
+      ...settings,
+    });
+    const onFatal = (error: Error) => this.fatal.push(error);
+    this.#server = await openInProcess({ config, logger: silentLogger, peers: "name" in settings, onFatal });
+    running.add(this);
+  }
+
+  async start(settings?: object): Promise<this> {
+    await this.open(settings);
+    await this.#server!.running.started;
+    return this;
+  }
+
+  async stop(): Promise<void> {
+    if (running.delete(this)) await this.#server!.close();
+  }
+
+  get(path: string): Promise<string> {
+    return fetch(`${this.#server!.endpoint}${path}`).then((response) => response.text());
+  }
+
+  post(path: string, body: object): Promise<Response> {
+    return fetch(`${this.#server!.endpoint}/v3/${path}`, { method: "POST", body: JSON.stringify(body) });
+  }
+
+  async call(path: string, body: object = {}): Promise<Json> {
+    const response = await this.post(path, body);
+    const json: Json = await response.json();
+    if (!response.ok) throw new Error(`${json.code} ${json.message}`);
+    return json;
+  }
+
+  /** Each key as `key@revision`. */
+  async keys(): Promise<string[]> {
+    const { kvs = [], count = 0 } = await this.call("kv/range", { ...all, keys_only: true });
+    assert.equal(Number(count), kvs.length);
+    return kvs.map((kv: Json) => `${atob(kv.key)}@${kv.mod_revision}`);
+  }
+
+  /** The first response after the watch is created. */
+  async watch(request: object): Promise<Json> {
+    const reader = (await this.post("watch", { create_request: request })).body!.getReader();
+    let text = "";
+    while (text.split("\n").length < 3) text += new TextDecoder().decode((await reader.read()).value);
+    await reader.cancel();
+    return JSON.parse(text.split("\n")[1]!).result;
+  }
+
+  replace(from: string, to: string): void {
+    const before = readFileSync(this.database, "latin1");
+    assert.ok(before.includes(from));
+    writeFileSync(this.database, before.replaceAll(from, to), "latin1");
+  }
+
+  async sql(statement: string): Promise<Json> {
+    const db = (await sqliteDriver()).open(this.database, { readOnly: false });
+    try {
+      return statement.startsWith("SELECT") ? db.prepare(statement).get() : db.exec(statement);
+    } finally {
+      db.close();
+    }
+  }
+
+  zeroPageAt(offset: number): void {
+    const start = offset - (offset % 4096);
+    writeFileSync(this.database, readFileSync(this.database).fill(0, start, start + 4096));
+  }
+
+  async zeroTable(name: string): Promise<void> {
+    const { rootpage } = await this.sql(`SELECT rootpage FROM sqlite_schema WHERE name = '${name}'`);
+    this.zeroPageAt((rootpage - 1) * 4096);
+  }
+
+  /** Runs the command of the documentation, and checks its result. */
+  async repair(...flags: string[]): Promise<string> {
+    const page = readFileSync(new URL("../../../docs/corruption.md", import.meta.url), "utf8");
+    const words = /^etclite utl (repair .*) \S+$/m.exec(page)![1]!.split(" ");
+    const report = await utl(...words, this.dataDir, ...flags);
+    if (!flags.includes("--dry-run")) await utl("check", "--data-dir", this.dataDir);
+    return report;
+  }
+}
+
+async function utl(...words: string[]): Promise<string> {
+  let text = "";
+  const append = (chunk: string) => {
+    text += chunk;
+  };
+  if ((await runUtl(words, { out: append, err: append })) !== 0) throw new Error(text);
+  return text;
+}
+
+let template: Promise<Member> | undefined;
+
+/** A stopped member with a@2, bad@4 (on lease 7), c@5 and z@6. Its WAL no longer has those writes, as after a long run. */
+async function prepared(name: string): Promise<Member> {
+  template ??= (async () => {
+    const member = await new Member("template").start();
+    await member.call("lease/grant", { ID: 7, TTL: 3600 });
+    const puts = [put("a"), put("bad", "older"), { ...put("bad"), lease: 7 }, put("c"), put("z")];
+    for (const request of puts) await member.call("kv/put", request);
+    await member.stop();
+    assert.match(await member.repair(), /from the WAL.*\nno data was lost/);
+    return member;
+  })();
+  const member = new Member(name);
+  cpSync((await template).dataDir, member.dataDir, { recursive: true });
+  return member;
+}
+
+async function withBadValue(name: string): Promise<Member> {
+  const member = await prepared(name);
+  member.replace("value of bad", "value of BAD");
+  return member;
+}
+
+const valueCompare = { compare: [{ ...put("bad"), target: "VALUE" }], failure: [{ request_put: put("d") }] };
+
+describe("a single member", () => {
+  afterEach(stopAll);
+
+  it("reports a corrupt value, and fails only the requests that need it", slow, async () => {
+    const member = await (await withBadValue("value")).start();
+    assert.equal(await member.get("/readyz"), "ok\n");
+    const partial = [put("a", "new"), put("b")].map((request_put) => ({ request_put }));
+    const before = await member.keys();
+    for (const [path, request] of [
+      ["kv/range", key("bad")],
+      ["kv/put", { ...put("bad"), prev_kv: true }],
+      ["kv/put", { ...key("bad"), ignore_value: true }],
+      ["kv/deleterange", { ...all, prev_kv: true }],
+      ["kv/txn", valueCompare],
+      ["kv/txn", { success: [...partial, { request_delete_range: key("c") }, { request_range: all }] }],
+      ["maintenance/hashkv", {}],
+    ] as const) {
+      await assert.rejects(member.call(path, request), corrupt, path);
+    }
+    assert.deepEqual(await member.keys(), before);
+    assert.match(await member.get("/readyz"), /data_corruption failed/);
+    assert.match(await member.get("/health"), /"health":"true"/);
+    assert.match(await member.get("/metrics"), /^etclite_backend_corrupt 1$/m);
+    assert.equal((await member.watch({ ...key("c"), start_revision: 1 })).events[0].kv.mod_revision, "5");
+    assert.match((await member.watch({ ...all, start_revision: 1 })).cancel_reason, /corrupt data/);
+
+    const compare = [{ ...key("bad"), target: "MOD", mod_revision: 4 }];
+    const success = [{ request_put: put("b") }, { request_put: { ...put("bad"), ignore_lease: true } }];
+    assert.equal((await member.call("kv/txn", { compare, success })).succeeded, true);
+    assert.match(
+      (await member.watch({ ...key("bad"), start_revision: 7, prev_kv: true })).cancel_reason,
+      /corrupt data/,
+    );
+    await member.call("kv/compaction", { revision: 7, physical: true });
+    await member.call("maintenance/defragment");
+    await member.stop();
+    await member.start();
+    assert.deepEqual(await member.keys(), ["a@2", "b@7", "bad@7", "c@5", "z@6"]);
+    const [alarm] = (await member.call("maintenance/alarm", { action: "GET" })).alarms;
+    assert.equal(alarm.alarm, "CORRUPT");
+    await member.call("maintenance/hashkv");
+    await member.call("maintenance/alarm", { action: "DEACTIVATE", ...alarm });
+    assert.equal(await member.get("/readyz"), "ok\n");
+    assert.deepEqual(member.fatal, []);
+  });
+
+  it("replays every write with its acknowledged outcome, also from a backup", slow, async () => {
+    const member = await prepared("replay");
+    const backupTo = join(root, "backup");
+    const intact = readFileSync(member.database);
+    await member.start({ backupTo, backupDelay: "100ms" });
+    await until("the backup has a snapshot", async () =>
+      /^etclite_backup_newest_timestamp_seconds [1-9]/m.test(await member.get("/metrics")),
+    );
+    await member.stop();
+    member.replace("value of bad", "value of BAD");
+    await member.start({ backupTo, backupDelay: "100ms" });
+    const rejected = { success: [{ request_put: put("d") }, { request_range: key("bad") }] };
+    await assert.rejects(member.call("kv/txn", rejected), corrupt);
+    await member.call("lease/revoke", { ID: 7 });
+    await member.call("kv/put", put("e"));
+    const peerURLs = ["http://127.0.0.1:1"];
+    await assert.rejects(member.call("cluster/member/add", { peerURLs, isLearner: true }), /utl repair/);
+    const expected = ["a@2", "c@5", "e@8", "z@6"];
+    assert.deepEqual(await member.keys(), expected);
+    const restored = new Member("restored");
+    const restore = () =>
+      utl("restore", "--from", backupTo, "--data-dir", restored.dataDir, "--to-revision", "8");
+    await until("the backup has the last write", () => restore().then(() => true), 30_000);
+    await member.stop();
+
+    // As after a crash before these writes reached the database, and with a row that is readable again.
+    writeFileSync(member.database, intact);
+    assert.deepEqual(await (await member.start()).keys(), expected);
+    assert.deepEqual(await (await restored.start()).keys(), expected);
+  });
+
+  it("halts only if an acknowledged write cannot be replayed", slow, async () => {
+    const member = await prepared("halt");
+    const crashAndCorrupt = async (before: Buffer) => {
+      await member.stop();
+      writeFileSync(member.database, before);
+      member.replace("value of bad", "value of BAD");
+    };
+    const intact = readFileSync(member.database);
+    await member.start();
+    await member.call("kv/txn", { success: [{ request_range: key("bad") }, { request_put: put("d") }] });
+    await crashAndCorrupt(intact);
+    assert.ok((await (await member.start()).keys()).includes("d@7"));
+    await member.stop();
+    writeFileSync(member.database, intact);
+    await (await member.start()).call("kv/put", { ...key("bad"), ignore_value: true });
+    await crashAndCorrupt(intact);
+
+    const ports = { clientPort: await freePort(), peerPort: await freePort() };
+    const halted = new MemberProcess({ name: "halt", folder: root, ...ports });
+    const get = (path: string) => fetch(`${halted.url}${path}`).then((response) => response.text());
+    halted.start([]);
+    try {
+      await until(
+        "the member halts",
+        async () =>
+          /^etclite_backend_corrupt 1$/m.test(await get("/metrics")) && /halted/.test(await get("/health")),
+      );
+      assert.equal(await get("/livez"), "ok\n");
+      assert.match(await get("/readyz"), /data_corruption failed/);
+      await assert.rejects(halted.call("kv/range", key("a")), /halted by corruption/);
+      assert.match(halted.log(), /"member halted by corruption".*checksum.*store\.db/);
+      assert.match(await member.repair(), /lost key: "bad".*\nlost write: entry \d+: put key:"bad"/);
+      assert.equal(await halted.stop(), 0);
+    } finally {
+      await halted.stop("SIGKILL");
+    }
+  });
+
+  it("keeps acknowledged writes when a corrupt page makes the database unwritable", slow, async () => {
+    const member = await prepared("unwritable");
+    await member.zeroTable("leased");
+    await member.start({ storageOverlayBytes: 1024 * 1024 });
+    await member.call("kv/deleterange", key("bad"));
+    await assert.rejects(member.call("maintenance/defragment"), corrupt);
+    await member.call("kv/put", put("d", "x".repeat(200_000)));
+    await until("writes are rejected", () =>
+      member.call("kv/put", put("e", "x".repeat(200_000))).then(
+        () => false,
+        (error: Error) => /accepts no more writes/.test(error.message),
+      ),
+    );
+    const expected = await member.keys();
+    await member.stop();
+    assert.deepEqual(await (await member.start()).keys(), expected);
+    await member.stop();
+    assert.match(await member.repair(), /no data was lost/);
+    assert.deepEqual(await (await member.start()).keys(), expected);
+    assert.deepEqual(member.fatal, []);
+  });
+
+  it("serves the other keys when a key is corrupt", slow, async () => {
+    const member = await prepared("key");
+    for (const table of ["cur", "log"])
+      await member.sql(`UPDATE ${table} SET key = x'626164ff' WHERE seq = 3`);
+    await member.start();
+    await assert.rejects(member.call("kv/range", key("bad")), corrupt);
+    await assert.rejects(member.call("lease/revoke", { ID: 7 }), corrupt);
+    assert.match((await member.watch({ ...key("z"), start_revision: 3 })).cancel_reason, /corrupt data/);
+    await assert.rejects(member.call("kv/compaction", { revision: 6, physical: true }), corrupt);
+    await member.call("kv/put", put("c"));
+    await member.stop();
+    assert.match(
+      await member.repair(),
+      /lost key: "bad".*\nlost, keys unknown: history rows 3 to 3, whose keys now read "badÿ"/,
+    );
+    assert.deepEqual(await (await member.start()).keys(), ["a@2", "c@7", "z@6"]);
+    assert.deepEqual(member.fatal, []);
+  });
+});
+
+describe("utl repair", () => {
+  afterEach(stopAll);
+
+  it("deletes a key whose value is lost, and makes watchers list again", slow, async () => {
+    const member = await withBadValue("lost-value");
+    const before = readFileSync(member.database);
+    assert.deepEqual(JSON.parse(await member.repair("--dry-run", "-w", "json")).keys, [
+      { ...key("bad"), modRevision: 4 },
+    ]);
+    assert.deepEqual(readFileSync(member.database), before);
+    assert.match(
+      await member.repair(),
+      /\nlost key: "bad" \(mod revision 4\)\nlost history: .*\nthe old database/,
+    );
+    await member.start();
+    assert.deepEqual(await member.keys(), ["a@2", "c@5", "z@6"]);
+    assert.ok((await member.watch({ ...all, start_revision: 7 })).compact_revision);
+    await member.call("maintenance/hashkv");
+    assert.equal(await member.get("/readyz"), "ok\n");
+  });
+
+  it("loses no key to a corrupt index or head, and recreates a lost lease", slow, async () => {
+    const [index, head] = [await prepared("index"), await prepared("head")];
+    await index.zeroTable("cur");
+    assert.match(await index.repair(), /no data was lost/);
+    await head.sql(
+      "UPDATE log SET version = 9 WHERE seq = 4; UPDATE meta SET row_check = 1 WHERE bucket = 'lease'",
+    );
+    assert.match(await head.repair(), /\d\nlost rows of bucket: lease\nlost lease: 0+7,.*\nthe old database/);
+    await head.start();
+    assert.equal((await head.call("kv/range", key("c"))).kvs[0].value, put("c").value);
+    assert.equal((await head.call("lease/timetolive", { ID: 7 })).grantedTTL, "60");
+  });
+
+  it("names exactly the keys of a lost page", slow, async () => {
+    const member = await (await prepared("page")).start();
+    const success = Array.from({ length: 100 }, (_, at) => ({
+      request_put: put(`k${at}`, `<${at}>`.padEnd(300)),
+    }));
+    await member.call("kv/txn", { success });
+    const before = await member.keys();
+    await member.stop();
+    member.zeroPageAt(readFileSync(member.database).lastIndexOf("<50>"));
+    const lost = JSON.parse(await member.repair("-w", "json")).keys.map((one: Json) => `${atob(one.key)}@7`);
+    assert.ok(lost.includes("k50@7") && lost.length < 15, String(lost));
+    assert.deepEqual(
+      await (await member.start()).keys(),
+      before.filter((name) => !lost.includes(name)),
+    );
+  });
+
+  it("does not drop a corrupt membership row", slow, async () => {
+    const member = await prepared("membership");
+    await member.sql("UPDATE meta SET row_check = 1 WHERE bucket = 'members'");
+    await assert.rejects(member.repair(), /cannot repair: .*bucket "members"/);
+  });
+});
+
+it("a cluster member halts instead of rejecting an entry that its peers apply", slow, async () => {
+  const members = [new Member("m0"), new Member("m1")] as const;
+  const urls = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
+  const initialCluster = `m0=${urls[0]},m1=${urls[1]}`;
+  const start = () =>
+    Promise.all(
+      members.map((member, at) =>
+        member.start({
+          name: `m${at}`,
+          listenPeerUrls: urls[at],
+          initialAdvertisePeerUrls: urls[at],
+          initialCluster,
+        }),
+      ),
+    );
+  try {
+    await start();
+    await members[1].call("kv/put", put("bad"));
+    await stopAll();
+    members[1].replace("value of bad", "value of BAD");
+    await assert.rejects(members[1].repair(), /belongs to a cluster/);
+    await start();
+    await assert.rejects(members[1].call("kv/range", key("bad")), corrupt);
+    await members[1].call("kv/put", put("a"));
+    assert.equal(await members[0].get("/readyz"), "ok\n");
+    members[0].call("kv/txn", valueCompare).catch(() => {});
+    await until("the member halts", () => members[1].fatal.some(isCorruption));
+  } finally {
+    await stopAll();
+  }
+});
