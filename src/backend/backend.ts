@@ -159,8 +159,8 @@ export interface CorruptVersion extends Version {
 export type CorruptionRecord =
   | { readonly event: "detected"; readonly error: string }
   | { readonly event: "disarmed" }
-  /** The log entry `index` had no effect because it needed the corrupt row `place`. */
-  | { readonly event: "rejected"; readonly index: number; readonly place: string };
+  /** The log entry `index` had no effect because it needed the corrupt row at `location`. */
+  | { readonly event: "rejected"; readonly index: number; readonly location: string };
 
 /** Durable records that stay writable when the database is not, and that are removed together with it. */
 export interface CorruptionJournal {

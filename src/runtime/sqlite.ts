@@ -71,6 +71,7 @@ export const SqliteCode = {
   corrupt: 11,
   full: 13,
   cannotOpen: 14,
+  constraint: 19,
   notADatabase: 26,
 } as const;
 
@@ -81,6 +82,7 @@ const codeOfName: ReadonlyMap<string, number> = new Map([
   ["SQLITE_CORRUPT", SqliteCode.corrupt],
   ["SQLITE_FULL", SqliteCode.full],
   ["SQLITE_CANTOPEN", SqliteCode.cannotOpen],
+  ["SQLITE_CONSTRAINT", SqliteCode.constraint],
   ["SQLITE_NOTADB", SqliteCode.notADatabase],
 ]);
 

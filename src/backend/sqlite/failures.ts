@@ -15,6 +15,9 @@ export function toBackendError(error: unknown, file: string): Error {
   switch (sqliteCodeOf(error)) {
     case SqliteCode.corrupt:
       return new BackendCorruptError(file, error.message, "the database is damaged", error);
+    // The backend inserts only rows that an intact database does not have.
+    case SqliteCode.constraint:
+      return new BackendCorruptError(file, error.message, "a table has an unexpected row", error);
     case SqliteCode.notADatabase:
       return new BackendCorruptError(file, error.message, "the file is not a database", error);
     case SqliteCode.full:

@@ -71,11 +71,11 @@ export class ListReader {
     onCorruption: ((error: unknown) => void) | undefined,
   ): void {
     const { writtenRevision, writtenSeq, compactRevision } = this.#horizon;
-    const place = this.#placeOf(after, this.#historyEnd);
+    const afterSeq = this.#placeOf(after, this.#historyEnd);
     // What is newer than the compact revision has no holes.
-    let expected = after.revision > compactRevision ? place + 1 : undefined;
+    let expected = after.revision > compactRevision ? afterSeq + 1 : undefined;
     let size = 0;
-    for (const row of this.#history.iterate(place, limit)) {
+    for (const row of this.#history.iterate(afterSeq, limit)) {
       verifyLogHead(row, this.#file);
       if (row.main > writtenRevision) return;
       if (expected !== undefined && row.seq !== expected) throw this.#hole(expected, row.seq);

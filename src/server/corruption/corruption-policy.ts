@@ -96,7 +96,7 @@ export class CorruptionPolicy implements EntryRejections {
     const wasKnown = (this.#causes.get(error.place) ?? index) < index;
     const mayBeAcknowledged = index <= this.#options.replayedIndex && !wasKnown;
     if (!this.#isSingleMember || mayBeAcknowledged) throw error;
-    const record = { event: "rejected", index, place: error.place } as const;
+    const record = { event: "rejected", index, location: error.place } as const;
     this.#load(record);
     return new Promise((resolve) => {
       (this.#journal?.append(record) ?? Promise.resolve()).then(resolve, () => this.#options.halt(error));
@@ -152,7 +152,7 @@ export class CorruptionPolicy implements EntryRejections {
       return;
     }
     this.#rejected.add(record.index);
-    if (!this.#causes.has(record.place)) this.#causes.set(record.place, record.index);
+    if (!this.#causes.has(record.location)) this.#causes.set(record.location, record.index);
     // A cache must not let a later entry succeed that would fail in a replay.
     this.#store?.dropCaches();
   }

@@ -276,7 +276,7 @@ function whyNoBootstrap(
   if (hasData) corrupt.push(flags.name);
   if (corrupt.length === 0) return { why: "the members are agreeing on a new cluster" };
   const why =
-    "no member has usable data, and some have corrupt data: restore a backup, or run `etclite utl check`. " +
+    "no member has usable data, and some have corrupt data: restore a backup, or run `etclite utl repair` on a single member. " +
     "To bootstrap an empty cluster instead, remove these members' data directories";
   return { why, corrupt };
 }
