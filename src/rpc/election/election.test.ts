@@ -36,6 +36,14 @@ const seen = (call: StreamCall) =>
   call.messages.map((message) => text(fromBinary(LeaderResponseSchema, message).kv!.value));
 
 describe("Election", () => {
+  it("accepts a value that almost fills a request", async () => {
+    const world = await PlaceWorld.start();
+    const value = "v".repeat(1_400_000);
+    await world.grant(1n);
+    await won(world, "e", 1n, value);
+    assert.equal((await leads(world, "e"))?.length, value.length);
+  });
+
   it("has one leader after the other", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n, 2n);

@@ -37,14 +37,24 @@ export async function takePlace(
   const prefix = prefixOf(name);
   const key = keyOf(prefix, lease);
   const head = { request_range: oldest(prefix) };
-  const { succeeded, responses, header } = await client.txn({
-    compare: [createdAt(key, 0n)],
-    success: [{ request_put: { key, lease, value } }, read(key), head],
-    failure: [{ request_put: { key, lease, value, ignore_value: value === undefined } }, read(key), head],
-  });
+  const success = [{ request_put: { key, lease, value } }, read(key), head];
+  const keepValue = [{ request_put: { key, lease, ignore_value: true } }, read(key), head];
+  // A value occurs only once in the request, so that it can be as large as in etcd.
+  const { responses, header } = await client.txn(
+    value === undefined ? { compare: [createdAt(key, 0n)], success, failure: keepValue } : { success },
+  );
   const { create_revision: createRevision, mod_revision: modRevision } = firstOf(responses[1])!;
   const isFirst = firstOf(responses[2])?.create_revision === createRevision;
-  return { prefix, key, lease, createRevision, modRevision, isNew: succeeded, isFirst, header: header! };
+  return {
+    prefix,
+    key,
+    lease,
+    createRevision,
+    modRevision,
+    isNew: createRevision === modRevision,
+    isFirst,
+    header: header!,
+  };
 }
 
 /** Does nothing if the place is gone, or a later call has it. */
