@@ -16,7 +16,8 @@ const rowWeight = 256;
 /** Roughly how many bytes these rows take when encoded. Stops counting once they are too many for one pass. */
 export function rowsWeight(kvs: readonly KeyValue[]): number {
   let weight = kvs.length * rowWeight;
-  for (let i = 0; i < kvs.length && weight <= weightAtOnce; i++) weight += kvs[i]!.value.length;
+  for (let i = 0; i < kvs.length && weight <= weightAtOnce; i++)
+    weight += kvs[i]!.key.length + kvs[i]!.value.length;
   return weight;
 }
 

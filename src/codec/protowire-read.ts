@@ -228,27 +228,18 @@ export class Reader {
   }
 }
 
-/** The text in bytes [at, end), or undefined if it is not UTF-8. By hand because TextDecoder is not of the language. */
-function decodeUtf8(bytes: Uint8Array, at: number, end: number): string | undefined {
-  let text = "";
-  while (at < end) {
-    const first = bytes[at++]!;
-    if (first < 0x80) {
-      text += String.fromCharCode(first);
-      continue;
-    }
-    const extra = first >= 0xf0 ? 3 : first >= 0xe0 ? 2 : 1;
-    if (first < 0xc2 || first > 0xf4 || at + extra > end) return undefined;
-    let point = first & (0x3f >> extra);
-    for (let i = 0; i < extra; i++) {
-      const next = bytes[at++]!;
-      if ((next & 0xc0) !== 0x80) return undefined;
-      point = (point << 6) | (next & 0x3f);
-    }
-    const surrogate = point >= 0xd800 && point < 0xe000;
-    const overlong = point < (extra === 3 ? 0x10000 : extra === 2 ? 0x800 : 0x80);
-    if (surrogate || overlong || point > 0x10ffff) return undefined;
-    text += String.fromCodePoint(point);
+/** Every runtime has `TextDecoder`. It is found by name so that this file compiles without any runtime's types. */
+const utf8 = new (
+  globalThis as unknown as {
+    TextDecoder: new (label: string, options: object) => { decode(bytes: Uint8Array): string };
   }
-  return text;
+).TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** The text in bytes [at, end), or undefined if it is not UTF-8. */
+function decodeUtf8(bytes: Uint8Array, at: number, end: number): string | undefined {
+  try {
+    return utf8.decode(bytes.subarray(at, end));
+  } catch {
+    return undefined;
+  }
 }

@@ -134,30 +134,14 @@ export function writeBytes(buffer: Uint8Array, at: number, value: Uint8Array): n
   return at + length;
 }
 
+/** Every runtime has `TextEncoder`. It is found by name so that this file compiles without any runtime's types. */
+const utf8 = new (
+  globalThis as unknown as { TextEncoder: new () => { encode(text: string): Uint8Array } }
+).TextEncoder();
+
 /** UTF-8. A lone surrogate becomes the replacement character. */
 export function encodeUtf8(text: string): Uint8Array {
-  const bytes: number[] = [];
-  for (let i = 0; i < text.length; i++) {
-    let point = text.codePointAt(i)!;
-    if (point > 0xffff) i++;
-    else if (point >= 0xd800 && point < 0xe000) point = 0xfffd;
-    if (point < 0x80) bytes.push(point);
-    else if (point < 0x800) bytes.push(0xc0 | (point >> 6), 0x80 | (point & 0x3f));
-    else if (point < 0x10000)
-      bytes.push(0xe0 | (point >> 12), continuation(point, 6), continuation(point, 0));
-    else
-      bytes.push(
-        0xf0 | (point >> 18),
-        continuation(point, 12),
-        continuation(point, 6),
-        continuation(point, 0),
-      );
-  }
-  return Uint8Array.from(bytes);
-}
-
-function continuation(point: number, shift: number): number {
-  return 0x80 | ((point >> shift) & 0x3f);
+  return utf8.encode(text);
 }
 
 /** Ends every encoder: a size and a writer that disagree would otherwise send garbage without a word. */

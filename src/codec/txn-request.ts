@@ -12,22 +12,23 @@ interface TxnDraft extends TxnRequest {
   readonly failure: RequestOp[];
 }
 
-export function decodeTxnRequest(bytes: Uint8Array): TxnRequest {
-  return readTxnRequest(new Reader(bytes), emptyTxnRequest());
+/** A list longer than `opsMax` is cut to `opsMax + 1` elements, which is enough for `checkTxn` to reject it. */
+export function decodeTxnRequest(bytes: Uint8Array, opsMax = Number.POSITIVE_INFINITY): TxnRequest {
+  return readTxnRequest(new Reader(bytes), emptyTxnRequest(), opsMax);
 }
 
 export function emptyTxnRequest(): TxnRequest {
   return { compare: [], success: [], failure: [] };
 }
 
-export function readTxnRequest(reader: Reader, into: TxnRequest): TxnRequest {
+function readTxnRequest(reader: Reader, into: TxnRequest, opsMax: number): TxnRequest {
   // Only what emptyTxnRequest made comes here.
   const txn = into as TxnDraft;
   while (reader.more()) {
     const tag = reader.tag();
-    if (tag === 0x0a) txn.compare.push(readCompare(reader));
-    else if (tag === 0x12) txn.success.push(readRequestOp(reader));
-    else if (tag === 0x1a) txn.failure.push(readRequestOp(reader));
+    if (tag === 0x0a && txn.compare.length <= opsMax) txn.compare.push(readCompare(reader));
+    else if (tag === 0x12 && txn.success.length <= opsMax) txn.success.push(readRequestOp(reader, opsMax));
+    else if (tag === 0x1a && txn.failure.length <= opsMax) txn.failure.push(readRequestOp(reader, opsMax));
     else reader.skip(tag);
   }
   return txn;
@@ -66,14 +67,14 @@ function readCompare(reader: Reader): Compare {
   return compare;
 }
 
-function readRequestOp(reader: Reader): RequestOp {
+function readRequestOp(reader: Reader, opsMax: number): RequestOp {
   let op: RequestOp = { kind: "none" };
   const outer = reader.enter();
   while (reader.more()) {
     const tag = reader.tag();
     if (tag === 0x0a || tag === 0x12 || tag === 0x1a || tag === 0x22) {
       const opEnd = reader.enter();
-      op = readOperation(reader, tag, op);
+      op = readOperation(reader, tag, op, opsMax);
       reader.leave(opEnd);
     } else {
       reader.skip(tag);
@@ -84,7 +85,7 @@ function readRequestOp(reader: Reader): RequestOp {
 }
 
 /** A member of the oneof. When the same one came before, the two are merged; a different one is replaced. */
-function readOperation(reader: Reader, tag: number, before: RequestOp): RequestOp {
+function readOperation(reader: Reader, tag: number, before: RequestOp, opsMax: number): RequestOp {
   if (tag === 0x0a) {
     const into = before.kind === "range" ? before.range : emptyRangeRequest();
     return { kind: "range", range: readRangeRequest(reader, into) };
@@ -98,5 +99,5 @@ function readOperation(reader: Reader, tag: number, before: RequestOp): RequestO
     return { kind: "deleteRange", deleteRange: readDeleteRangeRequest(reader, into) };
   }
   const into = before.kind === "txn" ? before.txn : emptyTxnRequest();
-  return { kind: "txn", txn: readTxnRequest(reader, into) };
+  return { kind: "txn", txn: readTxnRequest(reader, into, opsMax) };
 }

@@ -12,6 +12,8 @@ import { boolFieldSize, lengthFieldSize, sealed, writeBoolField, writeLength } f
 import { encodePutResponse, putResponseSize, writePutResponse } from "./put.ts";
 import { rangeParts, rangeResponseSize, writeRangeResponse } from "./range.ts";
 
+/** What encoding an operation costs besides its rows, in the unit of `weightAtOnce`. */
+const opWeight = 256;
 const succeededTag = 0x10;
 const responsesTag = 0x1a;
 const opTags = { range: 0x0a, put: 0x12, deleteRange: 0x1a, txn: 0x22 } as const;
@@ -104,12 +106,13 @@ function writeResponse(buffer: Uint8Array, at: number, op: ResponseOp, state: Wr
 }
 
 function txnWeight(response: TxnResponse): number {
-  let weight = 0;
+  let weight = response.responses.length * opWeight;
   for (const op of response.responses) {
+    if (weight > weightAtOnce) break;
     if (op.kind === "range") weight += rowsWeight(op.range.kvs);
     else if (op.kind === "deleteRange") weight += rowsWeight(op.deleteRange.prevKvs);
     else if (op.kind === "txn") weight += txnWeight(op.txn);
-    else if (op.put.prevKv !== undefined) weight += op.put.prevKv.value.length;
+    else if (op.put.prevKv !== undefined) weight += rowsWeight([op.put.prevKv]);
   }
   return weight;
 }
@@ -124,12 +127,14 @@ function* txnParts(parts: Parts, header: HeaderFields, response: TxnResponse): S
     yield* responseParts(parts, op);
     parts.close(opTags[op.kind], responseField);
     parts.close(responsesTag, opField);
+    yield;
   }
 }
 
 function* responseParts(parts: Parts, op: ResponseOp): Steps<void> {
   if (op.kind === "txn") {
-    yield* txnParts(parts, nestedTxnHeader, op.txn);
+    if (isSmallTxnResponse(op.txn)) parts.push(encodeTxnResponse(nestedTxnHeader, op.txn));
+    else yield* txnParts(parts, nestedTxnHeader, op.txn);
     return;
   }
   const header = opHeader(op.revision);

@@ -34,9 +34,16 @@ export function decodeByCharCode(bytes: Uint8Array): string {
   return key;
 }
 
+type Latin1Write = (this: Uint8Array, text: string, at: number, length: number) => number;
+
+const latin1Write: Latin1Write | undefined = (
+  globalThis as { Buffer?: { prototype: { latin1Write?: Latin1Write } } }
+).Buffer?.prototype.latin1Write;
+
 /** Binary string to bytes. */
 export function fromBinaryKey(key: string): Uint8Array {
   const bytes = new Uint8Array(key.length);
-  for (let i = 0; i < key.length; i++) bytes[i] = key.charCodeAt(i);
+  if (key.length > chunk && latin1Write !== undefined) latin1Write.call(bytes, key, 0, key.length);
+  else for (let i = 0; i < key.length; i++) bytes[i] = key.charCodeAt(i);
   return bytes;
 }

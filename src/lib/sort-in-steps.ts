@@ -1,8 +1,8 @@
 /** A sort that can be paused: sorting a million rows at once would hold the event loop for most of a second. */
 import type { Steps } from "./steps.ts";
 
-/** Items that one step sorts or merges. */
-const itemsPerStep = 2048;
+/** Items that one step sorts or merges, unless comparing them is expensive. */
+export const itemsPerStepMax = 2048;
 
 /** Negative if `a` comes first, 0 if their order does not matter. */
 export type Compare<T> = (a: T, b: T) => number;
@@ -12,8 +12,12 @@ export type Compare<T> = (a: T, b: T) => number;
  * a new array for many. Without `compare` the items are strings, which engines sort fastest by themselves.
  */
 export function sortInSteps(items: string[]): Steps<string[]>;
-export function sortInSteps<T>(items: T[], compare: Compare<T>): Steps<T[]>;
-export function* sortInSteps<T>(items: T[], compare?: Compare<T>): Steps<T[]> {
+export function sortInSteps<T>(items: T[], compare: Compare<T>, itemsPerStep?: number): Steps<T[]>;
+export function* sortInSteps<T>(
+  items: T[],
+  compare?: Compare<T>,
+  itemsPerStep = itemsPerStepMax,
+): Steps<T[]> {
   if (items.length <= itemsPerStep) return items.sort(compare);
   let runs: T[][] = [];
   for (let at = 0; at < items.length; at += itemsPerStep) {
@@ -23,14 +27,14 @@ export function* sortInSteps<T>(items: T[], compare?: Compare<T>): Steps<T[]> {
   while (runs.length > 1) {
     const longer: T[][] = [];
     for (let i = 0; i < runs.length; i += 2) {
-      longer.push(yield* merge(runs[i]!, runs[i + 1] ?? [], compare));
+      longer.push(yield* merge(runs[i]!, runs[i + 1] ?? [], itemsPerStep, compare));
     }
     runs = longer;
   }
   return runs[0]!;
 }
 
-function* merge<T>(a: readonly T[], b: readonly T[], compare?: Compare<T>): Steps<T[]> {
+function* merge<T>(a: readonly T[], b: readonly T[], itemsPerStep: number, compare?: Compare<T>): Steps<T[]> {
   const merged: T[] = [];
   let i = 0;
   let j = 0;

@@ -60,4 +60,6 @@ it("shows fields by protobuf's names, without those that have their default", ()
 it("ends somewhere", () => {
   const text = textOf(requestKinds.put, put("k".repeat(10_000), ""));
   assert.equal(text.length, 4096 + 3);
+  const success = Array(100).fill({ kind: "put", put: put("k".repeat(100_000), "") });
+  assert.ok(requestKinds.txn.describe({ compare: [], success, failure: [] }).length < 3 * 4096);
 });

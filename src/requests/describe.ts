@@ -18,6 +18,16 @@ export function textOf<Request>(kind: Describing<Request>, request: Request): st
   return text.length <= textCharsMax ? text : `${text.slice(0, textCharsMax)}...`;
 }
 
+/** Joins the texts of `items` with spaces, and omits those that a log line has no space for. */
+export function listText<T>(items: readonly T[], textOfItem: (item: T) => string): string {
+  let text = "";
+  for (const [index, item] of items.entries()) {
+    if (text.length > textCharsMax) return `${text} ...`;
+    text += `${index === 0 ? "" : " "}${textOfItem(item)}`;
+  }
+  return text;
+}
+
 /** For requests of which etcd shows nothing. */
 export const describesNothing = (): string => "";
 
@@ -61,10 +71,10 @@ const named: Readonly<Record<number, string>> = {
 /** Printable ASCII as it is, everything else as three octal digits, as protobuf's text form has it. */
 function bytesText(bytes: Uint8Array): string {
   let text = "";
-  for (const byte of bytes) {
+  for (const byte of bytes.subarray(0, textCharsMax)) {
     if (byte in named) text += named[byte];
     else if (byte >= 0x20 && byte < 0x7f) text += String.fromCharCode(byte);
     else text += `\\${byte.toString(8).padStart(3, "0")}`;
   }
-  return `"${text}"`;
+  return bytes.length > textCharsMax ? `"${text}"...` : `"${text}"`;
 }

@@ -3,13 +3,22 @@ import { describe, it } from "node:test";
 import type { RequestOp, TxnRequest } from "../../codec/kv.ts";
 import { compare, deleteRequest, ops, putRequest, rangeRequest, txnRequest } from "../testing/requests.ts";
 import { checkDeleteRange, checkPutRequest, checkRange, checkRangeStream } from "./check-request.ts";
-import { checkTxn } from "./check-txn.ts";
+import { checkTxn, checkTxnInSteps } from "./check-txn.ts";
 
 const accept = (txn: TxnRequest, maxOps = 128) => checkTxn(txn, maxOps);
 const refuse = (txn: TxnRequest, message: string, maxOps = 128) =>
   assert.throws(() => checkTxn(txn, maxOps), { message: `etcdserver: ${message}` });
 const then = (...success: RequestOp[]) => txnRequest({ success });
 const nest = (success: RequestOp[], failure: RequestOp[] = []) => ops.txn({ success, failure });
+
+describe("a transaction with thousands of nested puts", () => {
+  it("is checked in steps", () => {
+    const puts = (prefix: number) => Array.from({ length: 60 }, (_, i) => ops.put(`${prefix}/${i}`));
+    const branches = Array.from({ length: 60 }, (_, i) => nest(puts(i)));
+    assert.ok([...checkTxnInSteps(then(...branches), 128)].length >= 60);
+    refuse(then(nest(branches), ops.put("59/59")), "duplicate key given in txn request");
+  });
+});
 
 describe("single requests", () => {
   it("need a key and known sort options", () => {

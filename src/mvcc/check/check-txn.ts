@@ -6,6 +6,7 @@ import type { RequestOp, TxnRequest } from "../../codec/kv.ts";
 import { errors } from "../../errors/table.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import { IntervalTree } from "../../lib/interval-tree.ts";
+import { finish, type Steps } from "../../lib/steps.ts";
 import { checkDeleteRange, checkPutRequest, checkRange } from "./check-request.ts";
 
 /**
@@ -14,10 +15,15 @@ import { checkDeleteRange, checkPutRequest, checkRange } from "./check-request.t
  * of a nested transaction the limit is smaller by the length of the longest list of the transaction around it.
  */
 export function checkTxn(request: TxnRequest, maxOps: number): void {
+  finish(checkTxnInSteps(request, maxOps));
+}
+
+/** The same in steps. Nested transactions can hold about 100,000 operations; a transaction without any takes one step. */
+export function* checkTxnInSteps(request: TxnRequest, maxOps: number): Steps<void> {
   checkShape(request, maxOps);
   // Only after the shape is known to be bounded.
-  writesOf(request.success);
-  writesOf(request.failure);
+  yield* writesOf(request.success);
+  yield* writesOf(request.failure);
 }
 
 function checkShape(request: TxnRequest, maxOps: number): void {
@@ -67,7 +73,7 @@ interface Deletion {
  * put clashes with a deletion of its key in the same list, in a list around it, or in a nested transaction that
  * comes earlier. (A nested put before a nested deletion passes: it is etcd's order of looking that decides.)
  */
-function writesOf(ops: readonly RequestOp[]): Writes {
+function* writesOf(ops: readonly RequestOp[]): Steps<Writes> {
   if (ops.length === 0) return noWrites;
   const deletes = deletionsIn(ops);
   const puts = new Set<string>();
@@ -75,20 +81,20 @@ function writesOf(ops: readonly RequestOp[]): Writes {
   for (const { from, to } of deletes) deleted.set(from, to, true);
   for (const op of ops) {
     if (op.kind !== "txn") continue;
-    const then = writesOf(op.txn.success);
-    const otherwise = writesOf(op.txn.failure);
-    for (const key of then.puts) {
-      if (puts.has(key) || deleted.contains(key)) throw errors.duplicateKey();
+    const branches = [yield* writesOf(op.txn.success), yield* writesOf(op.txn.failure)];
+    for (const branch of branches) {
+      yield* forEachInSteps(branch.puts, (key) => {
+        if (puts.has(key) || deleted.contains(key)) throw errors.duplicateKey();
+      });
     }
-    for (const key of otherwise.puts) {
-      if (puts.has(key) || deleted.contains(key)) throw errors.duplicateKey();
+    for (const branch of branches) {
+      yield* forEachInSteps(branch.puts, (key) => puts.add(key));
+      yield* forEachInSteps(branch.deletes, (deletion) => {
+        deleted.set(deletion.from, deletion.to, true);
+        deletes.push(deletion);
+      });
     }
-    for (const key of then.puts) puts.add(key);
-    for (const key of otherwise.puts) puts.add(key);
-    for (const deletion of [...then.deletes, ...otherwise.deletes]) {
-      deleted.set(deletion.from, deletion.to, true);
-      deletes.push(deletion);
-    }
+    yield;
   }
   for (const op of ops) {
     if (op.kind !== "put") continue;
@@ -97,6 +103,14 @@ function writesOf(ops: readonly RequestOp[]): Writes {
     puts.add(key);
   }
   return { puts, deletes };
+}
+
+function* forEachInSteps<T>(items: Iterable<T>, visit: (item: T) => void): Steps<void> {
+  let count = 0;
+  for (const item of items) {
+    visit(item);
+    if (++count % 1024 === 0) yield;
+  }
 }
 
 /** A deletion up to the end of all keys (range_end "\0") is not among them: etcd's interval for it is empty, so it

@@ -9,7 +9,7 @@ import { errors } from "../../errors/table.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import { noLease } from "../../lib/ids.ts";
-import { sortInSteps } from "../../lib/sort-in-steps.ts";
+import { itemsPerStepMax, sortInSteps } from "../../lib/sort-in-steps.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { keyBytesOf } from "../overlay/generation.ts";
 import { countLive } from "./count.ts";
@@ -171,7 +171,8 @@ function* inOtherOrder(
   yield* collector.collect(cutFirst ? request.limit + 1 : Number.POSITIVE_INFINITY);
   const count = yield* collector.countAll();
   const order = rowOrder(request.sortTarget, request.sortOrder === SortOrder.descend);
-  const result = cut(request, yield* sortInSteps(collector.rows, order), count);
+  const rowsPerStep = byValue ? rowsPerValueSortStep(collector.rows) : itemsPerStepMax;
+  const result = cut(request, yield* sortInSteps(collector.rows, order, rowsPerStep), count);
   if (!valuesLater) return result;
   const rows: Version[] = [];
   for (const row of result.rows) {
@@ -181,6 +182,12 @@ function* inOtherOrder(
     if (rows.length % 64 === 0) yield;
   }
   return { ...result, rows };
+}
+
+/** A comparison may read both values to their ends, so a step sorts about 4 MiB of them. */
+function rowsPerValueSortStep(rows: readonly Version[]): number {
+  const longest = rows.reduce((bytes, { value }) => Math.max(bytes, value.length), 1);
+  return Math.min(itemsPerStepMax, Math.ceil((4 * 1024 * 1024) / longest));
 }
 
 function cut(request: RangeRequest, rows: Version[], count: number): RangeRows {

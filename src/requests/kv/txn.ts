@@ -3,7 +3,7 @@ import type { Compare, RequestOp, TxnRequest, TxnResponse } from "../../codec/kv
 import { decodeTxnRequest } from "../../codec/txn-request.ts";
 import { errors } from "../../errors/table.ts";
 import { keysOfLeases } from "../authorize.ts";
-import { fieldsText, word } from "../describe.ts";
+import { fieldsText, listText, word } from "../describe.ts";
 import type { OperationCounts } from "../operation-counts.ts";
 import type { RequestKind } from "../request-kind.ts";
 import { countDeleteRange, deleteRangeText } from "./delete-range.ts";
@@ -107,8 +107,8 @@ function keyOf(op: RequestOp | undefined): Uint8Array | string {
 }
 
 export function txnText({ compare, success, failure }: TxnRequest): string {
-  const ops = (list: readonly RequestOp[]) => list.map(opText).join(" ");
-  return `compare:<${compare.map(compareText).join(" ")}> success:<${ops(success)}> failure:<${ops(failure)}>`;
+  const ops = (list: readonly RequestOp[]) => listText(list, opText);
+  return `compare:<${listText(compare, compareText)}> success:<${ops(success)}> failure:<${ops(failure)}>`;
 }
 
 function opText(op: RequestOp): string {

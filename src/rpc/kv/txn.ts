@@ -6,7 +6,7 @@ import { decodeTxnRequest } from "../../codec/txn-request.ts";
 import { encodeTxnResponse, encodeTxnResponseParts, isSmallTxnResponse } from "../../codec/txn-response.ts";
 import { type EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Steps } from "../../lib/steps.ts";
-import { checkTxn } from "../../mvcc/check/check-txn.ts";
+import { checkTxnInSteps } from "../../mvcc/check/check-txn.ts";
 import { mayExceedResponseLimit } from "../../mvcc/read/txn-reads.ts";
 import { everyOp, txn } from "../../requests/kv/txn.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
@@ -26,32 +26,44 @@ export const txnMethod: RpcMethod = {
 
 function txnHandler(server: RpcServer): SingleRequestHandler {
   return unary((call, message) => {
-    const request = decodeTxnRequest(message);
-    checkTxn(request, server.maxTxnOps);
-    if (everyOp(request, isRead)) {
-      const startMs = server.readTimes.now();
-      const failed = (error: EtcdError) => {
-        server.readTimes.txn(request, startMs, error);
-        call.fail(error);
-      };
-      const readFor = (caller: Caller | undefined, refused: typeof failed) =>
-        readTxn(server, call, {
-          request,
-          requestBytes: message.length,
-          caller,
-          startMs,
-          failed: refused,
-        });
-      const read = () => withCaller(server, call, readFor, failed);
-      if (everyOp(request, isSerializableRead)) read();
-      else server.linearizable(read, failed);
-      return;
-    }
-    const propose = (gate?: AnswerGate) => proposeTxn(server, call, { request, bytes: message, gate });
-    if (mayExceedResponseLimit(request, server.maxRequestBytes)) {
-      checkResponseSize(server, call, { request, bytes: message }, propose);
-    } else propose();
+    const request = decodeTxnRequest(message, server.maxTxnOps);
+    const check = checkTxnInSteps(request, server.maxTxnOps);
+    const execute = () => executeTxn(server, call, request, message);
+    if (check.next().done) execute();
+    else
+      server.runSteps(
+        check,
+        execute,
+        (error) => call.fail(error),
+        () => call.cancelled,
+      );
   });
+}
+
+function executeTxn(server: RpcServer, call: GrpcCall, request: TxnRequest, message: Uint8Array): void {
+  if (everyOp(request, isRead)) {
+    const startMs = server.readTimes.now();
+    const failed = (error: EtcdError) => {
+      server.readTimes.txn(request, startMs, error);
+      call.fail(error);
+    };
+    const readFor = (caller: Caller | undefined, refused: typeof failed) =>
+      readTxn(server, call, {
+        request,
+        requestBytes: message.length,
+        caller,
+        startMs,
+        failed: refused,
+      });
+    const read = () => withCaller(server, call, readFor, failed);
+    if (everyOp(request, isSerializableRead)) read();
+    else server.linearizable(read, failed);
+    return;
+  }
+  const propose = (gate?: AnswerGate) => proposeTxn(server, call, { request, bytes: message, gate });
+  if (mayExceedResponseLimit(request, server.maxRequestBytes)) {
+    checkResponseSize(server, call, { request, bytes: message }, propose);
+  } else propose();
 }
 
 interface TxnWrite {
