@@ -37,11 +37,13 @@ export interface RaftConfig {
   readonly maxUncommittedBytes?: number;
   /** Reads that may wait for a leader's first commit, or for confirmation. Default 100,000. */
   readonly maxPendingReads?: number;
-  /** Entries kept in memory, after they are applied, for followers that lag. Default 5,000. */
+  /** Whether the server performs `Ready.logReads`. Default false: a follower whose entries have left memory gets a snapshot. */
+  readonly readsDurableLog?: boolean;
+  /** Applied entries kept for followers that lag: in memory, or beyond `maxLogBytes` in the durable log. Default 5,000. */
   readonly keepEntries?: number;
   /**
-   * Bytes of entries in memory. Above it, applied entries go even if a follower still needs them: it will get a
-   * snapshot. Default 64 MiB.
+   * Bytes of entries in memory. Above it, applied entries go even if a follower still needs them: it gets them from the
+   * durable log, or a snapshot. Default 64 MiB.
    */
   readonly maxLogBytes?: number;
   /**
@@ -73,6 +75,7 @@ export function resolveConfig(config: RaftConfig): ResolvedConfig {
     maxApplyingBytes: config.maxApplyingBytes ?? 1024 * 1024,
     maxUncommittedBytes: config.maxUncommittedBytes ?? Number.POSITIVE_INFINITY,
     maxPendingReads: config.maxPendingReads ?? 100_000,
+    readsDurableLog: config.readsDurableLog ?? false,
     keepEntries: config.keepEntries ?? 5_000,
     maxLogBytes,
     maxCatchUpBytes: config.maxCatchUpBytes ?? 8 * maxLogBytes,

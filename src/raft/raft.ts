@@ -9,6 +9,7 @@ import { type Message, MessageType, makeMessage } from "../lib/raft-message.ts";
 import { checkConfig } from "./confchange/changer.ts";
 import type { ResolvedConfig } from "./config.ts";
 import { HeldProposals } from "./held-proposals.ts";
+import type { LogRead } from "./leader/catch-up.ts";
 import { RaftLog } from "./log/raft-log.ts";
 import type { RaftStart } from "./log/start.ts";
 import { ReadOnly } from "./read-only.ts";
@@ -86,6 +87,7 @@ export class Raft {
   /** To be sent, or stepped if they are for this member, once all that is unwritten is durable. */
   promises: Message[] = [];
   readStates: ReadState[] = [];
+  logReads: LogRead[] = [];
 
   constructor(config: ResolvedConfig, start: RaftStart) {
     this.id = config.id;

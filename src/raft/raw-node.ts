@@ -11,11 +11,12 @@ import type { ConfChange, ConfChangeV2 } from "./confchange/types.ts";
 import { encodeConfChange, encodeConfChangeV2 } from "./confchange/wire.ts";
 import { type RaftConfig, resolveConfig } from "./config.ts";
 import { hup } from "./election.ts";
+import { finishLogRead, type LogRead, type LogReadResult } from "./leader/catch-up.ts";
 import { appendProposals, type ProposeRefusal, refusesConfChange } from "./leader/propose.ts";
 import { requestRead } from "./leader/read-index.ts";
 import { reportSnapshot, reportUnreachable } from "./leader/report.ts";
 import type { RaftStart } from "./log/start.ts";
-import { trimLog } from "./log/trim.ts";
+import { oldestNeededIndex, trimLog } from "./log/trim.ts";
 import { isLocal, isResponse, mayComeBack } from "./message.ts";
 import { Raft, type Role } from "./raft.ts";
 import { type Ready, ReadyMaker } from "./ready.ts";
@@ -205,6 +206,16 @@ export class RawNode {
     }
     trimLog(this.raft);
     return log.mark;
+  }
+
+  /** Reports the result of one of `Ready.logReads`; undefined if the entries could not be read. */
+  logRead(read: LogRead, result: LogReadResult | undefined): void {
+    finishLogRead(this.raft, read, result);
+  }
+
+  /** The oldest entry that `Ready.logReads` may still request; undefined without other members. */
+  get oldestNeededIndex(): RaftIndex | undefined {
+    return oldestNeededIndex(this.raft) as RaftIndex | undefined;
   }
 
   /** Drops the entries up to `index` from memory now. It must not be beyond the newest `createSnapshot`. */

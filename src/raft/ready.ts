@@ -4,6 +4,7 @@
 import type { MemberId } from "../lib/ids.ts";
 import type { Entry, HardState } from "../lib/raft-entry.ts";
 import { type Message, noEntries, type Snapshot } from "../lib/raft-message.ts";
+import type { LogRead } from "./leader/catch-up.ts";
 import { replicate } from "./leader/replicate.ts";
 import type { Raft, ReadState, Role } from "./raft.ts";
 
@@ -22,6 +23,7 @@ export interface SoftState {
  *   3. `committedEntries` are to be applied in order (`applyConfChange` for those that change the configuration),
  *      then `applied(index)` is to be called. They are on disk already.
  *   4. `readStates` may be answered once the state machine has applied their index.
+ *   5. `logReads` are to be read from the durable log, and each reported with `logRead`.
  */
 export interface Ready {
   /** Set when the leader or the role changed. */
@@ -35,6 +37,7 @@ export interface Ready {
   readonly messages: readonly Message[];
   readonly committedEntries: readonly Entry[];
   readonly readStates: readonly ReadState[];
+  readonly logReads: readonly LogRead[];
   /** False if only the commit index moved: that may be written at leisure, and needs no report. */
   readonly mustSync: boolean;
   /** What to call `persisted` with; 0 for nothing to report. Tokens rise. */
@@ -42,6 +45,7 @@ export interface Ready {
 }
 
 const noMessages: readonly Message[] = [];
+const noLogReads: readonly LogRead[] = [];
 const noReadStates: readonly ReadState[] = [];
 
 /** Makes Readys, remembering what the last one said. */
@@ -85,7 +89,8 @@ export class ReadyMaker {
     const mustSync = termOrVote || snapshot !== undefined || entries.length > 0;
     const token = this.#handOut(mustSync, entries, snapshot);
     const committedEntries = log.hasUnapplied ? this.#takeCommitted() : noEntries;
-    const { messages, readStates } = raft;
+    const { messages, readStates, logReads } = raft;
+    if (logReads.length > 0) raft.logReads = [];
     if (messages.length > 0) raft.messages = [];
     if (readStates.length > 0) raft.readStates = [];
     return {
@@ -96,6 +101,7 @@ export class ReadyMaker {
       messages: messages.length > 0 ? messages : noMessages,
       committedEntries,
       readStates: readStates.length > 0 ? readStates : noReadStates,
+      logReads: logReads.length > 0 ? logReads : noLogReads,
       mustSync,
       token,
     };

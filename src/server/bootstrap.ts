@@ -153,18 +153,7 @@ async function bootstrapWith(
     revision: store.revision,
   });
   const makeNode = options.makeNode ?? ((config, from) => new RawNode(config, from));
-  const node = makeNode(
-    {
-      id: localId,
-      electionTicks: settings.electionTicks,
-      heartbeatTicks: 1,
-      maxUncommittedBytes,
-      maxInflightBytes,
-      logger: logger.named("raft"),
-      ...options.raft,
-    },
-    start,
-  );
+  const node = makeNode(raftConfigOf(localId, wal, options), start);
   return new EtcdServer({
     settings,
     clock,
@@ -188,6 +177,19 @@ async function bootstrapWith(
     onFatal,
     onRemoved,
   });
+}
+
+function raftConfigOf(id: MemberId, wal: Wal, { settings, logger, raft }: BootstrapOptions): RaftConfig {
+  return {
+    id,
+    electionTicks: settings.electionTicks,
+    heartbeatTicks: 1,
+    maxUncommittedBytes,
+    maxInflightBytes,
+    readsDurableLog: wal.openCursor !== undefined,
+    logger: logger.named("raft"),
+    ...raft,
+  };
 }
 
 /** Revisions may repeat from here on if this is the first start on the data directory, or on an earlier copy of it. */

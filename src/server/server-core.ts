@@ -199,8 +199,9 @@ export class ServerCore {
   }
 
   #makeRaftLoop(): RaftLoop {
-    const { settings, clock, node, wal } = this.parts;
+    const { settings, clock, logger, node, wal } = this.parts;
     return new RaftLoop({
+      logger: logger.at("server/consensus/raft-loop.ts"),
       node,
       wal,
       clock,

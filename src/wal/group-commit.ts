@@ -3,6 +3,7 @@ import { fail } from "../lib/assert.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import type { Entry, HardState, SnapshotMark } from "../lib/raft-entry.ts";
+import { EntryCursor } from "./entry-cursor.ts";
 import { frameTargetBytes } from "./format.ts";
 import { FrameBuffer } from "./frame-buffer.ts";
 import { type LogState, markReplacesLog, sameHardState } from "./log-state.ts";
@@ -88,12 +89,18 @@ export class GroupCommit implements Wal {
     this.#start();
   }
 
-  release(index: RaftIndex, maxWals: number, hold?: LogHold): void {
+  release(index: RaftIndex, maxWals: number, ...holds: LogHold[]): void {
     if (this.#failure !== undefined) return;
     const { segments } = this.#writer;
     const names = segments.map((segment) => segment.name);
     const removable = removableSegments(names, index, maxWals);
-    this.#writer.removeOldest(hold === undefined ? removable : notHeld(segments, removable, hold));
+    this.#writer.removeOldest(
+      Math.min(removable, ...holds.map((hold) => notHeld(segments, removable, hold))),
+    );
+  }
+
+  openCursor(): EntryCursor {
+    return new EntryCursor(this.#writer.files);
   }
 
   close(): Promise<void> {

@@ -15,6 +15,39 @@ async function logOf(options = {}): Promise<{ log: SmallLog; open: (after: numbe
   return { log, open: (after) => LiveReader.open({ disk, clock, dir: logDir }, after as RaftIndex) };
 }
 
+describe("EntryCursor", () => {
+  it("reads sequentially, repeatedly and backwards across segments, with the preceding term", async () => {
+    const { log } = await logOf(smallSegments);
+    const termOf = (index: number) => Math.ceil(index / 20);
+    for (let index = 1; index <= 60; index++)
+      await log.save({ entries: entries(index, index, termOf(index), 500) });
+    await log.save({ entries: [], hardState: hardState(3, 0n, 60) });
+    const cursor = log.wal.openCursor!();
+    const read = async (after: number) => {
+      const { prevTerm, entries: found } = await cursor.read(after as RaftIndex, to(58, 3), 1200);
+      assert.equal(prevTerm, termOf(after));
+      assert.ok(found.length === 1 || found.length === 2, brief(found));
+      for (const [i, entry] of found.entries()) {
+        assert.deepEqual(entry, entries(after + 1 + i, after + 1 + i, termOf(after + 1 + i), 500)[0]);
+      }
+      return found.at(-1)!.index;
+    };
+    let after = 0;
+    while (after < 58) after = await read(after);
+    assert.equal(after, 58);
+    for (const again of [20, 20, 3, 41]) await read(again);
+    log.wal.release(
+      50 as RaftIndex,
+      1,
+      { after: 30 as RaftIndex, bytesMax: 1e9 },
+      { after: 45 as RaftIndex, bytesMax: 1e9 },
+    );
+    await log.save({ entries: entries(61, 61, 3) });
+    await read(31);
+    await assert.rejects(read(3), EntriesGoneError);
+  });
+});
+
 describe("LiveReader", () => {
   it("goes on where it was, and gives nothing twice", async () => {
     const { log, open } = await logOf();

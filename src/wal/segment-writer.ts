@@ -63,6 +63,11 @@ export class SegmentWriter {
     this.#chain = newest.chain;
   }
 
+  /** What a reader needs to find the segments. */
+  get files(): Pick<SegmentWriterOptions, "disk" | "clock" | "dir"> {
+    return this.#options;
+  }
+
   /** Writes a frame, to a new segment if this one is full. `before` is the state of the log without the frame.
    * Resolves when it is durable; after a rejection nothing more may be written. */
   async append(frame: FrameBuffer, before: LogState): Promise<void> {

@@ -5,6 +5,7 @@ import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import type { Entry, HardState, SnapshotMark } from "../lib/raft-entry.ts";
+import type { EntryCursor } from "./entry-cursor.ts";
 import type { RecentEntries } from "./recent-entries.ts";
 
 export interface WalOptions {
@@ -81,8 +82,10 @@ export interface Wal {
    * AssertionError for a batch that does not fit the log. */
   save(batch: WalBatch, done: (error?: Error) => void): void;
   /** Entries up to and including `index` are no longer needed: removes whole segments, but keeps the newest
-   * `maxWals` ones (`--max-wals`; 0 keeps all), and what `hold` asks for. Returns at once; removal happens in the background. */
-  release(index: RaftIndex, maxWals: number, hold?: LogHold): void;
+   * `maxWals` ones (`--max-wals`; 0 keeps all), and what `holds` ask for. Returns at once; removal happens in the background. */
+  release(index: RaftIndex, maxWals: number, ...holds: LogHold[]): void;
+  /** Opens a reader of committed entries. Undefined for a log that stores nothing. */
+  openCursor?(): EntryCursor;
   /** Bytes on disk, for metrics. */
   readonly sizeBytes: number;
   /** Waits for what was saved, then closes the files. */

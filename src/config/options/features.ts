@@ -49,6 +49,6 @@ export const featureOptions = {
   }),
   snapshotCatchupEntries: integer("snapshot-catchup-entries", "uint64", {
     default: 5_000,
-    help: "How many log entries to keep after a snapshot, for members that are behind: at most 64 MiB. Who lacks more gets a snapshot.",
+    help: "Number of entries kept for lagging followers, in up to 1 GiB of WAL. A follower that lacks more gets a snapshot.",
   }),
 } satisfies OptionTable;

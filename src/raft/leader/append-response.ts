@@ -5,6 +5,7 @@ import type { Message } from "../../lib/raft-message.ts";
 import { maybeCommit } from "../commit.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";
+import { probeBelow } from "./catch-up.ts";
 import { finishTransfer } from "./transfer.ts";
 
 export function handleAppendResponse(raft: Raft, message: Message, progress: Progress): void {
@@ -20,8 +21,10 @@ export function handleAppendResponse(raft: Raft, message: Message, progress: Pro
  * there is at most one probe per term, not one per entry.
  */
 function handleRejection(raft: Raft, message: Message, progress: Progress): void {
-  let next = message.rejectHint;
+  let next: number = message.rejectHint;
   if (message.logTerm > 0) next = raft.log.findConflict(next, message.logTerm).index;
+  const isConflictOnDisk = message.logTerm > 0 && next === message.index && raft.log.term(next) === undefined;
+  if (isConflictOnDisk && progress.next === next + 1) next = probeBelow(raft, progress, next);
   if (!progress.retreat(message.index, next)) return;
   if (progress.state === "replicate") progress.becomeProbe();
   progress.appendOwed = true;

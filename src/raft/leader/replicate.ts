@@ -9,6 +9,7 @@ import type { MemberId, RaftIndex } from "../../lib/ids.ts";
 import { MessageType, noBytes, noEntries } from "../../lib/raft-message.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";
+import { catchUp } from "./catch-up.ts";
 import { heartbeatContext } from "./read-index.ts";
 
 /** Makes all the messages that are owed. */
@@ -51,17 +52,18 @@ function sendAppend(raft: Raft, to: MemberId, progress: Progress): boolean {
   const nothing = full || progress.next > log.last;
   const news = progress.appendOwed || progress.canBumpCommit(log.committed);
   if (nothing && !news) return false;
-  const prevTerm = log.term(progress.next - 1);
-  if (prevTerm === undefined) return sendSnapshot(raft, to, progress);
+  if (progress.next < log.first) {
+    if (!catchUp(raft, to, progress)) sendSnapshot(raft, to, progress);
+    return false;
+  }
   const slice = nothing
     ? { entries: noEntries, bytes: 0 }
-    : log.entriesFrom(progress.next, config.maxMessageBytes);
-  if (slice === undefined) return sendSnapshot(raft, to, progress);
+    : log.entriesFrom(progress.next, config.maxMessageBytes)!;
   raft.send({
     type: MessageType.app,
     to,
     index: (progress.next - 1) as RaftIndex,
-    logTerm: prevTerm,
+    logTerm: log.term(progress.next - 1)!,
     entries: slice.entries,
     commit: log.committed,
   });
@@ -71,15 +73,14 @@ function sendAppend(raft: Raft, to: MemberId, progress: Progress): boolean {
   return slice.entries.length > 0;
 }
 
-/** The entries that the follower needs are gone (section 7). Always false: an append did not go out. */
-function sendSnapshot(raft: Raft, to: MemberId, progress: Progress): false {
+/** The entries that the follower needs are gone (section 7). */
+function sendSnapshot(raft: Raft, to: MemberId, progress: Progress): void {
   const { mark, first } = raft.log;
   // A member that is away would only find the snapshot outdated when it comes back.
-  if (!progress.recentActive) return false;
-  if (mark === undefined || mark.index < first - 1) return false;
+  if (!progress.recentActive) return;
+  if (mark === undefined || mark.index < first - 1) return;
   raft.config.logger.debug(`${raft.name} sends snapshot [index: ${mark.index}] to ${to.toString(16)}`);
   progress.becomeSnapshot(mark.index);
   progress.appendOwed = false;
   raft.send({ type: MessageType.snap, to, snapshot: { metadata: mark, data: noBytes } });
-  return false;
 }

@@ -9,8 +9,8 @@
  *   applying   handed out to be applied           handed   handed out to be written
  *
  * Invariants: applied <= applying <= min(committed, stable), stable <= handed <= last, committed <= last, committed
- * never goes back, and nothing up to `committed` is ever replaced. Entries below `first` are gone from memory: whoever
- * needs them gets a snapshot.
+ * never goes back, and nothing up to `committed` is ever replaced. Entries below `first` are gone from memory: a follower
+ * gets them from the durable log (leader/catch-up.ts), or gets a snapshot.
  */
 import { assert, fail, LostEntriesError } from "../../lib/assert.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";

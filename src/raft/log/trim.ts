@@ -1,14 +1,15 @@
 /**
  * How much of the log stays in memory.
  */
+import { catchUpFloor } from "../leader/catch-up.ts";
 import type { Raft } from "../raft.ts";
 import type { Progress } from "../tracker/progress.ts";
 
 /**
  * Forgets entries that are applied, on disk and covered by the snapshot mark, but keeps the last `keepEntries` of
  * them if there are other members, and those that an active follower still needs. Above `maxLogBytes` neither of the two is kept: memory stays
- * bounded, and whoever lags gets a snapshot. What is written from then on is kept until it has caught up, up to
- * `maxCatchUpBytes`.
+ * bounded, and a follower that lags is served from the durable log or gets a snapshot. Entries appended during a snapshot are
+ * kept until the follower has caught up, up to `maxCatchUpBytes`.
  */
 export function trimLog(raft: Raft): void {
   const { log, config } = raft;
@@ -27,6 +28,20 @@ export function trimLog(raft: Raft): void {
   if (index >= log.first) log.compact(index);
   dropAbove(raft, config.maxLogBytes, caughtUp);
   dropAbove(raft, config.maxCatchUpBytes, limit);
+}
+
+/**
+ * The index of the oldest entry that the durable log should keep for followers; undefined without other members. Followers
+ * keep these entries too, because any of them may be the next leader.
+ */
+export function oldestNeededIndex(raft: Raft): number | undefined {
+  if (raft.tracker.size <= 1) return undefined;
+  let index = catchUpFloor(raft);
+  if (raft.role !== "leader") return index;
+  for (const progress of raft.tracker.progress.values()) {
+    if (progress.state === "replicate" && isThere(progress)) index = Math.min(index, progress.match);
+  }
+  return index;
 }
 
 /** Nobody is heard from right after a check of the quorum. A member that gets a snapshot may have no time to answer. */

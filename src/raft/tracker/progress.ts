@@ -6,6 +6,7 @@
  *   snapshot   the entries it needs are gone: nothing is sent until the snapshot is settled
  */
 import { assert, fail } from "../../lib/assert.ts";
+import type { Term } from "../../lib/ids.ts";
 import { type InflightLimits, Inflights } from "./inflights.ts";
 
 export type ProgressState = "probe" | "replicate" | "snapshot";
@@ -30,6 +31,14 @@ export class Progress {
   paused = false;
   /** An append is owed even if it is empty: a probe, or the way out of a full window. */
   appendOwed = false;
+  /** A read of the durable log is outstanding for this member (leader/catch-up.ts). */
+  isReading = false;
+  /** An entry whose term is known from the last read of the durable log. */
+  lastRead: { readonly index: number; readonly term: Term } | undefined = undefined;
+  /** The index after which a read of the durable log failed; -1 for none. */
+  unreadableAfter = -1;
+  /** How far the last probe stepped back among entries that are not in memory. */
+  probeStep = 1;
   isLearner: boolean;
   readonly inflights: Inflights;
 
@@ -118,6 +127,7 @@ export class Progress {
     this.state = state;
     this.paused = false;
     this.pendingSnapshot = 0;
+    this.probeStep = 1;
     this.inflights.reset();
   }
 }

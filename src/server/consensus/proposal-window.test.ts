@@ -27,6 +27,7 @@ function startFollower() {
   const forwarded: Message[] = [];
   const ignore = () => {};
   const loop = new RaftLoop({
+    logger: silentLogger,
     node,
     clock,
     proposals,

@@ -6,6 +6,7 @@
 
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { MemberId, RaftIndex } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
 import type { ConfState, Entry } from "../../lib/raft-entry.ts";
 import type { Message, Snapshot } from "../../lib/raft-message.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
@@ -13,6 +14,7 @@ import type { Ready, SoftState } from "../../raft/ready.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { ApplyLoop } from "../apply/apply-loop.ts";
 import type { Proposals } from "../propose/proposal.ts";
+import { LogReads } from "./log-reads.ts";
 import { ProposalWindow } from "./proposal-window.ts";
 import { Staleness } from "./staleness.ts";
 
@@ -20,6 +22,7 @@ export interface RaftLoopOptions {
   readonly node: RawNode;
   readonly wal: Wal;
   readonly clock: Clock;
+  readonly logger: Logger;
   /** `--heartbeat-interval`: one tick. */
   readonly tickMs: number;
   /** How many of these may be proposed now, from the first on: the rest wait for the store or for watch delivery. */
@@ -47,6 +50,7 @@ const paceMs = 5;
 export class RaftLoop {
   readonly staleness: Staleness;
   readonly #options: RaftLoopOptions;
+  readonly #logReads: LogReads;
   #batch: Entry[] = [];
   readonly #window: ProposalWindow;
   /** The queued entries wait for a leader or for earlier proposals to complete. */
@@ -66,6 +70,7 @@ export class RaftLoop {
     this.#options = options;
     this.staleness = new Staleness(options);
     this.#window = new ProposalWindow(options.proposals);
+    this.#logReads = new LogReads(options.wal, options.logger);
   }
 
   /** Starts the clock of elections and heartbeats. */
@@ -220,6 +225,9 @@ export class RaftLoop {
     }
     if (ready.hardState || ready.entries.length > 0 || ready.snapshot) this.#save(ready);
     applyLoop.push(ready.committedEntries);
+    for (const read of ready.logReads) {
+      void this.#logReads.read(read).then((result) => this.tell(() => node.logRead(read, result)));
+    }
     for (const { index, context } of ready.readStates) {
       if (!this.staleness.answered(index, context)) onReadState(index, context);
     }
@@ -293,6 +301,7 @@ export class RaftLoop {
       try {
         node.tick();
         this.staleness.tick();
+        this.#logReads.tick();
         onTick();
       } catch (error) {
         this.#fail(error);

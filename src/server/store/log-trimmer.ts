@@ -21,6 +21,8 @@ export interface LogTrimmerOptions {
   readonly maxWals: number;
   /** What backups still need of the log. */
   readonly logHold: (() => LogHold) | undefined;
+  /** The oldest entry that lagging followers may need; undefined without other members. */
+  readonly oldestNeededIndex: () => RaftIndex | undefined;
   readonly confState: () => ConfState;
   /** Entries up to here are in the backend: Raft may forget them. */
   readonly onSnapshot: (index: RaftIndex, term: Term, confState: ConfState) => void;
@@ -30,6 +32,9 @@ export interface LogTrimmerOptions {
 /** After so many attempts in a row to make the log shorter for a full disk, it has to grow by so much before the next. */
 const inVainMax = 5;
 const worthwhileBytes = 1024 * 1024;
+
+/** WAL size up to which segments are kept for lagging followers. */
+const catchUpBytesMax = 1024 ** 3;
 
 export class LogTrimmer {
   readonly #options: LogTrimmerOptions;
@@ -59,7 +64,7 @@ export class LogTrimmer {
     const due =
       backend.position.appliedIndex - this.#lastIndex >= snapshotCount ||
       wal.sizeBytes - this.#lastBytes >= logBytesMax;
-    if (due) this.#running = this.#trim();
+    if (due) this.#running = this.#trim({ isDiskFull: false });
   }
 
   /** For a full disk: keeps no segment that is not needed, unless all are to be kept. True if that made the log shorter. */
@@ -70,7 +75,7 @@ export class LogTrimmer {
     const mayHelp = this.#inVain < inVainMax || wal.sizeBytes - this.#lastBytes >= worthwhileBytes;
     if (this.#inVain > 0 && !(isNew && mayHelp)) return false;
     const beforeBytes = wal.sizeBytes;
-    this.#running = this.#trim(1);
+    this.#running = this.#trim({ isDiskFull: true });
     await this.#running;
     const isShorter = wal.sizeBytes < beforeBytes;
     this.#inVain = isShorter ? 0 : this.#inVain + 1;
@@ -92,8 +97,8 @@ export class LogTrimmer {
     await this.#running;
   }
 
-  async #trim(segmentsKept = this.#options.maxWals): Promise<void> {
-    const { backend, wal, onSnapshot, logHold, onFatal, logger } = this.#options;
+  async #trim({ isDiskFull }: { readonly isDiskFull: boolean }): Promise<void> {
+    const { backend, wal, maxWals, onSnapshot, logHold, oldestNeededIndex, onFatal, logger } = this.#options;
     try {
       const { appliedIndex, appliedTerm } = backend.position;
       // The configuration may have changed since that index; Raft is told of changes again when they are applied again.
@@ -104,7 +109,10 @@ export class LogTrimmer {
         wal.save({ entries: [], snapshot, mustSync: true }, (error) => (error ? reject(error) : resolve()));
       });
       onSnapshot(appliedIndex, appliedTerm, confState);
-      wal.release(appliedIndex, segmentsKept, logHold?.());
+      const holds = logHold ? [logHold()] : [];
+      const needed = isDiskFull ? undefined : oldestNeededIndex();
+      if (needed !== undefined) holds.push({ after: (needed - 1) as RaftIndex, bytesMax: catchUpBytesMax });
+      wal.release(appliedIndex, isDiskFull ? 1 : maxWals, ...holds);
       this.#lastIndex = appliedIndex;
       this.#lastBytes = wal.sizeBytes;
       logger.debug("saved snapshot", { "snapshot-index": appliedIndex });

@@ -128,6 +128,7 @@ export class Storage {
         logBytesMax: options.logBytesMax,
         maxWals: options.maxWals,
         logHold: options.logHold,
+        oldestNeededIndex: () => node.oldestNeededIndex,
         confState: () => node.confState,
         onSnapshot: (index, _term, confState) => node.createSnapshot(index, confState),
         onFatal,

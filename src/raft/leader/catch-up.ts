@@ -1,0 +1,114 @@
+/**
+ * Replication of entries that have left memory but are still in the leader's durable log. The core requests them in
+ * `Ready.logReads`, and the server returns them through `RawNode.logRead`. They are committed, so a result stays valid
+ * however late it arrives.
+ */
+import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
+import type { Entry } from "../../lib/raft-entry.ts";
+import { MessageType, noEntries } from "../../lib/raft-message.ts";
+import { entryBytes } from "../log/window.ts";
+import type { Raft } from "../raft.ts";
+import type { Progress } from "../tracker/progress.ts";
+
+/** Unacknowledged messages of `maxMessageBytes` at which reading pauses. This bounds the memory that a catch-up uses. */
+const windowMessages = 8;
+
+/** A request for durable entries. At most one per follower is outstanding in a term. */
+export interface LogRead {
+  readonly to: MemberId;
+  /** The entries after this index are needed, and the term at this index. */
+  readonly after: RaftIndex;
+  /** The last entry that may be returned. It is committed and durable. */
+  readonly last: { readonly index: RaftIndex; readonly term: Term };
+  /** Soft limit: the result has at least one entry. */
+  readonly bytesMax: number;
+}
+
+export interface LogReadResult {
+  /** The term of the entry at `LogRead.after`; 0 for index 0. */
+  readonly prevTerm: Term;
+  readonly entries: readonly Entry[];
+}
+
+/**
+ * Serves a follower whose next entry is not in memory. Returns false if it needs a snapshot instead: the durable log lacks
+ * the entry, or the follower is more than `keepEntries` behind and is not already being streamed to.
+ */
+export function catchUp(raft: Raft, to: MemberId, progress: Progress): boolean {
+  const { log, config } = raft;
+  const after = (progress.next - 1) as RaftIndex;
+  if (!config.readsDurableLog || after === progress.unreadableAfter) return false;
+  if (progress.state !== "replicate" && after < catchUpFloor(raft)) return false;
+  if (isWindowFull(raft, progress)) {
+    if (!progress.appendOwed) return true;
+    // If the whole window was lost, only the response to an empty append frees it. That append needs the term at `after`.
+    if (progress.lastRead?.index === after) {
+      send(raft, to, progress, progress.lastRead.term, noEntries);
+      return true;
+    }
+  }
+  if (!progress.isReading && progress.recentActive) {
+    progress.isReading = true;
+    const index = (log.first - 1) as RaftIndex;
+    raft.logReads.push({
+      to,
+      after,
+      last: { index, term: log.term(index)! },
+      bytesMax: config.maxMessageBytes,
+    });
+  }
+  return true;
+}
+
+/** The lowest index from which a follower starts to catch up from the log. */
+export function catchUpFloor({ log, config }: Raft): number {
+  return Math.max(log.applied - config.keepEntries, 0);
+}
+
+/** Sends the result of a read if the follower still needs it. `result` is undefined if the read failed. */
+export function finishLogRead(raft: Raft, { to, after }: LogRead, result: LogReadResult | undefined): void {
+  const progress = raft.tracker.progress.get(to);
+  if (raft.role !== "leader" || progress === undefined) return;
+  progress.isReading = false;
+  raft.appendsOwed = true;
+  if (result === undefined) {
+    progress.unreadableAfter = after;
+  } else if (progress.next !== after + 1 || progress.isPaused || isWindowFull(raft, progress)) {
+    progress.lastRead = { index: after, term: result.prevTerm };
+  } else {
+    progress.lastRead = { index: after + result.entries.length, term: result.entries.at(-1)!.term };
+    send(raft, to, progress, result.prevTerm, result.entries);
+  }
+}
+
+/**
+ * Returns the next index to probe after a follower reported a conflicting term at `index`, which is not in memory. The
+ * leader cannot skip by term there, so it doubles its step. Probing too early is safe: the follower keeps matching entries.
+ */
+export function probeBelow(raft: Raft, progress: Progress, index: number): number {
+  const floor = catchUpFloor(raft);
+  progress.probeStep *= 2;
+  return index > floor ? Math.max(index - progress.probeStep, floor) : index;
+}
+
+function isWindowFull({ config }: Raft, { inflights }: Progress): boolean {
+  return inflights.full || inflights.bytes >= windowMessages * config.maxMessageBytes;
+}
+
+function send(raft: Raft, to: MemberId, progress: Progress, logTerm: Term, entries: readonly Entry[]): void {
+  const { committed } = raft.log;
+  raft.send({
+    type: MessageType.app,
+    to,
+    index: (progress.next - 1) as RaftIndex,
+    logTerm,
+    entries,
+    commit: committed,
+  });
+  progress.appendOwed = false;
+  progress.sentEntries(
+    entries.length,
+    entries.reduce((sum, entry) => sum + entryBytes(entry), 0),
+  );
+  progress.sentCommit = committed;
+}

@@ -1,0 +1,49 @@
+/** Performs the Raft core's reads of the WAL (`Ready.logReads`), with one cursor for each follower that is catching up. */
+import type { MemberId } from "../../lib/ids.ts";
+import type { Logger } from "../../lib/logger.ts";
+import { formatId } from "../../membership/member.ts";
+import type { LogRead, LogReadResult } from "../../raft/leader/catch-up.ts";
+import type { EntryCursor } from "../../wal/entry-cursor.ts";
+import { EntriesGoneError } from "../../wal/entry-runs.ts";
+import type { Wal } from "../../wal/wal.ts";
+
+/** Raft ticks after which an unused cursor and its buffer are released. */
+const idleTicksMax = 50;
+
+export class LogReads {
+  readonly #wal: Wal;
+  readonly #logger: Logger;
+  /** A cursor is taken out for the duration of a read, so reads never share one. */
+  readonly #idle = new Map<MemberId, { readonly cursor: EntryCursor; ticks: number }>();
+
+  constructor(wal: Wal, logger: Logger) {
+    this.#wal = wal;
+    this.#logger = logger;
+  }
+
+  /** Never rejects. Resolves to undefined if the entries cannot be read; the follower then gets a snapshot. */
+  async read({ to, after, last, bytesMax }: LogRead): Promise<LogReadResult | undefined> {
+    const known = this.#idle.get(to)?.cursor;
+    this.#idle.delete(to);
+    const cursor = known ?? this.#wal.openCursor!();
+    const fields = { to: formatId(to), "after-index": after };
+    try {
+      const result = await cursor.read(after, last, bytesMax);
+      if (known === undefined) this.#logger.info("sending entries from the WAL to a lagging member", fields);
+      this.#idle.set(to, { cursor, ticks: 0 });
+      return result;
+    } catch (error) {
+      if (!(error instanceof EntriesGoneError)) {
+        this.#logger.warn("failed to read the WAL for a lagging member", {
+          ...fields,
+          error: (error as Error).message,
+        });
+      }
+      return undefined;
+    }
+  }
+
+  tick(): void {
+    for (const [member, idle] of this.#idle) if (++idle.ticks > idleTicksMax) this.#idle.delete(member);
+  }
+}

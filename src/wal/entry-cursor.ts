@@ -1,0 +1,72 @@
+/** Reads committed entries from the segments of an open WAL, for a follower that is catching up. */
+import type { RaftIndex, Term } from "../lib/ids.ts";
+import type { Entry } from "../lib/raft-entry.ts";
+import { EntriesGoneError, type EntryRun, type LogPosition } from "./entry-runs.ts";
+import { LiveReader, type LiveReaderOptions } from "./live-reader.ts";
+import { readRecords } from "./records.ts";
+
+const ignore = () => {};
+
+export class EntryCursor {
+  readonly #options: LiveReaderOptions;
+  #reader: LiveReader | undefined;
+  /** Consecutive entries up to the reader's position: the last result and the rest of its frame. */
+  #buffered: Entry[] = [];
+
+  constructor(options: LiveReaderOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns the entries that follow `after`, up to the committed entry `last`, and the term at `after`. The result has at
+   * least one entry and otherwise at most `bytesMax` bytes of data. Sequential and repeated reads are cheap; any other read
+   * scans one segment. Calls must not overlap.
+   * @throws EntriesGoneError if the WAL no longer has the entries; WalCorruptError; WalIoError.
+   */
+  async read(
+    after: RaftIndex,
+    last: LogPosition,
+    bytesMax: number,
+  ): Promise<{ prevTerm: Term; entries: Entry[] }> {
+    const first = Math.max(after, 1);
+    const skipped = first - (this.#buffered[0]?.index ?? Number.POSITIVE_INFINITY);
+    if (skipped >= 0 && skipped < this.#buffered.length) this.#buffered = this.#buffered.slice(skipped);
+    else this.#reset();
+    const wasOpen = this.#reader !== undefined;
+    try {
+      this.#reader ??= await LiveReader.open(this.#options, (first - 1) as RaftIndex);
+      while (this.#reader.index <= after) await this.#reader.read(last, (run) => this.#buffer(run), bytesMax);
+    } catch (error) {
+      this.#reset();
+      // The reader may have been at the end of a segment that has been removed since.
+      if (wasOpen && error instanceof EntriesGoneError) return this.read(after, last, bytesMax);
+      throw error;
+    }
+    const entries: Entry[] = [];
+    let bytes = 0;
+    for (const entry of this.#buffered) {
+      if (entry.index === after) continue;
+      bytes += entry.data.length;
+      if (entry.index > last.index || (bytes > bytesMax && entries.length > 0)) break;
+      entries.push(entry);
+    }
+    return { prevTerm: after === 0 ? (0 as Term) : this.#buffered[0]!.term, entries };
+  }
+
+  #buffer({ records }: EntryRun): void {
+    readRecords(new Uint8Array(records), {
+      entry: (type, term, index, payload, from, to) => {
+        this.#buffered.push({ type, term, index, data: payload.subarray(from, to) });
+      },
+      metadata: ignore,
+      hardState: ignore,
+      snapshot: ignore,
+      position: ignore,
+    });
+  }
+
+  #reset(): void {
+    this.#reader = undefined;
+    this.#buffered = [];
+  }
+}
