@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { crc32c, crc32cOfView } from "./crc32c.ts";
+import { createFold } from "./crc32c-fold.ts";
 
 /** The definition, a bit at a time: what the tables have to agree with. */
 function bitwise(bytes: Uint8Array): number {
@@ -48,6 +49,24 @@ describe("crc32c", () => {
     for (let cut = 0; cut <= bytes.length; cut++) {
       assert.equal(crc32c(bytes.subarray(cut), crc32c(bytes.subarray(0, cut))), whole);
       assert.equal(crc32cOfView(view, cut, 100, crc32cOfView(view, 0, cut)), whole);
+    }
+  });
+
+  it("agrees with the definition on long inputs, which are folded first", () => {
+    assert.notEqual(createFold(), undefined);
+    // Enough input for the folding kernel to be compiled.
+    crc32c(new Uint8Array(16 * 1024 * 1024));
+    const bytes = pattern(80_000);
+    for (const length of [6143, 6144, 6145, 24_575, 24_576, 24_577, 24_591, 24_592, 49_152, 79_990]) {
+      for (const start of [0, 5]) {
+        const previous = crc32c(bytes.subarray(0, start));
+        const end = start + length;
+        assert.equal(
+          crc32c(bytes.subarray(start, end), previous),
+          bitwise(bytes.subarray(0, end)),
+          `${start}..${end}`,
+        );
+      }
     }
   });
 

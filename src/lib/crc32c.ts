@@ -3,8 +3,16 @@
  *
  * Sixteen bytes a step with sixteen tables ("slicing by 16"). Reading words through a DataView is as quick as
  * anything else on JavaScriptCore and half as quick again as bytes on V8, so the kernel takes a view; measured at
- * 1.9 GB/s on Bun, Node and Deno alike (bytewise: 0.4 GB/s, slicing by 8: 1.45 GB/s).
+ * 1.9 GB/s on Bun, Node and Deno alike (bytewise: 0.4 GB/s, slicing by 8: 1.45 GB/s). Long inputs are first shortened by
+ * crc32c-fold.ts.
  */
+import { createFold, type Fold } from "./crc32c-fold.ts";
+
+/** Shorter inputs are faster with the tables alone. */
+const foldBytesMin = 6 * 1024;
+/** Bytes of long inputs before the folding kernel is compiled, so that a lightly used process never pays for it. */
+let bytesUntilFold = 16 * 1024 * 1024;
+let fold: Fold | undefined;
 
 /** The reflected polynomial 0x1EDC6F41. */
 const polynomial = 0x82f63b78;
@@ -32,8 +40,23 @@ function makeTables(): Int32Array {
  * checksum of what came before them: `crc32cOfView(v, 4, 8, crc32cOfView(v, 0, 4)) === crc32cOfView(v, 0, 8)`.
  */
 export function crc32cOfView(view: DataView, start: number, end: number, previous = 0): number {
+  const length = end - start;
+  if (length >= foldBytesMin) {
+    if (bytesUntilFold > 0) {
+      bytesUntilFold -= length;
+      if (bytesUntilFold <= 0) fold = createFold();
+    }
+    if (fold !== undefined) {
+      const short = fold(new Uint8Array(view.buffer, view.byteOffset + start, length), ~previous);
+      return withTables(short, 0, short.byteLength, 0);
+    }
+  }
+  return withTables(view, start, end, ~previous);
+}
+
+function withTables(view: DataView, start: number, end: number, register: number): number {
   const t = tables;
-  let crc = ~previous;
+  let crc = register;
   let at = start;
   for (const lastStep = end - slices; at <= lastStep; at += slices) {
     const a = view.getInt32(at, true) ^ crc;

@@ -30,6 +30,7 @@ import type { RangeBatches } from "./read/range-batches.ts";
 import { rangeInBatches } from "./read/range-batches.ts";
 import { ReadPins, whilePinned } from "./read/read-pins.ts";
 import { ReadView } from "./read/read-view.ts";
+import { SharedHashes } from "./read/shared-hashes.ts";
 import { TxnReads } from "./read/txn-reads.ts";
 import type { ChangeSlice, KeyValueStore, LeaseBook, RangeResult, RevisionHash } from "./types.ts";
 import { writeDeleteRange } from "./write/apply-delete-range.ts";
@@ -46,12 +47,14 @@ export class MvccStore implements KeyValueStore {
   readonly #leases: LeaseBook;
   readonly #pins = new ReadPins();
   readonly #keyCount: KeyCount;
+  readonly #hashes: SharedHashes;
   /** The applied index of the last generation that was sealed. */
   #sealedIndex: RaftIndex;
 
   constructor(options: StoreOptions) {
     this.#layers = new Layers(options.backend, options);
     this.#leases = options.leases;
+    this.#hashes = new SharedHashes(this.#layers, this.#pins);
     this.#sealedIndex = this.#layers.appliedIndex;
     this.#keyCount = new KeyCount(this.#layers);
   }
@@ -216,11 +219,12 @@ export class MvccStore implements KeyValueStore {
   }
 
   hashByRevision(revision: number, compacted?: Revision): DiskSteps<RevisionHash> {
+    if (compacted === undefined) return this.#hashes.hash(revision);
     return hashByRevision(this.#layers, this.#pins, revision, compacted);
   }
 
-  hash(buckets: readonly string[]): DiskSteps<number> {
-    return hashAll(this.#layers, this.#pins, buckets);
+  *hash(buckets: readonly string[]): DiskSteps<number> {
+    return yield* hashAll(this.#layers, this.#hashes.hash(this.revision), buckets);
   }
 
   applyPut(request: PutRequest, index: RaftIndex, term: Term): PutResponse {

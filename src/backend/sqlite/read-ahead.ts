@@ -4,6 +4,7 @@
  */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { HistoryAhead, Place } from "../backend.ts";
+import { pragmaValue } from "./connection.ts";
 
 /** Rows between two looks at the clock: fewer of them where values are long. What is asked of the history at a time must not be
  * more. */
@@ -11,8 +12,8 @@ const batchRowsMax = 512;
 /** What is read in one go, at most. A value may be longer. */
 const aheadBytes = 8 * 1024 * 1024;
 const aheadMs = 10;
-/** Shorter values are in the page of their row, however small pages are. */
-const longValueBytes = 100;
+/** Upper bound of what a row needs in its page besides key and value. A longer row has overflow pages. */
+const rowOverheadBytes = 160;
 
 /** A row of the log. */
 export interface LogPlace {
@@ -37,12 +38,15 @@ export class LogToucher {
   #batchRows = batchRowsMax;
 
   constructor(db: SqliteDatabase) {
+    const pageBytes = Number(pragmaValue(db, "page_size"));
+    const overflows = `length(key) + length(value) > ${pageBytes - rowOverheadBytes}`;
     this.#next = db.prepare(`SELECT max(seq) AS seq, main, sub, count(*) AS rows, sum(bytes) AS bytes,
-      sum(bytes > ${longValueBytes}) AS longValues
-      FROM (SELECT seq, main, sub, length(value) AS bytes FROM log WHERE seq > +? ORDER BY seq LIMIT +?)`);
+      sum(overflows) AS longValues
+      FROM (SELECT seq, main, sub, length(value) AS bytes, ${overflows} AS overflows
+        FROM log WHERE seq > +? ORDER BY seq LIMIT +?)`);
     // A long value has pages of its own. All of them have to be read to get at its last byte.
     this.#touchValues = db.prepare(`SELECT count(substr(value, -1)) FROM log
-      WHERE seq > +? AND seq <= +? AND length(value) > ${longValueBytes}`);
+      WHERE seq > +? AND seq <= +? AND ${overflows}`);
   }
 
   /** Reads the next rows after `seq`; undefined if there are no more after these. */

@@ -4,6 +4,7 @@ import type { Revision } from "../../lib/ids.ts";
 import { finish } from "../../lib/steps.ts";
 import { storeFixture } from "../testing/fixture.ts";
 import { bytes, leaseId, ops, term } from "../testing/requests.ts";
+import type { RevisionHash } from "../types.ts";
 
 /** The history whose hashes an etcd 3.7.4 gave. */
 function history(flushEach: boolean) {
@@ -143,5 +144,67 @@ describe("Hash", () => {
     let steps = 0;
     for (const steady = store.hash(["lease"]); !steady.next().done; ) steps++;
     assert.ok(steps > 50, `${steps} steps`);
+  });
+});
+
+describe("concurrent HashKV calls", () => {
+  function setUp() {
+    const fixture = storeFixture([]);
+    for (let i = 0; i < 1000; i++) fixture.put(`key ${i}`, "v".repeat(300));
+    fixture.flush();
+    const { backend, store } = fixture;
+    const history = backend.history.bind(backend);
+    const read = { rows: 0 };
+    backend.history = (...page) => {
+      const rows = history(...page);
+      read.rows += rows.length;
+      return rows;
+    };
+    /** Starts a call and runs its first step. */
+    const start = (revision = 0) => {
+      const steps = store.hashByRevision(revision);
+      assert.equal(steps.next().done, false);
+      return steps;
+    };
+    return { ...fixture, read, start };
+  }
+
+  it("share one pass, which survives the cancellation of its first caller", () => {
+    const { store, read, start } = setUp();
+    const [first, ...others] = [start(), start(), start(store.revision)];
+    first.return(undefined as never);
+    const results = others.map(finish);
+    assert.equal(read.rows, 1000);
+    const alone = finish(store.hashByRevision(0));
+    assert.deepEqual(results, [alone, alone]);
+    assert.equal(read.rows, 2000, "a later call reads the data again");
+  });
+
+  it("cost two passes while the store is written, and never return an outdated revision", () => {
+    const { store, put, read, start } = setUp();
+    let calls = [1, 2, 3, 4].map((i) => {
+      put("changing", `${i}`);
+      return { revision: store.revision, steps: start() };
+    });
+    const results: RevisionHash[] = [];
+    while (calls.length > 0) {
+      calls = calls.filter(({ revision, steps }) => {
+        put("changing", "again");
+        const step = steps.next();
+        if (!step.done) return true;
+        assert.ok(step.value.hashRevision >= revision);
+        results.push(step.value);
+        return false;
+      });
+    }
+    assert.equal(read.rows, 2000);
+    for (const { hash, hashRevision } of results)
+      assert.equal(finish(store.hashByRevision(hashRevision)).hash, hash);
+  });
+
+  it("release their revision when all are cancelled", () => {
+    const { store, start } = setUp();
+    for (const steps of [start(), start()]) steps.return(undefined as never);
+    assert.equal(store.pins.oldest, undefined);
   });
 });

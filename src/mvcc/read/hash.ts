@@ -24,6 +24,7 @@ import { ReadView } from "./read-view.ts";
 
 const rowsPerStep = 128;
 const bytesPerStep = 1024 * 1024;
+const batchBytes = 128 * 1024;
 
 /** How many changed keys a hash keeps in memory; with more of them it asks the backend about each version instead, which
  * takes several times as long. */
@@ -52,15 +53,19 @@ export function* hashByRevision(
       yield step.value;
       assertNotExpired(pin);
     }
-    return { hash: hasher.crc, hashRevision, compactRevision, revision };
+    return { hash: hasher.sum(), hashRevision, compactRevision, revision };
   } finally {
     pins.release(pin);
   }
 }
 
 /** Everything: the versions as in HashKV, then the rows of the buckets, in order. */
-export function* hashAll(layers: Layers, pins: ReadPins, buckets: readonly string[]): DiskSteps<number> {
-  let { hash } = yield* hashByRevision(layers, pins, 0);
+export function* hashAll(
+  layers: Layers,
+  versions: DiskSteps<RevisionHash>,
+  buckets: readonly string[],
+): DiskSteps<number> {
+  let { hash } = yield* versions;
   for (const bucket of buckets) {
     hash = crc32c(asciiBytes(bucket), hash);
     const rows = yield* readMeta(layers, bucket);
@@ -81,11 +86,13 @@ function asciiBytes(text: string): Uint8Array {
 }
 
 class Hasher {
-  crc = crc32c(asciiBytes("key"));
+  #crc = crc32c(asciiBytes("key"));
   readonly #view: ReadView;
   readonly #compactRevision: Revision;
-  /** Where each row is put together. */
-  #row = new DataView(new ArrayBuffer(4096));
+  /** Encoded rows that are not in `#crc` yet, up to `#batchEnd`. The CRC is several times faster on long inputs. */
+  #batch = new Uint8Array(batchBytes);
+  #batchView = new DataView(this.#batch.buffer);
+  #batchEnd = 0;
   /** What lives at the compact revision; only asked when nothing lives at the view's revision. */
   #atCompaction: ReadView | undefined;
   /** Keys with versions after the compact revision; undefined if the backend has to be asked. */
@@ -97,6 +104,13 @@ class Hasher {
     this.#view = view;
     this.#compactRevision = compactRevision;
     this.#isOfCompaction = isOfCompaction;
+  }
+
+  /** Returns the hash of all rows added so far. */
+  sum(): number {
+    this.#crc = crc32cOfView(this.#batchView, 0, this.#batchEnd, this.#crc);
+    this.#batchEnd = 0;
+    return this.#crc;
   }
 
   *run(): DiskSteps<void> {
@@ -117,10 +131,14 @@ class Hasher {
     }
     for (const generation of [view.sealed, view.active]) {
       let added = 0;
+      let bytes = 0;
       for (const version of generation?.versions ?? []) {
         if (version.modRevision > view.revision) break;
         this.#add(version);
-        if (++added % rowsPerStep === 0) yield;
+        bytes += version.value.length;
+        if (++added % rowsPerStep !== 0 && bytes < bytesPerStep) continue;
+        bytes = 0;
+        yield;
       }
     }
   }
@@ -189,10 +207,13 @@ class Hasher {
     const isBare = isTombstone || keyBytes.length === 0;
     const kv = isBare ? bareKeyValue(keyBytes) : toKeyValue(version, keyBytes);
     const size = revisionBytesMax + keyValueSize(kv);
-    if (size > this.#row.byteLength) this.#row = new DataView(new ArrayBuffer(size * 2));
-    const row = this.#row;
-    const end = writeKeyValue(new Uint8Array(row.buffer), writeRevision(row, version, isTombstone), kv);
-    this.crc = crc32cOfView(row, 0, end, this.crc);
+    if (this.#batchEnd + size > this.#batch.length) this.sum();
+    if (size > this.#batch.length) {
+      this.#batch = new Uint8Array(size * 2);
+      this.#batchView = new DataView(this.#batch.buffer);
+    }
+    const valueAt = writeRevision(this.#batchView, this.#batchEnd, version);
+    this.#batchEnd = writeKeyValue(this.#batch, valueAt, kv);
   }
 
   /**
@@ -225,13 +246,14 @@ function bareKeyValue(key: Uint8Array) {
 /** With the mark of a tombstone. */
 const revisionBytesMax = 18;
 
-function writeRevision(row: DataView, version: Version, isTombstone: boolean): number {
-  writeUint64(row, 0, version.modRevision);
-  row.setUint8(8, 0x5f);
-  writeUint64(row, 9, version.sub);
-  if (!isTombstone) return 17;
-  row.setUint8(17, 0x74);
-  return 18;
+/** Writes the row's key in etcd's bucket at `at` and returns the offset after it. */
+function writeRevision(row: DataView, at: number, version: Version): number {
+  writeUint64(row, at, version.modRevision);
+  row.setUint8(at + 8, 0x5f);
+  writeUint64(row, at + 9, version.sub);
+  if (version.version !== 0) return at + 17;
+  row.setUint8(at + 17, 0x74);
+  return at + 18;
 }
 
 function writeUint64(row: DataView, at: number, value: number): void {
