@@ -106,6 +106,10 @@ export class MvccStore implements KeyValueStore {
     this.#pins.expire(before);
   }
 
+  expireSlowReads(before: Revision): void {
+    this.#pins.expireSlow(before);
+  }
+
   get(key: Uint8Array): KeyValue | undefined {
     const version = this.#layers.newest(toBinaryKey(key));
     return version === undefined || version.version === 0 ? undefined : toKeyValue(version, key);
@@ -144,12 +148,13 @@ export class MvccStore implements KeyValueStore {
     batchRows: number,
     batchBytes: number,
     meter?: Meter,
+    isStreamed = false,
   ): EncodedRangeBatches {
     const layers = this.#layers;
     const { revision: current, compactRevision } = layers;
     const view = new ReadView(layers, readRevision(request.revision, current, compactRevision));
     const batches = encodedRange(view, request, { rows: batchRows, bytes: batchBytes }, meter);
-    const sums = yield* whilePinned(this.#pins, view.backendRevision, batches);
+    const sums = yield* whilePinned(this.#pins, view.backendRevision, batches, isStreamed);
     return { ...sums, revision: current };
   }
 

@@ -114,6 +114,7 @@ export interface KeyValueStore {
     batchRows: number,
     batchBytes: number,
     meter?: Meter,
+    isStreamed?: boolean,
   ): EncodedRangeBatches;
   /** Forgets rows that no `encodedRange` read since the last call. True if none are left. */
   forgetUnusedRows(): boolean;
@@ -145,6 +146,8 @@ export interface KeyValueStore {
   readonly oldestReadRevision: Revision;
   /** Gives up reads that hold a revision before `before`: they fail with ErrCompacted at their next step. */
   expireReads(before: Revision): void;
+  /** The same for streamed reads, and for reads that have not advanced since the previous call. */
+  expireSlowReads(before: Revision): void;
 
   /** Applies one request as one revision. `index` and `term` are those of its log entry. */
   applyPut(request: PutRequest, index: RaftIndex, term: Term): PutResponse;

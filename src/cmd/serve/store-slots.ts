@@ -2,16 +2,20 @@
  * The stores of a data folder: one in `store`, and while a leader's snapshot takes its place another in `store.2`; then the
  * names change parts. A store that is being filled has a file beside it until it is complete.
  */
-import { rm, writeFile } from "node:fs/promises";
+import { rm, statfs, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Backend } from "../../backend/backend.ts";
 import { BackendClosedError } from "../../backend/errors.ts";
+import type { DiskFile } from "../../lib/disk.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
 import type { StoreSlots } from "../../server/snapshot/store-slots.ts";
 
 const names = ["store", "store.2"] as const;
 type Name = (typeof names)[number];
+
+/** Free disk space that a temporary file leaves to the WAL and the store, in addition to its own size. */
+const spareBytes = 128 * 1024 * 1024;
 
 interface Slot {
   readonly name: Name;
@@ -125,6 +129,20 @@ export class FileSlots implements StoreSlots {
     // A third store may be on its way already, in the place of the first.
     if (this.#next !== undefined || this.#isLeft) return Promise.resolve();
     return removeSlot(this.#dir, this.#otherName);
+  }
+
+  async createTemporaryFile(bytes: number): Promise<DiskFile> {
+    this.#refuseIfLeft();
+    const { bavail, bsize } = await statfs(this.#dir);
+    const neededBytes = 2 * bytes + spareBytes;
+    if (bavail * bsize < neededBytes)
+      throw new Error(`${neededBytes} bytes must be free, but only ${bavail * bsize} are`);
+    const path = join(this.#dir, "spool.tmp");
+    await rm(path, { force: true });
+    const file = await nodeDisk.open(path, "create");
+    // Without a name, the file cannot outlive the process.
+    await rm(path).catch(() => {});
+    return file;
   }
 
   #refuseIfLeft(): void {

@@ -52,7 +52,7 @@ function rangeStreamHandler(server: RpcServer): SingleRequestHandler {
 function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, release: () => void): void {
   const readMs = server.readTimes.now();
   const gate = new AnswerGate(call, request.key.length + request.rangeEnd.length);
-  const batches = server.store.encodedRange(request, batchRows, batchBytes, (bytes) => gate.add(bytes));
+  const batches = server.store.encodedRange(request, batchRows, batchBytes, (bytes) => gate.add(bytes), true);
   /** Read, and not yet sent, since it may be the last. */
   let waiting: Uint8Array = noRows;
   /** Reads until the peer has enough for now; true at the end. */

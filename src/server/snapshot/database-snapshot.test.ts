@@ -1,13 +1,16 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
+import { type EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
+import type { DiskFile } from "../../lib/disk.ts";
 import type { Revision } from "../../lib/ids.ts";
-import { finish } from "../../lib/steps.ts";
+import { finish, isPause } from "../../lib/steps.ts";
+import { FaultDisk } from "../../lib/testing/fault-disk.ts";
 import { MvccStore } from "../../mvcc/store.ts";
 import { startTestServer, type TestServer } from "../testing/test-server.ts";
 import { type DatabaseSnapshot, SnapshotMaker, type SnapshotReader } from "./database-snapshot.ts";
 import { importDatabase } from "./import-database.ts";
+import { MemorySlots } from "./store-slots.ts";
 import { openBytes, restOf } from "./testing/snapshot-file.ts";
 
 class Reader implements SnapshotReader {
@@ -102,6 +105,59 @@ describe("a snapshot of a running server", () => {
     await stop(test);
   });
 
+  /** Opens a snapshot of about 3 MB, reads one chunk, and runs a physical compaction that removes most of the history. */
+  async function compactDuringSnapshot(createTemporaryFile: () => Promise<DiskFile>) {
+    const backend = new MemoryBackend();
+    const stores = Object.assign(new MemorySlots(() => new MemoryBackend(), backend), {
+      createTemporaryFile,
+    });
+    const test = await startTestServer({ backend, stores });
+    for (let i = 0; i < 30; i++) await test.put("key", `${i}`.padEnd(100_000, "x"));
+    const { revision } = test.server.store;
+    const hash = finish(test.server.store.hashByRevision(0));
+    const reader = new Reader();
+    const snapshot = await open(test, reader);
+    const received: Uint8Array[] = [];
+    const receive = async (chunksMax: number) => {
+      while (received.length < chunksMax) {
+        const { done, value } = snapshot.chunks.next();
+        if (done) return;
+        if (isPause(value)) await value;
+        else received.push(value);
+      }
+    };
+    await receive(1);
+    await compact(test, revision);
+    let isCompacted = false;
+    void test.server.physicallyCompacted(revision).then(() => {
+      isCompacted = true;
+    });
+    for (let i = 0; i < 20 && !isCompacted; i++) await test.pass(100);
+    assert.ok(isCompacted, "the compaction waits for the reader");
+    assert.equal(backend.history({ revision: 0 as Revision, sub: 0 }, 100, 1e9).length, 1);
+    return { test, reader, hash, received, receive };
+  }
+
+  it("does not delay a physical compaction, and still delivers the uncompacted history", async () => {
+    const disk = new FaultDisk();
+    await disk.makeDir("/tmp");
+    const { test, hash, received, receive } = await compactDuringSnapshot(() =>
+      disk.open("/tmp/spool", "create"),
+    );
+    await receive(Number.POSITIVE_INFINITY);
+    assert.deepEqual(finish((await storeFrom(Buffer.concat(received))).hashByRevision(0)), hash);
+    await stop(test);
+  });
+
+  it("fails with the reason if a physical compaction needs it spooled and the disk is full", async () => {
+    const { test, reader, receive } = await compactDuringSnapshot(() =>
+      Promise.reject(new Error("no space")),
+    );
+    assert.equal(reader.error?.code, GrpcCode.aborted);
+    await assert.rejects(receive(2), /aborted by a physical compaction.*no space/);
+    await stop(test);
+  });
+
   it("is taken under a load that never ends", async () => {
     const test = await serverWithKeys();
     let loading = true;
@@ -134,7 +190,7 @@ describe("a snapshot of a running server", () => {
     assert.match(String(reader.error), /timed out/);
     await test.pass(200);
     assert.equal(test.backend.position.compactedRevision, 10);
-    assert.throws(() => [...snapshot.chunks], /canceled/);
+    assert.throws(() => [...snapshot.chunks], /timed out/);
     await stop(test);
   });
 

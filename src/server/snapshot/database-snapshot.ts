@@ -2,18 +2,20 @@
  * A snapshot of a running store as a database file: everything at one position, sent while the store goes on.
  *
  * What stands still, and for how long: the writing of generations while the small buckets are copied (milliseconds), and
- * the removal of compacted versions until the file is sent, because both passes have to find the same history.
+ * the removal of compacted versions until the file is sent or spooled, because both passes have to find the same history.
  */
 import type { BackendPosition } from "../../backend/backend.ts";
 import { planDatabase } from "../../bbolt/plan-database.ts";
 import { writeDatabase } from "../../bbolt/write-database.ts";
-import type { EtcdError } from "../../errors/etcd-error.ts";
+import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
+import type { DiskFile } from "../../lib/disk.ts";
 import { type ConfState, emptyConfState } from "../../lib/raft-entry.ts";
-import type { DiskSteps, Pause } from "../../lib/steps.ts";
+import { type DiskSteps, isPause } from "../../lib/steps.ts";
 import { storedConfState } from "../../membership/conf-state-row.ts";
 import type { LeaseTimesOption } from "./lease-times.ts";
 import { encodeRaftData } from "./raft-data.ts";
+import { type SnapshotChunks, SnapshotSpool } from "./snapshot-spool.ts";
 import { bucketsAt, copyPlainBuckets, type SnapshotBackend } from "./store-buckets.ts";
 
 /** Snapshots that may be under way at once; each keeps compacted versions from being removed. */
@@ -33,7 +35,7 @@ export interface DatabaseSnapshot {
   /** Of the file. */
   readonly totalBytes: number;
   /** The file's next bytes, and pauses; done at its end. */
-  readonly chunks: Generator<Uint8Array | Pause, void, undefined>;
+  readonly chunks: SnapshotChunks;
   /** Lets go of everything. To be called at the end, whichever way it ended. */
   close(): void;
 }
@@ -59,6 +61,8 @@ export interface SnapshotMakerOptions {
     isCancelled: () => boolean,
   ) => void;
   readonly monotonicMs: () => number;
+  /** As `StoreSlots.createTemporaryFile`. */
+  readonly createTemporaryFile?: ((bytes: number) => Promise<DiskFile>) | undefined;
 }
 
 export class SnapshotMaker {
@@ -68,6 +72,8 @@ export class SnapshotMaker {
     readonly reader: SnapshotReader;
     readonly turn: PromiseWithResolvers<void>;
   }>();
+
+  #isSpooling = false;
 
   constructor(options: SnapshotMakerOptions) {
     this.#options = options;
@@ -122,6 +128,28 @@ export class SnapshotMaker {
     for (const hold of this.#open) if (nowMs - hold.usedMs > idleMsMax) hold.giveUp(errors.timeout());
   }
 
+  /**
+   * Lets a compaction proceed at the disk's pace instead of the readers': copies the rest of each prepared snapshot to a
+   * temporary file. A snapshot that cannot be copied fails with Aborted. Never rejects.
+   */
+  async spoolAll(): Promise<void> {
+    if (this.#isSpooling) return;
+    this.#isSpooling = true;
+    const { createTemporaryFile = () => Promise.reject(new Error("the server has no data directory")) } =
+      this.#options;
+    // One at a time, so that each check of the free disk space accounts for the previous files.
+    for (const hold of this.#open) {
+      await hold
+        .spool(createTemporaryFile, (steps) => this.#run(steps, hold))
+        .catch((error: Error) => {
+          const text = `etclite: snapshot aborted by a physical compaction; retry it (cannot buffer it on disk: ${error.message})`;
+          if (hold.isOver()) hold.close();
+          else hold.giveUp(new EtcdError(GrpcCode.aborted, text));
+        });
+    }
+    this.#isSpooling = false;
+  }
+
   /** The server stops. */
   stop(): void {
     for (const { turn } of this.#waiting) turn.reject(errors.stopped());
@@ -152,7 +180,7 @@ export class SnapshotMaker {
       confState,
       raftData,
       totalBytes: plan.bytes,
-      chunks: hold.whileUsed(writeDatabase(buckets, plan)),
+      chunks: hold.serve(writeDatabase(buckets, plan), plan.bytes),
       close: () => hold.close(),
     };
   }
@@ -176,7 +204,12 @@ class SnapshotHold {
   readonly #monotonicMs: () => number;
   readonly #onClose: () => void;
   #release: (() => void) | undefined;
+  /** Set from the end of the preparation until the rest is spooled. */
+  #source: SnapshotChunks | undefined;
+  #spool: SnapshotSpool | undefined;
+  #unsentBytes = 0;
   #closed = false;
+  #error: EtcdError | undefined;
   /** When it was made or last read from. */
   usedMs: number;
 
@@ -197,15 +230,44 @@ class SnapshotHold {
     else this.#release = release;
   }
 
-  *whileUsed<T>(chunks: Generator<T, void, undefined>): Generator<T, void, undefined> {
-    for (const chunk of chunks) {
-      if (this.#closed) throw errors.contextCanceled();
+  /** Returns the chunks for the reader: those of `source`, and after a call of `spool` those of the temporary file. */
+  serve(source: SnapshotChunks, totalBytes: number): SnapshotChunks {
+    this.#source = source;
+    this.#unsentBytes = totalBytes;
+    return this.#chunks(source);
+  }
+
+  *#chunks(source: SnapshotChunks): SnapshotChunks {
+    let spooled: SnapshotChunks | undefined;
+    for (;;) {
+      // The store may have been compacted since the snapshot was closed.
+      if (this.#closed) throw this.#error ?? errors.contextCanceled();
+      spooled ??= this.#spool?.chunks();
+      const { done, value } = (spooled ?? source).next();
+      if (done) return;
       this.usedMs = this.#monotonicMs();
-      yield chunk;
+      if (!isPause(value)) this.#unsentBytes -= value.length;
+      yield value;
     }
   }
 
+  /** Copies the unsent chunks to a file and then releases the compaction. Does nothing during the preparation or a second time. */
+  async spool(
+    createFile: (bytes: number) => Promise<DiskFile>,
+    run: <T>(steps: DiskSteps<T>) => Promise<T>,
+  ): Promise<void> {
+    const source = this.#source;
+    if (source === undefined) return;
+    this.#source = undefined;
+    this.#spool = new SnapshotSpool(await createFile(this.#unsentBytes));
+    if (this.#closed) return this.#spool.close();
+    await this.#spool.fill(source, run);
+    this.#release?.();
+    this.#release = undefined;
+  }
+
   giveUp(error: EtcdError): void {
+    this.#error = error;
     this.close();
     this.reader.onGivenUp(error);
   }
@@ -214,6 +276,7 @@ class SnapshotHold {
     if (this.#closed) return;
     this.#closed = true;
     this.#release?.();
+    this.#spool?.close();
     this.#onClose();
   }
 }

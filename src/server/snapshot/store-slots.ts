@@ -3,6 +3,7 @@
  * is in use after a crash is not written down here: the log says so (see bootstrap.ts).
  */
 import type { Backend } from "../../backend/backend.ts";
+import type { DiskFile } from "../../lib/disk.ts";
 
 export interface StoreSlots {
   readonly current: Backend;
@@ -25,6 +26,8 @@ export interface StoreSlots {
   useNext(): Backend;
   /** What was in use before is closed and can go. */
   removeOld(): Promise<void>;
+  /** Creates a file that disappears when it is closed. Rejects if the disk cannot spare `bytes`. Undefined without a disk. */
+  createTemporaryFile?(bytes: number): Promise<DiskFile>;
 }
 
 /** Stores that no process outlives. `make` makes an empty one. */

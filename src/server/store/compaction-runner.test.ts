@@ -2,8 +2,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Backend } from "../../backend/backend.ts";
 import type { Revision } from "../../lib/ids.ts";
+import { type DiskSteps, finish } from "../../lib/steps.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { storeFixture } from "../../mvcc/testing/fixture.ts";
+import { rangeRequest } from "../../mvcc/testing/requests.ts";
 import type { KeyValueStore } from "../../mvcc/types.ts";
 import { CompactionRunner } from "./compaction-runner.ts";
 
@@ -28,6 +31,7 @@ function setUp() {
     store: store as unknown as KeyValueStore,
     clock,
     logger: silentLogger,
+    releaseHolds: () => {},
     whenFull: () => Promise.reject(new Error("not full")),
     onFatal: assert.ifError,
     onFinished: () => {},
@@ -54,5 +58,43 @@ describe("a compaction that a read is in the way of", () => {
     await clock.advance(200);
     assert.equal(store.oldestReadRevision, 10);
     assert.equal(compactedMs.length, 1);
+  });
+});
+
+describe("a physical compaction", () => {
+  it("expires streamed and stalled reads within seconds, and lets a read that advances finish", async () => {
+    const { store, backend, put, flush, compact } = storeFixture([]);
+    for (let i = 0; i < 200; i++) put(`key ${i}`, "old");
+    flush();
+    const start = (isStreamed: boolean) => {
+      const steps = store.encodedRange(rangeRequest("k", "l"), 1, 1000, undefined, isStreamed);
+      steps.next();
+      return steps;
+    };
+    const [streamed, stalled, advancing] = [start(true), start(false), start(false)];
+    put("key 199", "new");
+    compact(store.revision);
+    flush();
+    const clock = new FakeClock();
+    const runner = new CompactionRunner({
+      backend: backend as unknown as Backend,
+      store,
+      clock,
+      logger: silentLogger,
+      releaseHolds: () => {},
+      whenFull: () => Promise.reject(new Error("not full")),
+      onFatal: assert.ifError,
+      onFinished: () => {},
+    });
+    const done = runner.done(store.revision);
+    streamed.next();
+    await clock.advance(1000);
+    assert.throws(() => streamed.next(), /compacted/);
+    advancing.next();
+    await clock.advance(1000);
+    assert.throws(() => stalled.next(), /compacted/);
+    assert.equal(finish(advancing as DiskSteps<{ count: number }>).count, 200);
+    await clock.advance(100);
+    await done;
   });
 });

@@ -4,7 +4,7 @@
  */
 import type { Backend, CompactionPace } from "../../backend/backend.ts";
 import { BackendCorruptError, isStoreFull } from "../../backend/errors.ts";
-import type { Clock } from "../../lib/clock.ts";
+import type { Clock, Timer } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -17,6 +17,8 @@ import type { KeyValueStore } from "../../mvcc/types.ts";
 const readGraceMs = 30_000;
 /** Between two looks whether it still does. */
 const lookEveryMs = 20;
+/** While a caller waits for a physical compaction, slow readers are moved out of its way at this interval. */
+const preemptIntervalMs = 1_000;
 
 export interface CompactionPaceSettings {
   /** Versions removed before each rest. */
@@ -33,6 +35,8 @@ export interface CompactionRunnerOptions {
   readonly pace?: CompactionPaceSettings | undefined;
   /** Called before versions are removed for `revision`; nothing is until it resolves. */
   readonly before?: (revision: Revision, signal: { readonly aborted: boolean }) => Promise<void>;
+  /** Requests that the callers of `hold` release it soon, because a physical compaction is waiting. */
+  readonly releaseHolds: () => void;
   /** The disk is full. Resolves when to try again; rejects when the server stops. */
   readonly whenFull: (error: Error) => Promise<void>;
   readonly onFatal: (error: Error) => void;
@@ -49,6 +53,7 @@ export class CompactionRunner {
   #waiting = false;
   /** The compaction that corruption has stopped. The next compaction tries again. */
   #failed: { readonly revision: Revision; readonly error: Error } | undefined;
+  #preemptTimer: Timer | undefined;
   /** Those who want the history to stay as it is. */
   #holds = 0;
   #waiters: { revision: number; resolve: () => void; reject: (error: Error) => void }[] = [];
@@ -64,6 +69,19 @@ export class CompactionRunner {
     return new Promise((resolve, reject) => {
       this.#waiters.push({ revision, resolve, reject });
       this.poke();
+      this.#preemptLater();
+    });
+  }
+
+  #preemptLater(): void {
+    if (this.#preemptTimer !== undefined || this.#waiters.length === 0 || this.#abort.aborted) return;
+    const { backend, store, clock, releaseHolds } = this.#options;
+    this.#preemptTimer = clock.after(preemptIntervalMs, () => {
+      this.#preemptTimer = undefined;
+      if (this.#waiters.length === 0) return;
+      store.expireSlowReads(backend.position.compactRevision);
+      if (this.#holds > 0 && !this.#running) releaseHolds();
+      this.#preemptLater();
     });
   }
 
@@ -100,6 +118,7 @@ export class CompactionRunner {
   async stop(): Promise<void> {
     this.#abort.aborted = true;
     this.#wakeUp?.();
+    this.#preemptTimer?.cancel();
     for (const { reject } of this.#waiters) reject(new Error("etcdserver: server stopped"));
     this.#waiters = [];
     await this.#running;

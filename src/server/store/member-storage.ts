@@ -106,6 +106,7 @@ export class MemberStorage {
       logBytesMax: settings.logBytesMax,
       maxWals: settings.maxWals,
       logHold: settings.logHold,
+      createTemporaryFile: parts.stores.createTemporaryFile?.bind(parts.stores),
       compactionPace: settings.compactionPace,
       isBehind: () => raftLoop().staleness.isBehind(),
       runSteps: (steps, done, failed, isCancelled) => slices.run(steps, done, failed, isCancelled),

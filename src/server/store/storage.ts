@@ -16,7 +16,7 @@ import type { RawNode } from "../../raft/raw-node.ts";
 import type { LogHold, Wal } from "../../wal/wal.ts";
 import { CompactionHashes } from "../corruption/compaction-hashes.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
-import { SnapshotMaker } from "../snapshot/database-snapshot.ts";
+import { SnapshotMaker, type SnapshotMakerOptions } from "../snapshot/database-snapshot.ts";
 import { type CompactionPaceSettings, CompactionRunner } from "./compaction-runner.ts";
 import { LogTrimmer } from "./log-trimmer.ts";
 import { RevisionTimes } from "./revision-times.ts";
@@ -35,6 +35,7 @@ export interface StorageOptions {
   readonly logBytesMax: number;
   readonly maxWals: number;
   readonly logHold: (() => LogHold) | undefined;
+  readonly createTemporaryFile: SnapshotMakerOptions["createTemporaryFile"];
   readonly compactionPace: CompactionPaceSettings | undefined;
   /** Whether what is applied now may have been made more than a second ago. */
   readonly isBehind: () => boolean;
@@ -106,6 +107,7 @@ export class Storage {
     this.hashes = hashesOf(options);
     this.compaction = new CompactionRunner({
       pace: options.compactionPace,
+      releaseHolds: () => void this.snapshots.spoolAll(),
       before: (revision, signal) => this.hashes.make(revision, signal),
       backend,
       store,
@@ -137,6 +139,7 @@ export class Storage {
     );
     this.snapshots = new SnapshotMaker({
       backend,
+      createTemporaryFile: options.createTemporaryFile,
       holdWrites: () => this.writer.hold(),
       holdCompaction: () => this.compaction.hold(),
       runSteps: options.runSteps,
