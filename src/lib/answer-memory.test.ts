@@ -42,10 +42,10 @@ describe("the room of a connection", () => {
     room.changePending(101);
     assert.ok(room.isCrowded);
     const log: string[] = [];
-    room.waitFor(1, () => log.push("a"));
-    const leave = room.waitFor(1, () => log.push("b"))!;
-    room.waitFor(1, () => room.changePending(101));
-    room.waitFor(1, () => log.push("c"));
+    room.waitFor(() => log.push("a"));
+    const leave = room.waitFor(() => log.push("b"));
+    room.waitFor(() => room.changePending(101));
+    room.waitFor(() => log.push("c"));
     turns();
     assert.deepEqual(log, []);
     leave();
@@ -57,18 +57,6 @@ describe("the room of a connection", () => {
     turns();
     assert.deepEqual(log, ["a", "c"]);
     assert.equal(memory.waitingCalls, 0);
-  });
-
-  it("takes no more requests than it may keep", () => {
-    const room = setUp().memory.open();
-    room.changePending(101);
-    const leave = room.waitFor(60, () => {})!;
-    assert.equal(
-      room.waitFor(60, () => {}),
-      undefined,
-    );
-    leave();
-    assert.ok(room.waitFor(60, () => {}));
   });
 
   it("has place for one large answer besides, read or on its way", () => {
@@ -112,7 +100,7 @@ describe("the room of a connection", () => {
     const room = memory.open();
     room.changePending(101);
     const log: string[] = [];
-    room.waitFor(1, () => log.push("call"));
+    room.waitFor(() => log.push("call"));
     room.waitForStream(() => log.push("stream"));
     const leave = room.waitForStream(() => log.push("gone"));
     leave();

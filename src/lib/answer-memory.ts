@@ -177,7 +177,7 @@ export class AnswerMemory implements RoomOwner {
     const { serverBytes } = this.limits;
     if (this.#waiting.size > 0) return serverBytes;
     let largest = 0;
-    for (const { heldBytes } of this.#rooms.keys()) largest = Math.max(largest, heldBytes);
+    for (const room of this.#rooms.keys()) largest = Math.max(largest, room.heldBytes - room.unreadBytes);
     return serverBytes + largest;
   }
 }

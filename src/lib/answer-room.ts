@@ -4,6 +4,8 @@
  *
  * One large answer at a time is not counted against the connection: a range may be as large as it wants. Small answers go
  * past large ones: whoever may add much gets a part of the room only, and the rest is there for those who add little.
+ *
+ * Streams that the client leaves unread wait individually, so their bytes count only against the server's limit.
  */
 
 /** Something that waits to be sent. */
@@ -20,13 +22,16 @@ const shares = { read: 1 / 2, call: 3 / 4, stream: 1 };
 
 /** Who waits to begin, or to say something on a stream. */
 interface Waiter {
-  readonly requestBytes: number;
   readonly run: () => void;
 }
 
 /** What a room needs of the memory that it is a part of. */
 export interface RoomOwner {
-  readonly limits: { readonly connectionBytes: number; readonly largeBytes: number };
+  readonly limits: {
+    readonly connectionBytes: number;
+    readonly serverBytes: number;
+    readonly largeBytes: number;
+  };
   /** Whether a room that keeps `heldBytes` may keep more. `reading` is the read that asks, if a read does. */
   hasRoom(heldBytes: number, reading: Reading | undefined): boolean;
   changed(room: AnswerRoom, bytes: number): void;
@@ -37,6 +42,8 @@ export interface RoomOwner {
 export class AnswerRoom {
   /** Waits to be sent, large answers included. */
   pendingBytes = 0;
+  /** The part of `pendingBytes` that belongs to streaming responses and waits for the reader of its own stream. */
+  unreadBytes = 0;
   /** Was read, and is not on its way yet. */
   gatheredBytes = 0;
   /** Bytes of all answers that were sent or given up so far. */
@@ -54,8 +61,6 @@ export class AnswerRoom {
   readonly #entrance = new Set<Waiter>();
   /** Streams that have something to say, in order. */
   readonly #streams = new Set<Waiter>();
-  /** Of the requests that wait. */
-  #requestBytes = 0;
   #large: PendingAnswer[] = [];
 
   constructor(owner: RoomOwner) {
@@ -86,6 +91,16 @@ export class AnswerRoom {
     return !this.#fits(shares.stream);
   }
 
+  /** Whether unread streams hold so much that each stops at its first unread byte instead of at its high-water mark. */
+  get isBacklogged(): boolean {
+    return this.unreadBytes > this.#owner.limits.connectionBytes / 2;
+  }
+
+  /** Whether the connection holds more than `bytes`, not counting unread streams and its largest response. */
+  exceeds(bytes: number): boolean {
+    return this.heldBytes > bytes && this.#countedBytes > bytes;
+  }
+
   /** `bytes` more wait to be sent, or less if negative. */
   changePending(bytes: number): void {
     this.pendingBytes += bytes;
@@ -111,29 +126,20 @@ export class AnswerRoom {
     return reading;
   }
 
-  /**
-   * Runs `run`, for a request of `requestBytes`, when it is the request's turn and there is room. The function returned takes
-   * the request out of the line. Undefined if the requests in the line take up too much already.
-   */
-  waitFor(requestBytes: number, run: () => void): (() => void) | undefined {
-    if (this.#requestBytes + requestBytes > this.#owner.limits.connectionBytes) return undefined;
-    const waiter = { requestBytes, run };
-    this.#requestBytes += requestBytes;
+  /** Runs `run` once the calls before it have started and there is capacity. The returned function cancels the wait. */
+  waitFor(run: () => void): () => void {
+    const waiter = { run };
     this.#entrance.add(waiter);
     this.#owner.waits(this);
-    return () => this.#leave(waiter);
+    return () => this.#entrance.delete(waiter);
   }
 
   /** Runs `run` when a stream may answer again. The function returned takes the stream out of the line. */
   waitForStream(run: () => void): () => void {
-    const waiter = { requestBytes: 0, run };
+    const waiter = { run };
     this.#streams.add(waiter);
     this.#owner.waits(this);
     return () => this.#streams.delete(waiter);
-  }
-
-  #leave(waiter: Waiter): void {
-    if (this.#entrance.delete(waiter)) this.#requestBytes -= waiter.requestBytes;
   }
 
   /** Lets waiting streams, calls and reads go on while there is room, until `isLate` says that the turn is used up. */
@@ -146,7 +152,7 @@ export class AnswerRoom {
     }
     for (const waiter of this.#entrance) {
       if (!this.#fits(shares.call)) break;
-      this.#leave(waiter);
+      this.#entrance.delete(waiter);
       waiter.run();
       if (isLate()) return;
     }
@@ -194,20 +200,27 @@ export class AnswerRoom {
   #fits(share: number, reading?: Reading): boolean {
     if (!this.#connectionFits(share, reading)) return false;
     const isLarge = reading !== undefined && reading.bytes > this.#owner.limits.largeBytes;
-    return this.#owner.hasRoom(isLarge ? this.heldBytes : this.#countedBytes, reading);
+    // At the server's limit unread streams stop reads and other streams, but calls only if they keep growing.
+    const isSpared = share === shares.call && this.unreadBytes <= 1.5 * this.#owner.limits.serverBytes;
+    const bytes = this.#countedBytes + (isSpared ? 0 : this.unreadBytes);
+    return this.#owner.hasRoom(isLarge ? this.heldBytes : bytes, reading);
   }
 
   #connectionFits(share: number, reading?: Reading): boolean {
     const { connectionBytes } = this.#owner.limits;
     const limit = connectionBytes * share;
-    if (this.heldBytes <= limit || this.#countedBytes <= limit) return true;
+    if (!this.exceeds(limit)) return true;
     // Without a large one on its way the oldest that is being read takes its place.
-    return reading !== undefined && reading === this.#exemptReading && this.pendingBytes <= connectionBytes;
+    return (
+      reading !== undefined &&
+      reading === this.#exemptReading &&
+      this.pendingBytes - this.unreadBytes <= connectionBytes
+    );
   }
 
-  /** Without the one large answer. */
+  /** Without unread streams and the one large response. */
   get #countedBytes(): number {
-    return this.heldBytes - (this.#exemptReading?.bytes ?? this.#largestPending());
+    return this.heldBytes - this.unreadBytes - (this.#exemptReading?.bytes ?? this.#largestPending());
   }
 
   /** The read that takes the place of a large answer. */
@@ -216,7 +229,7 @@ export class AnswerRoom {
   }
 
   get #oldest(): Reading | undefined {
-    for (const reading of this.#readings) return reading;
+    for (const reading of this.#readings) if (!reading.isIdle) return reading;
     return undefined;
   }
 
@@ -233,6 +246,8 @@ export class Reading {
   /** What it keeps: its request, and what it has read. */
   bytes: number;
   isOver = false;
+  /** Set while a streaming read waits for its client. It must not keep the exemption from reads that could use it. */
+  isIdle = false;
   #resume: (() => void) | undefined;
 
   constructor(room: AnswerRoom, requestBytes: number) {

@@ -3,11 +3,10 @@
  * keep more than they may (lib/answer-room.ts), and their room is given back whichever way they end.
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
-import { errors } from "../errors/table.ts";
 import type { Reading } from "../lib/answer-room.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
 import type { Gate } from "../server/reads/slices.ts";
-import type { GrpcCall } from "../transport/grpc.ts";
+import { deferCall, type GrpcCall } from "../transport/grpc.ts";
 import type { RpcServer } from "./rpc-server.ts";
 import { statusOf } from "./status-of.ts";
 
@@ -18,6 +17,7 @@ export class AnswerGate implements Gate {
   #reading: Reading | undefined;
   #bytes = 0;
   #isOver = false;
+  #isIdle = false;
 
   /** `requestBytes`: what the call keeps while it waits. */
   constructor(call: GrpcCall, requestBytes: number) {
@@ -42,8 +42,15 @@ export class AnswerGate implements Gate {
     if (this.#isOver || this.#reading !== undefined || room === undefined || this.#call.cancelled) return;
     const reading = room.begin(this.#requestBytes);
     this.#reading = reading;
+    reading.isIdle = this.#isIdle;
     reading.add(this.#bytes);
     this.#call.onCancel(() => reading.end());
+  }
+
+  /** Marks a streaming read as waiting for its client, or as running again. */
+  setIdle(isIdle: boolean): void {
+    if (this.#reading !== undefined) this.#reading.isIdle = isIdle;
+    this.#isIdle = isIdle;
   }
 
   mayGoOn(): boolean {
@@ -74,9 +81,11 @@ export interface Read<T> {
 /** Runs a read while there is room for what it gathers. */
 export function runRead<T>(server: Pick<RpcServer, "runSteps">, read: Read<T>): void {
   const { call, gate, steps, done, failed } = read;
+  gate.setIdle(false);
   server.runSteps(
     steps,
     (value) => {
+      gate.setIdle(true);
       if (done(value) !== true) gate.end();
     },
     (error) => {
@@ -148,26 +157,23 @@ function* ifSmall<T>(steps: Steps<T>, gate: AnswerGate): Steps<{ readonly value:
 
 /**
  * For a call on whose connection answers wait that its client does not read: `begin` is called when there is room, and not at
- * all if the call is over by then. Requests that wait are kept like unread ones, and so is how many they may be.
+ * all if the call is over by then.
  */
 export function beginLater(
   call: GrpcCall,
   message: Uint8Array,
   begin: (call: GrpcCall, message: Uint8Array) => void,
 ): void {
-  const room = call.peer.room!;
-  const leave = room.waitFor(message.length, () => {
+  deferCall(call, message.length, () => {
     try {
       begin(call, message);
     } catch (error) {
       call.fail(statusOf(error));
     }
   });
-  if (leave === undefined) call.fail(errors.tooManyRequests());
-  else call.onCancel(leave);
 }
 
-/** For streams of answers: whether there is room for one more. If not, `onRoom` is called when there is. */
+/** For streams of answers: whether there is room for one more. If not, `onRoom` or the call's `onDrain` runs when there is. */
 export class StreamRoom {
   readonly #call: GrpcCall;
   readonly #onRoom: () => void;
@@ -182,7 +188,7 @@ export class StreamRoom {
 
   get hasRoom(): boolean {
     const { room } = this.#call.peer;
-    if (this.#leave !== undefined) return false;
+    if (this.#leave !== undefined || this.#call.waitIfUnread?.() === true) return false;
     if (room?.isFull !== true) return true;
     this.#leave = room.waitForStream(() => {
       this.#leave = undefined;

@@ -230,6 +230,9 @@ class TracedCall implements GrpcCall {
     this.#end(error.code, error.message);
     this.#call.fail(error);
   }
+  waitIfUnread(): boolean {
+    return this.#call.waitIfUnread?.() === true;
+  }
   pause(): void {
     this.#call.pause();
   }

@@ -6,8 +6,10 @@
  * answers of one event-loop turn leave in one write per connection.
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
+import { errors } from "../errors/table.ts";
 import type { AnswerRoom } from "../lib/answer-room.ts";
 import type { Histogram } from "../lib/metrics.ts";
+import type { RequestAccount } from "./request-budget.ts";
 
 /** What may come around a request of the largest allowed size. An etcd splits what it tells watches by the same sum. */
 export const grpcOverheadBytes = 512 * 1024;
@@ -21,6 +23,8 @@ export interface Peer {
   readonly certificateCommonName?: string | undefined;
   /** What answers on its connection take up until they are read. None for whoever is in this process. */
   readonly room?: AnswerRoom | undefined;
+  /** Its connection's use of the memory for requests. Absent for a caller in this process. */
+  readonly requests?: RequestAccount | undefined;
 }
 
 /** Request metadata. Names are lower case. */
@@ -69,6 +73,11 @@ export interface GrpcCall {
   readonly pendingBytes: number;
   /** `callback` runs each time the waiting bytes fall under half of the high-water mark after `write` said false. */
   onDrain(callback: () => void): void;
+  /**
+   * Returns true if the producer should wait for `onDrain` before it writes, because this call is one of the unread
+   * streams that have used up their connection's allowance. `write` returns false in that case too.
+   */
+  waitIfUnread?(): boolean;
   /** Ends a streaming answer with status 0. */
   end(): void;
   /** Ends the call with an error status, headers first if none were sent. */
@@ -77,6 +86,28 @@ export interface GrpcCall {
   /** Stops reading the client's messages (its stream window then fills up), and goes on. Streaming requests only. */
   pause(): void;
   resume(): void;
+}
+
+/**
+ * Runs `start` once the call's connection has capacity for another response, unless the call is cancelled first. Its
+ * request counts against the request budget meanwhile, so a client that keeps sending is slowed down by flow control.
+ */
+export function deferCall(call: GrpcCall, requestBytes: number, start: () => void): void {
+  const { room, requests } = call.peer;
+  // Only pipelined HTTP/1.1 requests, which have no flow control, can get this far.
+  if (requests !== undefined && requests.reservedBytes > requests.budget.maxBytes * 0.75) {
+    call.fail(errors.tooManyRequests());
+    return;
+  }
+  const release = requests?.retain(requestBytes);
+  const leave = room!.waitFor(() => {
+    release?.();
+    start();
+  });
+  call.onCancel(() => {
+    release?.();
+    leave();
+  });
 }
 
 /** A method with one request message: unary or server-streaming. `message` may be kept: it is never overwritten. */

@@ -23,6 +23,7 @@ import type { Admission, AdmittingServer } from "./listen/admission.ts";
 import { parseListenUrl } from "./listen/listen-url.ts";
 import { type ConnectionSink, Listener } from "./listen/listener.ts";
 import type { TlsGate } from "./listen/tls-gate.ts";
+import { RequestAccount, RequestBudget } from "./request-budget.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
 
 /** Requests that all connections together may keep while they are incomplete or unread. */
@@ -98,6 +99,7 @@ export class RpcServer implements AdmittingServer {
   readonly #http1: Http1Server;
   /** What the answers of all connections take up. */
   readonly answers: AnswerMemory;
+  readonly #requests: RequestBudget;
   readonly #observer: TransportObserver;
   readonly #admission: Admission | undefined;
   readonly #listeners = new Set<Listener>();
@@ -130,6 +132,7 @@ export class RpcServer implements AdmittingServer {
       after: (delayMs: number, callback: () => void) => timers.arm(delayMs, { onTimer: callback }),
     };
     this.answers = new AnswerMemory(clock, options.answerLimits);
+    this.#requests = new RequestBudget(options.requestMemoryBytes ?? defaultRequestMemoryBytes, clock);
     this.#environment = {
       limits: connectionLimits,
       keepalive: limits,
@@ -138,13 +141,6 @@ export class RpcServer implements AdmittingServer {
       clock,
       pool: new BufferPool(),
       flushQueue: new FlushQueue(clock),
-      requestMemory: {
-        usedBytes: 0,
-        maxBytes: Math.max(
-          options.requestMemoryBytes ?? defaultRequestMemoryBytes,
-          2 * limits.maxReceiveBytes,
-        ),
-      },
       counters: { streamsOpened: 0, streamsRefused: 0, streamsReset: 0, connectionErrors: 0 },
       onError: (cause, connection) => {
         if (cause instanceof ConnectionError) observer.onConnectionError?.(cause, connection.peer as Peer);
@@ -171,7 +167,7 @@ export class RpcServer implements AdmittingServer {
 
   /** Bytes of requests that are kept because they are incomplete or nobody reads them. */
   get heldRequestBytes(): number {
-    return this.#environment.requestMemory.usedBytes;
+    return this.#requests.usedBytes;
   }
 
   get counters(): TransportCounters {
@@ -298,18 +294,22 @@ export class RpcServer implements AdmittingServer {
       onHttp2: (socket, peer, first) => this.#onHttp2(socket, peer, first),
       onHttp1: (socket, peer, first) => {
         this.#connectionsAccepted++;
-        this.#http1.accept(socket, { ...peer, room: this.answers.open() }, first);
+        this.#http1.accept(socket, this.#withBudgets(peer), first);
       },
       onTlsError: (cause, remoteAddress) => this.#observer.onTlsError?.(cause, remoteAddress),
       onWrongStart: (reason, remoteAddress) => this.#observer.onWrongStart?.(reason, remoteAddress),
     };
   }
 
+  #withBudgets(peer: Peer) {
+    const requests = new RequestAccount(this.#requests, this.#environment.limits.maxBufferedRequestBytes);
+    return { ...peer, room: this.answers.open(), requests };
+  }
+
   #onHttp2(socket: Socket, peer: Peer, first: Buffer): void {
     this.#connectionsAccepted++;
-    const room = this.answers.open();
     const environment = peer.secure ? this.#secureEnvironment : this.#environment;
-    const connection = new Http2Connection(environment, socket, { ...peer, room }, room);
+    const connection = new Http2Connection(environment, socket, this.#withBudgets(peer));
     connection.encoding = new ResponseBlocks();
     this.#connections.add(connection);
     connection.start(first);
@@ -354,6 +354,5 @@ function makeConnectionLimits(options: RpcServerOptions): ConnectionLimits {
     ...merged,
     // etcd's default is "no limit"; ours is a number, because every open stream costs memory.
     maxConcurrentStreams: Math.min(merged.maxConcurrentStreams, options.limits.maxConcurrentStreams),
-    maxBufferedRequestBytes: Math.max(merged.maxBufferedRequestBytes, 2 * options.limits.maxReceiveBytes),
   };
 }

@@ -14,6 +14,7 @@ import { Deframer } from "../../transport/grpc-server/deframer.ts";
 import { LocalCall, type MessageParts, sizeOf } from "../../transport/local/local-call.ts";
 import { jsonBytesMax, parseDocument } from "../json/parse-message.ts";
 import { writeMessage } from "../json/write-message.ts";
+import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { bufferingField, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
 import { wholeText } from "../whole-text.ts";
@@ -57,7 +58,7 @@ export async function serveConnect(
     if (signal.aborted) call.cancel(signal.reason);
     else signal.addEventListener("abort", () => call.cancel(signal.reason), { once: true });
     const exchange = { call, method, protocol, options };
-    forwardRequests(exchange, request.body).catch((error: unknown) => call.fail(EtcdError.from(error)));
+    forwardRequests(exchange, request).catch((error: unknown) => call.fail(EtcdError.from(error)));
     return await respond(exchange);
   } catch (cause) {
     const error = EtcdError.from(cause);
@@ -76,7 +77,7 @@ interface Exchange {
 }
 
 /** Passes the messages of the request body to the handler. A method with one request runs only once the body is complete. */
-async function forwardRequests(exchange: Exchange, body: Request["body"]): Promise<void> {
+async function forwardRequests(exchange: Exchange, request: Request): Promise<void> {
   const { call, method, protocol, options } = exchange;
   const bytesMax = protocol.isJson ? jsonBytesMax(options.maxReceiveBytes) : options.maxReceiveBytes;
   const send = async (message: Uint8Array) =>
@@ -84,28 +85,25 @@ async function forwardRequests(exchange: Exchange, body: Request["body"]): Promi
   const envelopes = new Deframer();
   const chunks: Uint8Array[] = [];
   let bodyBytes = 0;
-  const reader = body?.getReader();
-  try {
-    for (let read = await reader?.read(); read?.done === false; read = await reader!.read()) {
-      if (call.isOver) return;
-      if (protocol.trailer === undefined) {
-        chunks.push(read.value);
-        bodyBytes += read.value.length;
-        if (bodyBytes > bytesMax) throw messageTooLarge(bodyBytes, bytesMax);
+  const partialBytes = () => bodyBytes + envelopes.heldBytes;
+  for await (const chunk of readBody(request, { peer: call.peer, messageBytesMax: bytesMax, partialBytes })) {
+    if (call.isOver) return;
+    if (protocol.trailer === undefined) {
+      chunks.push(chunk);
+      bodyBytes += chunk.length;
+      if (bodyBytes > bytesMax) throw messageTooLarge(bodyBytes, bytesMax);
+      continue;
+    }
+    envelopes.append(chunk, 0, chunk.length);
+    for (let message = take(envelopes, bytesMax); message; message = take(envelopes, bytesMax)) {
+      if (method.kind !== "bidi_streaming") {
+        if (chunks.push(message) > 1) throw cardinalityError("more than one");
+        bodyBytes += message.length;
         continue;
       }
-      envelopes.append(read.value, 0, read.value.length);
-      for (let message = take(envelopes, bytesMax); message; message = take(envelopes, bytesMax)) {
-        if (method.kind !== "bidi_streaming") {
-          if (chunks.push(message) > 1) throw cardinalityError("more than one");
-          continue;
-        }
-        await send(message);
-        await yieldIfOverBudget();
-      }
+      await send(message);
+      await yieldIfOverBudget();
     }
-  } finally {
-    reader?.cancel().catch(() => {});
   }
   if (envelopes.heldBytes > 0) throw protocolError("the request body ends inside a message");
   if (method.kind === "bidi_streaming") call.halfClose();

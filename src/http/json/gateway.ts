@@ -13,6 +13,7 @@ import type { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import { parseGrpcTimeout } from "../../transport/grpc-server/timeout.ts";
 import { LocalCall } from "../../transport/local/local-call.ts";
 import { metadataOf } from "../metadata.ts";
+import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
 import { bufferingField, encodeJoined, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
 import { fromBase64, jsonBytesMax, parseMessage } from "./parse-message.ts";
@@ -118,22 +119,17 @@ class Exchange {
   }
 
   async *#messages(): AsyncGenerator<Uint8Array, void, undefined> {
-    const splitter = new ValueSplitter(jsonBytesMax(this.#options.maxReceiveBytes));
-    const reader = this.#request.body?.getReader();
-    try {
-      for (;;) {
-        const read = await reader?.read();
-        if (read === undefined || read.done) break;
-        for (const value of splitter.pushInSteps(read.value)) {
-          if (value === undefined) await yieldIfOverBudget();
-          else yield this.#parse(value);
-        }
+    const messageBytesMax = jsonBytesMax(this.#options.maxReceiveBytes);
+    const splitter = new ValueSplitter(messageBytesMax);
+    const options = { peer: this.#peer, messageBytesMax, partialBytes: () => splitter.partialBytes };
+    for await (const chunk of readBody(this.#request, options)) {
+      for (const value of splitter.pushInSteps(chunk)) {
+        if (value === undefined) await yieldIfOverBudget();
+        else yield this.#parse(value);
       }
-      const last = splitter.end();
-      if (last !== undefined) yield this.#parse(last);
-    } finally {
-      reader?.cancel().catch(() => {});
     }
+    const last = splitter.end();
+    if (last !== undefined) yield this.#parse(last);
   }
 
   async #parse(value: Uint8Array): Promise<Uint8Array> {

@@ -65,6 +65,11 @@ export class ValueSplitter {
     this.#valueBytesMax = valueBytesMax;
   }
 
+  /** Bytes kept of a value that is incomplete. */
+  get partialBytes(): number {
+    return this.#heldBytes;
+  }
+
   /** The values that end in `chunk`. Throws what is wrong with it; then there is no going on. */
   *push(chunk: Uint8Array): Generator<Uint8Array, void, undefined> {
     let start = 0;

@@ -10,6 +10,9 @@ import type { Field } from "../../transport/hpack/encoder.ts";
 import { joinParts } from "../../transport/local/local-call.ts";
 import { deadlineOf, metadataOf, type Upstream } from "./upstream.ts";
 
+/** Smaller requests reach the limit on the number of calls before the limit on their bytes. */
+const retainedBytesMin = 8 * 1024;
+
 /** What happens to messages on their way. */
 export interface Edits {
   /** Throws an EtcdError for a request that is refused. */
@@ -69,7 +72,14 @@ class Passage {
     let request: Uint8Array;
     try {
       request = this.#edits.request?.(message) ?? message;
-      this.#leave = this.#upstream.enter(request.length);
+      const leave = this.#upstream.enter(request.length);
+      // Counted against the request budget, large requests slow their sender down long before `enter` rejects any.
+      const release =
+        request.length > retainedBytesMin ? call.peer.requests?.retain(request.length) : undefined;
+      this.#leave = () => {
+        leave();
+        release?.();
+      };
     } catch (error) {
       call.fail(refusalOf(error));
       return;

@@ -1,5 +1,5 @@
-/** The least that is allocated at a time. */
-const leastCapacity = 4096;
+/** A chunk of this size is kept as it is, without a copy. */
+const uncopiedBytesMin = 32 * 1024;
 
 /**
  * A request body between the connection and its reader. Pieces are copied together, so that a body that comes an
@@ -8,7 +8,7 @@ const leastCapacity = 4096;
 export class BodyQueue {
   /** For the Request. */
   readonly stream: ReadableStream<Uint8Array>;
-  #bytes = new Uint8Array(0);
+  #bytes: Uint8Array = new Uint8Array(0);
   #length = 0;
   #isEnded = false;
   #isSettled = false;
@@ -17,8 +17,11 @@ export class BodyQueue {
 
   readonly #onRemoved: (bytes: number) => void;
 
-  /** `onRemoved` is told how many bytes are no longer kept here: read, or dropped because nobody will read them. */
-  constructor(onRemoved: (bytes: number) => void) {
+  /**
+   * `onRemoved` is told how many bytes are no longer kept here: read, or dropped because nobody will read them.
+   * `onStarved` is called when the reader has to wait for more.
+   */
+  constructor(onRemoved: (bytes: number) => void, onStarved?: () => void) {
     this.#onRemoved = onRemoved;
     this.stream = new ReadableStream<Uint8Array>(
       {
@@ -29,6 +32,7 @@ export class BodyQueue {
           if (this.#length === 0 && !this.#isEnded && !this.#isSettled) {
             await new Promise<void>((resolve) => {
               this.#wake = resolve;
+              onStarved?.();
             });
           }
           if (this.#isSettled) return;
@@ -56,8 +60,14 @@ export class BodyQueue {
   }
 
   push(source: Uint8Array): void {
+    if (this.#length === 0 && source.length >= uncopiedBytesMin) {
+      this.#bytes = source;
+      this.#length = source.length;
+      this.#notify();
+      return;
+    }
     if (this.#bytes.length - this.#length < source.length) {
-      const larger = new Uint8Array(Math.max(this.#length * 2, this.#length + source.length, leastCapacity));
+      const larger = new Uint8Array(Math.max(this.#length * 2, this.#length + source.length));
       larger.set(this.#bytes.subarray(0, this.#length));
       this.#bytes = larger;
     }

@@ -46,12 +46,7 @@ async function http2(port: number, asked: Asked = {}): Promise<Got> {
   client.windowUpdate(0, 2 ** 30);
   client.settings([[4, 2 ** 30]]);
   client.headers(1, [...requestFields(method, path), ...Object.entries(headers)], body === undefined);
-  if (body !== undefined) {
-    const bytes = Buffer.from(body);
-    for (let at = 0; at < bytes.length; at += 16_384) {
-      client.data(1, bytes.subarray(at, at + 16_384), at + 16_384 >= bytes.length);
-    }
-  }
+  if (body !== undefined) await client.upload(new Map([[1, Buffer.from(body)]]), true);
   const answer = await client.answer(1);
   client.destroy();
   return { status: Number(answer.status), headers: answer.headers, body: answer.body.toString() };

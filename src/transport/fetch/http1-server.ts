@@ -12,6 +12,9 @@ import type { FetchService } from "./http2-exchange.ts";
 import { answer, plainResponse } from "./respond.ts";
 import { asksForWebSocket, writePlainly } from "./upgrade.ts";
 
+/** Beyond this many bytes of a request body, the socket is read only on demand. */
+const readAheadBytes = 16 * 1024;
+
 interface Connection {
   readonly peer: Peer;
   readonly unsent: Unsent;
@@ -89,6 +92,7 @@ export class Http1Server {
     socket.on("drain", () => unsent.count());
     socket.on("close", () => {
       unsent.count();
+      peer.requests?.close();
       this.newcomers.delete(socket);
       this.idle.delete(socket);
       this.#connections.delete(socket);
@@ -213,34 +217,47 @@ export class Http1Server {
       if (!outgoing.writableFinished) controller.abort();
     });
     if (method === "GET" || method === "HEAD") return new Request(url, { method, headers, signal });
-    const body = this.#readBody(incoming, () => outgoing.headersSent);
+    const body = this.#readBody(incoming, outgoing);
     return new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
   }
 
   /** The request's body as a stream that makes the client wait for its reader. */
-  #readBody(incoming: IncomingMessage, isAnswered: () => boolean): ReadableStream<Uint8Array> {
-    const { maxBodyBytes, bodyHighWaterBytes } = this.#service.limits;
+  #readBody(incoming: IncomingMessage, outgoing: ServerResponse): ReadableStream<Uint8Array> {
+    const { maxBodyBytes } = this.#service.limits;
     let received = 0;
-    let held = 0;
-    const queue = new BodyQueue((bytes) => {
-      held -= bytes;
-      if (held < bodyHighWaterBytes) incoming.resume();
+    const { socket } = incoming;
+    let isPaused = false;
+    let isWhole = false;
+    const resume = () => {
+      if (!isPaused) return;
+      isPaused = false;
+      incoming.resume();
+      socket.resume();
+    };
+    const queue: BodyQueue = new BodyQueue(() => {
+      if (!queue.isWanted) resume();
+    }, resume);
+    outgoing.on("finish", () => {
+      if (!isWhole) queue.fail(new Error("the response is complete"));
     });
     incoming.on("data", (chunk: Buffer) => {
       received += chunk.length;
-      if (received > maxBodyBytes && !isAnswered()) {
+      if (received > maxBodyBytes && !outgoing.headersSent) {
         queue.fail(new Error("request body too large"));
         incoming.socket.destroy();
       } else if (queue.isWanted) {
-        held += chunk.length;
         queue.push(chunk);
-        if (held >= bodyHighWaterBytes) incoming.pause();
+        if (received < readAheadBytes || received === Number(incoming.headers["content-length"])) return;
+        isPaused = true;
+        incoming.pause();
+        // Bun keeps reading the socket of a paused request.
+        socket.pause();
       }
     });
-    let isWhole = false;
     incoming.on("end", () => {
       isWhole = true;
       queue.end();
+      resume();
     });
     incoming.on("error", () => {});
     incoming.on("close", () => {

@@ -32,6 +32,8 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
   readonly #service: FetchService;
   readonly #controller = new AbortController();
   #body: BodyQueue | undefined = undefined;
+  /** Body bytes that the handler has not read. */
+  #bufferedBytes = 0;
   /** The answer has. */
   #hasBegun = false;
   #writable: (() => void) | undefined = undefined;
@@ -58,7 +60,9 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
       this.#refuse(400, `400 Bad Request: ${(error as Error).message}`);
       return;
     }
-    void answer(handler, request, this.connection.peer as Peer, this, onError);
+    const start = () => void answer(handler, request, this.connection.peer as Peer, this, onError);
+    if (!this.connection.isOverloaded) start();
+    else this.#controller.signal.addEventListener("abort", this.connection.room.waitFor(start));
   }
 
   #toRequest(): Request {
@@ -79,8 +83,8 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
       return new Request(url, { method, headers, signal });
     }
     this.#body = new BodyQueue((bytes) => {
-      this.connection.release(bytes);
-      this.consume(bytes);
+      this.#changeBuffered(-bytes);
+      this.refillWindow();
     });
     const body = this.#body.stream;
     return new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
@@ -98,18 +102,23 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
   }
 
   onData(bytes: Buffer, start: number, end: number): void {
-    const count = end - start;
-    if (!this.#body?.isWanted) {
-      this.consume(count);
-      return;
-    }
-    const isTooLarge = !this.#hasBegun && this.receivedBytes > this.#service.limits.maxBodyBytes;
-    if (isTooLarge || !this.connection.hold(count)) {
+    if (!this.#body?.isWanted) return;
+    if (!this.#hasBegun && this.receivedBytes > this.#service.limits.maxBodyBytes) {
       this.reset(ErrorCode.enhanceYourCalm);
       this.onAborted();
       return;
     }
+    this.#changeBuffered(end - start);
     this.#body.push(bytes.subarray(start, end));
+  }
+
+  #changeBuffered(bytes: number): void {
+    this.#bufferedBytes += bytes;
+    this.connection.requests.changeBuffered(bytes);
+  }
+
+  protected override wantedWindow(baseBytes: number): number {
+    return baseBytes - this.#bufferedBytes;
   }
 
   onRequestEnd(): void {
@@ -135,16 +144,20 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
   }
 
   write(bytes: Uint8Array): Promise<void> | undefined {
-    this.queueMessage([bytes]);
-    if (this.pendingBytes < this.#service.limits.bodyHighWaterBytes || this.localClosed) return undefined;
+    this.queueMessage([bytes], true);
+    if (!this.#mustWait(this.#service.limits.bodyHighWaterBytes)) return undefined;
     return new Promise((resolve) => {
       this.#writable = resolve;
     });
   }
 
+  #mustWait(highWaterBytes: number): boolean {
+    return (this.pendingBytes >= highWaterBytes || this.isBacklogged) && !this.localClosed;
+  }
+
   override onSent(): void {
     if (this.#writable === undefined) return;
-    if (this.pendingBytes >= this.#service.limits.bodyHighWaterBytes / 2 && !this.localClosed) return;
+    if (this.#mustWait(this.#service.limits.bodyHighWaterBytes / 2)) return;
     const writable = this.#writable;
     this.#writable = undefined;
     writable();
@@ -154,7 +167,7 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
   flush(): void {}
 
   end(last?: Uint8Array): void {
-    if (last !== undefined) this.queueMessage([last]);
+    if (last !== undefined) this.queueMessage([last], false);
     this.finish(undefined);
   }
 

@@ -1,10 +1,18 @@
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import type { CallTimes, GrpcCall, Metadata, Peer } from "../grpc.ts";
+import {
+  type CallTimes,
+  deferCall,
+  type GrpcCall,
+  type Metadata,
+  type Peer,
+  type SingleRequestHandler,
+} from "../grpc.ts";
 import type { Http2Connection } from "../http2/connection.ts";
 import { putUint32 } from "../http2/frame-writer.ts";
 import { defaultMaxFrameBytes, ErrorCode } from "../http2/protocol.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import { Http2Stream } from "../http2/stream.ts";
+import { type ReservationHolder, stalledRequestError } from "../request-budget.ts";
 import type { TimerTarget } from "../timers/coarse-timers.ts";
 import { CallListeners } from "./call-listeners.ts";
 import { Deadline } from "./deadline.ts";
@@ -28,7 +36,7 @@ const nothing: readonly Uint8Array[] = [];
 type StreamSink = { onMessage(message: Uint8Array): void; onHalfClose(): void };
 
 /** One gRPC call: a stream that cuts messages out of DATA frames and wraps answers into them. */
-export class Call extends Http2Stream implements GrpcCall, TimerTarget {
+export class Call extends Http2Stream implements GrpcCall, ReservationHolder, TimerTarget {
   readonly #plan: ServedCallPlan;
   #sink: StreamSink | undefined = undefined;
   #buffer: MessageBuffer | undefined = undefined;
@@ -95,20 +103,25 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
       const length = count - messagePrefixBytes;
       // The most common case by far: a frame that is one message.
       if (bytes.readUInt32BE(start + 1) === length && length <= this.#plan.service.maxReceiveBytes) {
-        this.consume(count);
         this.#deliver(new Uint8Array(bytes.buffer, bytes.byteOffset + start + messagePrefixBytes, length));
         return;
       }
     }
-    this.#buffer ??= new MessageBuffer(this.connection);
-    if (!this.#buffer.append(bytes, start, end)) {
-      this.fail(new EtcdError(GrpcCode.resourceExhausted, "grpc: too much unread data on this connection"));
-    } else if (this.#buffer.isPaused) {
-      this.#buffer.unreadBytes += count;
-    } else {
-      this.consume(count);
-      this.#deliverBuffered(this.#buffer);
-    }
+    this.#buffer ??= new MessageBuffer(this.connection.requests, this);
+    this.#buffer.append(bytes, start, end);
+    this.#deliverBuffered(this.#buffer);
+  }
+
+  protected override wantedWindow(baseBytes: number): number {
+    return this.#buffer === undefined ? baseBytes : this.#buffer.wantedWindow(baseBytes);
+  }
+
+  onGranted(): void {
+    this.refillWindow();
+  }
+
+  onEvicted(): void {
+    this.fail(stalledRequestError());
   }
 
   onRequestEnd(): void {
@@ -131,7 +144,7 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
       if (flag === 0) this.#deliver(message);
       else this.#deliverFlagged(flag, message);
     }
-    if (deframer.heldBytes === 0 && !buffer.isPaused) this.#buffer = undefined;
+    if (this.#buffer === buffer && deframer.heldBytes === 0 && !buffer.isPaused) this.#buffer = undefined;
   }
 
   #deliverFlagged(flag: number, message: Uint8Array): void {
@@ -152,11 +165,22 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
       } else if (!this.#isDispatched) {
         this.#isDispatched = true;
         this.#request = message;
-        route.handler.onRequest(this, message);
+        if (this.connection.isOverloaded) this.#dispatchLater(route.handler, message);
+        else route.handler.onRequest(this, message);
       }
     } catch (cause) {
       this.#onFault(cause);
     }
+  }
+
+  #dispatchLater(handler: SingleRequestHandler, message: Uint8Array): void {
+    deferCall(this, message.length, () => {
+      try {
+        handler.onRequest(this, message);
+      } catch (cause) {
+        this.#onFault(cause);
+      }
+    });
   }
 
   /** The client has said everything, and everything was handed up. */
@@ -187,7 +211,7 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
 
   pause(): void {
     if (this.isOver) return;
-    this.#buffer ??= new MessageBuffer(this.connection);
+    this.#buffer ??= new MessageBuffer(this.connection.requests, this);
     this.#buffer.isPaused = true;
   }
 
@@ -195,10 +219,8 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
     const buffer = this.#buffer;
     if (buffer === undefined || !buffer.isPaused) return;
     buffer.isPaused = false;
-    // All bytes that wait are given back to the window at once: they are about to be read.
-    this.consume(buffer.unreadBytes);
-    buffer.unreadBytes = 0;
     this.#deliverBuffered(buffer);
+    this.refillWindow();
     if (this.remoteClosed && !this.isOver && this.#buffer?.isPaused !== true) this.#deliverEnd();
   }
 
@@ -221,7 +243,7 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
       this.closeLocal();
       return;
     }
-    this.write(message);
+    this.#write(message, nothing, false);
     this.end();
   }
 
@@ -243,7 +265,7 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
     this.#answer = parts;
     this.sendHeaders();
     this.#countSent(length);
-    this.queueMessage([messagePrefix(length), ...parts]);
+    this.queueMessage([messagePrefix(length), ...parts], false);
     if (length > largeAnswerBytes) this.connection.room.addLarge(this);
     this.end();
   }
@@ -257,15 +279,15 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
   }
 
   write(message: Uint8Array): boolean {
-    return this.#write(message, nothing);
+    return this.#write(message, nothing, true);
   }
 
   writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean {
     if (!this.isOver) this.connection.requestFlush(true);
-    return this.#write(head, news);
+    return this.#write(head, news, true);
   }
 
-  #write(head: Uint8Array, body: readonly Uint8Array[]): boolean {
+  #write(head: Uint8Array, body: readonly Uint8Array[], isStreaming: boolean): boolean {
     if (this.isOver) return true;
     this.sendHeaders();
     let { length } = head;
@@ -286,14 +308,24 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
       connection.keepalive.hasSent = true;
       return true;
     }
-    this.queueMessage([messagePrefix(length), head, ...body]);
+    this.queueMessage([messagePrefix(length), head, ...body], isStreaming);
     if (count > largeAnswerBytes) connection.room.addLarge(this);
     const { pendingBytes } = this;
     if (pendingBytes > callPendingMaxBytes + count) this.#overflow();
-    if (pendingBytes < callHighWaterBytes) return true;
+    if (pendingBytes < callHighWaterBytes) return !this.waitIfUnread();
+    this.#wantDrain();
+    return false;
+  }
+
+  waitIfUnread(): boolean {
+    if (!this.isBacklogged) return false;
+    this.#wantDrain();
+    return true;
+  }
+
+  #wantDrain(): void {
     this.#listeners ??= new CallListeners();
     this.#listeners.wantsDrain = true;
-    return false;
   }
 
   /** Ends a call whose producer goes on although `write` says false. */
@@ -310,6 +342,7 @@ export class Call extends Http2Stream implements GrpcCall, TimerTarget {
     const { pendingBytes } = this;
     if (pendingBytes === 0 && this.outgoing?.isFinishing === false) this.outgoing = undefined;
     if (this.#listeners?.wantsDrain !== true || pendingBytes >= callHighWaterBytes / 2 || this.isOver) return;
+    if (this.isBacklogged) return;
     this.#listeners.wantsDrain = false;
     this.#listeners.drained(this.#plan.service.onError);
   }

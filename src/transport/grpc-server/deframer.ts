@@ -1,14 +1,15 @@
 /** Octets before each message: a flag and the length (gRPC over HTTP/2, "Length-Prefixed-Message"). */
 export const messagePrefixBytes = 5;
 /** The least that is allocated for a message in pieces. */
-const leastCapacity = 4096;
+const leastCapacity = 256;
+const empty = Buffer.alloc(0);
 
 /**
  * Gathers the pieces of messages that lie across DATA frames, or that nobody takes yet. Bytes handed out are views
- * and are never overwritten. No more is allocated than twice what has arrived, whatever a prefix announces.
+ * and are never overwritten. No more is allocated than is reserved or twice what has arrived, whatever a prefix announces.
  */
 export class Deframer {
-  #bytes: Buffer = Buffer.alloc(0);
+  #bytes: Buffer = empty;
   #start = 0;
   #end = 0;
 
@@ -21,19 +22,25 @@ export class Deframer {
     return this.#bytes.length;
   }
 
-  append(source: Uint8Array, from: number, to: number): void {
+  /** `reservedBytes`: how much may be allocated at once. */
+  append(source: Uint8Array, from: number, to: number, reservedBytes = 0): void {
     const count = to - from;
-    if (this.#bytes.length - this.#end < count) this.#grow(count);
+    if (this.#bytes.length - this.#end < count) this.#grow(count, reservedBytes);
     this.#bytes.set(source.subarray(from, to), this.#end);
     this.#end += count;
   }
 
-  #grow(count: number): void {
+  #grow(count: number, reservedBytes: number): void {
     const held = this.heldBytes;
     const needed = held + count;
-    let capacity = Math.max(needed, held * 2, leastCapacity);
+    let capacity = Math.max(needed, held * 2, leastCapacity, reservedBytes);
     const announced = this.hasPrefix ? this.messageLength + messagePrefixBytes : 0;
-    if (announced >= needed) capacity = Math.min(capacity, announced);
+    if (announced > held) capacity = Math.min(capacity, Math.max(announced, needed));
+    this.#moveTo(capacity);
+  }
+
+  #moveTo(capacity: number): void {
+    const held = this.heldBytes;
     const larger = Buffer.allocUnsafeSlow(capacity);
     larger.set(this.#bytes.subarray(this.#start, this.#end));
     this.#bytes = larger;
@@ -63,15 +70,17 @@ export class Deframer {
     const from = this.#start + messagePrefixBytes;
     const to = from + this.messageLength;
     this.#start = to;
-    return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + from, to - from);
+    const message = new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + from, to - from);
+    // A small remainder must not keep a large buffer alive.
+    if (this.heldBytes === 0) this.drop();
+    else if (this.heldBytes < this.#bytes.length / 4) this.#moveTo(this.heldBytes);
+    return message;
   }
 
-  /** Forgets everything. Returns how many bytes that was. */
-  drop(): number {
-    const dropped = this.heldBytes;
-    this.#bytes = Buffer.alloc(0);
+  /** Forgets everything. */
+  drop(): void {
+    this.#bytes = empty;
     this.#start = 0;
     this.#end = 0;
-    return dropped;
   }
 }

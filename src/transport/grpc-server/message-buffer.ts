@@ -1,33 +1,67 @@
-import type { Http2Connection } from "../http2/connection.ts";
-import { Deframer } from "./deframer.ts";
+import type { RequestAccount, Reservation, ReservationHolder } from "../request-budget.ts";
+import { Deframer, messagePrefixBytes } from "./deframer.ts";
 
-/** The part of a request that is here but was not handed up: incomplete, or not wanted yet. Few calls have one. */
+/** Request bytes of one call that are incomplete or not yet wanted, charged to the request budget. Few calls have any. */
 export class MessageBuffer {
   readonly deframer = new Deframer();
   isPaused = false;
-  /** Bytes that came while paused: the client gets no room for more until they are read. */
-  unreadBytes = 0;
-  readonly #connection: Http2Connection;
+  readonly #account: RequestAccount;
+  readonly #holder: ReservationHolder;
+  /** For the first message. */
+  #reservation: Reservation | undefined = undefined;
+  #chargedBytes = 0;
 
-  constructor(connection: Http2Connection) {
-    this.#connection = connection;
+  constructor(account: RequestAccount, holder: ReservationHolder) {
+    this.#account = account;
+    this.#holder = holder;
   }
 
-  /** False if the connection keeps too much already. */
-  append(bytes: Buffer, start: number, end: number): boolean {
-    if (!this.#connection.hold(end - start)) return false;
-    this.deframer.append(bytes, start, end);
-    return true;
+  /**
+   * Returns the window that the stream should have, given the window of a stream that buffers nothing. Requests a
+   * reservation if the first message cannot complete within that.
+   */
+  wantedWindow(baseBytes: number): number {
+    const { deframer } = this;
+    if (this.#reservation === undefined && !this.isPaused && deframer.hasPrefix && !deframer.hasMessage) {
+      const bytes = messagePrefixBytes + deframer.messageLength;
+      if (bytes > baseBytes) this.#reservation = this.#account.reserve(bytes, this.#holder);
+    }
+    this.#charge();
+    return baseBytes + this.#reservedBytes - deframer.heldBytes;
   }
 
+  append(bytes: Buffer, start: number, end: number): void {
+    this.deframer.append(bytes, start, end, this.#reservedBytes);
+    if (this.#reservation !== undefined) this.#reservation.receivedBytes += end - start;
+    this.#charge();
+  }
+
+  /** Removes the first message, which must be complete. */
   take(): Uint8Array {
-    const before = this.deframer.heldBytes;
     const message = this.deframer.take();
-    this.#connection.release(before - this.deframer.heldBytes);
+    this.#release();
     return message;
   }
 
   drop(): void {
-    this.#connection.release(this.deframer.drop());
+    this.deframer.drop();
+    this.#release();
+  }
+
+  get #reservedBytes(): number {
+    return this.#reservation?.isGranted === true ? this.#reservation.bytes : 0;
+  }
+
+  #release(): void {
+    if (this.#reservation !== undefined) this.#account.release(this.#reservation);
+    this.#reservation = undefined;
+    this.#charge();
+  }
+
+  #charge(): void {
+    const bytes = Math.max(0, this.deframer.allocatedBytes - this.#reservedBytes);
+    if (bytes === this.#chargedBytes) return;
+    this.#account.changeBuffered(bytes - this.#chargedBytes);
+    this.#chargedBytes = bytes;
   }
 }

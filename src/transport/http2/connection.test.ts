@@ -29,12 +29,12 @@ describe("HTTP/2 connection", () => {
           [...settings],
           [
             [3, 7],
-            [4, 1024 * 1024],
+            [4, 65_536],
             [6, 64 * 1024],
           ],
         );
         const update = await client.frameOf(8, 0);
-        assert.equal(update.payload.readUInt32BE(0) + 65_535, 16 * 1024 * 1024);
+        assert.equal(update.payload.readUInt32BE(0) + 65_535, 256 * 1024);
         await client.sync();
       }),
     );

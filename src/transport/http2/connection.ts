@@ -2,6 +2,7 @@ import type { Socket } from "node:net";
 import type { AnswerRoom } from "../../lib/answer-room.ts";
 import { inPortions } from "../../lib/portions.ts";
 import { HpackDecoder } from "../hpack/decoder.ts";
+import type { RequestAccount } from "../request-budget.ts";
 import { BlockCache } from "./block-cache.ts";
 import { Drain } from "./drain.ts";
 import type { Http2Environment } from "./environment.ts";
@@ -27,6 +28,7 @@ import {
   settingMaxConcurrentStreams,
   settingMaxHeaderListSize,
 } from "./protocol.ts";
+import { ReceiveWindow } from "./receive-window.ts";
 import type { RequestHead } from "./request-head.ts";
 import type { SendBuffer } from "./send-buffer.ts";
 import { SendQueue } from "./send-queue.ts";
@@ -49,6 +51,8 @@ export class Http2Connection {
   readonly peer: unknown;
   /** What answers take up here. */
   readonly room: AnswerRoom;
+  readonly requests: RequestAccount;
+  readonly receiving: ReceiveWindow;
   readonly output: Output;
   readonly frames: FrameWriter;
   readonly sending: SendQueue;
@@ -71,8 +75,6 @@ export class Http2Connection {
   readonly #reset: IdRing;
   readonly #ended: IdRing;
   readonly #lingering: Lingering;
-  #receiveOwed = 0;
-  #heldBytes = 0;
   #flushRequested = false;
   readonly #unsent: Unsent;
   /** No more frames are read. */
@@ -80,12 +82,19 @@ export class Http2Connection {
   /** The socket is gone. */
   isClosed = false;
 
-  constructor(environment: Http2Environment, socket: Socket, peer: unknown, room: AnswerRoom) {
+  constructor(
+    environment: Http2Environment,
+    socket: Socket,
+    peer: { room: AnswerRoom; requests: RequestAccount },
+  ) {
+    const { room, requests } = peer;
     this.environment = environment;
     this.limits = environment.limits;
     this.socket = socket;
     this.peer = peer;
     this.room = room;
+    this.requests = requests;
+    this.receiving = new ReceiveWindow(this);
     room.shed = () => this.#shed();
     const { limits, timers } = environment;
     this.input = new Input(this);
@@ -124,7 +133,7 @@ export class Http2Connection {
       [settingInitialWindowSize, limits.streamWindowBytes],
       [settingMaxHeaderListSize, limits.maxHeaderListBytes],
     ]);
-    this.frames.windowUpdate(0, limits.connectionWindowBytes - defaultInitialWindow);
+    this.receiving.start();
     socket.resume();
     this.input.receive(first);
   }
@@ -170,41 +179,11 @@ export class Http2Connection {
     }
   }
 
-  /**
-   * Opens the connection's window again by what a DATA frame took. Nothing has to be checked: a frame is handled as
-   * soon as it is there, so a peer that ignores this window takes nothing that the other limits do not bound.
-   */
-  creditReceived(bytes: number): void {
-    this.#receiveOwed += bytes;
-    if (this.#receiveOwed < this.limits.connectionWindowBytes >> 1) return;
-    this.frames.windowUpdate(0, this.#receiveOwed);
-    this.#receiveOwed = 0;
-  }
-
-  /** Counts `bytes` of requests that have to be kept here. False if that is too much: then nothing was counted. */
-  hold(bytes: number): boolean {
-    const { requestMemory } = this.environment;
-    if (this.#heldBytes + bytes > this.limits.maxBufferedRequestBytes) return false;
-    if (requestMemory.usedBytes + bytes > requestMemory.maxBytes) return false;
-    this.#heldBytes += bytes;
-    requestMemory.usedBytes += bytes;
-    return true;
-  }
-
-  release(bytes: number): void {
-    this.#heldBytes -= bytes;
-    this.environment.requestMemory.usedBytes -= bytes;
-  }
-
   // ---- streams ----
 
   /** A request's headers are in. */
   openStream(id: number, head: RequestHead, isEnd: boolean): void {
-    if (
-      this.#drainState.refuses ||
-      this.streams.size >= this.limits.maxConcurrentStreams ||
-      this.#isOverloaded
-    ) {
+    if (this.#drainState.refuses || this.streams.size >= this.limits.maxConcurrentStreams) {
       this.environment.counters.streamsRefused++;
       throw new StreamError(id, ErrorCode.refusedStream, "too many streams");
     }
@@ -272,12 +251,22 @@ export class Http2Connection {
   }
 
   #dropOutput(outgoing: SendBuffer): void {
+    this.#setUnread(outgoing, 0);
     const dropped = outgoing.drop();
     if (dropped > 0) this.room.changePending(-dropped);
   }
 
-  /** The stream has something to send, or may send again. */
+  #setUnread(outgoing: SendBuffer, bytes: number): void {
+    this.room.unreadBytes += bytes - outgoing.unreadBytes;
+    outgoing.unreadBytes = bytes;
+  }
+
+  /** Must be called whenever a stream's queued output grows or its send window is changed by the peer. */
   schedule(stream: Http2Stream): void {
+    const { outgoing, sendWindow } = stream;
+    if (outgoing?.isStreaming === true) {
+      this.#setUnread(outgoing, Math.max(0, outgoing.pendingBytes - Math.max(0, sendWindow)));
+    }
     if (this.sending.add(stream)) this.requestFlush();
   }
 
@@ -292,6 +281,7 @@ export class Http2Connection {
   flush(): void {
     this.#flushRequested = false;
     if (this.isClosed) return;
+    if (!this.isClosing) this.receiving.update();
     const isUnfinished = this.sending.canPump && this.#pump();
     this.output.send();
     this.#unsent.count();
@@ -320,17 +310,9 @@ export class Http2Connection {
     if (this.sending.canPump) this.requestFlush();
   }
 
-  /**
-   * Whether more waits to be sent than a client that reads would let gather. One large answer does not count: it is
-   * legitimate.
-   */
-  get #isOverloaded(): boolean {
-    const { maxPendingOutputBytes } = this.limits;
-    const { pendingBytes } = this.room;
-    if (pendingBytes <= maxPendingOutputBytes) return false;
-    let largest = 0;
-    for (const stream of this.streams.values()) largest = Math.max(largest, stream.pendingBytes);
-    return pendingBytes - largest > maxPendingOutputBytes;
+  /** Whether new requests must wait because too much output is pending. Unread streams and one large response do not count. */
+  get isOverloaded(): boolean {
+    return this.room.exceeds(this.limits.maxPendingOutputBytes);
   }
 
   /**
@@ -407,6 +389,7 @@ export class Http2Connection {
     this.input.stop();
     this.#drainState.stop();
     this.#abortStreams();
+    this.requests.close();
     this.socket.destroy();
     this.#unsent.count();
     this.environment.onClosed(this);

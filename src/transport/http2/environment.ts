@@ -26,8 +26,6 @@ export interface Http2Environment {
   readonly clock: PortionClock;
   readonly pool: BufferPool;
   readonly flushQueue: FlushQueue;
-  /** Bytes of requests that all connections keep, and the most they may. */
-  readonly requestMemory: { usedBytes: number; readonly maxBytes: number };
   /** Counters for metrics. */
   readonly counters: Http2Counters;
   /** A fault of ours, or a protocol error of the peer, worth a line in the log. */

@@ -3,9 +3,14 @@ import { describe, it } from "node:test";
 import { TurnBudget } from "../../lib/turn-budget.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { GrpcCall, GrpcHandler } from "../grpc.ts";
-import { type Frame, grpcMessage, grpcMessages, RawClient, requestFields } from "../testing/raw-client.ts";
+import {
+  type Frame,
+  grpcMessage,
+  grpcMessages,
+  type RawClient,
+  requestFields,
+} from "../testing/raw-client.ts";
 import { testLimits, testRoutes } from "../testing/test-server.ts";
-import { waitFor } from "../testing/wait-for.ts";
 import { assertServes, unaryPath, withClient } from "../testing/with-client.ts";
 import { ErrorCode } from "./protocol.ts";
 
@@ -125,9 +130,10 @@ describe("receiving", () => {
     withClient(
       { connectionWindowBytes: 100_000 },
       async (client) => {
-        client.call(1, "/test.Echo/Paused");
         for (let count = 0; count < 20; count++) {
-          client.data(1, Buffer.alloc(10_000), false);
+          const id = 2 * count + 3;
+          client.call(id, "/test.Echo/Paused");
+          client.data(id, Buffer.alloc(10_000), false);
           await client.sync();
         }
         const updates = client.frames.filter(({ type, streamId }) => type === 8 && streamId === 0);
@@ -151,61 +157,30 @@ describe("receiving", () => {
   );
 
   it(
-    "bytes that nobody reads have a limit on a connection",
+    "unread bytes shrink the stream windows until they are read",
     withClient(
       { maxBufferedRequestBytes: 150_000 },
       async (client) => {
-        for (const id of [1, 3]) {
-          client.call(id, "/test.Echo/Paused");
-          for (let count = 0; count < 10; count++) client.data(id, Buffer.alloc(10_000), false);
-        }
-        const { trailers } = await client.answer(3);
-        assert.equal(trailers["grpc-status"], "8");
-        assert.equal(trailers["grpc-message"], "grpc: too much unread data on this connection");
-        // What the failed call held is free again.
-        client.call(5, "/test.Echo/Paused");
-        client.data(5, Buffer.alloc(10_000), false);
+        const initialWindows = () =>
+          client.frames
+            .filter(({ type, payload }) => type === 4 && payload.length === 6)
+            .map(({ payload }) => payload.readUInt32BE(2));
+        calls.length = 0;
+        const ids = [1, 3, 5, 7];
+        for (const id of ids) client.call(id, "/test.Echo/Paused");
+        await client.upload(new Map(ids.map((id) => [id, grpcMessage(Buffer.alloc(16_000))])), false);
+        for (const id of ids)
+          for (const _ of [1, 2]) client.data(id, grpcMessage(Buffer.alloc(16_000)), false);
         await client.sync();
-        assert.equal(
-          client.frames.some(({ streamId }) => streamId === 5),
-          false,
-        );
+        assert.deepEqual(initialWindows(), [1024]);
+        await assertServes(client, 9);
+        for (const _ of [1, 2]) client.frame(4, 1, 0);
+        for (const call of calls) call.resume();
+        await client.sync();
+        assert.deepEqual(initialWindows(), [1024, 65_536]);
+        assert.ok(calls.every(({ cancelled }) => !cancelled));
       },
-      { routes, limits: { ...testLimits, maxReceiveBytes: 1000 } },
-    ),
-  );
-
-  it(
-    "bytes that nobody reads have a limit over all connections",
-    withClient(
-      {},
-      async (client, server) => {
-        const other = await RawClient.open(server.port);
-        for (const each of [client, other]) {
-          each.call(1, "/test.Echo/Paused");
-          for (let count = 0; count < 10; count++) each.data(1, Buffer.alloc(10_000), false);
-          await each.sync();
-        }
-        assert.equal((await other.answer(1)).trailers["grpc-status"], "8");
-        assert.equal(
-          client.frames.some(({ streamId }) => streamId === 1),
-          false,
-        );
-        client.destroy();
-        await waitFor(
-          "the first connection to be gone",
-          () => server.server.counters.openHttp2Connections === 1,
-        );
-        other.call(3, "/test.Echo/Paused");
-        for (let count = 0; count < 10; count++) other.data(3, Buffer.alloc(10_000), false);
-        await other.sync();
-        assert.equal(
-          other.frames.some(({ streamId }) => streamId === 3),
-          false,
-        );
-        other.destroy();
-      },
-      { routes, requestMemoryBytes: 150_000, limits: { ...testLimits, maxReceiveBytes: 1000 } },
+      { routes },
     ),
   );
 });
@@ -315,20 +290,25 @@ describe("sending", () => {
   );
 
   it(
-    "refuses streams while too much waits to be sent, one large answer apart",
-    withClient({ maxPendingOutputBytes: 100_000 }, async (client) => {
-      client.settings([[4, 0]]);
-      client.unary(1, blobPath, Buffer.from("1000000"));
-      client.unary(3, blobPath, Buffer.from("60000"));
-      client.unary(5, blobPath, Buffer.from("60000"));
-      client.unary(7, blobPath, Buffer.from("10"));
-      assert.equal(await client.resetCode(7), ErrorCode.refusedStream);
-      client.windowUpdate(3, 100_000);
-      await client.answer(3);
-      client.unary(9, blobPath, Buffer.from("10"));
-      client.windowUpdate(9, 100);
-      assert.equal((await client.answer(9)).body.length, 15);
-    }),
+    "delays requests while too much waits to be sent, one large response apart",
+    withClient(
+      { maxPendingOutputBytes: 100_000 },
+      async (client) => {
+        client.settings([[4, 0]]);
+        client.windowUpdate(0, MiB);
+        client.unary(1, blobPath, Buffer.from("1100000"));
+        client.unary(3, blobPath, Buffer.from("60000"));
+        client.unary(5, blobPath, Buffer.from("60000"));
+        client.unary(7, blobPath, Buffer.from("10"));
+        client.windowUpdate(7, 100);
+        await client.sync();
+        await client.sync();
+        assert.ok(client.frames.every(({ streamId }) => streamId !== 7));
+        client.windowUpdate(3, 100_000);
+        assert.equal((await client.answer(7)).body.length, 15);
+      },
+      { answerLimits: { connectionBytes: 100_000 } },
+    ),
   );
 });
 

@@ -105,15 +105,17 @@ export class Input implements FrameSink, TimerTarget {
   }
 
   #waitFor(waitMs: number, bytes: number): void {
-    if (!this.#connection.hold(bytes)) {
+    const { requests } = this.#connection;
+    if (requests.budget.usedBytes + bytes > requests.budget.maxBytes) {
       throw new ConnectionError(ErrorCode.enhanceYourCalm, "too many frames while others wait for memory");
     }
+    requests.changeBuffered(bytes);
     this.#heldBytes = bytes;
     this.#timer = this.#connection.environment.timers.arm(waitMs, this);
   }
 
   #release(): void {
-    this.#connection.release(this.#heldBytes);
+    this.#connection.requests.changeBuffered(-this.#heldBytes);
     this.#heldBytes = 0;
   }
 

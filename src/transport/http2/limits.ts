@@ -2,6 +2,7 @@
  * Every limit of a connection, by name. None of them is reached by a client that behaves; each of them bounds what
  * one that does not can cost.
  */
+import { unreservedBytesMax } from "../request-budget.ts";
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -9,13 +10,11 @@ const MiB = 1024 * KiB;
 export interface ConnectionLimits {
   /** SETTINGS_MAX_CONCURRENT_STREAMS; streams beyond it get REFUSED_STREAM. */
   readonly maxConcurrentStreams: number;
-  /** SETTINGS_INITIAL_WINDOW_SIZE: what a client may send on a stream before anybody has read it. */
+  /** SETTINGS_INITIAL_WINDOW_SIZE: what a client may send on a stream without a reservation (../request-budget.ts). */
   readonly streamWindowBytes: number;
-  /** The connection's receive window. Bytes are credited back when they arrive: what bounds memory is the stream
-   * windows and `maxBufferedRequestBytes`, so that a stream nobody reads never stops the others. */
+  /** The largest connection window. Bytes are credited on arrival, so that an unread stream never stops the others. */
   readonly connectionWindowBytes: number;
-  /** Bytes of incomplete messages and unread bodies that one connection may keep here. The stream that passes it is
-   * reset with ENHANCE_YOUR_CALM. */
+  /** Unreserved bytes of incomplete or unread requests beyond which a connection's stream windows shrink. */
   readonly maxBufferedRequestBytes: number;
   /** SETTINGS_MAX_HEADER_LIST_SIZE. A larger list resets its stream (FRAME_SIZE_ERROR, as grpc-go does). */
   readonly maxHeaderListBytes: number;
@@ -42,7 +41,7 @@ export interface ConnectionLimits {
   readonly maxPendingAcks: number;
   /** When this much encoded output waits in the socket, streams are no longer encoded but wait their turn. */
   readonly socketHighWaterBytes: number;
-  /** Output that may wait (besides the largest single answer) before new streams are refused. */
+  /** Output that may wait (besides the largest single answer) before new requests wait, whatever their handler. */
   readonly maxPendingOutputBytes: number;
   /** The longest a connection may take for the rest of its preface, once that has begun. */
   readonly prefaceTimeoutMs: number;
@@ -55,9 +54,9 @@ export interface ConnectionLimits {
 
 export const defaultConnectionLimits: ConnectionLimits = {
   maxConcurrentStreams: 65_536,
-  streamWindowBytes: 1 * MiB,
+  streamWindowBytes: unreservedBytesMax,
   connectionWindowBytes: 16 * MiB,
-  maxBufferedRequestBytes: 128 * MiB,
+  maxBufferedRequestBytes: 16 * MiB,
   maxHeaderListBytes: 64 * KiB,
   maxHeaderBlockBytes: 64 * KiB,
   maxContinuations: 32,

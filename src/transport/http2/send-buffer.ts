@@ -14,6 +14,9 @@ export class SendBuffer {
   isFinishing = false;
   trailers: BlockMaker | undefined = undefined;
   pendingBytes = 0;
+  isStreaming = false;
+  /** Of a streaming response, the pending bytes beyond the stream's window. The connection maintains it. */
+  unreadBytes = 0;
   /** Each message is its length in bytes, followed by its chunks. */
   #pieces: (Uint8Array | number)[] = [];
   #first = 0;

@@ -1,5 +1,5 @@
 import type { Http2Connection } from "./connection.ts";
-import type { ErrorCode } from "./protocol.ts";
+import { type ErrorCode, maxWindow } from "./protocol.ts";
 import type { RequestHead } from "./request-head.ts";
 import { type BlockMaker, SendBuffer } from "./send-buffer.ts";
 
@@ -19,9 +19,8 @@ export abstract class Http2Stream {
   readonly openedMs: number;
   /** What the peer lets us send. Negative after it lowered its initial window. */
   sendWindow: number;
-  /** What the peer may still send, and what was used up since we last said so. */
+  /** What the peer may still send. Negative after we lowered our initial window. */
   receiveWindow: number;
-  receiveOwed = 0;
   /** Octets of DATA so far, to be compared with content-length. */
   receivedBytes = 0;
   /** The peer sent END_STREAM or RST_STREAM. */
@@ -37,12 +36,12 @@ export abstract class Http2Stream {
     this.head = head;
     this.openedMs = connection.input.lastReadMs;
     this.sendWindow = connection.peerInitialWindow;
-    this.receiveWindow = connection.limits.streamWindowBytes;
+    this.receiveWindow = connection.receiving.streamBytes;
   }
 
   /** The connection knows the stream now: answers may be sent. */
   abstract onOpen(): void;
-  /** The request's body: `bytes[start, end)`. The bytes may be kept. Call `consume` for what needs no more room. */
+  /** The request's body: `bytes[start, end)`. The bytes may be kept. */
   abstract onData(bytes: Buffer, start: number, end: number): void;
   /** The request is whole. Comes after its last `onData`. */
   abstract onRequestEnd(): void;
@@ -53,14 +52,24 @@ export abstract class Http2Stream {
   /** Called when waiting bytes went out. */
   onSent(): void {}
 
-  /** Gives `count` received bytes back to the peer's window. */
-  consume(count: number): void {
-    this.receiveOwed += count;
-    if (!this.remoteClosed && this.receiveOwed >= this.connection.limits.streamWindowBytes >> 1) {
-      this.connection.frames.windowUpdate(this.id, this.receiveOwed);
-      this.receiveWindow += this.receiveOwed;
-      this.receiveOwed = 0;
-    }
+  /** The receive window that this stream should have now, where a stream that buffers nothing has `baseBytes`. */
+  protected wantedWindow(baseBytes: number): number {
+    return baseBytes;
+  }
+
+  /** Sends a WINDOW_UPDATE if the window is well below `wantedWindow`. Called after each DATA frame, and by subclasses. */
+  refillWindow(): void {
+    if (this.remoteClosed) return;
+    const { streamBytes } = this.connection.receiving;
+    const increment = Math.min(this.wantedWindow(streamBytes), maxWindow >> 1) - this.receiveWindow;
+    if (increment <= 0 || (increment < streamBytes / 2 && this.receiveWindow >= streamBytes / 2)) return;
+    this.connection.frames.windowUpdate(this.id, increment);
+    this.receiveWindow += increment;
+  }
+
+  /** Whether the client has left this stream unread, and such streams have used up the connection's allowance. */
+  get isBacklogged(): boolean {
+    return this.outgoing !== undefined && this.outgoing.unreadBytes > 0 && this.connection.room.isBacklogged;
   }
 
   /** Body bytes that wait to be sent. */
@@ -75,13 +84,17 @@ export abstract class Http2Stream {
     if (isEnd) this.closeLocal();
   }
 
-  /** Queues one message, the concatenation of `chunks`, to start a DATA frame. The bytes must not change until they are sent. */
-  queueMessage(chunks: readonly Uint8Array[]): void {
+  /**
+   * Queues one message, the concatenation of `chunks`, to start a DATA frame. The bytes must not change until they are sent.
+   * `isStreaming`: the producer waits while the stream is unread.
+   */
+  queueMessage(chunks: readonly Uint8Array[], isStreaming: boolean): void {
     let length = 0;
     for (const chunk of chunks) length += chunk.length;
     if (this.localClosed || length === 0) return;
     this.outgoing ??= new SendBuffer();
     if (this.outgoing.isFinishing) return;
+    this.outgoing.isStreaming ||= isStreaming;
     this.outgoing.push(chunks, length);
     this.connection.addPending(length);
     this.connection.schedule(this);

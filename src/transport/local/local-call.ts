@@ -61,6 +61,8 @@ export class LocalCall implements GrpcCall {
   /** Bytes of messages that wait or that the client is reading. They count against its connection's room. */
   #roomBytes = 0;
   #takenBytes = 0;
+  /** Set by the first `write`: the producer of a stream waits for its own reader, not for the connection. */
+  #isStreaming = false;
   /** The status, once there is one; messages that wait come before it. */
   #status: EtcdError | "ok" | undefined;
   #wake: (() => void) | undefined;
@@ -170,7 +172,9 @@ export class LocalCall implements GrpcCall {
   #changeRoom(bytes: number): void {
     if (bytes === 0) return;
     this.#roomBytes += bytes;
-    this.peer.room?.changePending(bytes);
+    const { room } = this.peer;
+    if (room !== undefined && this.#isStreaming) room.unreadBytes += bytes;
+    room?.changePending(bytes);
   }
 
   #expire(): void {
@@ -235,13 +239,20 @@ export class LocalCall implements GrpcCall {
 
   #write(parts: MessageParts): boolean {
     if (this.isOver) return true;
+    this.#isStreaming = true;
     this.#queue(parts);
     if (this.pendingBytes > localPendingMaxBytes + sizeOf(parts)) {
       this.#cancelWith(new EtcdError(GrpcCode.resourceExhausted, "the client does not read its answers"));
     }
-    if (this.pendingBytes < localHighWaterBytes) return true;
+    if (this.pendingBytes < localHighWaterBytes) return !this.waitIfUnread();
     this.#wantsDrain = true;
     return false;
+  }
+
+  waitIfUnread(): boolean {
+    if (this.pendingBytes === 0 || this.peer.room?.isBacklogged !== true) return false;
+    this.#wantsDrain = true;
+    return true;
   }
 
   end(): void {
@@ -283,6 +294,7 @@ export class LocalCall implements GrpcCall {
   #taken(bytes: number): void {
     this.pendingBytes -= bytes;
     if (!this.#wantsDrain || this.pendingBytes >= localHighWaterBytes / 2 || this.isOver) return;
+    if (this.waitIfUnread()) return;
     this.#wantsDrain = false;
     for (const callback of this.#onDrain) this.#guard(callback);
   }

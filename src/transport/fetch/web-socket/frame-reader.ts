@@ -5,7 +5,7 @@
 import { CloseCode, controlBytesMax, Opcode } from "./frames.ts";
 
 export interface FrameSink {
-  /** A part of a message, unmasked; not to be kept. */
+  /** A part of a message, unmasked: a view into the socket's chunk. */
   onPayload(bytes: Uint8Array): void;
   onMessageEnd(): void;
   onPing(payload: Buffer): void;

@@ -12,7 +12,7 @@ export function onData(
 ): void {
   if (streamId === 0) throw new ConnectionError(ErrorCode.protocolError, "DATA on stream 0");
   const frameBytes = end - start;
-  connection.creditReceived(frameBytes);
+  connection.receiving.onData(frameBytes);
   if (flags & flagPadded) {
     const padding = start < end ? bytes[start]! + 1 : 1;
     if (padding > frameBytes)
@@ -26,14 +26,13 @@ export function onData(
     return;
   }
   if (stream.remoteClosed) throw new StreamError(streamId, ErrorCode.streamClosed, "DATA after END_STREAM");
-  if (frameBytes > stream.receiveWindow) {
+  if (frameBytes > Math.max(0, stream.receiveWindow + connection.receiving.toleranceBytes)) {
     throw new StreamError(streamId, ErrorCode.flowControlError, "more DATA than the stream's window");
   }
   stream.receiveWindow -= frameBytes;
   const isEnd = (flags & flagEndStream) !== 0;
   const bodyBytes = end - start;
   if (!isEnd) connection.guard.onControlFrame();
-  if (frameBytes > bodyBytes) stream.consume(frameBytes - bodyBytes);
   stream.receivedBytes += bodyBytes;
   const { contentLength } = stream.head;
   if (
@@ -45,4 +44,5 @@ export function onData(
   if (isEnd) stream.remoteClosed = true;
   if (bodyBytes > 0) stream.onData(bytes, start, end);
   if (isEnd) connection.onRemoteEnd(stream);
+  else stream.refillWindow();
 }

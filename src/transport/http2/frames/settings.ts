@@ -25,6 +25,7 @@ export function onSettings(
   if (streamId !== 0) throw new ConnectionError(ErrorCode.protocolError, "SETTINGS on a stream");
   if (flags & flagAck) {
     if (end !== start) throw new ConnectionError(ErrorCode.frameSizeError, "SETTINGS answer with a payload");
+    connection.receiving.onSettingsAck();
     return;
   }
   if ((end - start) % 6 !== 0)
@@ -81,6 +82,6 @@ function setInitialWindow(connection: Http2Connection, value: number): void {
     if (stream.sendWindow > maxWindow) {
       throw new ConnectionError(ErrorCode.flowControlError, "INITIAL_WINDOW_SIZE makes a window too large");
     }
-    if (change > 0) connection.schedule(stream);
+    connection.schedule(stream);
   }
 }

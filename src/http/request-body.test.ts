@@ -1,0 +1,54 @@
+/** Incomplete JSON, Connect and gRPC-web requests count against the request budget. */
+import assert from "node:assert/strict";
+import { after, before, describe, it } from "node:test";
+import { systemClock } from "../runtime/system-clock.ts";
+import { RequestAccount, RequestBudget } from "../transport/request-budget.ts";
+import { grpcMessage } from "../transport/testing/raw-client.ts";
+import { waitFor } from "../transport/testing/wait-for.ts";
+import { createHttpHandler } from "./app.ts";
+import { startTestApp, type TestApp, testHttpOptions } from "./testing/test-app.ts";
+
+const valueBytes = 2 ** 18;
+/** A PutRequest for the key "k". */
+const put = Buffer.concat([Buffer.of(0x0a, 1, 0x6b, 0x12, 0x80, 0x80, 0x10), Buffer.alloc(valueBytes)]);
+const json = Buffer.from(JSON.stringify({ key: "aw==", value: "A".repeat(valueBytes) }));
+const protocols = [
+  ["JSON", "/v3/kv/put", "application/json", json],
+  ["Connect", "/etcdserverpb.KV/Put", "application/proto", put],
+  ["gRPC-web", "/etcdserverpb.KV/Put", "application/grpc-web+proto", grpcMessage(put)],
+] as const;
+
+describe("a large request body", () => {
+  let app: TestApp;
+  before(async () => {
+    app = await startTestApp();
+  });
+  after(() => app.stop());
+
+  for (const [name, path, type, bytes] of protocols) {
+    it(`is not read until it has a reservation: ${name}`, async () => {
+      const budget = new RequestBudget(2 ** 20, { ...systemClock, after: () => ({ cancel() {} }) });
+      const releaseOther = new RequestAccount(budget, 2 ** 20).retain(2 ** 19);
+      const requests = new RequestAccount(budget, 2 ** 20);
+      let sentBytes = 0;
+      const body = new ReadableStream<Uint8Array>({
+        pull(controller) {
+          if (sentBytes >= bytes.length) controller.close();
+          else controller.enqueue(bytes.subarray(sentBytes, sentBytes + 10_000));
+          sentBytes += 10_000;
+        },
+      });
+      const init = { method: "POST", headers: { "content-type": type }, body, duplex: "half" };
+      const request = new Request(`http://localhost${path}`, init as RequestInit);
+      const handler = createHttpHandler(testHttpOptions(app.routes));
+      const responding = handler(request, { address: "", secure: false, requests });
+      await waitFor("the request to wait", () => requests.next !== undefined);
+      assert.ok(sentBytes < valueBytes / 2, `${sentBytes} bytes`);
+      releaseOther();
+      const response = await responding;
+      assert.equal(response.status, 200);
+      assert.doesNotMatch(await response.text(), /grpc-status: [^0]/);
+      await waitFor("the budget to be free", () => budget.usedBytes === 0);
+    });
+  }
+});

@@ -1,0 +1,80 @@
+import type { Peer } from "../transport/grpc.ts";
+import {
+  type Reservation,
+  stalledRequestError,
+  throttledBytesMax,
+  unreservedBytesMax,
+} from "../transport/request-budget.ts";
+
+export interface BodyOptions {
+  readonly peer: Peer;
+  /** The most that the consumer keeps of one message. */
+  readonly messageBytesMax: number;
+  /** How much of the chunks so far the consumer keeps because their message is incomplete. */
+  readonly partialBytes: () => number;
+}
+
+/**
+ * Yields the chunks of a request body and charges incomplete messages to the connection's request budget. Reading waits,
+ * and so does the client, until a large message has a reservation.
+ * @throws EtcdError `ResourceExhausted` if the client stalls in mid-message while others wait for the memory.
+ */
+export async function* readBody(
+  request: Request,
+  options: BodyOptions,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  const reader = request.body?.getReader();
+  if (reader === undefined) return;
+  const account = options.peer.requests;
+  const length = Number(request.headers.get("content-length")) || Number.POSITIVE_INFINITY;
+  let reservation: Reservation | undefined;
+  let chargedBytes = 0;
+  let isEvicted = false;
+  let wake = () => {};
+  const charge = (bytes: number) => {
+    account?.changeBuffered(bytes - chargedBytes);
+    chargedBytes = bytes;
+  };
+  const holder = {
+    onGranted: () => wake(),
+    onEvicted: () => {
+      isEvicted = true;
+      reader.cancel().catch(() => {});
+    },
+  };
+  try {
+    for (let totalBytes = 0; ; ) {
+      const { done, value } = await reader.read();
+      if (isEvicted) throw stalledRequestError();
+      if (done) return;
+      yield value;
+      totalBytes += value.length;
+      if (account === undefined || totalBytes >= length) continue;
+      const bytes = options.partialBytes();
+      const isFirstMessage = bytes === totalBytes;
+      if (reservation !== undefined && !isFirstMessage && bytes <= value.length) {
+        account.release(reservation);
+        reservation = undefined;
+      }
+      // With a Content-Length, the size is known before the bytes arrive.
+      const expectedBytes = isFirstMessage && Number.isFinite(length) ? length : bytes;
+      if (expectedBytes > (account.isThrottled ? throttledBytesMax : unreservedBytesMax)) {
+        reservation ??= account.reserve(Math.min(length, options.messageBytesMax), holder);
+      }
+      if (reservation?.isGranted === false) {
+        charge(bytes);
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+          // The body closes or fails when the client leaves; the next read reports which.
+          reader.closed.then(wake, wake);
+        });
+      }
+      if (reservation !== undefined) reservation.receivedBytes = bytes;
+      charge(reservation === undefined ? bytes : 0);
+    }
+  } finally {
+    if (reservation !== undefined) account?.release(reservation);
+    charge(0);
+    reader.cancel().catch(() => {});
+  }
+}

@@ -1,0 +1,88 @@
+import { throttledBytesMax } from "../request-budget.ts";
+import type { Http2Connection } from "./connection.ts";
+import { ConnectionError, defaultInitialWindow, ErrorCode, settingInitialWindowSize } from "./protocol.ts";
+
+/** The connection window until a client has used half of it. Most connections never do. */
+const firstWindowBytes = 256 * 1024;
+
+/**
+ * Inbound flow control of a connection. A client that buffers too much is throttled by lowering
+ * SETTINGS_INITIAL_WINDOW_SIZE, after which only the streams that hold a reservation get a larger window. Withholding the
+ * connection window instead would stop all its streams, and could leave every message incomplete.
+ */
+export class ReceiveWindow {
+  /** The current SETTINGS_INITIAL_WINDOW_SIZE. */
+  streamBytes: number;
+  readonly #connection: Http2Connection;
+  #sizeBytes = defaultInitialWindow;
+  #availableBytes = defaultInitialWindow;
+  #isThrottled = false;
+  /** Starts with the SETTINGS frame of the preface. */
+  #unacknowledgedSettings = 1;
+
+  constructor(connection: Http2Connection) {
+    this.#connection = connection;
+    this.streamBytes = connection.limits.streamWindowBytes;
+  }
+
+  start(): void {
+    this.#refill(firstWindowBytes);
+  }
+
+  /** By how much a stream may overrun its window because the client has not yet seen it shrink (RFC 9113, 6.9.3). */
+  get toleranceBytes(): number {
+    return this.#isShrinking ? this.#connection.limits.streamWindowBytes : 0;
+  }
+
+  /**
+   * Accounts for a DATA frame of `bytes`.
+   * @throws ConnectionError if a client that is being throttled overruns the connection window.
+   */
+  onData(bytes: number): void {
+    this.#availableBytes -= bytes;
+    this.update();
+    if (this.#availableBytes < 0) {
+      throw new ConnectionError(ErrorCode.flowControlError, "more DATA than the connection's window");
+    }
+  }
+
+  onSettingsAck(): void {
+    if (this.#unacknowledgedSettings > 0) this.#unacknowledgedSettings--;
+    this.update();
+  }
+
+  /** Applies the account's throttle state and refills the connection window. */
+  update(): void {
+    const { requests, limits } = this.#connection;
+    if (requests.isThrottled !== this.#isThrottled && !this.#isShrinking)
+      this.#setThrottled(requests.isThrottled);
+    // Until the client acknowledges the smaller stream windows, only the connection window bounds what it sends.
+    if (this.#availableBytes <= this.#sizeBytes / 2 && !this.#isShrinking)
+      this.#refill(limits.connectionWindowBytes);
+  }
+
+  get #isShrinking(): boolean {
+    return this.#isThrottled && this.#unacknowledgedSettings > 0;
+  }
+
+  #refill(maxBytes: number): void {
+    const { requests, limits, frames } = this.#connection;
+    this.#sizeBytes = Math.min(maxBytes, limits.connectionWindowBytes, requests.budget.connectionWindowBytes);
+    if (this.#sizeBytes <= this.#availableBytes) return;
+    frames.windowUpdate(0, this.#sizeBytes - this.#availableBytes);
+    this.#availableBytes = this.#sizeBytes;
+  }
+
+  #setThrottled(isThrottled: boolean): void {
+    const { limits, frames, streams } = this.#connection;
+    const change = (isThrottled ? throttledBytesMax : limits.streamWindowBytes) - this.streamBytes;
+    this.#isThrottled = isThrottled;
+    this.streamBytes += change;
+    this.#unacknowledgedSettings++;
+    frames.settings([[settingInitialWindowSize, this.streamBytes]]);
+    for (const stream of streams.values()) {
+      stream.receiveWindow += change;
+      stream.refillWindow();
+    }
+  }
+}

@@ -1,0 +1,112 @@
+/** Clients that send more than the server may buffer: they wait, and only they. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { FakeClock } from "../lib/testing/fake-clock.ts";
+import type { GrpcHandler } from "./grpc.ts";
+import { ErrorCode } from "./http2/protocol.ts";
+import { RequestAccount, RequestBudget } from "./request-budget.ts";
+import { grpcMessage, grpcMessages, RawClient } from "./testing/raw-client.ts";
+import { testLimits, testRoutes } from "./testing/test-server.ts";
+import { assertServes, withClient } from "./testing/with-client.ts";
+
+const KiB = 1024;
+const MiB = 1024 * KiB;
+const sizePath = "/test.Echo/Size";
+const size: GrpcHandler = {
+  kind: "single",
+  onRequest: (call, message) => call.respond(Buffer.from(String(message.length))),
+};
+const options = {
+  routes: new Map([...testRoutes, [sizePath, size]]),
+  requestMemoryBytes: 4 * MiB,
+  limits: { ...testLimits, maxReceiveBytes: MiB, maxConcurrentStreams: 1000 },
+};
+
+/** Opens `count` calls, and returns the same body for each of their streams. */
+function open(client: RawClient, count: number, body: Buffer): Map<number, Buffer> {
+  const bodies = new Map(Array.from({ length: count }, (_, index) => [2 * index + 1, body]));
+  for (const id of bodies.keys()) client.call(id, sizePath);
+  return bodies;
+}
+
+describe("requests beyond the budget", () => {
+  for (const [count, bytes] of [
+    [80, 200_000],
+    [300, 40_000],
+  ] as const) {
+    it(
+      `all complete within it when ${count} of ${bytes} bytes are interleaved`,
+      withClient(
+        {},
+        async (client, { server }) => {
+          let peakBytes = 0;
+          client.socket.on("data", () => {
+            peakBytes = Math.max(peakBytes, server.heldRequestBytes);
+          });
+          const bodies = open(client, count, grpcMessage(Buffer.alloc(bytes)));
+          await client.upload(bodies, true);
+          for (const id of bodies.keys()) {
+            assert.deepEqual(grpcMessages((await client.answer(id)).body).map(String), [String(bytes)]);
+          }
+          assert.ok(peakBytes > 0 && peakBytes <= options.requestMemoryBytes, `${peakBytes} bytes`);
+          assert.equal(server.heldRequestBytes, 0);
+        },
+        options,
+      ),
+    );
+  }
+
+  it(
+    "delay neither other connections nor small calls on their own",
+    withClient(
+      {},
+      async (client, server) => {
+        const message = grpcMessage(Buffer.alloc(500_000));
+        await client.upload(open(client, 100, message.subarray(0, 1000)), false);
+        await assertServes(client, 1001);
+        const other = await RawClient.open(server.port);
+        await other.upload(open(other, 1, message), true);
+        assert.equal((await other.answer(1)).trailers["grpc-status"], "0");
+        other.destroy();
+      },
+      options,
+    ),
+  );
+
+  it(
+    "end the connection of a client that ignores flow control",
+    withClient(
+      {},
+      async (client) => {
+        const start = grpcMessage(Buffer.alloc(500_000)).subarray(0, 16_000);
+        for (const id of open(client, 200, start).keys()) client.data(id, start, false);
+        assert.equal((await client.goaway()).code, ErrorCode.flowControlError);
+      },
+      options,
+    ),
+  );
+});
+
+describe("a stalled reservation", () => {
+  it("is evicted only for a connection that holds nothing, and only if it makes no progress", async () => {
+    const clock = new FakeClock();
+    const budget = new RequestBudget(4 * MiB, clock);
+    const events: string[] = [];
+    const reserve = (name: string, account = new RequestAccount(budget, MiB)) =>
+      account.reserve(MiB, {
+        onGranted: () => events.push(`${name} granted`),
+        onEvicted: () => events.push(`${name} evicted`),
+      });
+    const account = new RequestAccount(budget, MiB);
+    const slow = reserve("slow", account);
+    reserve("stalled");
+    reserve("second", account);
+    await clock.advance(30_000);
+    assert.deepEqual(events, []);
+    reserve("starving");
+    slow.receivedBytes += 100 * KiB;
+    await clock.advance(1_000);
+    clock.turn();
+    assert.deepEqual(events, ["stalled evicted", "starving granted"]);
+  });
+});

@@ -1,0 +1,71 @@
+/** Streams that a client does not read, beside calls on the same connection that it does read. */
+import assert from "node:assert/strict";
+import { after, before, describe, it } from "node:test";
+import { create, toBinary } from "@bufbuild/protobuf";
+import {
+  PutRequestSchema,
+  RangeRequestSchema,
+  WatchRequestSchema,
+} from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { grpcMessage, grpcMessages, type RawClient } from "../../../src/transport/testing/raw-client.ts";
+import { BoundedServer, limits, wideWindow } from "./bounded-server.ts";
+
+const MiB = 1024 * 1024;
+const span = { key: Buffer.from("l"), rangeEnd: Buffer.from("m") };
+const range = toBinary(RangeRequestSchema, create(RangeRequestSchema, span));
+const watch = (value: { key: Uint8Array; startRevision?: bigint }) =>
+  toBinary(
+    WatchRequestSchema,
+    create(WatchRequestSchema, { requestUnion: { case: "createRequest", value } }),
+  );
+const watchPath = "/etcdserverpb.Watch/Watch";
+
+const streams = {
+  watches: [watchPath, watch({ ...span, startRevision: 1n })],
+  "range streams": ["/etcdserverpb.KV/RangeStream", range],
+} as const;
+
+describe("unread streams", () => {
+  let server: BoundedServer;
+  before(async () => {
+    server = await BoundedServer.start({ ...limits, serverBytes: 100 * MiB });
+    await server.fill("l", 150, 10_000);
+  });
+  after(() => server.stop());
+
+  /** Starts a call whose responses the client reads. */
+  function start(client: RawClient, id: number, path: string, message: Uint8Array): void {
+    client.call(id, path);
+    client.windowUpdate(id, wideWindow);
+    client.data(id, grpcMessage(message), true);
+  }
+
+  for (const [name, [path, message]] of Object.entries(streams)) {
+    it(`do not block puts, large ranges or other watches: ${name}`, async () => {
+      const client = await server.unreading();
+      client.windowUpdate(0, wideWindow);
+      client.settings([[4, 1000]]);
+      for (let id = 1; id < 20; id += 2) client.unary(id, path, message);
+      await client.until("a full window", () => client.bodyOf(1).length === 1000);
+      assert.ok(server.usedBytes > limits.connectionBytes);
+
+      const key = Buffer.from(`x ${name}`);
+      start(client, 101, watchPath, watch({ key }));
+      await client.until("the watch", () => grpcMessages(client.bodyOf(101))[0]);
+      start(
+        client,
+        103,
+        "/etcdserverpb.KV/Put",
+        toBinary(PutRequestSchema, create(PutRequestSchema, { key })),
+      );
+      assert.equal((await client.answer(103)).trailers["grpc-status"], "0");
+      await client.until("the event", () => grpcMessages(client.bodyOf(101))[1]);
+      start(client, 105, "/etcdserverpb.KV/Range", range);
+      assert.ok((await client.answer(105)).body.length > 1_500_000);
+
+      client.windowUpdate(19, wideWindow);
+      await client.until("the rest of a stream", () => client.bodyOf(19).length > 1_500_000);
+      client.destroy();
+    });
+  }
+});
