@@ -1,5 +1,6 @@
 /** The bugs that are put in on purpose, one at a time, to see that each is found. */
 
+import { decodeTxnRequest } from "../../src/codec/txn-request.ts";
 import { type LeaseId, noMember, type RaftIndex, type Revision } from "../../src/lib/ids.ts";
 import { type Entry, EntryType } from "../../src/lib/raft-entry.ts";
 import { type Message, MessageType } from "../../src/lib/raft-message.ts";
@@ -7,8 +8,10 @@ import type { Steps } from "../../src/lib/steps.ts";
 import type { ChangeSlice } from "../../src/mvcc/types.ts";
 import { RawNode } from "../../src/raft/raw-node.ts";
 import type { Ready } from "../../src/raft/ready.ts";
+import { everyOp } from "../../src/requests/kv/txn.ts";
 import { leaseRevoke } from "../../src/requests/lease/lease-revoke.ts";
 import type { EtcdServer } from "../../src/server/etcd-server.ts";
+import type { SingleRequestHandler } from "../../src/transport/grpc.ts";
 import type { PlantedBug } from "./planted-bug.ts";
 
 /** Votes for everybody who asks, as often as they ask. */
@@ -159,6 +162,24 @@ const followersEndLeases: PlantedBug = {
   },
 };
 
+/** Evaluates a transaction without reads or writes on local data, without a read index. */
+const comparesLocally: PlantedBug = {
+  name: "stale compares",
+  found: /linearizable.*compare at depth/,
+  faults: ["partition", "isolate leader"],
+  onServer: (server, member) => {
+    const path = "/etcdserverpb.KV/Txn";
+    const handler = member.routes!.get(path) as SingleRequestHandler;
+    const onRequest: SingleRequestHandler["onRequest"] = (call, message) => {
+      const { linearizable } = server;
+      if (everyOp(decodeTxnRequest(message), () => false)) server.linearizable = (ready) => ready();
+      handler.onRequest(call, message);
+      server.linearizable = linearizable;
+    };
+    member.routes = new Map(member.routes).set(path, { kind: "single", onRequest });
+  },
+};
+
 function leaseBytes(id: LeaseId): Uint8Array {
   const bytes = [0x08];
   for (let rest = BigInt.asUintN(64, id); ; rest >>= 7n) {
@@ -216,6 +237,7 @@ export const bugs: readonly PlantedBug[] = [
     faults: ["isolate leader", "partition", "kill"],
     nodeClass: BelievesItsLog,
   },
+  comparesLocally,
   endsLeasesEarly,
   forgetsRenewals,
   followersEndLeases,

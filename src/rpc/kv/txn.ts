@@ -56,7 +56,7 @@ function executeTxn(server: RpcServer, call: GrpcCall, request: TxnRequest, mess
         failed: refused,
       });
     const read = () => withCaller(server, call, readFor, failed);
-    if (everyOp(request, isSerializableRead)) read();
+    if (isSerializable(request)) read();
     else server.linearizable(read, failed);
     return;
   }
@@ -162,4 +162,14 @@ function* readAllowed(
 }
 
 const isRead = (op: RequestOp) => op.kind === "range";
-const isSerializableRead = (op: RequestOp) => op.kind === "range" && op.range.serializable;
+
+/**
+ * Whether a read-only transaction may be served from local data: it has reads, and all of them are serializable. A compare has no
+ * such flag, so a transaction without reads, nested or not, is linearizable. etcd's `IsTxnSerializable` is true for a top-level
+ * transaction with only compares.
+ */
+function isSerializable({ success, failure }: TxnRequest): boolean {
+  const allows = (op: RequestOp) =>
+    op.kind === "txn" ? isSerializable(op.txn) : op.kind === "range" && op.range.serializable;
+  return success.length + failure.length > 0 && success.every(allows) && failure.every(allows);
+}

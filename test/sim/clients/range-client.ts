@@ -1,7 +1,8 @@
-/** A client that writes several keys at once, reads ranges, and now and then has old revisions compacted. */
+/** A client that writes several keys at once, reads ranges, sends transactions with only compares, and compacts. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import {
   CompactionRequestSchema,
+  Compare_CompareTarget,
   DeleteRangeRequestSchema,
   PutRequestSchema,
   RangeRequestSchema,
@@ -9,8 +10,10 @@ import {
   type RequestOp,
   RequestOpSchema,
   TxnRequestSchema,
+  type TxnResponse,
   TxnResponseSchema,
 } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
+import { Violation } from "../check/violation.ts";
 import { anyMember, bytesOf, runClient, type Workload } from "./workload.ts";
 
 const keys = Array.from({ length: 12 }, (_, i) => `s/${String.fromCharCode(97 + i)}`);
@@ -22,6 +25,7 @@ export class RangeClient {
   readonly #number: number;
   readonly #compacts: boolean;
   #values = 0;
+  #linearizableReads = 0;
 
   constructor(workload: Workload, number: number, options: { readonly compacts: boolean }) {
     this.#workload = workload;
@@ -37,8 +41,43 @@ export class RangeClient {
     const { random } = this.#workload;
     const dice = random.below(100);
     if (dice < 45) await this.#write();
-    else if (dice < 95 || !this.#compacts) await this.#read(random.chance(0.4));
+    else if (dice < 95 || !this.#compacts) await this.#anyRead(random.chance(0.4));
     else await this.#compact();
+  }
+
+  #anyRead(serializable: boolean): Promise<void> {
+    if (serializable || ++this.#linearizableReads % 2 === 1) return this.#read(serializable);
+    return this.#compare((this.#linearizableReads / 2) % 3);
+  }
+
+  /** Tests whether a key has changed since the call started, in a transaction without operations nested `depth` levels deep. */
+  async #compare(depth: number): Promise<void> {
+    const { network, answers, random, counts, truth } = this.#workload;
+    const key = random.pick(keys);
+    const { floor } = answers;
+    const modRevisionAt = (revision: number) => truth.keyAt(key, revision)?.modRevision ?? 0;
+    const targetUnion = { case: "modRevision", value: BigInt(modRevisionAt(floor)) } as const;
+    const compare = { key: bytesOf(key), target: Compare_CompareTarget.MOD, targetUnion };
+    let request = create(TxnRequestSchema, { compare: [compare] });
+    for (let level = 0; level < depth; level++) {
+      request = create(TxnRequestSchema, { success: [{ request: { case: "requestTxn", value: request } }] });
+    }
+    const member = anyMember(this.#workload);
+    const result = await network.call(member, "/etcdserverpb.KV/Txn", toBinary(TxnRequestSchema, request));
+    if (result.kind !== "answer") {
+      counts.failed++;
+      return;
+    }
+    let response = fromBinary(TxnResponseSchema, result.bytes);
+    const revision = Number(response.header!.revision);
+    const what = `compare at depth ${depth} of client ${this.#number} through ${member.name}`;
+    answers.ended(what, revision, floor);
+    for (let level = 0; level < depth; level++)
+      response = response.responses[0]!.response.value as TxnResponse;
+    if (response.succeeded !== (modRevisionAt(revision) === modRevisionAt(floor))) {
+      throw new Violation("reads", `${what} does not match revision ${revision}`);
+    }
+    counts.answered++;
   }
 
   async #write(): Promise<void> {
