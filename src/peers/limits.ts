@@ -41,6 +41,9 @@ export interface PeerLimits {
   readonly probeReportMs: number;
   /** How long a question about a lease waits until this member has caught up (etcd: 1 s). */
   readonly leaseWaitMs: number;
+  /** Concurrent renewal requests to one member, and requests that wait for a slot. TimeToLive has the same limits separately. */
+  readonly leaseRequests: number;
+  readonly leaseRequestsQueued: number;
   /** Bodies of small requests. */
   readonly smallBodyBytes: number;
   /** How long a member may take to say its version, or to answer what only a leader can. */
@@ -76,6 +79,8 @@ export const defaultPeerLimits: PeerLimits = {
   probeIntervalMs: 4_000,
   probeReportMs: 5_000,
   leaseWaitMs: 1_000,
+  leaseRequests: 512,
+  leaseRequestsQueued: 65_536,
   smallBodyBytes: 64 * 1024,
   askTimeoutMs: 5_000,
   hashTimeoutMs: 60_000,

@@ -46,8 +46,8 @@ export interface LocalMember {
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void;
   /** The hash of the data at a revision; 0 is the newest. Rejects with ErrCompacted and ErrFutureRev. */
   peerHash(revision: number): Promise<PeerHash>;
-  /** Gives the seconds that the lease has again. Rejects with ErrLeaseNotFound, or another error where this member does not lead. */
-  renewLeaseHere(id: LeaseId): Promise<number>;
-  /** Rejects as `renewLeaseHere` does. */
+  /** Returns the TTLs in seconds, in the order of `ids`; 0 for a lease that does not exist. Rejects unless this member is the leader. */
+  renewLeasesHere(ids: readonly LeaseId[]): Promise<number[]>;
+  /** Rejects with ErrLeaseNotFound, or with another error unless this member is the leader. */
   leaseTimesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes>;
 }

@@ -19,7 +19,7 @@ import { fetchAuditLines } from "./ask/audit-lines.ts";
 import type { AskOptions } from "./ask/cluster.ts";
 import { fetchHash } from "./ask/hash-kv.ts";
 import { requestJoin } from "./ask/join.ts";
-import { fetchLeaseTimes, promote, renewLease } from "./ask/leader.ts";
+import { fetchLeaseTimes, promote, renewLeases } from "./ask/leader.ts";
 import { fetchReport } from "./ask/report.ts";
 import { fetchVersions } from "./ask/versions.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
@@ -186,15 +186,15 @@ export class PeerTransport implements Peers {
   }
 
   versions(member: Member): Promise<MemberVersions> {
-    return fetchVersions(member, this.#asking);
+    return fetchVersions(this.#routed(member), this.#asking);
   }
 
   report(member: Member): Promise<MemberReport> {
-    return fetchReport(member, this.#asking);
+    return fetchReport(this.#routed(member), this.#asking);
   }
 
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]> {
-    return fetchAuditLines(member, revisions, this.#asking);
+    return fetchAuditLines(this.#routed(member), revisions, this.#asking);
   }
 
   hashKv(_member: Member, url: string, revision: number): Promise<PeerHash> {
@@ -202,20 +202,40 @@ export class PeerTransport implements Peers {
     return fetchHash(url, revision, this.local.clusterId, { ...this.#asking, timeoutMs });
   }
 
-  renewLease(leader: Member, id: LeaseId): Promise<number> {
-    return renewLease(leader, id, this.#asking);
+  renewLeases(leader: Member, ids: readonly LeaseId[], signal: AbortSignal): Promise<number[]> {
+    return renewLeases(this.#routed(leader), ids, this.#limited(leader, "renew", signal));
   }
 
-  leaseTimes(leader: Member, id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
-    return fetchLeaseTimes(leader, id, withKeys, this.#asking);
+  leaseTimes(leader: Member, id: LeaseId, withKeys: boolean, signal: AbortSignal): Promise<LeaseTimes> {
+    return fetchLeaseTimes(this.#routed(leader), id, withKeys, this.#limited(leader, "timeToLive", signal));
   }
 
-  promote(leader: Member, id: MemberId): Promise<Member[]> {
-    return promote(leader, id, this.#asking);
+  promote(leader: Member, id: MemberId, token: string | undefined): Promise<Member[]> {
+    return promote(this.#routed(leader), id, token, this.#asking);
   }
 
   join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> {
-    return requestJoin(leader.peerUrls, request, { ...this.#asking, timeoutMs: joinTimeoutMs }, origin);
+    const { peerUrls } = this.#routed(leader);
+    return requestJoin(peerUrls, request, { ...this.#asking, timeoutMs: joinTimeoutMs }, origin);
+  }
+
+  /** Orders the member's peer URLs so that a request does not first wait for the timeout of one that is known to be dead. */
+  #routed(member: Member): Member {
+    const peer = this.#peers.get(member.id);
+    return peer === undefined ? member : { ...member, peerUrls: peer.activeUrlFirst(member.peerUrls) };
+  }
+
+  /** Options whose requests wait for one of the member's slots, and are not sent if `signal` is aborted by then. */
+  #limited(member: Member, kind: keyof Peer["leaseSlots"], signal: AbortSignal): AskOptions {
+    const request: HttpClient["request"] = async (...args) => {
+      const peer = this.#peers.get(member.id);
+      if (peer === undefined) throw new Error(`member ${formatId(member.id)} is not a peer`);
+      return peer.leaseSlots[kind].run(() => {
+        signal.throwIfAborted();
+        return this.#asking.client.request(...args);
+      });
+    };
+    return { ...this.#asking, client: { request } };
   }
 
   /** How many members are reached. */

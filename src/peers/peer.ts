@@ -9,6 +9,7 @@ import { type Message, MessageType } from "../lib/raft-message.ts";
 import { formatId } from "../membership/member.ts";
 import { messageName } from "../raft/message.ts";
 import type { OutgoingSnapshot } from "../server/peers.ts";
+import { WorkSlots } from "../server/work-slots.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
 import type { HttpClient } from "./http1/client.ts";
 import type { OutgoingStream } from "./http1/exchange.ts";
@@ -42,6 +43,8 @@ export class Peer {
   readonly id: MemberId;
   readonly status: PeerStatus;
   readonly series: PeerSeries;
+  /** Limits on forwarded lease requests, each of which occupies a connection. TimeToLive calls cannot delay renewals. */
+  readonly leaseSlots: Readonly<Record<"renew" | "timeToLive", WorkSlots>>;
   readonly #environment: PeerEnvironment;
   readonly #logger: Logger;
   readonly #picker: UrlPicker;
@@ -60,6 +63,9 @@ export class Peer {
     this.#logger = logger.at("peers/peer.ts");
     this.#logger.info("starting remote peer", { "remote-peer-id": formatId(id) });
     this.#picker = new UrlPicker(urls);
+    const slots = () =>
+      new WorkSlots(environment.limits.leaseRequests, environment.limits.leaseRequestsQueued);
+    this.leaseSlots = { renew: slots(), timeToLive: slots() };
     this.status = new PeerStatus(id, clock, logger, series);
     const shared = {
       local,
@@ -130,6 +136,11 @@ export class Peer {
     this.#prober.stop();
     const shared = { peerId: this.id, picker: this.#picker, series: this.series };
     this.#prober = new Prober({ ...shared, client, limits, clock, logger });
+  }
+
+  /** Returns `urls` with the one that the Raft streams use first. */
+  activeUrlFirst(urls: readonly string[]): readonly string[] {
+    return this.#picker.pickedFirst(urls);
   }
 
   pauseAppends(): void {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { ClusterId, LeaseId, MemberId } from "../lib/ids.ts";
 import { silentLogger as logger } from "../lib/logger.ts";
-import { renewLease } from "./ask/leader.ts";
+import { renewLeases } from "./ask/leader.ts";
 import { checkPostAnswer, fromRemovedMember, LocalRemovedError } from "./post-answer.ts";
 
 const response = (status: number, text: string) => ({
@@ -28,11 +28,11 @@ it("a 404 from an unrelated server does not mean that a lease has expired", asyn
     isLearner: false,
   };
   const renew = (text: string) =>
-    renewLease(leader, 1n as LeaseId, {
+    renewLeases(leader, [1n as LeaseId], {
       client: { request: async () => response(404, text) },
       logger,
       timeoutMs: 1,
     });
-  await assert.rejects(renew("lease not found"), /requested lease not found/);
+  assert.deepEqual(await renew("lease not found"), [0]);
   await assert.rejects(renew("404 page not found"), /unknown error/);
 });

@@ -6,7 +6,7 @@ import { auditLinesPath, handleAuditLines } from "./handlers/audit-lines.ts";
 import { downgradeEnabledPath, handleDowngradeEnabled } from "./handlers/downgrade-enabled.ts";
 import { handleHashKv, hashKvPath } from "./handlers/hash-kv.ts";
 import { handleJoin, handleStatus } from "./handlers/join.ts";
-import { handleLeases, leasesInternalPath, leasesPath } from "./handlers/leases.ts";
+import { handleLeases, leaseBatchPath, leasesInternalPath, leasesPath } from "./handlers/leases.ts";
 import { handleMembers } from "./handlers/members.ts";
 import { handlePipeline } from "./handlers/pipeline.ts";
 import { handleProbing } from "./handlers/probing.ts";
@@ -51,7 +51,7 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
     if (isForOtherCluster(exchange, local)) return exchange.refuse(412, clusterIdMismatch);
     if (path === "/members") return handleMembers(exchange, local, member);
     if (path === "/version") return handleVersion(exchange, member);
-    if (path === leasesPath || path === leasesInternalPath) {
+    if (path === leasesPath || path === leasesInternalPath || path === leaseBatchPath) {
       return handleLeases(exchange, { member, clock, limits });
     }
     if (path.startsWith(promotePath)) return handlePromote(exchange, local, member);

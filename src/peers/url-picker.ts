@@ -23,6 +23,14 @@ export class UrlPicker {
     return this.#urls[this.#picked]!;
   }
 
+  /** Returns `urls` with the currently picked one first. */
+  pickedFirst(urls: readonly string[]): readonly string[] {
+    if (urls.length < 2) return urls;
+    const { href } = this.pick();
+    const rank = (url: string) => (parseEtcdUrl(url).href === href ? 0 : 1);
+    return urls.toSorted((a, b) => rank(a) - rank(b));
+  }
+
   /** `url` did not work: on to the next one, unless somebody has moved on already. */
   unreachable(url: EtcdUrl): void {
     if (url === this.pick()) this.#picked = (this.#picked + 1) % this.#urls.length;

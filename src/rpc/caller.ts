@@ -61,17 +61,22 @@ export function callerOf(
 ): Caller | undefined | Promise<Caller | undefined> {
   if (!server.auth.enabled) return undefined;
   if (actsFor !== undefined) return { username: actsFor, authRevision: server.auth.state.revision };
-  const token = metadata.get("token") ?? metadata.get("authorization");
   // A proxy that speaks for its clients shows its own certificate, not theirs.
   const isProxied = metadata.get("grpcgateway-accept") !== undefined;
   return server.auth.identify({
-    token: token?.startsWith(bearer) ? token.slice(bearer.length) : token,
+    token: tokenOf(metadata),
     commonName: isProxied ? undefined : peer.certificateCommonName,
     beganMs,
   });
 }
 
 const bearer = "Bearer ";
+
+/** Returns the auth token of a call, without a "Bearer " prefix. */
+export function tokenOf(metadata: GrpcCall["metadata"]): string | undefined {
+  const token = metadata.get("token") ?? metadata.get("authorization");
+  return token?.startsWith(bearer) ? token.slice(bearer.length) : token;
+}
 
 /** Tells the audit log of a call that fails, if the reason is who makes it. */
 export function tellRefusal(

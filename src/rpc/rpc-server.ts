@@ -107,6 +107,7 @@ export interface MaintenanceSource extends RpcServer, Omit<StatusSource, "cluste
 
 /** What the lease service needs besides. */
 export interface LeaseSource extends RpcServer {
+  after(delayMs: number, callback: () => void): Timer;
   readonly lessor: Lessor;
   readonly leases: {
     keepAlive(id: LeaseId, done: (error: EtcdError | undefined, ttlSeconds: number) => void): void;
@@ -145,7 +146,7 @@ export interface MembersService extends RpcServer {
     add(peerUrls: readonly string[], isLearner: boolean): Promise<{ member: Member; members: Member[] }>;
     remove(id: MemberId): Promise<Member[]>;
     update(id: MemberId, peerUrls: readonly string[]): Promise<Member[]>;
-    promote(id: MemberId): Promise<Member[]>;
+    promote(id: MemberId, token: string | undefined): Promise<Member[]>;
   };
   moveLeader(target: MemberId): Promise<void>;
 }

@@ -260,7 +260,7 @@ export class EtcdServer extends ServerCore {
 
   /** Hands leadership to another member. Rejects with etcd's errors. */
   async moveLeader(target: MemberId): Promise<void> {
-    if (this.isLeader) await this.withinOneSecond(this.leases.writeDown());
+    if (this.isLeader) await this.withinOneSecond(this.leases.checkpointAll());
     return this.clusterParts.transfer.moveTo(target, this.requestTimeoutMs);
   }
 
@@ -429,9 +429,9 @@ export class EtcdServer extends ServerCore {
     return this.leaseCalls.timesHere(id, withKeys);
   }
 
-  /** Has this member, as the leader, renew a lease for another one: gives its seconds. Rejects with etcd's errors. */
-  renewLeaseHere(id: LeaseId): Promise<number> {
-    return this.leaseCalls.renewHere(id);
+  /** Serves renewals that a peer has forwarded: see `LeaseCalls.renewHere`. */
+  renewLeasesHere(ids: readonly LeaseId[]): Promise<number[]> {
+    return this.leaseCalls.renewHere(ids);
   }
 
   // Settings, time and chance.

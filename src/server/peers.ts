@@ -19,6 +19,9 @@ export interface OutgoingSnapshot {
   readonly chunks: Generator<Uint8Array | Pause, void, undefined>;
 }
 
+/** The most leases in one forwarded batch of renewals. Part of the peer protocol: the leader rejects larger batches. */
+export const renewalBatchMax = 1000;
+
 /** What a leader knows of a lease. */
 export interface LeaseTimes {
   readonly grantedTtlSeconds: number;
@@ -60,14 +63,18 @@ export interface Peers {
   /** The hash of a member's data at a revision (0: its newest), asked at one of its peer URLs. Rejects with ErrCompacted,
    * ErrFutureRev or ErrClusterIDMismatch when the member says so, with anything else when it could not be asked. */
   hashKv(member: Member, url: string, revision: number): Promise<PeerHash>;
-  /** Has the leader renew a lease: gives its time to live in seconds. Rejects with ErrLeaseNotFound when the leader says so,
-   * with anything else when it could not be asked or does not lead. */
-  renewLease(leader: Member, id: LeaseId): Promise<number>;
-  /** The same for what the leader knows of a lease. */
-  leaseTimes(leader: Member, id: LeaseId, withKeys: boolean): Promise<LeaseTimes>;
-  /** Has the leader promote a learner: gives the members there are then. Rejects with ErrLearnerNotReady, ErrMemberNotFound or ErrMemberNotLearner when the
-   * leader says so, with anything else when it could not be asked. */
-  promote(leader: Member, id: MemberId): Promise<Member[]>;
+  /**
+   * Forwards up to `renewalBatchMax` renewals and returns the TTLs in seconds, in the order of `ids`; 0 for a lease that does not
+   * exist. Rejects if the member is unreachable or not the leader. No further request is sent once `signal` is aborted.
+   */
+  renewLeases(leader: Member, ids: readonly LeaseId[], signal: AbortSignal): Promise<number[]>;
+  /** Forwards LeaseTimeToLive. Rejects with ErrLeaseNotFound if the leader reports it, otherwise as `renewLeases` does. */
+  leaseTimes(leader: Member, id: LeaseId, withKeys: boolean, signal: AbortSignal): Promise<LeaseTimes>;
+  /**
+   * Forwards MemberPromote with the caller's auth token and returns the resulting members. Rejects with ErrLearnerNotReady,
+   * ErrMemberNotFound or ErrMemberNotLearner if the leader reports it, and with another error if it is unreachable.
+   */
+  promote(leader: Member, id: MemberId, token: string | undefined): Promise<Member[]>;
   /** Has the leader take in a member that asked here. Rejects when it could not be asked or does not lead. */
   join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse>;
 }
@@ -87,7 +94,7 @@ export const noPeers: Peers = {
   report: unreachable,
   auditLines: unreachable,
   hashKv: unreachable,
-  renewLease: unreachable,
+  renewLeases: unreachable,
   leaseTimes: unreachable,
   promote: unreachable,
   join: unreachable,

@@ -251,7 +251,7 @@ export class ServerCore {
       proposeHere: (request, done) =>
         this.#proposer.proposeHere({ ...request, caller: this.auth.asRoot }, done),
       confirmLeadership: (then, failed, needsState) => this.#confirmLeadership(then, failed, needsState),
-      renewElsewhere: (id, done) => this.leaseCalls.renew(id, done),
+      forwardRenewal: (id, done) => this.leaseCalls.renew(id, done),
       runSteps: (steps) => this.runSteps(steps, ignore, (error) => this.#failed(error), never),
     });
   }
@@ -315,7 +315,7 @@ export class ServerCore {
   }
 
   async #handOver(): Promise<void> {
-    if (this.isLeader) await this.leases.writeDown();
+    if (this.isLeader) await this.leases.checkpointAll();
     await this.clusterParts.transfer.beforeStop(electionTimeoutMs(this.parts.settings));
   }
 
@@ -441,6 +441,7 @@ export class ServerCore {
     this.#leadershipChanged();
     if (state.leader === noMember) return;
     this.#reads.leaderChanged();
+    this.clusterParts.leaderCalls.leaderChanged();
     this.members.retry();
   }
 

@@ -1,21 +1,26 @@
-/** A member may be reached at any of its peer URLs. */
+/** A member may be reachable at only one of its peer URLs. */
+import { EtcdError } from "../../errors/etcd-error.ts";
 import type { HttpResponse } from "../http1/messages.ts";
 import { textOf } from "./cluster.ts";
 
-/** What the first of `urls` gives at which `ask` succeeds. Rejects with the last failure. */
-export async function atFirstUrl<T>(urls: readonly string[], ask: (url: string) => Promise<T>): Promise<T> {
+/**
+ * Calls `send` with each URL in order and returns the first result.
+ * @throws An EtcdError from `send` at once, because it is the member's own response; otherwise the last failure.
+ */
+export async function atFirstUrl<T>(urls: readonly string[], send: (url: string) => Promise<T>): Promise<T> {
   let failure: unknown = new Error("it has no peer URL");
   for (const url of urls) {
     try {
-      return await ask(url);
+      return await send(url);
     } catch (error) {
+      if (error instanceof EtcdError) throw error;
       failure = error;
     }
   }
   throw failure;
 }
 
-/** Throws what a member refuses with. */
+/** Returns the body of a response with status 200. Throws the text of any other response. */
 export function bodyOf(response: HttpResponse): Uint8Array {
   if (response.status !== 200) throw new Error(textOf(response).trim() || `status ${response.status}`);
   return response.body;

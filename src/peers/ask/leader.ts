@@ -1,6 +1,5 @@
-/** What only the leader can answer: questions about leases, and the promotion of a learner. */
+/** Requests that are forwarded to the leader: lease renewal, lease TTL and learner promotion. Each tries all peer URLs. */
 import { create, fromBinary, toBinary } from "../../codec/messages.ts";
-import { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import {
   LeaseKeepAliveRequestSchema,
@@ -11,25 +10,70 @@ import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
 import type { LeaseTimes } from "../../server/peers.ts";
-import { leasesInternalPath, leasesPath, leaseTexts } from "../handlers/leases.ts";
-import { promotePath } from "../handlers/promote.ts";
-import type { HttpResponse } from "../http1/messages.ts";
+import {
+  decodeInt64s,
+  encodeInt64s,
+  leaseBatchPath,
+  leasesInternalPath,
+  leasesPath,
+  leaseTexts,
+} from "../handlers/leases.ts";
+import { memberNotFoundText, promotePath } from "../handlers/promote.ts";
+import type { HttpRequest, HttpResponse } from "../http1/messages.ts";
 import { type AskOptions, parseMembers, textOf } from "./cluster.ts";
+import { atFirstUrl } from "./first-url.ts";
 
-/** A lease may have many keys. */
-const answerBytesMax = 100 * 1024 * 1024;
+/** etcd's limit. A lease may have many keys. */
+const responseBytesMax = 100 * 1024 * 1024;
+/** Concurrent requests for one batch when the leader renews only one lease per request. */
+const singleRenewalsMax = 128;
+const protobuf = { "Content-Type": "application/protobuf" };
 
-/** Gives the seconds that the lease has again. Rejects with ErrLeaseNotFound when the leader says so. */
-export async function renewLease(leader: Member, id: LeaseId, options: AskOptions): Promise<number> {
-  const body = toBinary(LeaseKeepAliveRequestSchema, create(LeaseKeepAliveRequestSchema, { ID: id }));
-  const answer = await askAboutLease(leader, leasesPath, body, options);
-  const response = fromBinary(LeaseKeepAliveResponseSchema, answer);
-  if (response.ID !== id) throw new Error("lease: renew id mismatch");
-  return Number(response.TTL);
+/**
+ * Renews leases and returns their TTLs in seconds, in the order of `ids`; 0 for a lease that does not exist. A leader without
+ * the batch endpoint, such as etcd, receives one request per lease.
+ */
+export function renewLeases(leader: Member, ids: readonly LeaseId[], options: AskOptions): Promise<number[]> {
+  return atFirstUrl(leader.peerUrls, async (url) => {
+    if (ids.length === 1) return renewSingly(url, ids, options);
+    const headers = { "Content-Type": "application/octet-stream" };
+    const response = await post(url, { path: leaseBatchPath, headers, body: encodeInt64s(ids) }, options);
+    if (response.status === 404) return renewSingly(url, ids, options);
+    const ttls = decodeInt64s(leaseBody(response));
+    if (ttls.length !== ids.length) throw new Error(`lease: ${ttls.length} TTLs for ${ids.length} leases`);
+    return ttls.map(Number);
+  });
 }
 
-/** What is left of a lease. Rejects with ErrLeaseNotFound when the leader says so. */
-export async function fetchLeaseTimes(
+async function renewSingly(url: string, ids: readonly LeaseId[], options: AskOptions): Promise<number[]> {
+  const ttls = ids.map(() => 0);
+  let next = 0;
+  const worker = async () => {
+    while (next < ids.length) {
+      const index = next++;
+      ttls[index] = await renewOne(url, ids[index]!, options);
+    }
+  };
+  try {
+    await Promise.all(Array.from({ length: Math.min(ids.length, singleRenewalsMax) }, worker));
+    return ttls;
+  } finally {
+    // After a failure, this stops the other workers.
+    next = ids.length;
+  }
+}
+
+async function renewOne(url: string, ID: LeaseId, options: AskOptions): Promise<number> {
+  const body = toBinary(LeaseKeepAliveRequestSchema, create(LeaseKeepAliveRequestSchema, { ID }));
+  const response = await post(url, { path: leasesPath, headers: protobuf, body }, options);
+  if (isLeaseNotFound(response)) return 0;
+  const renewed = fromBinary(LeaseKeepAliveResponseSchema, leaseBody(response));
+  if (renewed.ID !== ID) throw new Error("lease: renew id mismatch");
+  return Number(renewed.TTL);
+}
+
+/** @throws EtcdError `leaseNotFound` if the leader reports it. */
+export function fetchLeaseTimes(
   leader: Member,
   id: LeaseId,
   withKeys: boolean,
@@ -37,53 +81,57 @@ export async function fetchLeaseTimes(
 ): Promise<LeaseTimes> {
   const request = create(LeaseInternalRequestSchema, { LeaseTimeToLiveRequest: { ID: id, keys: withKeys } });
   const body = toBinary(LeaseInternalRequestSchema, request);
-  const answer = await askAboutLease(leader, leasesInternalPath, body, options);
-  const found = fromBinary(LeaseInternalResponseSchema, answer).LeaseTimeToLiveResponse;
-  if (found?.ID !== id) throw new Error("lease: TTL id mismatch");
-  const { grantedTTL, TTL, keys } = found;
-  return { grantedTtlSeconds: Number(grantedTTL), remainingSeconds: Number(TTL), keys };
+  return atFirstUrl(leader.peerUrls, async (url) => {
+    const response = await post(url, { path: leasesInternalPath, headers: protobuf, body }, options);
+    if (isLeaseNotFound(response)) throw errors.leaseNotFound();
+    const found = fromBinary(LeaseInternalResponseSchema, leaseBody(response)).LeaseTimeToLiveResponse;
+    if (found?.ID !== id) throw new Error("lease: TTL id mismatch");
+    const { grantedTTL, TTL, keys } = found;
+    return { grantedTtlSeconds: Number(grantedTTL), remainingSeconds: Number(TTL), keys };
+  });
 }
 
-async function askAboutLease(
-  leader: Member,
-  path: string,
-  body: Uint8Array,
-  options: AskOptions,
-): Promise<Uint8Array> {
-  const response = await post(leader, path, body, options);
+/** The text distinguishes the leader's 404 from that of an unrelated server. A client abandons a lease that is not found. */
+const isLeaseNotFound = (response: HttpResponse): boolean =>
+  response.status === 404 && errorText(response).includes(leaseTexts.notFound);
+
+function leaseBody(response: HttpResponse): Uint8Array {
   if (response.status === 200) return response.body;
   if (response.status === 408) throw errors.timeoutWaitAppliedIndex();
-  const text = new TextDecoder().decode(response.body.subarray(0, 200)).trim();
-  // The text tells the leader's 404 from that of an unrelated server. A client told "not found" gives up its lease.
-  if (response.status === 404 && text.includes(leaseTexts.notFound)) throw errors.leaseNotFound();
-  throw new Error(`lease: unknown error(${text})`);
+  throw new Error(`lease: unknown error(${errorText(response)})`);
 }
 
-/** What the leader may refuse a promotion with, if it knows the member. */
-const promoteRefusals = [errors.learnerNotReady, errors.memberNotLearner, errors.memberNotEnoughStarted];
+/** The errors with which the leader rejects the promotion of a known member. */
+const promoteErrors = [errors.learnerNotReady, errors.memberNotLearner, errors.memberNotEnoughStarted];
 
-/** Gives the members there are then. Rejects with ErrMemberNotFound or one of `promoteRefusals` when the leader says so. */
-export async function promote(leader: Member, id: MemberId, options: AskOptions): Promise<Member[]> {
-  const response = await post(leader, `${promotePath}${id}`, undefined, options);
-  const text = textOf(response).trim();
-  if (response.status === 200) return parseMembers(text);
-  if (response.status === 404) throw errors.memberNotFound();
-  const known = promoteRefusals.find((refusal) => text.includes(withoutPrefix(refusal.text)));
-  throw known ? known() : new EtcdError(errors.noLeader.code, `promotion failed: ${text.slice(0, 200)}`);
+/**
+ * Promotes a learner and returns the resulting members.
+ * @param token The caller's auth token, which an etcd leader verifies. See etcd's `promoteMemberHTTP`.
+ * @throws EtcdError `memberNotFound` or one of `promoteErrors` if the leader reports it.
+ */
+export function promote(
+  leader: Member,
+  id: MemberId,
+  token: string | undefined,
+  options: AskOptions,
+): Promise<Member[]> {
+  const headers = token === undefined ? {} : { Authorization: token };
+  return atFirstUrl(leader.peerUrls, async (url) => {
+    const response = await post(url, { path: `${promotePath}${id}`, headers }, options);
+    if (response.status === 200) return parseMembers(textOf(response));
+    const text = errorText(response);
+    if (response.status === 404 && text.includes(memberNotFoundText)) throw errors.memberNotFound();
+    const known = promoteErrors.find((error) => text.includes(withoutPrefix(error.text)));
+    throw known ? known() : new Error(`member promote: unknown error(${text})`);
+  });
 }
 
-/** Members say "membership: …" or "etcdserver: …" for the same thing. */
+/** etcd prefixes the same error with "membership: " or "etcdserver: ". */
 const withoutPrefix = (text: string): string => text.slice(text.indexOf(": ") + 2);
 
-async function post(
-  leader: Member,
-  path: string,
-  body: Uint8Array | undefined,
-  { client, timeoutMs }: AskOptions,
-): Promise<HttpResponse> {
-  const url = leader.peerUrls[0];
-  if (url === undefined) throw errors.noLeader();
-  const headers = body ? { "Content-Type": "application/protobuf" } : {};
-  const request = { method: "POST", path, headers, body };
-  return client.request(parseEtcdUrl(url), request, { timeoutMs, maxBodyBytes: answerBytesMax });
+const errorText = ({ body }: HttpResponse): string => new TextDecoder().decode(body.subarray(0, 200)).trim();
+
+function post(url: string, request: Omit<HttpRequest, "method">, options: AskOptions): Promise<HttpResponse> {
+  const limits = { timeoutMs: options.timeoutMs, maxBodyBytes: responseBytesMax };
+  return options.client.request(parseEtcdUrl(url), { method: "POST", ...request }, limits);
 }

@@ -9,7 +9,7 @@ import { LeaseKeepAliveRequestSchema, LeaseKeepAliveResponseSchema } from "../..
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import { type Message, MessageType, makeMessage } from "../../lib/raft-message.ts";
 import type { Member } from "../../membership/member.ts";
-import { fetchLeaseTimes, promote, renewLease } from "../ask/leader.ts";
+import { fetchLeaseTimes, promote, renewLeases } from "../ask/leader.ts";
 import { askOptions, heartbeat, peerOf, snapshotMessage, TestMember, until } from "../testing/test-member.ts";
 
 const identity = {
@@ -61,9 +61,9 @@ describe("the members' port", () => {
           if (isStopping) failed(errors.stopped());
           else if (!isBehind) queueMicrotask(ready);
         },
-        renewLeaseHere: async (id) => {
-          if (id === 5n) return 60;
-          throw id === 6n ? errors.notLeader() : errors.leaseNotFound();
+        renewLeasesHere: async (ids) => {
+          if (ids.includes(6n as LeaseId)) throw errors.notLeader();
+          return ids.map((id) => (id === 5n ? 60 : 0));
         },
         leaseTimesHere: async (id, withKeys) => {
           if (id === 6n) throw errors.notLeader();
@@ -241,12 +241,17 @@ describe("the members' port", () => {
   const leader = (): Member => ({ ...members[0]!, peerUrls: [member.url] });
 
   it("is asked about leases by members of ours", async () => {
-    const renew = (id: bigint) => renewLease(leader(), id as LeaseId, askOptions);
+    const renew = (...ids: bigint[]) => renewLeases(leader(), ids as LeaseId[], askOptions);
     const times = (id: bigint, withKeys: boolean) =>
       fetchLeaseTimes(leader(), id as LeaseId, withKeys, askOptions);
     const notFound = { message: errors.leaseNotFound.text };
-    assert.equal(await renew(5n), 60);
-    await assert.rejects(renew(4n), notFound);
+    assert.deepEqual(await renew(5n), [60]);
+    assert.deepEqual(await renew(4n), [0]);
+    assert.deepEqual(await renew(-4n, 5n, 7n), [0, 60, 0]);
+    await assert.rejects(renew(5n, 6n), /not a primary lessor/);
+    const batch = (bytes: number) => ask("/etclite/leases", { method: "POST", body: new Uint8Array(bytes) });
+    assert.equal((await batch(7)).status, 400);
+    assert.equal((await batch(8008)).status, 413);
     await assert.rejects(renew(6n), /lease: unknown error\(not a primary lessor\)/);
     const keys = [new Uint8Array([1]), new Uint8Array([2, 3])];
     assert.deepEqual(await times(5n, true), { remainingSeconds: 30, grantedTtlSeconds: 60, keys });
@@ -256,13 +261,14 @@ describe("the members' port", () => {
     isBehind = true;
     await assert.rejects(renew(5n), { message: errors.timeoutWaitAppliedIndex.text });
     isBehind = false;
-    await assert.rejects(renewLease({ ...leader(), peerUrls: [] }, 5n as LeaseId, askOptions), {
-      message: errors.noLeader.text,
-    });
+    await assert.rejects(
+      renewLeases({ ...leader(), peerUrls: [] }, [5n as LeaseId], askOptions),
+      /no peer URL/,
+    );
   });
 
   it("promotes learners for members that do not lead", async () => {
-    const askLeader = (id: bigint) => promote(leader(), id as MemberId, askOptions);
+    const askLeader = (id: bigint) => promote(leader(), id as MemberId, undefined, askOptions);
     assert.deepEqual(await askLeader(members[1]!.id), members);
     await assert.rejects(askLeader(1n), { message: errors.memberNotLearner.text });
     await assert.rejects(askLeader(2n), { message: errors.memberNotFound.text });

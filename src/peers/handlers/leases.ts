@@ -1,5 +1,6 @@
 /**
- * POST /leases and /leases/internal: a lease's keep-alive and its remaining time, passed on by members that do not lead.
+ * Lease requests that followers forward to the leader: etcd's POST /leases (one renewal) and /leases/internal (TimeToLive), and
+ * the etclite extension POST /etclite/leases (a batch of renewals).
  */
 import { create, fromBinary, toBinary } from "../../codec/messages.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
@@ -11,18 +12,34 @@ import {
 import { LeaseInternalRequestSchema, LeaseInternalResponseSchema } from "../../gen/tables/leasepb/lease.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { LeaseId } from "../../lib/ids.ts";
+import { renewalBatchMax } from "../../server/peers.ts";
 import type { Exchange } from "../http1/exchange.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { LocalMember } from "../local-member.ts";
 
 export const leasesPath = "/leases";
 export const leasesInternalPath = "/leases/internal";
-/** etcd's words for what can go wrong. */
+/** The request lists lease IDs and the response their TTLs in seconds (0: not found), both as big-endian int64 values. */
+export const leaseBatchPath = "/etclite/leases";
+/** etcd's error texts. */
 export const leaseTexts = {
   behind: "waiting for node to catch up its applied index has timed out",
   notFound: "lease not found",
   notPrimary: "not a primary lessor",
 } as const;
+
+export function encodeInt64s(values: readonly bigint[]): Uint8Array {
+  const view = new DataView(new ArrayBuffer(8 * values.length));
+  for (const [index, value] of values.entries()) view.setBigInt64(8 * index, value);
+  return new Uint8Array(view.buffer);
+}
+
+/** @throws Error if the length is not a multiple of 8 bytes. */
+export function decodeInt64s(bytes: Uint8Array): bigint[] {
+  if (bytes.length % 8 !== 0) throw new Error(`lease: expected a multiple of 8 bytes, got ${bytes.length}`);
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  return Array.from({ length: bytes.length / 8 }, (_, index) => view.getBigInt64(8 * index));
+}
 
 interface LeaseContext {
   readonly member: LocalMember;
@@ -35,37 +52,51 @@ export async function handleLeases(exchange: Exchange, context: LeaseContext): P
     exchange.refuse(405, "Method Not Allowed");
     return;
   }
+  const isBatch = exchange.path === leaseBatchPath;
   let body: Uint8Array;
   try {
-    body = await exchange.readBody(context.limits.smallBodyBytes);
+    body = await exchange.readBody(isBatch ? 8 * renewalBatchMax : context.limits.smallBodyBytes);
   } catch (error) {
     if ((error as Error).message === "request body too large") exchange.refuse(413, "request body too large");
     else exchange.refuse(400, "error reading body");
     return;
   }
-  if (exchange.path === leasesPath) await renew(exchange, context, body);
+  if (isBatch) await renewBatch(exchange, context, body);
+  else if (exchange.path === leasesPath) await renew(exchange, context, body);
   else await timeToLive(exchange, context, body);
+}
+
+async function renewBatch(exchange: Exchange, { member }: LeaseContext, body: Uint8Array): Promise<void> {
+  const ids = decoded(exchange, () => decodeInt64s(body) as LeaseId[]);
+  if (ids === undefined) return;
+  try {
+    const ttls = await member.renewLeasesHere(ids);
+    exchange.respond(200, { "Content-Type": "application/octet-stream" }, encodeInt64s(ttls.map(BigInt)));
+  } catch (error) {
+    reject(exchange, error, 400);
+  }
 }
 
 async function renew(exchange: Exchange, context: LeaseContext, body: Uint8Array): Promise<void> {
   const request = decoded(exchange, () => fromBinary(LeaseKeepAliveRequestSchema, body));
-  if (request === undefined || !(await caughtUp(exchange, context))) return;
+  if (request === undefined) return;
   const { ID } = request;
   try {
-    const TTL = BigInt(await context.member.renewLeaseHere(ID as LeaseId));
-    const response = create(LeaseKeepAliveResponseSchema, { ID, TTL });
-    answer(exchange, toBinary(LeaseKeepAliveResponseSchema, response));
+    const [ttl] = await whenCaughtUp(context, context.member.renewLeasesHere([ID as LeaseId]));
+    if (!ttl) throw errors.leaseNotFound();
+    const response = create(LeaseKeepAliveResponseSchema, { ID, TTL: BigInt(ttl) });
+    respond(exchange, toBinary(LeaseKeepAliveResponseSchema, response));
   } catch (error) {
-    refuse(exchange, error, 400);
+    reject(exchange, error, 400);
   }
 }
 
 async function timeToLive(exchange: Exchange, context: LeaseContext, body: Uint8Array): Promise<void> {
   const request = decoded(exchange, () => fromBinary(LeaseInternalRequestSchema, body));
-  if (request === undefined || !(await caughtUp(exchange, context))) return;
+  if (request === undefined) return;
   const { ID = 0n, keys = false } = request.LeaseTimeToLiveRequest ?? {};
   try {
-    const found = await context.member.leaseTimesHere(ID as LeaseId, keys);
+    const found = await whenCaughtUp(context, context.member.leaseTimesHere(ID as LeaseId, keys));
     const LeaseTimeToLiveResponse = {
       header: {},
       ID,
@@ -74,13 +105,13 @@ async function timeToLive(exchange: Exchange, context: LeaseContext, body: Uint8
       keys: [...found.keys],
     };
     const response = create(LeaseInternalResponseSchema, { LeaseTimeToLiveResponse });
-    answer(exchange, toBinary(LeaseInternalResponseSchema, response));
+    respond(exchange, toBinary(LeaseInternalResponseSchema, response));
   } catch (error) {
-    refuse(exchange, error, 500);
+    reject(exchange, error, 500);
   }
 }
 
-/** What `decode` gives, or undefined, and answered with 400, if the bytes are no such message. */
+/** Returns the result of `decode`. If it throws, responds with 400 and returns undefined. */
 function decoded<T>(exchange: Exchange, decode: () => T): T | undefined {
   try {
     return decode();
@@ -90,28 +121,30 @@ function decoded<T>(exchange: Exchange, decode: () => T): T | undefined {
   }
 }
 
-/** False, and answered with 408, if this member does not catch up in time. */
-function caughtUp(exchange: Exchange, { member, clock, limits }: LeaseContext): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = clock.after(limits.leaseWaitMs, () => {
-      exchange.refuse(408, leaseTexts.behind);
-      resolve(false);
-    });
+/**
+ * Resolves to the result of `work`, which is already running and so shares its quorum round with the wait.
+ * @throws EtcdError `timeoutWaitAppliedIndex` if the committed entries are not applied within `leaseWaitMs`, as in etcd.
+ */
+function whenCaughtUp<T>({ member, clock, limits }: LeaseContext, work: Promise<T>): Promise<T> {
+  return new Promise((resolve, fail) => {
+    const timer = clock.after(limits.leaseWaitMs, () => fail(errors.timeoutWaitAppliedIndex()));
     const caughtUp = () => {
       timer.cancel();
-      resolve(!exchange.isAnswered);
+      resolve(work);
     };
-    // A failure is answered when the time is over.
+    // A failure is reported by the timer.
     member.linearizable(caughtUp, () => {});
+    work.catch(() => {});
   });
 }
 
-function refuse(exchange: Exchange, error: unknown, notPrimaryStatus: number): void {
+function reject(exchange: Exchange, error: unknown, notPrimaryStatus: number): void {
   const { message } = EtcdError.from(error);
   if (message === errors.leaseNotFound.text) exchange.refuse(404, leaseTexts.notFound);
+  else if (message === errors.timeoutWaitAppliedIndex.text) exchange.refuse(408, leaseTexts.behind);
   else exchange.refuse(notPrimaryStatus, leaseTexts.notPrimary);
 }
 
-function answer(exchange: Exchange, body: Uint8Array): void {
+function respond(exchange: Exchange, body: Uint8Array): void {
   exchange.respond(200, { "Content-Type": "application/protobuf" }, body);
 }

@@ -9,10 +9,11 @@ import type { LocalMember } from "../local-member.ts";
 import { respondWithMembers } from "./members.ts";
 
 export const promotePath = "/members/promote/";
+export const memberNotFoundText = "membership: ID not found";
 
 /** Where etcd's members use other words among themselves than for clients. They recognize an answer by these words. */
 const memberTexts: Readonly<Record<string, string>> = {
-  [errors.memberNotFound.text]: "membership: ID not found",
+  [errors.memberNotFound.text]: memberNotFoundText,
   [errors.memberNotLearner.text]: "membership: can only promote a learner member",
 };
 

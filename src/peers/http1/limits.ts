@@ -13,7 +13,7 @@ export interface Http1Limits {
   readonly lingerMs: number;
   /** How long a client keeps an unused connection. Less than the 5 s of an etcd, which would close it under a new request. */
   readonly idleTimeoutMs: number;
-  /** Unused connections that a client keeps to one address. */
+  /** Idle connections that a client keeps per address: enough for a burst of forwarded lease requests to reuse them. */
   readonly idleConnections: number;
 }
 
@@ -25,5 +25,5 @@ export const defaultHttp1Limits: Http1Limits = {
   bodyTimeoutMs: 30_000,
   lingerMs: 2_000,
   idleTimeoutMs: 4_000,
-  idleConnections: 4,
+  idleConnections: 256,
 };

@@ -20,7 +20,7 @@ export function quietMember(changes: Partial<LocalMember>): LocalMember {
     joinHere: () => undefined,
     linearizable: (ready) => queueMicrotask(ready),
     peerHash: unknown,
-    renewLeaseHere: unknown,
+    renewLeasesHere: unknown,
     leaseTimesHere: unknown,
     ...changes,
   };

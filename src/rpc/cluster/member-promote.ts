@@ -6,6 +6,7 @@ import {
 import type { MemberId } from "../../lib/ids.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { audited } from "../audited.ts";
+import { tokenOf } from "../caller.ts";
 import { unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { MembersService } from "../rpc-server.ts";
@@ -22,8 +23,9 @@ function memberPromoteHandler(server: MembersService): SingleRequestHandler {
   return unaryMessages(
     MemberPromoteRequestSchema,
     MemberPromoteResponseSchema,
-    audited(server, async ({ ID }) => {
-      const members = await server.members.promote(ID as MemberId);
+    audited(server, async ({ ID }, call) => {
+      const token = server.auth.enabled ? tokenOf(call.metadata) : undefined;
+      const members = await server.members.promote(ID as MemberId, token);
       return { header: memberHeader(server), members: memberMessages(members) };
     }),
   );

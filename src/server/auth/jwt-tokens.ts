@@ -10,11 +10,11 @@ import type { Clock } from "../../lib/clock.ts";
 import { parseGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { TokenGrant, TokenIdentity } from "../../requests/auth/authenticate.ts";
+import { WorkSlots } from "../work-slots.ts";
 import { isSignMethod, type JwtKeySettings, type JwtKeys, loadJwtKeys } from "./jwt-keys.ts";
 import type { KeyFiles } from "./key-files.ts";
 import { type TokenOptions, TokenOptionsError, tokenFaults, warnOfUnknown } from "./token-options.ts";
 import type { TokenProvider } from "./token-provider.ts";
-import { WorkSlots } from "./work-slots.ts";
 
 /** etcd's, where neither `ttl` nor `JwtTokensOptions.ttlMs` says more. */
 const defaultTtlMs = 300_000;

@@ -1,42 +1,56 @@
-/** What only the leader knows of leases: asked of it wherever it is, and answered for others where this member leads. */
+/** Lease requests that only the leader can serve: forwards them to the leader, and serves those that peers forward. */
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { LeaseId } from "../../lib/ids.ts";
+import { inPortions } from "../../lib/portions.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { Member } from "../../membership/member.ts";
 import type { MvccStore } from "../../mvcc/store.ts";
 import type { LeaderCalls } from "../consensus/leader-calls.ts";
-import type { LeaseTimes } from "../peers.ts";
+import { type LeaseTimes, renewalBatchMax } from "../peers.ts";
 import type { EtcdServerParts } from "../server-parts.ts";
 import type { KeepAliveDone, LeaseKeeper } from "./lease-keeper.ts";
 
+/** The longest time for which renewals are buffered while an earlier batch is in flight. */
+const lingerMs = 10;
+
 export interface LeaseCallsOptions {
-  readonly parts: Pick<EtcdServerParts, "cluster" | "peers" | "lessor">;
+  readonly parts: Pick<EtcdServerParts, "cluster" | "peers" | "lessor" | "clock">;
   readonly leaderCalls: LeaderCalls;
-  /** The one in use. */
+  /** Returns the current store, which changes when a snapshot is installed. */
   readonly store: () => MvccStore;
   readonly linearizable: (ready: () => void, failed: (error: EtcdError) => void) => void;
   readonly stepped: <T>(steps: Steps<T>) => Promise<T>;
   readonly keeper: Pick<LeaseKeeper, "nowMs" | "keepAliveHere">;
 }
 
+type Batch = Map<LeaseId, KeepAliveDone[]>;
+
 export class LeaseCalls {
   readonly #options: LeaseCallsOptions;
+  /** Renewals that have not been sent. Only these are merged: a response must come from a renewal that followed the request. */
+  #batch: Batch = new Map();
+  #batchesInFlight = 0;
 
   constructor(options: LeaseCallsOptions) {
     this.#options = options;
   }
 
-  /** What the leader knows of a lease. Rejects with ErrLeaseNotFound or another of etcd's errors. */
+  /**
+   * Fetches the TTLs of a lease from the leader.
+   * @throws EtcdError `leaseNotFound`, or as `LeaderCalls.query` does.
+   */
   times(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
     const { parts, leaderCalls } = this.#options;
     const { cluster, peers } = parts;
-    const ask = (leader: Member) =>
-      leader.id === cluster.localId ? this.timesHere(id, withKeys) : peers.leaseTimes(leader, id, withKeys);
-    return leaderCalls.ask(ask, [errors.leaseNotFound]);
+    const attempt = (leader: Member, signal: AbortSignal) =>
+      leader.id === cluster.localId
+        ? this.timesHere(id, withKeys)
+        : peers.leaseTimes(leader, id, withKeys, signal);
+    return leaderCalls.query(attempt, [errors.leaseNotFound]);
   }
 
-  /** The same where this member leads; otherwise ErrNotLeader. */
+  /** As `times`, but rejects with ErrNotLeader instead of forwarding. */
   async timesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
     const { parts, store, linearizable, stepped, keeper } = this.#options;
     const { lessor } = parts;
@@ -49,31 +63,60 @@ export class LeaseCalls {
     return { grantedTtlSeconds, remainingSeconds, keys };
   }
 
-  /** Has the leader renew a lease. */
+  /** Forwards a renewal to the leader, batched with the renewals of all other streams. */
   renew(id: LeaseId, done: KeepAliveDone): void {
-    const { parts, leaderCalls } = this.#options;
-    const { cluster, peers } = parts;
-    const ask = (leader: Member) =>
-      leader.id === cluster.localId ? this.#keepAliveHere(id) : peers.renewLease(leader, id);
-    leaderCalls.ask(ask, [errors.leaseNotFound]).then(
-      (ttlSeconds) => done(undefined, ttlSeconds),
-      (error: EtcdError) =>
-        error.message === errors.leaseNotFound.text ? done(undefined, 0) : done(error, 0),
-    );
+    const { clock } = this.#options.parts;
+    const batch = this.#batch;
+    const waiters = batch.get(id);
+    if (waiters) {
+      waiters.push(done);
+      return;
+    }
+    batch.set(id, [done]);
+    if (batch.size === renewalBatchMax) this.#send(batch);
+    else if (batch.size > 1) return;
+    else if (this.#batchesInFlight === 0) clock.nextTurn(() => this.#send(batch));
+    else clock.after(lingerMs, () => this.#send(batch));
   }
 
-  /** Has this member, as the leader, renew a lease for another one: gives its seconds. Rejects with etcd's errors. */
-  async renewHere(id: LeaseId): Promise<number> {
-    const ttlSeconds = await this.#keepAliveHere(id);
-    if (ttlSeconds === 0) throw errors.leaseNotFound();
-    return ttlSeconds;
-  }
-
-  #keepAliveHere(id: LeaseId): Promise<number> {
+  /**
+   * Renews leases on this member and returns their TTLs in seconds, in the order of `ids`; 0 for a lease that does not exist.
+   * @throws EtcdError `notLeader`, or the first error of any renewal.
+   */
+  renewHere(ids: readonly LeaseId[]): Promise<number[]> {
     return new Promise((resolve, reject) => {
-      this.#options.keeper.keepAliveHere(id, (error, ttlSeconds) =>
-        error ? reject(error) : resolve(ttlSeconds),
-      );
+      const ttls = ids.map(() => 0);
+      let pending = ids.length;
+      if (pending === 0) resolve(ttls);
+      for (const [index, id] of ids.entries()) {
+        this.#options.keeper.keepAliveHere(id, (error, ttlSeconds) => {
+          ttls[index] = ttlSeconds;
+          if (error) reject(error);
+          else if (--pending === 0) resolve(ttls);
+        });
+      }
     });
+  }
+
+  /** Sends `batch` unless it is empty or has already been sent. */
+  #send(batch: Batch): void {
+    if (batch !== this.#batch || batch.size === 0) return;
+    const { parts, leaderCalls } = this.#options;
+    const { cluster, peers, clock } = parts;
+    this.#batch = new Map();
+    this.#batchesInFlight++;
+    const ids = [...batch.keys()];
+    const attempt = (leader: Member, signal: AbortSignal) =>
+      leader.id === cluster.localId ? this.renewHere(ids) : peers.renewLeases(leader, ids, signal);
+    const complete = (error: EtcdError | undefined, ttls: readonly number[]) => {
+      if (--this.#batchesInFlight === 0) this.#send(this.#batch);
+      inPortions([...ids.entries()], clock, ([index, id]) => {
+        for (const done of batch.get(id)!) done(error, ttls[index] ?? 0);
+      });
+    };
+    leaderCalls.query(attempt, []).then(
+      (ttls) => complete(undefined, ttls),
+      (error: EtcdError) => complete(error, []),
+    );
   }
 }

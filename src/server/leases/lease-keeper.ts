@@ -1,8 +1,7 @@
 /**
- * The leader's clock of leases: has those whose time is over revoked, writes into the log how much time others have left,
- * and answers keep-alives. Everything that changes a lease goes through the log; this file only proposes, and nothing of
- * it may reach the log through another leader: what this member believes of time counts only while it leads (a leader
- * that was stuck for a while would have leases revoked that the next one keeps alive, etcd issue 15247).
+ * Lease timing on the leader: revokes expired leases, checkpoints remaining TTLs and renews leases. Its proposals are never
+ * forwarded to another leader, because this member's deadlines are valid only while it is the leader. A leader that was paused
+ * would otherwise revoke leases that its successor keeps alive (etcd issue 15247).
  */
 import { encodeLeaseCheckpointRequest, encodeLeaseId, type LeaseCheckpoint } from "../../codec/lease.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
@@ -11,6 +10,7 @@ import type { Lessor } from "../../lease/lessor.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { inPortions } from "../../lib/portions.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";
 import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
@@ -20,14 +20,14 @@ import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { type EtcdServerSettings, electionTimeoutMs } from "../server-parts.ts";
 import { LeaseClock } from "./lease-clock.ts";
 
-/** How often expired leases and due checkpoints are looked for. */
-const lookMs = 500;
-/** Leases handed out in one look; the lessor limits the rate besides. */
-const expiredAtOnce = 512;
-/** Checkpoints in one entry, as in etcd. */
-const checkpointsAtOnce = 1000;
-/** Keep-alives that may wait for the end of a lease whose time is over. Each stream has one at most. */
-const endWaitersMax = 100_000;
+/** Interval between checks for expired leases and due checkpoints. */
+const pollIntervalMs = 500;
+/** No further expired leases are fetched while this many revocations are in flight. The lessor also limits the rate. */
+const revocationsMax = 512;
+/** Checkpoints in one log entry, as in etcd. */
+const checkpointsPerEntry = 1000;
+/** Renewals that may wait for the revocation of an expired lease. */
+const revocationWaitersMax = 100_000;
 
 export interface LeaseKeeperOptions {
   readonly lessor: Lessor;
@@ -36,39 +36,45 @@ export interface LeaseKeeperOptions {
   readonly metrics: Pick<ServerMetrics, "leasesExpired" | "leasesRenewed">;
   readonly stalledLog: Pick<StalledLog, "isStalled">;
   readonly logger: Logger;
-  /** Puts a request through the log if this member leads now, or tells ErrNotLeader. */
+  /** Proposes a request if this member is the leader, and otherwise fails it with ErrNotLeader. */
   readonly proposeHere: (request: ProposedRequest, done: ProposalDone<unknown>) => void;
-  /** Calls back once a quorum has agreed that this member leads, and with `needsState` once everything committed until now is applied as
-   * well; at once where there is nobody to ask. */
+  /**
+   * Calls `then` once a quorum has confirmed that this member is the leader and, with `needsState`, all committed entries are
+   * applied. Concurrent calls share one heartbeat round. A single voter confirms synchronously.
+   */
   readonly confirmLeadership: (
     then: () => void,
     failed: (error: EtcdError) => void,
     needsState: boolean,
   ) => void;
-  /** Has the leader renew a lease, wherever it is. */
-  readonly renewElsewhere: (id: LeaseId, done: KeepAliveDone) => void;
+  /** Forwards a renewal to the current leader. */
+  readonly forwardRenewal: (id: LeaseId, done: KeepAliveDone) => void;
   readonly runSteps: (steps: Steps<void>) => void;
 }
 
-interface ClearWaiter {
-  readonly id: LeaseId;
-  readonly done: KeepAliveDone;
-}
-
-/** Told how a keep-alive went: the seconds the lease has again, 0 if there is no such lease. */
+/** Receives the result of a renewal: the lease's TTL in seconds, or 0 if the lease does not exist. */
 export type KeepAliveDone = (error: EtcdError | undefined, ttlSeconds: number) => void;
+
+/** A checkpoint of 0 ("full TTL") that must be applied before the renewals in `waiters` are acknowledged. */
+interface CheckpointReset {
+  readonly id: LeaseId;
+  readonly ttlSeconds: number;
+  readonly waiters: KeepAliveDone[];
+}
 
 export class LeaseKeeper {
   readonly #options: LeaseKeeperOptions;
   readonly #clock: LeaseClock;
-  #nextLookMs = 0;
-  /** Keep-alives of leases whose time is over: they are answered when the lease is really gone. */
-  readonly #endWaiters = new Map<LeaseId, KeepAliveDone[]>();
-  #endWaiterCount = 0;
-  /** Leases that are being revoked because their time is over. */
-  #revoking = 0;
-  /** Renewals that the log has to be told of before the client. */
-  readonly #clearing = new Set<ClearWaiter>();
+  #nextPollMs = 0;
+  /** Renewals of expired leases. They complete when the lease has been revoked. */
+  readonly #revocationWaiters = new Map<LeaseId, KeepAliveDone[]>();
+  #revocationWaiterCount = 0;
+  /** Expired leases whose revocation is in flight. */
+  readonly #revoking = new Set<LeaseId>();
+  /** Resets that are not applied yet, at most one per lease. */
+  readonly #resets = new Map<LeaseId, CheckpointReset>();
+  /** The resets for the next log entry. */
+  #resetBatch: CheckpointReset[] = [];
 
   constructor(options: LeaseKeeperOptions) {
     this.#options = options;
@@ -76,50 +82,51 @@ export class LeaseKeeper {
     this.#clock = new LeaseClock({ clock, tickMs: settings.tickMs, stalledLog });
   }
 
-  /** The time that the lessor is to be told: see `LeaseClock`. */
+  /** The time to pass to the lessor, in milliseconds: see `LeaseClock`. */
   nowMs(): number {
     return this.#clock.nowMs();
   }
 
-  /** This member leads, and has applied all entries of earlier terms. */
+  /** Call when this member is the leader and has applied all entries of earlier terms. */
   promote(): void {
     const { lessor, settings, runSteps } = this.#options;
     runSteps(lessor.promote(this.nowMs(), electionTimeoutMs(settings)));
   }
 
   demote(): void {
-    if (!this.#options.lessor.isPrimary) return;
-    this.#options.lessor.demote();
-    const { renewElsewhere } = this.#options;
-    for (const { id, done } of this.#takeWaiters()) renewElsewhere(id, done);
+    const { lessor, clock, forwardRenewal } = this.#options;
+    if (!lessor.isPrimary) return;
+    lessor.demote();
+    inPortions(this.#takeWaiters(), clock, ({ id, done }) => forwardRenewal(id, done));
   }
 
-  /** To be called in each tick. */
+  /** Call once per Raft tick. */
   tick(): void {
     this.#clock.tick();
     const nowMs = this.nowMs();
-    if (nowMs < this.#nextLookMs || !this.#options.lessor.isPrimary) return;
-    this.#nextLookMs = nowMs + lookMs;
+    if (nowMs < this.#nextPollMs || !this.#options.lessor.isPrimary) return;
+    this.#nextPollMs = nowMs + pollIntervalMs;
     this.#revokeExpired(nowMs);
     this.#checkpoint(nowMs);
   }
 
-  /** Renews a lease, here or at the leader. */
+  /** Renews a lease, forwarding the request if this member is not the leader. */
   keepAlive(id: LeaseId, done: KeepAliveDone): void {
-    const { lessor, renewElsewhere } = this.#options;
+    const { lessor, forwardRenewal } = this.#options;
     if (!lessor.isPrimary) {
-      renewElsewhere(id, done);
+      forwardRenewal(id, done);
       return;
     }
     this.keepAliveHere(id, (error, ttlSeconds) => {
-      if (error?.message === errors.notLeader.text) renewElsewhere(id, done);
+      if (error?.message === errors.notLeader.text) forwardRenewal(id, done);
       else done(error, ttlSeconds);
     });
   }
 
   /**
-   * Renews a lease if this member leads, or tells ErrNotLeader. A quorum is asked each time. No clock tells a leader that another one was
-   * elected meanwhile, who has had the lease revoked: it stands still while a machine is suspended.
+   * Renews a lease if this member is the leader, and otherwise fails with ErrNotLeader. Every renewal waits for a heartbeat round
+   * that starts after it arrived. A time-based check would be unsafe: the monotonic clock stops while the host is suspended, and
+   * a new leader may have revoked the lease in the meantime.
    */
   keepAliveHere(id: LeaseId, done: KeepAliveDone): void {
     this.#options.confirmLeadership(
@@ -129,56 +136,57 @@ export class LeaseKeeper {
     );
   }
 
-  #renew(id: LeaseId, done: KeepAliveDone): void {
-    const { lessor, confirmLeadership } = this.#options;
-    const renewal = lessor.renew(id, this.nowMs());
-    if (renewal.kind !== "notFound") {
-      this.#answer(id, renewal, done);
-      return;
-    }
-    // It may have been granted an instant ago, perhaps by another leader: before it counts as missing, what is committed
-    // now has to be applied here.
-    confirmLeadership(
-      () => this.#answer(id, lessor.renew(id, this.nowMs()), done),
-      (error) => done(error, 0),
-      true,
-    );
-  }
-
-  /** A lease is gone: apply has removed it. */
+  /** Call when the revocation of a lease has been applied. */
   revoked(id: LeaseId): void {
-    const waiters = this.#endWaiters.get(id);
-    if (!waiters) return;
-    this.#endWaiters.delete(id);
-    this.#endWaiterCount -= waiters.length;
+    const expired = this.#revocationWaiters.get(id) ?? [];
+    const waiters = expired.concat(this.#resets.get(id)?.waiters ?? []);
+    this.#revocationWaiters.delete(id);
+    this.#revocationWaiterCount -= expired.length;
+    this.#resets.delete(id);
     for (const done of waiters) done(undefined, 0);
   }
 
-  /** Writes down what all leases have left, for the leader to come; resolves when that is applied, or failed. */
-  async writeDown(): Promise<void> {
+  /** Checkpoints all leases for the next leader. Resolves when the entries are applied or have failed. */
+  async checkpointAll(): Promise<void> {
     const { lessor, clock } = this.#options;
     const applied: Promise<void>[] = [];
-    for (const batch of lessor.finalCheckpoints(this.nowMs(), checkpointsAtOnce)) {
+    for (const batch of lessor.finalCheckpoints(this.nowMs(), checkpointsPerEntry)) {
       if (batch.length > 0) applied.push(this.#proposeCheckpoint(batch));
-      // There may be a million leases, and heartbeats go on.
+      // There may be a million leases, and heartbeats must continue.
       await new Promise<void>((resolve) => clock.nextTurn(resolve));
     }
     await Promise.all(applied);
   }
 
   stop(): void {
-    for (const { done } of this.#takeWaiters()) done(errors.stopped(), 0);
+    const error = errors.stopped();
+    for (const { done } of this.#takeWaiters()) done(error, 0);
   }
 
-  #answer(id: LeaseId, renewal: ReturnType<Lessor["renew"]>, done: KeepAliveDone): void {
+  #renew(id: LeaseId, done: KeepAliveDone): void {
+    const { lessor, confirmLeadership } = this.#options;
+    const renewal = lessor.renew(id, this.nowMs());
+    if (renewal.kind !== "notFound") {
+      this.#complete(id, renewal, done);
+      return;
+    }
+    // The grant may be committed but not yet applied here.
+    confirmLeadership(
+      () => this.#complete(id, lessor.renew(id, this.nowMs()), done),
+      (error) => done(error, 0),
+      true,
+    );
+  }
+
+  #complete(id: LeaseId, renewal: ReturnType<Lessor["renew"]>, done: KeepAliveDone): void {
     switch (renewal.kind) {
       case "renewed":
         this.#options.metrics.leasesRenewed.inc();
         if (!renewal.clearFirst) done(undefined, renewal.ttlSeconds);
-        else this.#clear(id, renewal.ttlSeconds, done);
+        else this.#resetCheckpoint(id, renewal.ttlSeconds, done);
         return;
       case "expired":
-        this.#waitForEnd(id, done);
+        this.#awaitRevocation(id, done);
         return;
       case "notFound":
         done(undefined, 0);
@@ -189,54 +197,85 @@ export class LeaseKeeper {
   }
 
   /**
-   * The log says that the lease has less time left than it has after this renewal. The log has to be told before the
-   * client is.
+   * The log records a shorter remaining TTL than this renewal promises, so a reset must be applied before the response. The resets
+   * of one event-loop iteration share a log entry. A renewal may join a reset that is already in flight, because the lessor
+   * issues no checkpoint for the lease until that reset is applied.
    */
-  #clear(id: LeaseId, ttlSeconds: number, done: KeepAliveDone): void {
-    const checkpoints: LeaseCheckpoint[] = [{ id, remainingTtlSeconds: 0 }];
-    const waiter = { id, done };
-    this.#clearing.add(waiter);
-    this.#options.proposeHere(checkpointing(checkpoints), (error) => {
-      if (!this.#clearing.delete(waiter)) return;
-      if (error) done(error, 0);
-      else done(undefined, this.#options.lessor.has(id) ? ttlSeconds : 0);
+  #resetCheckpoint(id: LeaseId, ttlSeconds: number, done: KeepAliveDone): void {
+    const pending = this.#resets.get(id);
+    if (pending) {
+      pending.waiters.push(done);
+      return;
+    }
+    const reset = { id, ttlSeconds, waiters: [done] };
+    this.#resets.set(id, reset);
+    const count = this.#resetBatch.push(reset);
+    if (count === checkpointsPerEntry) this.#proposeResets();
+    else if (count === 1) this.#options.clock.nextTurn(() => this.#proposeResets());
+  }
+
+  #proposeResets(): void {
+    const batch = this.#resetBatch;
+    if (batch.length === 0) return;
+    this.#resetBatch = [];
+    const checkpoints = batch.map(({ id }) => ({ id, remainingTtlSeconds: 0 }));
+    this.#options.proposeHere(checkpointRequest(checkpoints), (error) => {
+      // A revocation or a demotion has already taken the waiters of the others.
+      const pending = batch.filter((reset) => this.#resets.get(reset.id) === reset);
+      for (const { id } of pending) this.#resets.delete(id);
+      for (const { waiters, ttlSeconds } of pending) {
+        for (const done of waiters) done(error, error ? 0 : ttlSeconds);
+      }
     });
   }
 
-  #waitForEnd(id: LeaseId, done: KeepAliveDone): void {
-    if (this.#endWaiterCount >= endWaitersMax) {
+  /**
+   * The lease is revoked at once instead of at the lessor's rate limit. After a mass expiry it could otherwise wait for minutes,
+   * and delay the responses for all live leases on the same stream.
+   */
+  #awaitRevocation(id: LeaseId, done: KeepAliveDone): void {
+    if (this.#revocationWaiterCount >= revocationWaitersMax) {
       done(errors.tooManyRequests(), 0);
       return;
     }
-    this.#endWaiterCount++;
-    const waiters = this.#endWaiters.get(id);
+    this.#revocationWaiterCount++;
+    const waiters = this.#revocationWaiters.get(id);
     if (waiters) waiters.push(done);
-    else this.#endWaiters.set(id, [done]);
+    else this.#revocationWaiters.set(id, [done]);
+    this.#startRevocations([id]);
   }
 
-  #takeWaiters(): ClearWaiter[] {
-    const waiters = [...this.#clearing];
-    for (const [id, dones] of this.#endWaiters) for (const done of dones) waiters.push({ id, done });
-    this.#clearing.clear();
-    this.#endWaiters.clear();
-    this.#endWaiterCount = 0;
-    return waiters;
+  #takeWaiters(): { id: LeaseId; done: KeepAliveDone }[] {
+    const taken = [];
+    for (const { id, waiters } of this.#resets.values()) for (const done of waiters) taken.push({ id, done });
+    for (const [id, waiters] of this.#revocationWaiters) for (const done of waiters) taken.push({ id, done });
+    this.#resets.clear();
+    this.#resetBatch = [];
+    this.#revocationWaiters.clear();
+    this.#revocationWaiterCount = 0;
+    return taken;
   }
 
   #revokeExpired(nowMs: number): void {
-    const { lessor, confirmLeadership, logger } = this.#options;
-    if (this.#revoking >= expiredAtOnce) return;
-    const { leases, more } = lessor.expired(nowMs, expiredAtOnce - this.#revoking);
-    if (more) this.#nextLookMs = nowMs;
-    if (leases.length === 0) return;
-    this.#revoking += leases.length;
+    const limit = revocationsMax - this.#revoking.size;
+    if (limit <= 0) return;
+    const { leases, more } = this.#options.lessor.expired(nowMs, limit);
+    if (more) this.#nextPollMs = nowMs;
+    this.#startRevocations(leases);
+  }
+
+  /** If a revocation fails, the lessor returns the lease again later, provided that this member is still the leader. */
+  #startRevocations(expired: readonly LeaseId[]): void {
+    const { confirmLeadership, logger } = this.#options;
+    const ids = expired.filter((id) => !this.#revoking.has(id));
+    if (ids.length === 0) return;
+    for (const id of ids) this.#revoking.add(id);
     confirmLeadership(
       () => {
-        for (const id of leases) this.#revoke(id);
+        for (const id of ids) this.#revoke(id);
       },
       (error) => {
-        // The lessor hands them out again after a while, if this member still leads then.
-        this.#revoking -= leases.length;
+        for (const id of ids) this.#revoking.delete(id);
         logger.warn("Ignore the lease revoking request because current member isn't a leader", {
           error: error.message,
         });
@@ -247,13 +286,13 @@ export class LeaseKeeper {
 
   #revoke(id: LeaseId): void {
     const { lessor, proposeHere, logger, metrics } = this.#options;
-    // Leadership may have been lost and won again since, and the lease been renewed elsewhere in between.
+    // Leadership may have been lost and regained, and another leader may have renewed the lease in between.
     if (!lessor.isExpired(id, this.nowMs())) {
-      this.#revoking--;
+      this.#revoking.delete(id);
       return;
     }
     proposeHere({ kind: leaseRevoke, request: id, bytes: encodeLeaseId(id) }, (error) => {
-      this.#revoking--;
+      this.#revoking.delete(id);
       if (!error) metrics.leasesExpired.inc();
       else if (error.message !== errors.leaseNotFound.text) {
         logger.warn("failed to revoke lease", { "lease-id": id.toString(16), error: error.message });
@@ -262,15 +301,15 @@ export class LeaseKeeper {
   }
 
   #checkpoint(nowMs: number): void {
-    const { checkpoints, more } = this.#options.lessor.dueCheckpoints(nowMs, checkpointsAtOnce);
-    if (more) this.#nextLookMs = nowMs;
+    const { checkpoints, more } = this.#options.lessor.dueCheckpoints(nowMs, checkpointsPerEntry);
+    if (more) this.#nextPollMs = nowMs;
     if (checkpoints.length > 0) void this.#proposeCheckpoint(checkpoints);
   }
 
   #proposeCheckpoint(checkpoints: LeaseCheckpoint[]): Promise<void> {
     const { proposeHere, logger } = this.#options;
     return new Promise((resolve) => {
-      proposeHere(checkpointing(checkpoints), (error) => {
+      proposeHere(checkpointRequest(checkpoints), (error) => {
         if (error) logger.warn("failed to checkpoint leases", { error: error.message });
         resolve();
       });
@@ -278,7 +317,7 @@ export class LeaseKeeper {
   }
 }
 
-const checkpointing = (checkpoints: readonly LeaseCheckpoint[]): ProposedRequest => ({
+const checkpointRequest = (checkpoints: readonly LeaseCheckpoint[]): ProposedRequest => ({
   kind: leaseCheckpoint,
   request: checkpoints,
   bytes: encodeLeaseCheckpointRequest(checkpoints),

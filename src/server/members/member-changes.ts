@@ -97,8 +97,8 @@ export class MemberChanges {
     return this.#configure(ConfChangeType.updateNode, id, memberToJson(member));
   }
 
-  /** Makes a learner a voter. Only the leader knows whether it is ready, so the question goes there. */
-  async promote(id: MemberId): Promise<Member[]> {
+  /** Promotes a learner. Only the leader knows whether it is ready, so a follower forwards the request with the caller's `token`. */
+  async promote(id: MemberId, token?: string): Promise<Member[]> {
     const { leaderCalls, cluster, peers } = this.#options;
     const answers = [
       errors.learnerNotReady,
@@ -107,7 +107,7 @@ export class MemberChanges {
       errors.memberNotEnoughStarted,
     ];
     return leaderCalls.ask(async (leader) => {
-      return leader.id === cluster.localId ? this.promoteHere(id) : peers.promote(leader, id);
+      return leader.id === cluster.localId ? this.promoteHere(id) : peers.promote(leader, id, token);
     }, answers);
   }
 

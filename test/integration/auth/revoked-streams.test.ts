@@ -64,6 +64,18 @@ describe("a stream", () => {
     await assert.rejects(call.ended, { code: unavailable });
   });
 
+  it("of pipelined renewals responds to those before the first forbidden lease", slow, async () => {
+    const { token, lease } = await newUser();
+    const forbidden = -lease;
+    for (const ID of [lease, forbidden]) await unary(Lease.method.leaseGrant, { ID, TTL: 600n });
+    await unary(KV.method.put, { key: bytes("private"), lease: forbidden });
+    const requests = [...Array<bigint>(700).fill(lease), forbidden, lease].map((ID) => ({ ID }));
+    const { call, messages } = open(Lease.method.leaseKeepAlive, requests, token);
+    call.end();
+    await assert.rejects(call.ended, denied);
+    assert.equal(messages.length, 700);
+  });
+
   const revocations: Record<string, (name: string) => string[]> = {
     "its user is deleted": (name) => ["user", "delete", name],
     "its user loses the role": (name) => ["user", "revoke-role", name, name],

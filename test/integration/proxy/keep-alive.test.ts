@@ -36,6 +36,17 @@ describe("renewals through the proxy", () => {
     });
   });
 
+  it("beyond the window of one stream all get a response", async () => {
+    await withProxy([], async ({ client }) => {
+      const stream = await client.duplex(leaseKeepAlive);
+      const ids = Array.from({ length: 5_000 }, (_, i) => BigInt(i + 1));
+      for (const ID of ids) stream.send({ ID });
+      stream.halfClose();
+      for (const ID of ids) assert.equal((await stream.next())?.ID, ID);
+      assert.equal(await stream.next(), undefined);
+    });
+  });
+
   it("of a lease that is gone say so", async () => {
     await withProxy([], async ({ client, get }) => {
       const { ID } = await client.unary(leaseGrant, { TTL: 60n });

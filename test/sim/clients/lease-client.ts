@@ -4,6 +4,7 @@ import {
   LeaseGrantRequestSchema,
   LeaseGrantResponseSchema,
   LeaseKeepAliveRequestSchema,
+  type LeaseKeepAliveResponse,
   LeaseKeepAliveResponseSchema,
   LeaseRevokeRequestSchema,
   LeaseTimeToLiveRequestSchema,
@@ -21,6 +22,7 @@ export class LeaseClient {
   readonly #number: number;
   #leases: LeaseId[] = [];
   #granted = 0;
+  #renewalCalls = 0;
 
   constructor(workload: Workload, number: number) {
     this.#workload = workload;
@@ -58,30 +60,37 @@ export class LeaseClient {
     this.#leases.push(ID as LeaseId);
   }
 
-  async #keepAlive(id: LeaseId): Promise<void> {
-    const { leases, cluster } = this.#workload;
+  /** Renews `first`. Every fourth call pipelines all of the client's leases after it on the same stream. */
+  #keepAlive(first: LeaseId): Promise<void> {
+    const { network, cluster, leases, fail } = this.#workload;
     const startMs = cluster.events.nowMs;
-    const ttl = await this.#renew(id);
-    if (ttl === undefined) return;
-    leases.renewed(id, ttl, startMs);
-    if (ttl === 0) this.#forget(id);
-  }
-
-  /** Undefined when there was no answer. */
-  #renew(id: LeaseId): Promise<number | undefined> {
-    const { network, cluster } = this.#workload;
+    const pending = ++this.#renewalCalls % 4 === 0 ? [first, ...this.#leases] : [first];
     return new Promise((resolve) => {
+      const onResponse = ({ ID, TTL }: LeaseKeepAliveResponse) => {
+        const id = pending.shift();
+        if (id !== ID) throw new Violation("leases", `the response for lease ${ID} came instead of ${id}`);
+        leases.renewed(id, Number(TTL), startMs);
+        if (TTL === 0n) this.#forget(id);
+        if (pending.length > 0) return;
+        resolve();
+        stream.halfClose();
+      };
       const stream = network.open(anyMember(this.#workload), "/etcdserverpb.Lease/LeaseKeepAlive", {
         onMessage: (bytes) => {
-          resolve(Number(fromBinary(LeaseKeepAliveResponseSchema, bytes).TTL));
-          stream.halfClose();
+          try {
+            onResponse(fromBinary(LeaseKeepAliveResponseSchema, bytes));
+          } catch (error) {
+            fail(error);
+          }
         },
-        onEnd: () => resolve(undefined),
+        onEnd: () => resolve(),
       });
-      stream.send(toBinary(LeaseKeepAliveRequestSchema, create(LeaseKeepAliveRequestSchema, { ID: id })));
+      for (const ID of pending) {
+        stream.send(toBinary(LeaseKeepAliveRequestSchema, create(LeaseKeepAliveRequestSchema, { ID })));
+      }
       cluster.events.after(3_000, () => {
         stream.close();
-        resolve(undefined);
+        resolve();
       });
     });
   }

@@ -120,8 +120,8 @@ export class SimPeers implements Peers {
     return this.#ask(member.id, ({ server }) => server.peerHash(revision));
   }
 
-  renewLease(leader: Member, id: LeaseId): Promise<number> {
-    return this.#ask(leader.id, ({ server }) => server.renewLeaseHere(id));
+  renewLeases(leader: Member, ids: readonly LeaseId[]): Promise<number[]> {
+    return this.#ask(leader.id, ({ server }) => server.renewLeasesHere(ids));
   }
 
   leaseTimes(leader: Member, id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {

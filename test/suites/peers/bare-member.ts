@@ -118,7 +118,7 @@ export class BareMember {
       wasRemoved: () => {
         this.isRemoved = true;
       },
-      renewLeaseHere: async () => pretendedTtlSeconds,
+      renewLeasesHere: async (ids) => ids.map(() => pretendedTtlSeconds),
       leaseTimesHere: async (id) => ({
         remainingSeconds: pretendedTtlSeconds,
         grantedTtlSeconds: pretendedTtlSeconds + 1,

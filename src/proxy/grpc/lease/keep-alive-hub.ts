@@ -161,12 +161,8 @@ export class KeepAliveSession {
     for (const renewer of new Set(failed)) renewer.failed(ending);
   }
 
-  /** `renewer` goes, and with the last user the stream does. */
-  leave(renewer: Renewer): void {
-    for (const lease of this.#leases.values()) {
-      // The renewal that is under way has its answer to come, which must not be taken for another's.
-      lease.waiting = lease.waiting.filter((other) => other !== renewer);
-    }
+  /** Call when a client's stream closes. Its pending renewals still run, unless it was the session's last user. */
+  leave(): void {
     this.users--;
     if (this.users > 0) return;
     this.#isClosed = true;

@@ -5,8 +5,8 @@ import type { GrpcCall, StreamRequestHandler } from "../../../transport/grpc.ts"
 import { refusalOf } from "../pass-on.ts";
 import type { KeepAliveHub, KeepAliveSession, Renewer } from "./keep-alive-hub.ts";
 
-/** So many renewals of one client may be under way; then it is not read for now. */
-const renewalsMax = 1_024;
+/** Renewals in flight for one client stream; at the limit the stream is not read. */
+const renewalsMax = 4_096;
 
 export function keepAliveHandler(hub: KeepAliveHub): StreamRequestHandler {
   return { kind: "stream", open: (call) => new ClientKeepAlive(hub, call) };
@@ -78,6 +78,6 @@ class ClientKeepAlive implements Renewer {
   #leave(): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    this.#session.leave(this);
+    this.#session.leave();
   }
 }

@@ -18,6 +18,7 @@ const asked = [
   "POST /raft/snapshot",
   "POST /leases",
   "POST /leases/internal",
+  "POST /etclite/leases",
   "GET /members/hashkv",
   "POST /members/promote/2",
   "GET /raft/stream/message/2",

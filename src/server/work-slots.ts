@@ -1,8 +1,5 @@
-/**
- * Lets a few things run at a time and the others wait. Signatures are verified in the same threads that write the log to
- * the disk: a flood of bad tokens must leave some of them free.
- */
-import { errors } from "../../errors/table.ts";
+/** A semaphore: limits how many asynchronous jobs run at a time. The others wait in a bounded FIFO queue. */
+import { errors } from "../errors/table.ts";
 
 export class WorkSlots {
   readonly #runningMax: number;
