@@ -19,6 +19,13 @@ export class PeerNetwork {
   readonly #servers: Server[] = [];
   readonly #names = new Map<string, string>();
 
+  /** One-way latency that is added to every connection. */
+  readonly delayMs: number;
+
+  constructor(delayMs = 0) {
+    this.delayMs = delayMs;
+  }
+
   /** Who has the member id, in hexadecimal. */
   known(id: string, name: string): void {
     this.#names.set(id, name);
@@ -96,8 +103,8 @@ class Link {
     const finished = () => {
       if (this.#there.isOver && this.#back.isOver) this.destroy();
     };
-    this.#there = new Pipe(dialler, member, finished, (chunk) => this.#identify(chunk));
-    this.#back = new Pipe(member, dialler, finished);
+    this.#there = new Pipe(dialler, member, network.delayMs, finished, (chunk) => this.#identify(chunk));
+    this.#back = new Pipe(member, dialler, network.delayMs, finished);
     this.refresh();
   }
 
@@ -137,18 +144,33 @@ class Pipe {
   #ended = false;
   isOver = false;
 
-  constructor(source: Socket, target: Socket, onOver: () => void, look?: (chunk: Buffer) => void) {
+  constructor(
+    source: Socket,
+    target: Socket,
+    delayMs: number,
+    onOver: () => void,
+    look?: (chunk: Buffer) => void,
+  ) {
     this.#source = source;
     this.#target = target;
-    source.on("data", (chunk: Buffer) => {
-      look?.(chunk);
-      this.#waiting.push(chunk);
-      this.#flow();
-    });
-    const end = () => {
-      this.#ended = true;
+    const delayed: (() => void)[] = [];
+    const deliverNext = () => {
+      delayed.shift()!();
       this.#flow();
     };
+    const deliver = (arrival: () => void) => {
+      delayed.push(arrival);
+      if (delayMs === 0) deliverNext();
+      else setTimeout(deliverNext, delayMs);
+    };
+    source.on("data", (chunk: Buffer) => {
+      look?.(chunk);
+      deliver(() => this.#waiting.push(chunk));
+    });
+    const end = () =>
+      deliver(() => {
+        this.#ended = true;
+      });
     source.on("end", end);
     source.on("close", () => {
       end();

@@ -1,5 +1,6 @@
 // Command go checks a server with etcd's own Go client, clientv3: go ENDPOINT [REGEX].
-// It prints PASS or FAIL for each check and DONE at its end. For go login ENDPOINT,... USER PASSWORD see login.go.
+// It prints PASS or FAIL for each check and DONE at its end. For go login ENDPOINT,... USER PASSWORD see login.go,
+// and for go leases see manyleases.go.
 package main
 
 import (
@@ -120,6 +121,13 @@ func main() {
 	}
 	if os.Args[1] == "login" && len(os.Args) == 5 {
 		login(os.Args[2:])
+		return
+	}
+	if os.Args[1] == "leases" && len(os.Args) == 6 {
+		if err := manyLeases(os.Args[2:]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
 		return
 	}
 	pattern := regexp.MustCompile("")
