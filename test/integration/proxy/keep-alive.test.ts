@@ -53,7 +53,8 @@ describe("renewals through the proxy", () => {
       await keepAliveOnce(client, ID);
       await client.unary(leaseRevoke, { ID });
       await assert.rejects(keepAliveOnce(client, ID), /requested lease not found/);
-      assert.ok(metricIn((await get("/proxy/metrics")).text, received) === 2);
+      const sent = received.replace("msg_received", "msg_sent");
+      assert.equal(metricIn((await get("/proxy/metrics")).text, sent), 2);
     });
   });
 });
