@@ -148,6 +148,37 @@ describe("the catalog", () => {
     }
   });
 
+  it("keeps one history when a complete timeline was deleted", async () => {
+    const backup = new TestBackup();
+    const grandparent = link(backup.timeline({}, "snapshot 10", "entries 11-20"), 20);
+    backup.timeline(
+      { parent: link("20200101T000000Z-00000001", 30), grandparent },
+      "entries 31-40",
+      "snapshot 40",
+    );
+    assert.deepEqual(await backup.windows(), ["10-20 40-40"]);
+  });
+
+  it("attaches a last timeline without metadata to the only timeline that it can continue", async () => {
+    const backup = new TestBackup();
+    const first = backup.timeline({}, "snapshot 10", "entries 11-20");
+    backup.target.files.delete(
+      `${backup.timeline({ parent: link(first, 20) }, "entries 21-30")}/branch.json`,
+    );
+    assert.equal(await backup.plan({}), "10 11-20 21-30");
+    backup.timeline({ log: "b" }, "snapshot 10", "entries 11-25");
+    assert.deepEqual(await backup.windows(), ["", "10-20", "10-25"]);
+  });
+
+  it("does not present an earlier history as the latest when the later one has lost its snapshot", async () => {
+    const backup = new TestBackup();
+    const source = backup.timeline({}, "snapshot 10", "entries 11-20");
+    backup.timeline({ restoredFrom: link(source, 20), log: "b" }, "entries 22-30");
+    await assert.rejects(backup.plan({}), /has later entries and no snapshot; --to-revision 200 restores/);
+    assert.equal(await backup.plan({}, source), "10 11-20");
+    assert.equal(await backup.plan(time(15)), "10 11-20");
+  });
+
   it("reports a listing that fails halfway, and fails if the target is unreachable", async () => {
     const backup = new TestBackup();
     const { target } = backup;

@@ -1,4 +1,5 @@
 /** What a target holds: its timelines, grouped into histories by their parent links and their entries. See DESIGN.md. */
+import type { RaftIndex } from "../lib/ids.ts";
 import { fingerprintOf, isSameEntry } from "./fingerprint.ts";
 import { type History, historyOf, sourcesAfter } from "./histories.ts";
 import { forEachEntry, logFiles, tryRead } from "./read-files.ts";
@@ -29,9 +30,16 @@ export async function readCatalog(target: BackupTarget, options: ScanOptions = {
   const timelines = new Map<string, Timeline>();
   for (const head of (await readHeads(target)).values()) {
     const timeline = await scanTimeline(target, head, options);
-    const isEmptyDirectory = !(head.info || head.infoError || timeline.listError || lastPointOf(timeline));
+    const isEmptyDirectory = !(
+      head.info ||
+      head.infoError ||
+      head.parent ||
+      timeline.listError ||
+      lastPointOf(timeline)
+    );
     if (!isEmptyDirectory) timelines.set(head.id, timeline);
   }
+  for (const id of timelines.keys()) relink(timelines, id);
   const endOf = (timeline: Timeline) => lastPointOf(timeline)?.index ?? timeline.parent?.index ?? 0;
   const tips = [...timelines.values()]
     .filter((timeline) =>
@@ -48,6 +56,23 @@ export async function readCatalog(target: BackupTarget, options: ScanOptions = {
     if (!duplicates.has(tip)) histories.push(history);
   }
   return { timelines, histories: histories.sort((a, b) => (a.tip.id < b.tip.id ? -1 : 1)), duplicates };
+}
+
+/**
+ * The last timeline of a history has no child with a copy of its link. If it has neither metadata nor a snapshot, it continues another
+ * timeline, and is attached to the one whose entries end immediately before its own, provided that no other one holds that index.
+ */
+function relink(timelines: Map<string, Timeline>, id: string): void {
+  const orphan = timelines.get(id)!;
+  const first = orphan.segments[0]?.first;
+  if (orphan.info || orphan.parent || orphan.snapshots.length > 0 || first === undefined) return;
+  const index = (first.firstIndex - 1) as RaftIndex;
+  const [parent, ...others] = [...timelines.values()].filter(({ segments }) =>
+    segments.some(({ first, last }) => first.firstIndex <= index && index <= last.index),
+  );
+  if (parent === undefined || others.length > 0 || parent.segments.at(-1)!.last.index !== index) return;
+  timelines.set(id, { ...orphan, parent: { timeline: parent.id, index } });
+  timelines.set(parent.id, { ...parent, childIndexes: new Set([...parent.childIndexes, index]) });
 }
 
 export const historyEndingAt = (tip: Timeline, timelines: ReadonlyMap<string, Timeline>): History =>

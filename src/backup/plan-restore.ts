@@ -30,15 +30,32 @@ export class NoRecoveryPointError extends Error {
   }
 }
 
-/** @throws NoRecoveryPointError */
+/** @throws NoRecoveryPointError, also if the goal is after the last restorable point and the backup once held later ones. */
 export function planRestore(all: readonly History[], goal: Goal): RestorePlan {
   const histories = all.filter(({ windows }) => windows.length > 0);
   if (histories.length === 0) throw new NoRecoveryPointError("the backup has no snapshot");
   if (goal.revision !== undefined) return planRevision(histories, goal.revision);
-  if (goal.atMs !== undefined) return planTime(histories, goal.atMs);
+  const plan = goal.atMs === undefined ? planLatest(histories) : planTime(histories, goal.atMs);
+  const { to } = plan.window;
+  const isAfterWindow = goal.atMs === undefined || (plan.anchorIndex === to.index && goal.atMs > to.atMs);
+  const loss = isAfterWindow ? (gapAfter(plan) ?? strandedAfter(all, plan)) : undefined;
+  if (loss === undefined) return plan;
+  throw new NoRecoveryPointError(`${loss}; --to-revision ${to.revision} restores what is before it`);
+}
+
+function planLatest(histories: readonly History[]): RestorePlan {
   const history = onlyOne(withoutSuperseded(histories));
   const window = history.windows.at(-1)!;
   return planIn(history, window, window.to.index);
+}
+
+/** Names a history with later revisions than the plan's window and no snapshot. It may be the one that the operator wants. */
+export function strandedAfter(histories: readonly History[], { window }: RestorePlan): string | undefined {
+  const tip = histories.find(
+    ({ windows, segments }) =>
+      windows.length === 0 && segments.some(({ last }) => last.revision > window.to.revision),
+  )?.tip;
+  return tip && (tip.infoError ?? `timeline ${tip.id} has later entries and no snapshot`);
 }
 
 function planIn(history: History, window: Window, anchorIndex: number): RestorePlan {

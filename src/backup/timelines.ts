@@ -11,7 +11,7 @@ export interface TimelineHead {
   readonly info: TimelineInfo | undefined;
   /** Set if the metadata exists and cannot be used. */
   readonly infoError: string | undefined;
-  /** From `info`, or else from the copy in a child's metadata. */
+  /** From `info`, or else from the copy in a child's metadata. The grandparent if the parent was deleted. */
   readonly parent: TimelineLink | undefined;
   /** The indexes after which other timelines continue this one. */
   readonly childIndexes: ReadonlySet<number>;
@@ -58,9 +58,12 @@ export async function readHeads(target: BackupTarget): Promise<ReadonlyMap<strin
     const infoError = found instanceof BadFileError && !found.isMissing ? found.message : undefined;
     heads.set(id, { id, info, infoError, parent: info?.parent, childIndexes: new Set() });
   }
-  for (const { info } of heads.values()) {
-    const parent = info?.parent && heads.get(info.parent.timeline);
-    if (parent !== undefined && parent.info === undefined) parent.parent ??= info?.grandparent;
+  for (const head of heads.values()) {
+    const { parent: link, grandparent } = head.info ?? {};
+    if (link === undefined || grandparent === undefined) continue;
+    const parent = heads.get(link.timeline);
+    if (parent === undefined && heads.has(grandparent.timeline)) head.parent = grandparent;
+    else if (parent !== undefined && parent.info === undefined) parent.parent ??= grandparent;
   }
   for (const { parent } of heads.values())
     if (parent) heads.get(parent.timeline)?.childIndexes.add(parent.index);

@@ -6,7 +6,13 @@ import { openBackend } from "../../backend/open.ts";
 import { type Catalog, historyEndingAt, listErrorsOf, readCatalog } from "../../backup/catalog.ts";
 import { checkpointFileName, encodeCheckpoint } from "../../backup/checkpoint.ts";
 import type { History } from "../../backup/histories.ts";
-import { type Goal, gapAfter, planRestore, type RestorePlan } from "../../backup/plan-restore.ts";
+import {
+  type Goal,
+  gapAfter,
+  planRestore,
+  type RestorePlan,
+  strandedAfter,
+} from "../../backup/plan-restore.ts";
 import type { SnapshotFile } from "../../backup/read-files.ts";
 import type { BackupTarget } from "../../backup/target.ts";
 import { DatabaseFile } from "../../bbolt/database-file.ts";
@@ -69,7 +75,7 @@ export async function restoreBackup(options: BackupRestoreOptions, logger: Logge
       filled = await endStore(backend, makeCluster(data), bumpRevision);
       const problem = reached.next
         ? undefined
-        : (reached.problem ?? gapAfter(plan) ?? orphanedEntries(catalog));
+        : (reached.problem ?? gapAfter(plan) ?? strandedAfter(catalog.histories, plan));
       restored = { ...reached, problem, plan, snapshot, revision: backend.position.revision };
     } finally {
       await backend.close();
@@ -105,12 +111,6 @@ function candidateHistories(
     throw new Error(`${target.location} has nothing that can be restored: is it the target of --backup-to?`);
   }
   return candidates;
-}
-
-/** Names entries that belong to no window. They may be later than the restored point, if their snapshot or their link was lost. */
-function orphanedEntries({ histories }: Catalog): string | undefined {
-  const tip = histories.find(({ windows, segments }) => windows.length === 0 && segments.length > 0)?.tip;
-  return tip && (tip.infoError ?? `timeline ${tip.id} has entries and no snapshot`);
 }
 
 /**

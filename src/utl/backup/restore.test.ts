@@ -15,6 +15,7 @@ import { basename, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { DirectoryTarget } from "../../backup/directory-target.ts";
 import { readWhole } from "../../backup/target.ts";
+import { encodeTimelineFile } from "../../backup/timeline-file.ts";
 import { encode } from "../../codec/messages.ts";
 import { DeleteRangeRequestSchema, PutRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";
@@ -61,6 +62,9 @@ async function makeBackups(dir: string): Promise<void> {
   for (const { name, bytes } of await server.target.list()) {
     await target.create(name, [await readWhole(server.target, name)], bytes);
   }
+  const info = { clusterId: "1", memberId: "2", memberName: "m", beginMs: 0, parent: undefined };
+  const metadata = encodeTimelineFile(info);
+  await target.create(`${(await target.directories())[0]}/branch.json`, [metadata], metadata.length);
 }
 
 describe("etclite utl restore", () => {
@@ -173,7 +177,12 @@ describe("etclite utl restore", () => {
       const verified = await utl("backups", "--from", from, "--verify");
       assert.equal(verified.status, 1);
       assert.match(verified.err, new RegExp(`^Incomplete: ${missing}\nError: files are missing\n$`));
-      const { status, out, err } = await restore();
+      for (const goal of [[], ["--to-time", "2026-12-23T12:00:03Z"]]) {
+        const { status, err } = await restore(...goal);
+        assert.equal(status, 1);
+        assert.match(lastLine(err)!, new RegExp(`${missing}; --to-revision 1 restores`));
+      }
+      const { status, out, err } = await restore("--to-revision", "1");
       assert.equal(status, 0, err);
       assert.match(out, new RegExp(`, revision 1 .*\nIt is not known what came next: ${missing}\n`));
     } finally {
@@ -193,6 +202,18 @@ describe("etclite utl restore", () => {
       }
     } finally {
       renameSync(join(folder, "lost"), snapshot);
+    }
+  });
+
+  it("fails verification if a timeline's metadata is missing", async () => {
+    const metadata = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!, "branch.json");
+    renameSync(metadata, join(folder, "lost"));
+    try {
+      const { status, err } = await utl("backups", "--from", from, "--verify");
+      assert.equal(status, 1);
+      assert.match(err, /^Incomplete: .*branch\.json is missing/);
+    } finally {
+      renameSync(join(folder, "lost"), metadata);
     }
   });
 
@@ -222,7 +243,7 @@ describe("etclite utl restore", () => {
     assert.match((await utl("backups", "--from", from, "-w", "table")).out, / TIMELINE /);
 
     const branch = join(from, json.branches[0].id);
-    for (const name of readdirSync(branch)) {
+    for (const name of readdirSync(branch).filter((file) => file !== "branch.json")) {
       const path = join(branch, name);
       const bytes = readFileSync(path);
       bytes[bytes.length >> 1]! ^= 1;

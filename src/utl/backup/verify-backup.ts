@@ -1,6 +1,7 @@
 /** `utl backups --verify`: reads every file, and checks that what was uploaded can be restored. */
 import { type Catalog, listErrorsOf, readCatalog } from "../../backup/catalog.ts";
 import { describeHole } from "../../backup/histories.ts";
+import { formatName } from "../../backup/names.ts";
 import {
   BadFileError,
   filesOf,
@@ -64,6 +65,10 @@ async function* allFiles(
 
 function omissionsOf({ histories, timelines }: Catalog): Set<string> {
   const omissions = new Set(listErrorsOf(timelines.values()));
+  for (const { id, info, infoError, snapshots, segments } of timelines.values()) {
+    if (info === undefined && infoError === undefined && snapshots.length + segments.length > 0)
+      omissions.add(`${formatName({ kind: "metadata", timeline: id })} is missing`);
+  }
   for (const { tip, holes, windows, segments, endIndex } of histories) {
     for (const hole of holes) omissions.add(describeHole(hole));
     if (windows.length === 0 && segments.length > 0) {
