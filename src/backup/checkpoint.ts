@@ -1,30 +1,33 @@
 /**
- * A member's local record of its last upload, in `member/backup-checkpoint`. It identifies the member's history when the WAL no longer
- * reaches back to the end of the backup. Without it the member starts a separate history, which is safe.
+ * A member's local record of the last upload that it knows of, in `member/backup-checkpoint`: its own or a peer's. It identifies the
+ * member's history when the WAL does not reach back to the end of the backup. Without it the member starts a separate history.
  */
 import { linkFromJson, linkToJson, type TimelineLink } from "./timeline-file.ts";
 
 export const checkpointFileName = "backup-checkpoint";
 
 export interface Checkpoint {
-  /** The timeline that this member wrote last, and the highest index that it may have uploaded to it. */
+  /** The latest known timeline, and the highest index that its writer may have uploaded to it by then. */
   readonly written?: TimelineLink | undefined;
   /** That timeline's parent. */
   readonly parent?: TimelineLink | undefined;
+  /** A peer writes that timeline, so it may have grown since. */
+  readonly isFromPeer?: boolean | undefined;
   /** Set by `utl restore`: the end of the restored history. */
   readonly restoredFrom?: TimelineLink | undefined;
 }
 
-export const encodeCheckpoint = ({ written, parent, restoredFrom }: Checkpoint): string =>
-  `${JSON.stringify({ written: linkToJson(written), parent: linkToJson(parent), restoredFrom: linkToJson(restoredFrom) })}\n`;
+export const encodeCheckpoint = ({ written, parent, isFromPeer, restoredFrom }: Checkpoint): string =>
+  `${JSON.stringify({ written: linkToJson(written), parent: linkToJson(parent), isFromPeer, restoredFrom: linkToJson(restoredFrom) })}\n`;
 
 /** Returns an empty checkpoint if `text` is invalid. */
 export function decodeCheckpoint(text: string): Checkpoint {
   try {
-    const { written, parent, restoredFrom } = JSON.parse(text);
+    const { written, parent, isFromPeer, restoredFrom } = JSON.parse(text);
     return {
       written: linkFromJson(written),
       parent: linkFromJson(parent),
+      isFromPeer: isFromPeer === true,
       restoredFrom: linkFromJson(restoredFrom),
     };
   } catch {

@@ -22,6 +22,7 @@ import { requestJoin } from "./ask/join.ts";
 import { fetchLeaseTimes, promote, renewLeases } from "./ask/leader.ts";
 import { fetchReport } from "./ask/report.ts";
 import { fetchVersions } from "./ask/versions.ts";
+import { fetchBackupCheckpoint } from "./backup-checkpoint.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
 import { HttpClient } from "./http1/client.ts";
 import type { TlsSource } from "./http1/dial.ts";
@@ -195,6 +196,10 @@ export class PeerTransport implements Peers {
 
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]> {
     return fetchAuditLines(this.#routed(member), revisions, this.#asking);
+  }
+
+  backupCheckpoint(member: Member): Promise<string> {
+    return fetchBackupCheckpoint(member, this.local, this.#asking);
   }
 
   hashKv(_member: Member, url: string, revision: number): Promise<PeerHash> {

@@ -1,6 +1,7 @@
 /** Which request on the members' port goes where. */
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
+import { backupCheckpointPath, handleBackupCheckpoint } from "./backup-checkpoint.ts";
 import { clusterIdMismatch, isForOtherCluster } from "./cluster-headers.ts";
 import { auditLinesPath, handleAuditLines } from "./handlers/audit-lines.ts";
 import { downgradeEnabledPath, handleDowngradeEnabled } from "./handlers/downgrade-enabled.ts";
@@ -28,13 +29,15 @@ export interface PeerRoutesOptions {
   readonly member: LocalMember;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Undefined without `--backup-to`. */
+  readonly backupCheckpoint?: (() => string) | undefined;
 }
 
 export type PeerRoutes = (exchange: Exchange) => void;
 
 /** Answers every exchange, in the end. A handler that fails is a bug of ours: 500, and the log says why. */
 export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
-  const { transport, member, clock, logger } = options;
+  const { transport, member, clock, logger, backupCheckpoint } = options;
   const { local, limits } = transport;
   const pipelineLogger = logger.at("peers/handlers/pipeline.ts");
   const streamLogger = logger.at("peers/handlers/stream.ts");
@@ -57,6 +60,7 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
     if (path.startsWith(promotePath)) return handlePromote(exchange, local, member);
     if (path === auditLinesPath) return handleAuditLines(exchange, member);
     if (path === reportPath) return handleReport(exchange, member);
+    if (path === backupCheckpointPath) return handleBackupCheckpoint(exchange, backupCheckpoint?.() ?? "");
     if (path.startsWith(statusPath)) return handleStatus(exchange, member);
     if (path === joinPath || path === joinHerePath) return handleJoin(exchange, member);
     if (path === downgradeEnabledPath) return handleDowngradeEnabled(exchange, local, member);

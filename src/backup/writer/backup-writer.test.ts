@@ -420,6 +420,59 @@ describe("BackupWriter", () => {
     assert.ok(lines.some(({ message }) => message.startsWith("the backup cannot continue")));
   });
 
+  for (const source of ["the leader, which then fails", "a peer, after its election", "no peer"]) {
+    it(`links a new leader with a trimmed WAL to the history that it learned from ${source}`, async () => {
+      const target = new MovingTarget();
+      const leader = await TestMember.start(target);
+      await leader.write(5);
+      await leader.startWriter({ delayMs: 1000 });
+      await leader.pass(1000);
+      const next = await TestMember.start(target, { clock: leader.clock });
+      Object.assign(next, {
+        memberId: "2",
+        isLeaderReady: false,
+        peers: source.includes("fails") ? [leader] : [],
+      });
+      await next.startWriter({ delayMs: 1000 });
+      await next.pass(1000);
+      await leader.write(5);
+      await leader.writer.stop();
+      for (let written = 0; written < 4; written++) await next.write(10, 500);
+      next.log.wal.release(40 as RaftIndex, 1);
+      Object.assign(next, { isLeaderReady: true, peers: source.includes("election") ? [leader] : [] });
+      await next.pass(2000);
+      assert.deepEqual((await next.windows()).flat(), [5, 10, 40, 40]);
+      assert.equal(await next.histories(), source === "no peer" ? 2 : 1);
+    });
+  }
+
+  it("replaces a truncated snapshot long before its next scheduled read", async () => {
+    const target = new MovingTarget();
+    const member = await TestMember.start(target);
+    await member.startWriter({ delayMs: 1000 });
+    await member.pass(500);
+    await member.write(1, 8_000_000);
+    await member.pass(6000);
+    const name = [...target.files.keys()].find((file) => file.includes("snapshot-"))!;
+    target.files.set(name, target.files.get(name)!.slice(0, 50));
+    await member.pass(5000);
+    assert.equal(member.metric("etclite_backup_snapshots_total"), 2);
+  });
+
+  it("repairs the link of a timeline whose metadata is lost while it holds the latest snapshot", async () => {
+    const target = new MovingTarget();
+    const member = await TestMember.start(target);
+    for (const snapshotIntervalMs of [3_600_000, 5000]) {
+      await member.write(2);
+      await member.startWriter({ delayMs: 1000, snapshotIntervalMs });
+      await member.pass(6000);
+      if (snapshotIntervalMs > 5000) await member.writer.stop();
+    }
+    target.files.delete([...target.files.keys()].findLast((file) => file.endsWith("branch.json"))!);
+    await member.pass(5000);
+    assert.equal(await member.histories(), 1);
+  });
+
   it("makes snapshots at their interval, and removes what has had its time", async () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);

@@ -8,7 +8,7 @@ import type { BackupProgress } from "../../server/server-parts.ts";
 import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from "../checkpoint.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 import { Failures } from "./failures.ts";
-import { findParent } from "./find-parent.ts";
+import { type FoundParent, findParent } from "./find-parent.ts";
 import { Housekeeper } from "./housekeeper.ts";
 import { RecoveryPointIndex } from "./recovery-points.ts";
 import { TimelineWriter } from "./timeline-writer.ts";
@@ -28,6 +28,8 @@ export class BackupWriter {
   readonly #pollIntervalMs: number;
   #checkpoint: Checkpoint;
   #checkpointWrite: Promise<void> = Promise.resolve();
+  /** When a follower next requests the leader's checkpoint, on the monotonic clock. */
+  #followAtMs = 0;
   #timer: Timer | undefined;
   #round: Promise<void> | undefined;
   #timeline: TimelineWriter | undefined;
@@ -50,6 +52,8 @@ export class BackupWriter {
   static async start(deps: BackupDependencies): Promise<BackupWriter> {
     const checkpoint = decodeCheckpoint(await deps.checkpoint.read());
     const writer = new BackupWriter(deps, await RecoveryPointIndex.open(deps.points), checkpoint);
+    // The checkpoint names the history of the old cluster.
+    if (deps.settings.isForcedCluster) await writer.#saveCheckpoint({});
     writer.#schedulePoll();
     deps.log.recent.onMuch = () => deps.clock.nextTurn(() => writer.#poll());
     return writer;
@@ -60,6 +64,11 @@ export class BackupWriter {
       this.#poll();
       this.#schedulePoll();
     });
+  }
+
+  /** The encoded checkpoint, for peers. */
+  get checkpointText(): string {
+    return encodeCheckpoint(this.#checkpoint);
   }
 
   /** Undefined unless this member is the leader. */
@@ -147,6 +156,7 @@ export class BackupWriter {
       this.#timeline = undefined;
       this.#earlierMs = 0;
       backlog.after = 0 as RaftIndex;
+      void this.#followLeader();
       return;
     }
     if (this.#failures.isPause) return;
@@ -157,6 +167,28 @@ export class BackupWriter {
     }
     // Also after a failure: the target may be full.
     if (!this.#isStopping) this.#housekeeper.poll(this.#timeline);
+  }
+
+  /** Keeps the checkpoint current, because the leader may be gone when this member needs it. Never rejects. */
+  async #followLeader(): Promise<void> {
+    const { clock, settings } = this.#deps;
+    if (clock.monotonicMs() < this.#followAtMs) return;
+    this.#followAtMs = Number.POSITIVE_INFINITY;
+    await this.#adoptPeerCheckpoint();
+    const intervalMs = this.#checkpoint.written === undefined ? 0 : settings.delayMs;
+    this.#followAtMs = clock.monotonicMs() + Math.max(intervalMs, pollIntervalMsMax);
+  }
+
+  /** Returns whether a peer knew a later timeline than this member. Never rejects. */
+  async #adoptPeerCheckpoint(): Promise<boolean> {
+    const peers = (await this.#deps.peerCheckpoints()).map(decodeCheckpoint);
+    const indexOf = ({ written }: Checkpoint) => written?.index ?? -1;
+    const own = this.#checkpoint;
+    const latest = peers.reduce((best, peer) => (indexOf(peer) > indexOf(best) ? peer : best), own);
+    const isLater = latest.written?.timeline !== own.written?.timeline;
+    if (!isLater || this.#isStopping || this.#timeline !== undefined) return false;
+    await this.#saveCheckpoint({ ...latest, isFromPeer: true });
+    return true;
   }
 
   async #backUp(): Promise<void> {
@@ -180,7 +212,7 @@ export class BackupWriter {
     const deps = this.#deps;
     const { target, server, logger } = deps;
     this.#points.forgetAfter(server.applied.index);
-    const found = this.#mustStartHistory ? undefined : await findParent(deps, this.#checkpoint);
+    const found = this.#mustStartHistory ? undefined : await this.#findParent();
     const fields = {
       target: target.location,
       "parent-timeline": found?.parent.timeline,
@@ -200,6 +232,13 @@ export class BackupWriter {
     const timeline = await TimelineWriter.start(context, found);
     this.#mustStartHistory = false;
     return timeline;
+  }
+
+  async #findParent(): Promise<FoundParent | undefined> {
+    const found = await findParent(this.#deps, this.#checkpoint);
+    // A member that has just joined may not have polled the previous leader yet.
+    if (found !== undefined || !(await this.#adoptPeerCheckpoint())) return found;
+    return findParent(this.#deps, this.#checkpoint);
   }
 
   #saveCheckpoint(checkpoint: Checkpoint): Promise<void> {

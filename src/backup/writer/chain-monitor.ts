@@ -33,7 +33,7 @@ const periodsMin = 3;
 
 /**
  * Three checks of increasing cost: the snapshot exists (every period), all files are listed, and all checksums match. The last one
- * also runs at once for every new or inherited snapshot.
+ * also runs at once for every new or inherited snapshot, and when a listing shows that a file has changed its size.
  */
 export class ChainMonitor {
   readonly #deps: BackupDependencies;
@@ -49,6 +49,8 @@ export class ChainMonitor {
   #isWalking = false;
   #snapshot: SnapshotFile | undefined;
   #verified: SnapshotFile | undefined;
+  /** The result of the last complete walk. */
+  #previous: Walked | undefined;
 
   constructor(deps: BackupDependencies, signal: AbortSignal, onBroken: (broken: BrokenChain) => void) {
     this.#deps = deps;
@@ -95,10 +97,13 @@ export class ChainMonitor {
 
   async #walk(chain: Chain, readsContent: boolean): Promise<void> {
     const { snapshot } = chain;
-    const walked: Walked = { files: 0, bytes: 0, restorable: undefined };
+    const walked: Walked = { snapshot, files: 0, bytes: 0, restorable: undefined, isResized: false };
     this.#isWalking = true;
     try {
-      const bad = await this.#findBadFile(chain, readsContent, walked);
+      let bad = await this.#findBadFile(chain, readsContent, walked);
+      if (bad === undefined && walked.isResized && !readsContent)
+        bad = await this.#findBadFile(chain, true, walked);
+      if (bad === undefined) this.#previous = walked;
       if (bad !== undefined) this.#report({ snapshot, reason: bad.message, restorable: walked.restorable });
       else if (readsContent) {
         this.#verified = snapshot;
@@ -128,24 +133,29 @@ export class ChainMonitor {
       const result = await tryRead(target, read, signal);
       if (result instanceof BadFileError) throw result;
     };
+    const previous = this.#previous?.snapshot === snapshot ? this.#previous : undefined;
+    const compareSizes = () => {
+      if (walked.files === previous?.files && walked.bytes !== previous.bytes) walked.isResized = true;
+    };
     const walk = async () => {
       // Opening the snapshot detects that it was archived or made unreadable.
       if (readsContent) await check(() => verifyFile(target, snapshot, signal));
       else await check(() => readFirstChunk(target.read(snapshot.name), snapshot.name));
       Object.assign(walked, { files: 0, bytes: 0, restorable: snapshot });
       for await (const page of target.scan(snapshot.name)) walked.bytes += page[0]?.bytes ?? 0;
-      const linked = new Set(
-        sources.filter(({ through }) => through > snapshot.index).map(({ timeline }) => timeline),
-      );
-      linked.delete(snapshot.timeline);
+      compareSizes();
+      const timelines = new Set([snapshot.timeline]);
       for await (const file of logFiles(target, sources, snapshot.index, to.index)) {
         signal.throwIfAborted();
-        if (linked.delete(file.timeline)) await check(() => readTimelineFile(target, file.timeline));
+        timelines.add(file.timeline);
         if (readsContent || file.bytes === 0) await check(() => verifyFile(target, file));
         walked.files++;
         walked.bytes += file.bytes;
         walked.restorable = file;
+        compareSizes();
       }
+      // Without its metadata, a timeline is cut off from its history.
+      for (const timeline of timelines) await check(() => readTimelineFile(target, timeline));
       return undefined;
     };
     return tryRead(target, walk, signal);
@@ -158,6 +168,9 @@ export class ChainMonitor {
 }
 
 interface Walked {
+  readonly snapshot: SnapshotFile;
+  /** The files that the previous walk listed have a different total size now. */
+  isResized: boolean;
   files: number;
   bytes: number;
   restorable: RecoveryPoint | undefined;

@@ -54,6 +54,8 @@ export interface BackupDependencies {
   readonly points: RecoveryPointsFile;
   /** The local file of ../checkpoint.ts. */
   readonly checkpoint: Pick<TextFile, "read" | "replace">;
+  /** The encoded checkpoints of the peers that respond: the leader's on a follower, and all on the leader. Never rejects. */
+  readonly peerCheckpoints: () => Promise<readonly string[]>;
   readonly member: Pick<TimelineInfo, "clusterId" | "memberId" | "memberName" | "host">;
   readonly clock: Clock;
   readonly logger: Logger;

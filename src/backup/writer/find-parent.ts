@@ -132,15 +132,15 @@ async function logHolds(
   return isSame && (next === entries.length || undefined);
 }
 
-/** Whether only other members have written since this member's last upload. A copy of its data directory would have its member ID. */
+/** Whether only other members have written since the checkpoint. A copy of this member's data directory would have its member ID. */
 function followsCheckpoint(
   { tip, endIndex }: History,
   heads: Heads,
-  { written }: Checkpoint,
+  { written, isFromPeer }: Checkpoint,
   memberId: string,
 ): boolean {
   for (const { timeline, through } of ancestry<TimelineHead>(tip, heads, endIndex)) {
-    if (timeline.id === written?.timeline) return through <= written.index;
+    if (timeline.id === written?.timeline) return isFromPeer === true || through <= written.index;
     if (timeline.info?.memberId === memberId) return false;
   }
   return false;

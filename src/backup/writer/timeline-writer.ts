@@ -192,8 +192,7 @@ export class TimelineWriter {
   async sendEntries(waitMs: number): Promise<void> {
     const { deps, points } = this.#context;
     for (;;) {
-      // Not before a retry: the failed attempt may have created the file in the current timeline.
-      if (this.#unsent === undefined) this.#rotateIfDue();
+      this.#rotateIfDue();
       this.#unsent ??= await this.#nextFile(waitMs);
       const file = this.#unsent;
       if (file === undefined) return;
@@ -210,6 +209,8 @@ export class TimelineWriter {
     const { id, parent, files, hasMetadata } = this.#timeline;
     const { index } = this.#sent;
     if (!this.#mustRotate && files < this.#context.deps.settings.timelineFilesMax) return;
+    // Not before a retry: the failed attempt may have created the file in the current timeline.
+    if (this.#unsent !== undefined) return;
     // A snapshot after the index at which the child starts would not be part of the history.
     if (this.#snapshotUpload !== undefined || this.#snapshotIndex > index) return;
     this.#mustRotate = false;
@@ -259,7 +260,9 @@ export class TimelineWriter {
     if (failure !== undefined) throw failure;
     if (this.#base !== undefined && this.#base === this.monitor.verified) this.#brokenInARow = 0;
     const isDue = this.#context.deps.clock.monotonicMs() >= this.#snapshotDueMs;
-    if (isDue && this.#snapshotUpload === undefined) await this.#startSnapshot();
+    if (!isDue || this.#snapshotUpload !== undefined) return;
+    this.#rotateIfDue();
+    await this.#startSnapshot();
   }
 
   /** Resolves to the snapshot's recovery point, and uploads it in the background. */

@@ -19,6 +19,7 @@ import { systemClock } from "../../runtime/system-clock.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
 import { RecentEntries } from "../../wal/recent-entries.ts";
 import type { DataFolder } from "./open-data.ts";
+import type { PeerPort } from "./peer-port.ts";
 
 /** Where backups go, before there is a server. */
 export interface Backups {
@@ -26,6 +27,8 @@ export interface Backups {
   readonly backlog: Backlog;
   /** What the log copies for them. */
   readonly recent: RecentEntries;
+  /** The encoded checkpoint, for peers. Empty until the writer has started. */
+  readonly checkpoint: () => string;
   start(running: BackedUp): Promise<BackupWriter>;
 }
 
@@ -34,6 +37,7 @@ interface BackedUp {
   readonly data: Pick<DataFolder, "logDir">;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  readonly peerPort: Pick<PeerPort, "backupCheckpointOf"> | undefined;
 }
 
 /** Rejects if `--backup-to` is no place for backups. Whether it answers is found out later. */
@@ -41,18 +45,36 @@ export async function openBackups(config: Config): Promise<Backups> {
   const target = await openTarget(config.backupTo);
   const backlog = new Backlog(config.backupBacklogBytes);
   const recent = new RecentEntries();
-  return { backlog, recent, start: (running) => startWriter(config, target, { backlog, recent }, running) };
+  let writer: BackupWriter | undefined;
+  return {
+    backlog,
+    recent,
+    checkpoint: () => writer?.checkpointText ?? "",
+    async start(running) {
+      writer = await startWriter(config, target, { backlog, recent }, running);
+      return writer;
+    },
+  };
 }
 
 /** Whoever loses the data folder loses such backups with it. */
 export const isInDataFolder = ({ backupTo, dataDir }: Pick<Config, "backupTo" | "dataDir">): boolean =>
   !backupTo.includes("://") && `${resolve(backupTo)}${sep}`.startsWith(`${resolve(dataDir)}${sep}`);
 
+async function peerCheckpoints(server: EtcdServer, peerPort: BackedUp["peerPort"]): Promise<string[]> {
+  if (peerPort === undefined) return [];
+  const { leader } = server.raftStatus();
+  const { cluster, isLeader } = server;
+  const peers = cluster.members().filter(({ id }) => id !== cluster.localId && (isLeader || id === leader));
+  const responses = await Promise.allSettled(peers.map((peer) => peerPort.backupCheckpointOf(peer)));
+  return responses.flatMap((response) => (response.status === "fulfilled" ? response.value : []));
+}
+
 async function startWriter(
   config: Config,
   target: BackupTarget,
   { backlog, recent }: Pick<Backups, "backlog" | "recent">,
-  { server, data: { logDir }, logger, metrics }: BackedUp,
+  { server, data: { logDir }, logger, metrics, peerPort }: BackedUp,
 ): Promise<BackupWriter> {
   assert(logDir !== undefined, "--backup-to without a log");
   if (isInDataFolder(config)) {
@@ -94,6 +116,7 @@ async function startWriter(
       `${memberId} in ${clusterId}`,
     ),
     checkpoint: textIn(join(resolve(config.dataDir), "member", checkpointFileName)),
+    peerCheckpoints: () => peerCheckpoints(server, peerPort),
     member: { clusterId, memberId, memberName: config.name, host: hostname() },
     clock: systemClock,
     logger: logger.at("backup/writer/backup-writer.ts"),

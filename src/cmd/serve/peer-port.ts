@@ -4,6 +4,7 @@ import { HostNames } from "../../lib/host-names.ts";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics.ts";
+import type { Member } from "../../membership/member.ts";
 import { clusterFinder } from "../../peers/ask/cluster-finder.ts";
 import { defaultPeerLimits } from "../../peers/limits.ts";
 import { PeerServer } from "../../peers/peer-server.ts";
@@ -89,12 +90,23 @@ export class PeerPort {
     return this.#transport;
   }
 
+  /** Requests a peer's backup checkpoint. Rejects if the peer does not respond. */
+  backupCheckpointOf(member: Member): Promise<string> {
+    return this.#transport!.backupCheckpoint(member);
+  }
+
   /** Opens the port for `server`. Rejects with the system's error. */
-  async open(server: EtcdServer): Promise<void> {
+  async open(server: EtcdServer, backupCheckpoint?: () => string): Promise<void> {
     const { config, logger, tls } = this.#options;
     const transport = this.#transport!;
     transport.serve(server);
-    const routes = createPeerRoutes({ transport, member: server, clock: systemClock, logger });
+    const routes = createPeerRoutes({
+      transport,
+      member: server,
+      clock: systemClock,
+      logger,
+      backupCheckpoint,
+    });
     this.#port = new PeerServer({ routes, clock: systemClock, logger });
     const urls = config.listenPeerUrls.map(({ href }) => href);
     for (const { address } of await this.#port.listenAll(urls, tls, config.socketReusePort)) {

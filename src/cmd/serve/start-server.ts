@@ -122,10 +122,10 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
   const ports = untilRemoved(server, await openPorts(config, logger, served, tls.client));
   closers.push(() => ports.stop(0));
   fillInPorts(advertiseClientUrls, ports.clientPorts);
-  await peerPort?.open(server);
+  await peerPort?.open(server, surroundings.backups?.checkpoint);
   registerTransportMetrics(metrics, ports.clients);
   const background = startBackground({ ...options, server, tls, metrics });
-  const keeper = await surroundings.backups?.start({ server, data, logger, metrics });
+  const keeper = await surroundings.backups?.start({ server, data, logger, metrics, peerPort });
   let isStopping = false;
   const start = async () => {
     await server.start();

@@ -37,6 +37,9 @@ export class TestMember {
   readonly backlog = new Backlog(100_000);
   /** The machine's name. */
   host = "here";
+  memberId = "1";
+  /** The peers that respond. */
+  peers: readonly TestMember[] = [];
   isLeaderReady = true;
   /** The file that outlasts restarts. */
   pointsText = "";
@@ -94,11 +97,12 @@ export class TestMember {
           this.checkpointText = text;
         },
       },
-      member: { clusterId: "c1", memberId: "1", memberName: "one", host: this.host },
+      peerCheckpoints: async () => this.peers.map(({ writer }) => writer.checkpointText),
+      member: { clusterId: "c1", memberId: this.memberId, memberName: "one", host: this.host },
       clock: this.clock,
       logger: this.logger,
       metrics: createBackupMetrics(this.metrics),
-      random: () => this.#timelines++ + this.#salt.charCodeAt(0) * 1000,
+      random: () => this.#timelines++ + this.#salt.charCodeAt(0) * 1000 + (Number(this.memberId) - 1) * 100,
     });
     registerProgress(this.metrics, () => this.#writer?.progress);
   }
