@@ -43,6 +43,16 @@ describe("what a certificate says", () => {
     });
   });
 
+  it("ignores a trailing dot in the host name, but not in the certificate", async () => {
+    const dns = ["a.example", "b.example."].map((value) => ({ type: "dns", value }) as const);
+    const certificate = await certificateWith([new x509.SubjectAlternativeNameExtension(dns)]);
+    const hosts = ["a.example", "a.example.", "b.example", "b.example."];
+    assert.deepEqual(
+      hosts.filter((host) => isFor(certificate, host)),
+      ["a.example", "a.example.", "b.example."],
+    );
+  });
+
   it("counts for nothing when it says it twice", async () => {
     const [no, yes] = [false, true].map((isAuthority) => new x509.BasicConstraintsExtension(isAuthority));
     assert.equal(fieldsOf(await certificateWith([yes!])).isAuthority, true);

@@ -35,6 +35,8 @@ export interface CertificateFields {
   readonly subject: Buffer;
   /** The object identifier of the algorithm that it was signed with. */
   readonly signedWith: string;
+  /** The contents of that algorithm's parameters, as hexadecimal digits; empty if there are none. */
+  readonly signatureParameters: string;
   /** Object identifiers of all extensions; true: critical. */
   readonly extensions: ReadonlyMap<string, boolean>;
   /** An authority's. */
@@ -99,6 +101,7 @@ export function fieldsOf({ raw }: Pick<X509Certificate, "raw">): CertificateFiel
     issuer: issuer.whole,
     subject: subject.whole,
     signedWith: hexOf(elementsOf(algorithm?.body)[0]),
+    signatureParameters: hexOf(elementsOf(algorithm?.body)[1]),
     extensions,
     isAuthority: constraints[0]?.tag === tag.boolean && isTrue(constraints[0]),
     pathLength: pathLength && numberIn(pathLength),

@@ -84,10 +84,12 @@ export function whyNotFor(certificate: X509Certificate, host: string): string | 
 
 /** "*" stands for the whole first label, and for one label only. */
 function matches(pattern: string, host: string): boolean {
+  if (host !== "" && host !== "." && pattern.toLowerCase() === host.toLowerCase()) return true;
   const want = labels(pattern);
-  const have = labels(host);
+  // As in Go, a trailing dot is ignored in the host name, but not in the certificate.
+  const have = labels(host.replace(/\.$/, ""));
   if (want.length !== have.length || have.includes("")) return false;
   return want.every((label, i) => label === have[i] || (i === 0 && label === "*" && want.length > 1));
 }
 
-const labels = (name: string): string[] => name.toLowerCase().replace(/\.$/, "").split(".");
+const labels = (name: string): string[] => name.toLowerCase().split(".");

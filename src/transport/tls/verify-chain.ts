@@ -49,6 +49,19 @@ const signatureAlgorithms: ReadonlySet<string> = new Set([
   "2b6570",
 ]);
 
+const rsaPss = "2a864886f70d01010a";
+/** The RSASSA-PSS parameters that Go accepts: SHA-256, SHA-384 or SHA-512, MGF1 with the same hash, and a salt of the hash's size. */
+const rsaPssParameters = Object.entries({ "01": "20", "02": "30", "03": "40" }).map(
+  ([algorithm, saltBytes]) => {
+    const hash = `30..06096086480165030402${algorithm}(0500)?`;
+    return new RegExp(`^a0..${hash}a1..30..06092a864886f70d010108${hash}a2030201${saltBytes}$`);
+  },
+);
+
+const isSecureAlgorithm = ({ signedWith, signatureParameters }: CertificateFields): boolean =>
+  signatureAlgorithms.has(signedWith) ||
+  (signedWith === rsaPss && rsaPssParameters.some((pattern) => pattern.test(signatureParameters)));
+
 /** Those that may be critical, because they are looked at, or ask for nothing. */
 const understood: ReadonlySet<string> = new Set([
   oid.keyUsage,
@@ -81,7 +94,9 @@ class Search {
   constructor(options: ChainOptions, leaf: Link, between: readonly Link[]) {
     this.#options = options;
     this.#leaf = leaf;
-    this.#shown = [leaf, ...between];
+    // A trusted certificate starts a path of its own. Trying it as an intermediate too would only use up signature checks.
+    const isTrusted = (link: Link) => options.authorities.some((authority) => isSame(authority, link));
+    this.#shown = [leaf, ...between.filter((link) => !isTrusted(link))];
   }
 
   whyNot(): string | undefined {
@@ -128,7 +143,7 @@ class Search {
   }
 
   #whyNotSigned(signed: Link, signer: Link): string | undefined {
-    if (!signatureAlgorithms.has(signed.fields.signedWith)) {
+    if (!isSecureAlgorithm(signed.fields)) {
       return "x509: cannot verify signature: insecure or unknown algorithm";
     }
     if (++this.#signatureChecks > signatureChecksMax) return "x509: signature check attempts limit reached";
