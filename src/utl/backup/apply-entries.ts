@@ -11,6 +11,7 @@ import {
   type SnapshotFile,
 } from "../../backup/read-files.ts";
 import { type BackupTarget, BackupTargetError, readWhole } from "../../backup/target.ts";
+import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../lib/raft-entry.ts";
 import { kindOf } from "../../requests/all-kinds.ts";
@@ -56,12 +57,14 @@ export async function applyEntries(
   let reached: RecoveryPoint = snapshot;
   let isThere = false;
   let garbageBytes = 0;
+  let fileName = "";
   const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, window.to.index);
   const read = ({ name }: LogFile) => readWhole(target, name);
   try {
     for await (const { item: file, result } of runAhead(files, read, ({ bytes }) => bytes)) {
       // The entries between two recovery points. Only the second one tells whether they precede the goal.
       let between: Entry[] = [];
+      fileName = file.name;
       garbageBytes += file.bytes;
       if (garbageBytes > garbageBytesMax) {
         // Garbage collectors underestimate the memory held by a few large buffers.
@@ -89,7 +92,11 @@ export async function applyEntries(
         throw new EntriesFileError(file.name, `entry ${replay.position.appliedIndex + 1} is missing`);
       }
     }
-  } catch (error) {
+  } catch (cause) {
+    const error =
+      cause instanceof DecodeError
+        ? new EntriesFileError(fileName, `an entry cannot be decoded (${cause.message})`)
+        : cause;
     if (
       !(
         error instanceof EntriesFileError ||

@@ -3,7 +3,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, it } from "node:test";
-import { formatName } from "../../backup/names.ts";
+import { EntriesWriter } from "../../backup/entries-file.ts";
+import { formatName, parseName } from "../../backup/names.ts";
 import { CorruptSnapshotError } from "../../backup/read-snapshot.ts";
 import type { BackupTarget } from "../../backup/target.ts";
 import { encodeLeaseGrantRequest, encodeLeaseId } from "../../codec/lease.ts";
@@ -18,8 +19,9 @@ import {
   PutRequestSchema,
   TxnRequestSchema,
 } from "../../gen/tables/etcdserverpb/rpc.ts";
-import type { LeaseId, RaftIndex, Revision } from "../../lib/ids.ts";
+import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
+import { EntryType } from "../../lib/raft-entry.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { MvccStore } from "../../mvcc/store.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";
@@ -222,6 +224,24 @@ describe("a restore from a backup", () => {
       await server.target.create(name, [], 0);
     }
     assert.deepEqual(revisions, [1002, 2002]);
+  });
+
+  it("names the file of an entry that has a valid checksum and cannot be decoded", async () => {
+    const server = await BackedUpServer.start();
+    await server.snapshot();
+    const { timeline } = parseName([...server.target.files.keys()][0]!)!;
+    const last = server.states.at(-1)!;
+    const index = (last.index + 1) as RaftIndex;
+    const writer = new EntriesWriter();
+    writer.addEntry({ type: EntryType.normal, term: 9 as Term, index, data: Uint8Array.of(0x22, 5) });
+    writer.addMoment({ index, revision: last.revision, atMs: last.atMs });
+    const file = writer.finish();
+    await server.target.create(
+      formatName({ kind: "entries", timeline, ...file }),
+      file.pieces,
+      file.totalBytes,
+    );
+    await assert.rejects(restore(server.target), /entries-\S+: an entry cannot be decoded.*--to-revision 1 /);
   });
 
   it("does not give another moment when the only snapshot behind a gap is damaged", async () => {
