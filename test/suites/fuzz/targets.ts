@@ -8,7 +8,9 @@ interface TargetFile {
 }
 
 const files: Readonly<Record<string, () => Promise<TargetFile>>> = {
+  backup: () => import("./targets/backup.ts"),
   bbolt: () => import("./targets/bbolt.ts"),
+  connect: () => import("./targets/connect.ts"),
   "etcd-log": () => import("./targets/etcd-log.ts"),
   flags: () => import("./targets/flags.ts"),
   gateway: () => import("./targets/gateway.ts"),
@@ -24,12 +26,15 @@ const files: Readonly<Record<string, () => Promise<TargetFile>>> = {
   rpc: () => import("./targets/rpc.ts"),
   snapshot: () => import("./targets/snapshot.ts"),
   "web-socket": () => import("./targets/web-socket.ts"),
+  x509: () => import("./targets/x509.ts"),
   yaml: () => import("./targets/yaml.ts"),
 };
 
 /** What each target reads. */
 export const aboutTargets: Readonly<Record<string, string>> = {
+  backup: "entries files, timeline metadata and file names of a backup",
   bbolt: "etcd's database file",
+  connect: "every method over Connect and gRPC-web, as protobuf and JSON",
   "etcd-log": "etcd's log and snapshots",
   flags: "the command line and the environment",
   gateway: "the JSON gateway of a whole server",
@@ -45,6 +50,7 @@ export const aboutTargets: Readonly<Record<string, string>> = {
   rpc: "every method of gRPC",
   snapshot: "snapshots",
   "web-socket": "WebSockets",
+  x509: "certificate chains",
   yaml: "a configuration file",
 };
 export const targetNames: readonly string[] = Object.keys(aboutTargets);
