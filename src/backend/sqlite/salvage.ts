@@ -8,7 +8,7 @@ import { type SqliteDatabase, sqliteDriver } from "../../runtime/sqlite.ts";
 import type { Backend, BackendPosition, BinaryKey, MetaChange, Version } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { curRow, headCheck, metaCheck, valueCheck } from "./checks.ts";
-import { openReader, verify } from "./connection.ts";
+import { openReader, pragmaValue, verify } from "./connection.ts";
 import { toBackendError } from "./failures.ts";
 import { noBytes, versionFrom } from "./heads.ts";
 import { type CurRow, fileName, type LogRow, type MetaRow } from "./schema.ts";
@@ -46,6 +46,8 @@ export class Salvage {
 
   private constructor(db: SqliteDatabase, file: string) {
     verify(db, file);
+    // That check fails only the first access to a cached page, and both passes over `log` must see the same rows.
+    pragmaValue(db, "cell_size_check = OFF");
     this.#db = db;
     this.#file = file;
     this.#state = readState(db, file);
@@ -72,12 +74,13 @@ export class Salvage {
   /** Holds every key in memory, but no values. @throws BackendCorruptError for a corrupt row that is not expendable. */
   async copyTo(target: Pick<Backend, "write">, options: SalvageOptions): Promise<Salvaged> {
     const { meta, incompleteBuckets } = this.#readMeta(options);
-    const { replacements, unconfirmed, isIndexIntact, unexplained, hasLostRows } = this.#survey();
+    const { replacements, unconfirmed, isIndexIntact, unexplained, hasLostRows, rowCount } = this.#survey();
     const lastUnexplained = isIndexIntact ? 0 : (unexplained.at(-1) ?? 0);
     const placeholders: Version[] = [];
     const empty = toPosition(emptyState);
     let versions: Version[] = [];
     let sizeBytes = 0;
+    let copied = 0;
     for (const { row, value } of this.#merged(replacements)) {
       const last = versions.at(-1);
       if (last !== undefined && sizeBytes >= generationBytes && last.modRevision < row.main) {
@@ -89,8 +92,11 @@ export class Salvage {
       const mayBeStale = unconfirmed.get(version.key) === row.seq && row.seq < lastUnexplained;
       if (row.version !== 0 && (value === undefined || mayBeStale)) placeholders.push(version);
       versions.push(version);
+      copied++;
       sizeBytes += row.key.length + version.value.length + rowOverheadBytes;
     }
+    if (copied !== rowCount)
+      throw new Error(`${this.#file} returned different rows when read again: check the disk`);
     await target.write({ ...this.position, versions, meta, isImport: true });
     return {
       placeholders: placeholders.map((version) => ({ ...version, value: noBytes })),
@@ -106,8 +112,10 @@ export class Salvage {
     const unconfirmed = new Map<BinaryKey, number>();
     const lost = new Set<number>();
     const superseded = new Set<number>();
+    let intactRows = 0;
     for (const row of this.#logRows((seq) => lost.add(seq))) {
       unconfirmed.set(toBinaryKey(row.key), row.seq);
+      intactRows++;
       if (lost.has(row.prev)) superseded.add(row.prev);
     }
     const replacements: CurRow[] = [];
@@ -124,6 +132,7 @@ export class Salvage {
     for (const { seq } of replacements) lost.delete(seq);
     return {
       replacements: replacements.sort((a, b) => a.seq - b.seq),
+      rowCount: intactRows + replacements.length,
       unconfirmed,
       isIndexIntact: isIndexIntact && unconfirmed.size === 0,
       unexplained: [...lost].filter((seq) => !superseded.has(seq)),

@@ -78,3 +78,23 @@ it("recognizes the original files, and rejects them once overwritten in place", 
   writeFileSync(`${file}-wal`, wal);
   await assert.rejects(open(dir), rejected);
 });
+
+it("opens a consistent copy that has a corrupt row, and detects it when it is read", {
+  timeout,
+}, async () => {
+  const { dir, backend } = await changed("corrupt row", (history, backend) => {
+    history.put("large", `${" ".repeat(9000)}intact${" ".repeat(9000)}`);
+    return backend.write(history.generation());
+  });
+  const copy = `${dir} copy`;
+  cpSync(dir, copy, { recursive: true });
+  await backend.close();
+  const file = join(copy, "store.db");
+  writeFileSync(file, readFileSync(file, "latin1").replace("intact", "broken"), "latin1");
+  const opened = await open(copy);
+  try {
+    assert.throws(() => opened.versionAt("large", opened.position.revision), /a value fails its checksum/);
+  } finally {
+    await opened.close();
+  }
+});

@@ -93,7 +93,8 @@ export class CorruptionPolicy implements EntryRejections {
     this.detected(error);
     // A replayed entry that is not in the journal may have been acknowledged before the row became corrupt. If the row had
     // already caused a rejection, the entry cannot have succeeded: the previous process was killed before it rejected it.
-    const wasKnown = (this.#causes.get(error.place) ?? index) < index;
+    // This does not hold for errors from SQLite, which name no row and need not recur.
+    const wasKnown = error.cause === undefined && (this.#causes.get(error.place) ?? index) < index;
     const mayBeAcknowledged = index <= this.#options.replayedIndex && !wasKnown;
     if (!this.#isSingleMember || mayBeAcknowledged) throw error;
     const record = { event: "rejected", index, location: error.place } as const;

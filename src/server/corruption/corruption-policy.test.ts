@@ -1,0 +1,51 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { Backend, CorruptionRecord } from "../../backend/backend.ts";
+import { BackendCorruptError } from "../../backend/errors.ts";
+import type { MemberId, RaftIndex } from "../../lib/ids.ts";
+import { silentLogger } from "../../lib/logger.ts";
+import type { Member } from "../../membership/member.ts";
+import { CorruptionPolicy } from "./corruption-policy.ts";
+
+const badRow = new BackendCorruptError("db", "row 3", "a value fails its checksum");
+const badPage = new BackendCorruptError("db", "malformed", "corrupt page", new Error("SQLITE_CORRUPT"));
+const rejectedAt = (index: number, { place }: BackendCorruptError): CorruptionRecord => ({
+  event: "rejected",
+  index,
+  location: place,
+});
+
+/** A policy for member 1, whose WAL ended at index 10 when it started. */
+function policyWith(records: CorruptionRecord[], ids = [1n], append = async () => {}) {
+  const halts: Error[] = [];
+  const policy = new CorruptionPolicy({
+    cluster: { localId: 1n as MemberId, members: () => ids.map((id) => ({ id }) as Member) },
+    clock: { monotonicMs: () => 0 },
+    logger: silentLogger,
+    replacesData: false,
+    replayedIndex: 10 as RaftIndex,
+    halt: (error) => halts.push(error),
+  });
+  policy.attach({ corruptionJournal: { records, append } } as unknown as Backend, { dropCaches() {} });
+  return { halts, reject: (index: number, error = badRow) => policy.reject(index as RaftIndex, error) };
+}
+
+describe("an entry that needs a corrupt row", () => {
+  it("is rejected in a replay only if that row caused an earlier rejection", async () => {
+    await policyWith([rejectedAt(8, badRow)]).reject(9);
+    assert.throws(() => policyWith([]).reject(10), badRow);
+    assert.throws(() => policyWith([rejectedAt(8, badRow)]).reject(7), badRow);
+    assert.throws(() => policyWith([rejectedAt(8, badPage)]).reject(9, badPage), badPage);
+  });
+
+  it("is never rejected by a member that has peers or is still joining", () => {
+    for (const ids of [[1n, 2n], [2n], []]) assert.throws(() => policyWith([], ids).reject(11), badRow);
+  });
+
+  it("halts the member if the rejection cannot be recorded", async () => {
+    const { halts, reject } = policyWith([], [1n], () => Promise.reject(new Error("ENOSPC")));
+    const turn = new Promise((resolve) => setImmediate(resolve, "blocked"));
+    assert.equal(await Promise.race([reject(11), turn]), "blocked");
+    assert.deepEqual(halts, [badRow]);
+  });
+});
