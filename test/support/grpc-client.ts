@@ -188,7 +188,7 @@ export class GrpcCall {
       this.#chunks = [all.subarray(end)];
       this.#waiting -= end;
       this.#length = undefined;
-      onMessage(Uint8Array.from(all.subarray(prefixBytes, end)));
+      onMessage(new Uint8Array(all.subarray(prefixBytes, end)));
     }
   }
 
