@@ -41,8 +41,6 @@ export const pageBytesMax = 1024 * 1024;
 /** Rows that are read at a time: few, for most of them may be passed over. */
 const rowsPerReadMin = 2;
 const rowsPerReadMax = 64;
-/** Reads between two pauses. */
-const readsPerStep = 16;
 
 /** The first key after all that begin with `prefix`; undefined if there can be none. */
 export function prefixSuccessor(prefix: BinaryKey): BinaryKey | undefined {
@@ -60,7 +58,7 @@ export function* readLevel(view: ReadView, request: LevelRequest): Steps<Level> 
   for (const entry of found.entries) {
     if (!entry.isBranch) entries.push(entry);
     else entries.push({ ...entry, count: yield* countLive(view, within(request.span, entry.key)) });
-    if (entries.length % readsPerStep === 0) yield;
+    yield;
   }
   return { entries, next: found.next };
 }
@@ -78,7 +76,7 @@ function* namesOf(view: ReadView, { span, prefixLength, separator, limit }: Leve
   let bytes = 0;
   let rest: KeySpan = span;
   let rowsPerRead = rowsPerReadMin;
-  for (let reads = 1; !isEmpty(rest); reads++) {
+  while (!isEmpty(rest)) {
     const rows = yield* someRows(view, rest, rowsPerRead);
     if (rows.length === 0) break;
     let branchEnd: BinaryKey | undefined;
@@ -100,7 +98,7 @@ function* namesOf(view: ReadView, { span, prefixLength, separator, limit }: Leve
     // Keys that follow each other are read in growing portions; after a branch there may be another.
     rowsPerRead = branchEnd === undefined ? Math.min(4 * rowsPerRead, rowsPerReadMax) : rowsPerReadMin;
     rest = { from: branchEnd ?? `${rows.at(-1)!.key}\0`, to: span.to };
-    if (reads % readsPerStep === 0) yield;
+    yield;
   }
   return { entries, next: undefined };
 }

@@ -13,6 +13,7 @@ export const keysPerStep = 256;
 const backendReadBytes = 512 * 1024;
 const backendVisits = 2048;
 const readsPerStep = 2;
+const longKeyBytes = 64 * 1024;
 
 export interface MergedScanOptions {
   readonly descending?: boolean;
@@ -59,6 +60,8 @@ export class MergedScan {
       if (row === undefined && this.#rest !== undefined) {
         if (reads++ === readsPerStep) return;
         this.#readBackend(this.#rest);
+        // A seek among very long keys reads several of them in full, which uses up the step.
+        if ((this.#rows.at(-1)?.key.length ?? 0) > longKeyBytes) reads = readsPerStep;
         continue;
       }
       const key = this.#nearest(row?.key);
