@@ -177,11 +177,14 @@ export function beginLater(
 export class StreamRoom {
   readonly #call: GrpcCall;
   readonly #onRoom: () => void;
+  readonly #hasSmallResponses: boolean;
   /** Takes it out of the line while it waits. */
   #leave: (() => void) | undefined;
   #hasWaited = false;
 
-  constructor(call: GrpcCall, onRoom: () => void) {
+  /** `hasSmallResponses`: the stream continues whenever a unary call could start, even at the server's limit. */
+  constructor(call: GrpcCall, onRoom: () => void, { hasSmallResponses = false } = {}) {
+    this.#hasSmallResponses = hasSmallResponses;
     this.#call = call;
     this.#onRoom = onRoom;
   }
@@ -189,7 +192,7 @@ export class StreamRoom {
   get hasRoom(): boolean {
     const { room } = this.#call.peer;
     if (this.#leave !== undefined || this.#call.waitIfUnread?.() === true) return false;
-    if (room?.isFull !== true) return true;
+    if (room?.isFull !== true || (this.#hasSmallResponses && !room.isCrowded)) return true;
     this.#leave = room.waitForStream(() => {
       this.#leave = undefined;
       this.#onRoom();

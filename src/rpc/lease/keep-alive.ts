@@ -76,7 +76,7 @@ class KeepAliveStream {
     this.#call = call;
     this.#active = active;
     this.#begun = streamBegun(server, call);
-    this.#room = new StreamRoom(call, () => this.#pump());
+    this.#room = new StreamRoom(call, () => this.#pump(), { hasSmallResponses: true });
     call.onDrain(() => {
       this.#isFull = false;
       this.#pump();

@@ -8,6 +8,7 @@ import {
   WatchRequestSchema,
 } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { grpcMessage, grpcMessages, type RawClient } from "../../../src/transport/testing/raw-client.ts";
+import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { BoundedServer, limits, wideWindow } from "./bounded-server.ts";
 
 const MiB = 1024 * 1024;
@@ -39,6 +40,21 @@ describe("unread streams", () => {
     client.windowUpdate(id, wideWindow);
     client.data(id, grpcMessage(message), true);
   }
+
+  it("do not block lease renewals even when they exceed the server's limit", async () => {
+    const full = await BoundedServer.start({ ...limits, serverBytes: 50_000, patienceMs: 600_000 });
+    await full.fill("l", 6, 10_000);
+    const client = await full.unreading();
+    client.unary(1, ...streams["range streams"]);
+    await waitFor(
+      "the limit to be exceeded",
+      () => full.ports.methods.get(streams["range streams"][0])!.counters.messagesSent > 0,
+    );
+    assert.ok(full.usedBytes > 50_000);
+    start(client, 3, "/etcdserverpb.Lease/LeaseKeepAlive", Uint8Array.of(0x08, 1));
+    await client.until("the renewal", () => grpcMessages(client.bodyOf(3))[0]);
+    await full.stop();
+  });
 
   for (const [name, [path, message]] of Object.entries(streams)) {
     it(`do not block puts, large ranges or other watches: ${name}`, async () => {
