@@ -211,13 +211,13 @@ describe("a single member", () => {
     const member = await prepared("replay");
     const backupTo = join(root, "backup");
     const intact = readFileSync(member.database);
-    await member.start({ backupTo, backupDelay: "100ms" });
+    await member.start({ backupTo, backupDelayMs: 100 });
     await until("the backup has a snapshot", async () =>
       /^etclite_backup_newest_timestamp_seconds [1-9]/m.test(await member.get("/metrics")),
     );
     await member.stop();
     member.replace("value of bad", "value of BAD");
-    await member.start({ backupTo, backupDelay: "100ms" });
+    await member.start({ backupTo, backupDelayMs: 100 });
     const rejected = { success: [{ request_put: put("d") }, { request_range: key("bad") }] };
     await assert.rejects(member.call("kv/txn", rejected), corrupt);
     await member.call("lease/revoke", { ID: 7 });
@@ -270,7 +270,8 @@ describe("a single member", () => {
       await assert.rejects(halted.call("kv/range", key("a")), /halted by corruption/);
       assert.match(halted.log(), /"member halted by corruption".*checksum.*store\.db/);
       assert.match(await member.repair(), /lost key: "bad".*\nlost write: entry \d+: put key:"bad"/);
-      assert.equal(await halted.stop(), 0);
+      halted.signal("SIGTERM");
+      assert.equal(await halted.ended, 0);
     } finally {
       await halted.stop("SIGKILL");
     }
