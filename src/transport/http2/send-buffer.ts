@@ -49,7 +49,8 @@ export class SendBuffer {
     while (count > 0) {
       const piece = this.#pieces[this.#first] as Uint8Array;
       const length = Math.min(count, piece.length - this.#offset);
-      target.set(piece.subarray(this.#offset, this.#offset + length), at);
+      // A view of a small array costs more than copying the array.
+      target.set(length === piece.length ? piece : piece.subarray(this.#offset, this.#offset + length), at);
       at += length;
       count -= length;
       this.#offset += length;
