@@ -171,8 +171,13 @@ function watchHeadSize(header: HeaderFields, response: WatchResponse, cancelReas
 
 /** The fields that precede the events in a response with events. Events are the last field, so watchers can share them. */
 export function encodeWatchHead(header: HeaderFields, watchId: bigint, fragment: boolean): Uint8Array {
-  const buffer = new Uint8Array(headerSize(header) + bigFieldSize(watchId) + boolFieldSize(fragment));
-  const at = writeBigField(buffer, writeHeader(buffer, 0, header), 0x10, watchId);
+  // This runs for every response, and numbers are encoded several times faster than bigints.
+  const id = Number(watchId);
+  if (id < 0 || !Number.isSafeInteger(id)) {
+    return encodeWatchResponse(header, { ...emptyWatchResponse, watchId, fragment });
+  }
+  const buffer = new Uint8Array(headerSize(header) + numberFieldSize(id) + boolFieldSize(fragment));
+  const at = writeNumberField(buffer, writeHeader(buffer, 0, header), 0x10, id);
   return sealed(buffer, writeBoolField(buffer, at, 0x38, fragment));
 }
 

@@ -42,6 +42,8 @@ export class AnswerMemory implements RoomOwner {
   readonly #waiting = new Set<AnswerRoom>();
   /** The waiting rooms in which there may be space again. */
   #ready = new Set<AnswerRoom>();
+  /** The most recently added key of `#rooms`. */
+  #lastRoom: AnswerRoom | undefined;
   #isScheduled = false;
   /** The one read that goes on although too much is kept. */
   #exempt: Reading | undefined;
@@ -83,9 +85,15 @@ export class AnswerMemory implements RoomOwner {
 
   #sort(room: AnswerRoom): void {
     const { heldBytes, goneBytes } = room;
-    if (heldBytes > 0 && this.#rooms.get(room) === goneBytes) return;
-    this.#rooms.delete(room);
-    if (heldBytes > 0) this.#rooms.set(room, goneBytes);
+    if (heldBytes === 0) {
+      this.#rooms.delete(room);
+      return;
+    }
+    if (this.#rooms.get(room) === goneBytes) return;
+    // This runs for every frame, and moving an entry to the end of a Map is slow.
+    if (room !== this.#lastRoom) this.#rooms.delete(room);
+    this.#rooms.set(room, goneBytes);
+    this.#lastRoom = room;
   }
 
   waits(room: AnswerRoom): void {
