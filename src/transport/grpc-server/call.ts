@@ -284,10 +284,10 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
 
   writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean {
     if (!this.isOver) this.connection.requestFlush(true);
-    return this.#write(head, news, true);
+    return this.#write(head, news, true, true);
   }
 
-  #write(head: Uint8Array, body: readonly Uint8Array[], isStreaming: boolean): boolean {
+  #write(head: Uint8Array, body: readonly Uint8Array[], isStreaming: boolean, isUrgent = false): boolean {
     if (this.isOver) return true;
     this.sendHeaders();
     let { length } = head;
@@ -309,6 +309,8 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
       return true;
     }
     this.queueMessage([messagePrefix(length), head, ...body], isStreaming);
+    // Otherwise a burst of events would fill the stream although its client has the window for them.
+    if (isUrgent && this.#listeners?.wantsDrain !== true) connection.sending.expedite(this);
     if (count > largeAnswerBytes) connection.room.addLarge(this);
     const { pendingBytes } = this;
     if (pendingBytes > callPendingMaxBytes + count) this.#overflow();

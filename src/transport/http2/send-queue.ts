@@ -18,6 +18,7 @@ export class SendQueue {
   readonly #connection: Http2Connection;
   #line: Http2Stream[] = [];
   #first = 0;
+  #isPumping = false;
 
   constructor(connection: Http2Connection) {
     this.#connection = connection;
@@ -41,15 +42,38 @@ export class SendQueue {
 
   /** Encodes as much as may go out now. Returns true if it stopped only to give others their turn. */
   pump(): boolean {
+    this.#isPumping = true;
+    try {
+      return this.#pump();
+    } finally {
+      this.#isPumping = false;
+    }
+  }
+
+  /** Encodes what `stream` has queued ahead of other streams, as far as the windows and the socket allow. */
+  expedite(stream: Http2Stream): void {
+    // A producer that writes from a drain callback must stop at its high-water mark, or it would hold the event loop.
+    if (this.#isPumping) return;
+    let budget = maxBytesPerTurn;
+    while (budget > 0 && stream.pendingBytes > 0 && !this.#connection.output.blocked) {
+      const count = this.#sendOne(stream, stream.outgoing!);
+      if (count === 0) return;
+      budget -= count;
+    }
+  }
+
+  #pump(): boolean {
     let budget = maxBytesPerTurn;
     while (this.canPump) {
       if (budget <= 0) return true;
       const stream = this.#line[this.#first]!;
-      const outgoing = stream.outgoing!;
+      const { outgoing } = stream;
       // The first stream waits for the connection's window, and so do all behind it.
-      if (this.window <= 0 && outgoing.pendingBytes > 0 && !stream.localClosed) return false;
+      if (this.window <= 0 && stream.pendingBytes > 0 && !stream.localClosed) return false;
       this.#first++;
       if (this.#first >= compactAfter) this.#compact();
+      // `expedite` has sent everything.
+      if (outgoing === undefined) continue;
       outgoing.isScheduled = false;
       if (!stream.localClosed) budget -= this.#sendOne(stream, outgoing);
     }
