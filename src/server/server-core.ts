@@ -207,7 +207,7 @@ export class ServerCore {
       clock,
       tickMs: settings.tickMs,
       admit: (entries) => {
-        const count = this.#watches.admit();
+        const count = this.#watches.admit(entries.length);
         return this.storage.current.writer.admit(count < entries.length ? entries.slice(0, count) : entries);
       },
       applyLoop: this.#applyLoop,

@@ -27,6 +27,10 @@ export class CatchUps {
     return this.#cursors.reduce((sum, cursor) => sum + cursor.index.size, this.#waiting.size);
   }
 
+  get recoveringCursors(): number {
+    return this.#cursors.filter((cursor) => cursor.isRecovering).length;
+  }
+
   /** Returns the cursors in round-robin order, so that a long history or a large revision does not delay other cursors. */
   next(): Cursor | undefined {
     if (this.#cursors.length === 0) return undefined;

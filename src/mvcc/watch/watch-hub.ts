@@ -126,10 +126,18 @@ export class WatchHub implements StreamOwner {
     }
   }
 
-  /** Does one short step of sending history to unsynced watchers. */
-  stepCatchUp(): void {
+  /** The number of catch-up cursors whose watchers fell behind and now wait for the server, not for their clients. */
+  get recoveringCursors(): number {
+    return this.#catchUps.recoveringCursors;
+  }
+
+  /** Does one short step of sending history to unsynced watchers. Returns the revisions by which a recovering cursor advanced. */
+  stepCatchUp(): number {
     const cursor = this.#catchUps.next();
-    cursor?.step(() => this.#catchUp(cursor));
+    if (cursor === undefined) return 0;
+    const before = cursor.delivered;
+    cursor.step(() => this.#catchUp(cursor));
+    return cursor.isRecovering ? cursor.delivered - before : 0;
   }
 
   /** Without synced watchers there is nothing to deliver. */
@@ -239,6 +247,9 @@ export class WatchHub implements StreamOwner {
     stream.lagging.clear();
     this.#lagging -= watchers.length;
     this.#catchUps.addAll(watchers);
+    for (const { cursor, minRevision, replayUpTo } of watchers) {
+      if (cursor !== undefined && minRevision > replayUpTo) cursor.isRecovering = true;
+    }
     if (stream.progressWanted || stream.tickWanted) this.#progressPending.add(stream);
     if (watchers.length > 0 || this.#progressPending.has(stream)) this.onWork();
   }

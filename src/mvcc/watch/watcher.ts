@@ -54,7 +54,7 @@ export class Watcher implements WatcherInfo {
   sentSinceTick = false;
   replayUpTo = 0;
   /** Its catch-up cursor, if it has one. */
-  cursor: object | undefined = undefined;
+  cursor: { isRecovering: boolean } | undefined = undefined;
 
   constructor(stream: WatcherStream, id: bigint, span: KeySpan, options: WatchOptions) {
     this.stream = stream;

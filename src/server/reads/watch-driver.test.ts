@@ -18,8 +18,8 @@ function watch({ server }: TestServer, count: number, startRevision = 0) {
 }
 
 /** Proposes a put without running the event loop. */
-function put({ server }: TestServer, done: () => void): void {
-  const request = putRequest("a", "");
+function put({ server }: TestServer, done: () => void, value = new Uint8Array(0)): void {
+  const request = { ...putRequest("a", ""), value };
   server.propose({ kind: requestKinds.put, request, bytes: Uint8Array.of(0x0a, 1, 0x61) }, (error) => {
     assert.ifError(error);
     done();
@@ -30,7 +30,7 @@ function put({ server }: TestServer, done: () => void): void {
 async function iterationsUntil({ clock }: TestServer, isDone: () => boolean): Promise<number> {
   let count = 0;
   for (; !isDone(); count++) {
-    assert.ok(count < 10_000, "the condition never became true");
+    assert.ok(count < 1000, "the condition never became true");
     clock.turn();
     await clock.advance(1);
   }
@@ -86,6 +86,22 @@ describe("Watch delivery", () => {
       await iterationsUntil(test, () => acknowledgedMs.length === total && !test.server.watchHub.hasWork);
     }
     assert.ok(lagMs < 100, `an event followed its acknowledgement by ${lagMs} ms`);
+  });
+
+  it("slows writers until a watcher whose client reads again has caught up", async () => {
+    const test = await start();
+    const { sink, stream } = watch(test, 1);
+    const value = new Uint8Array(300_000);
+    sink.room = 1;
+    for (let i = 0; i < 20; i++) put(test, () => {}, value);
+    await iterationsUntil(test, () => test.server.store.revision === 21 && !test.server.watchHub.hasWork);
+    sink.room = Number.POSITIVE_INFINITY;
+    sink.onReceived = () => test.clock.pause(1);
+    stream.drained();
+    // Ten writers are faster than this watcher unless they are slowed.
+    const write = () => put(test, write, value);
+    for (let i = 0; i < 10; i++) write();
+    assert.ok((await iterationsUntil(test, () => test.server.watchHub.counts.slow === 0)) < 200);
   });
 
   it("does not slow writers for a client that does not read", async () => {

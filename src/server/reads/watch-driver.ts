@@ -19,6 +19,8 @@ const groupDeliveryMs = 20;
 const groupSizeMin = 16;
 /** One group is admitted after this long in any case: the backlog may stem from writes through other members. */
 const holdMaxMs = 100;
+/** Proposals admitted per revision that recovering watchers advance. Below 1, so that they catch up. */
+const recoveryPace = 0.5;
 
 export interface WatchDriverOptions {
   readonly hub: WatchHub;
@@ -35,6 +37,8 @@ export class WatchDriver {
   #hasFailed = false;
   /** When and where the current delivery to synced watchers started; undefined while they have every event. */
   #backlog: { readonly sinceMs: number; readonly revision: number } | undefined;
+  /** Since when recovering watchers have been waiting for the server, and the proposals that their progress has earned. */
+  #recovery: { readonly sinceMs: number; credit: number } | undefined;
   #groupSize = Number.POSITIVE_INFINITY;
   #admittedMs = 0;
 
@@ -52,13 +56,17 @@ export class WatchDriver {
     else this.#groupSize *= 2;
   }
 
-  /** Returns the maximum number of proposals that may enter the log now. The caller retries the rest shortly. */
-  admit(): number {
+  /** Returns how many of `waiting` proposals at most may enter the log now. The caller retries the rest shortly. */
+  admit(waiting: number): number {
     const nowMs = this.#options.clock.monotonicMs();
     const isBehind = this.#backlog !== undefined && nowMs - this.#backlog.sinceMs > lagMaxMs;
     if (isBehind && nowMs - this.#admittedMs < holdMaxMs) return 0;
     this.#admittedMs = nowMs;
-    return this.#groupSize;
+    const recovery = this.#recovery;
+    if (recovery === undefined || nowMs - recovery.sinceMs <= lagMaxMs) return this.#groupSize;
+    const count = Math.max(1, Math.floor(Math.min(recovery.credit, this.#groupSize)));
+    recovery.credit = Math.max(0, recovery.credit - Math.min(count, waiting));
+    return count;
   }
 
   #schedule(): void {
@@ -76,7 +84,7 @@ export class WatchDriver {
     this.#isRunning = true;
     try {
       this.#deliverSynced();
-      if (withCatchUps && hub.hasCatchUpWork) this.#catchUp();
+      if (withCatchUps) this.#catchUp();
     } catch (error) {
       this.#hasFailed = true;
       onFatal(error instanceof Error ? error : new Error(String(error)));
@@ -111,7 +119,17 @@ export class WatchDriver {
   #catchUp(): void {
     const { hub, clock } = this.#options;
     const startMs = clock.monotonicMs();
-    do hub.stepCatchUp();
-    while (hub.hasCatchUpWork && this.#backlog === undefined && clock.monotonicMs() - startMs < catchUpMs);
+    let revisions = 0;
+    while (hub.hasCatchUpWork) {
+      revisions += hub.stepCatchUp();
+      if (this.#backlog !== undefined || clock.monotonicMs() - startMs >= catchUpMs) break;
+    }
+    const cursors = hub.recoveringCursors;
+    if (cursors === 0) {
+      this.#recovery = undefined;
+      return;
+    }
+    this.#recovery ??= { sinceMs: startMs, credit: 0 };
+    this.#recovery.credit += (recoveryPace * revisions) / cursors;
   }
 }

@@ -50,7 +50,7 @@ export class WatchSession {
   /** Asked for, and not answered: in order. */
   #creating: Creating[] = [];
   #call: OpenCall | undefined;
-  /** The events of an incomplete response. A server sends its fragments consecutively. */
+  /** The events received so far of a fragmented revision. A server sends its fragments consecutively. */
   #fragments: EncodedEvents | undefined;
   #isOpening = false;
   #isClosed = false;
