@@ -1,8 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { Revision } from "../lib/ids.ts";
+import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
+import { EntryType } from "../lib/raft-entry.ts";
 import { listErrorsOf, readCatalog } from "./catalog.ts";
+import { EntriesWriter } from "./entries-file.ts";
 import { type Goal, planRestore } from "./plan-restore.ts";
+import { forEachEntry } from "./read-files.ts";
 import { BackupTargetError } from "./target.ts";
 import { beginMs, link, TestBackup } from "./testing/test-backup.ts";
 
@@ -190,6 +193,29 @@ describe("the catalog", () => {
     assert.deepEqual(listErrorsOf((await readCatalog(target)).timelines.values()), ["connection reset"]);
     target.has = () => Promise.reject(new BackupTargetError("unreachable"));
     await assert.rejects(readCatalog(target), /unreachable/);
+  });
+
+  it("verifies a large entries file across event-loop iterations, wherever its chunks end", async () => {
+    const writer = new EntriesWriter();
+    const index = 1 as RaftIndex;
+    writer.addEntry({ type: EntryType.normal, term: 1 as Term, index, data: new Uint8Array(4 << 20) });
+    writer.addMoment({ index, revision: 1 as Revision, atMs: 0 });
+    const bytes = Buffer.concat(writer.finish().pieces);
+    const { target } = new TestBackup();
+    // The last boundary is inside the checksum.
+    const ends = [1 << 20, 2 << 20, 3 << 20, bytes.length - 2, bytes.length];
+    target.read = async function* () {
+      for (const [at, end] of ends.entries()) yield bytes.subarray(ends[at - 1] ?? 0, end);
+    };
+    const order: string[] = [];
+    setImmediate(() => order.push("other work"));
+    await forEachEntry(target, "file", () => order.push("entry"));
+    assert.deepEqual(order, ["other work", "entry"]);
+    bytes[2 << 20] = 1;
+    await assert.rejects(
+      forEachEntry(target, "file", () => {}),
+      /checksum does not match/,
+    );
   });
 
   it("keeps a summary instead of the files, and seeks into it", async () => {

@@ -23,7 +23,7 @@ import { type IsRejected, redactEntries } from "./redact-entries.ts";
 const magic = new TextEncoder().encode("etclbak\n");
 const version = 1;
 const headerBytes = magic.length + 1;
-const checksumBytes = 4;
+export const checksumBytes = 4;
 const momentKind = 7;
 /** Kind, length and three numbers of at most 8 bytes. */
 const momentBytesMax = 26;
@@ -173,15 +173,20 @@ export type EntriesRecord = { readonly entry: Entry } | { readonly moment: Recov
 
 /**
  * What a whole file holds, in order. Its checksum is compared before anything is given. Entries' data are views into `bytes`.
- * Throws `EntriesFileError`.
+ * @param checksum the CRC-32 of all but the last `checksumBytes`, if the caller has computed it.
+ * @throws EntriesFileError
  */
-export function* readEntriesFile(name: string, bytes: Uint8Array): Generator<EntriesRecord, void, undefined> {
+export function* readEntriesFile(
+  name: string,
+  bytes: Uint8Array,
+  checksum?: number,
+): Generator<EntriesRecord, void, undefined> {
   const end = bytes.length - checksumBytes;
   if (end < headerBytes || !magic.every((byte, at) => bytes[at] === byte)) {
     throw new EntriesFileError(name, "this is no file of entries");
   }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  if (crc32(bytes.subarray(0, end)) !== view.getUint32(end, true)) {
+  if ((checksum ?? crc32(bytes.subarray(0, end))) !== view.getUint32(end, true)) {
     throw new EntriesFileError(name, "the file is corrupt: its checksum does not match");
   }
   // Only after the checksum: a damaged byte is no other version.

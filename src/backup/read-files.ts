@@ -1,10 +1,11 @@
 /** Reads and verifies backup files, and distinguishes a bad file from an unreachable target. */
 import { setImmediate as nextIteration } from "node:timers/promises";
+import { crc32 } from "node:zlib";
 import type { Entry } from "../lib/raft-entry.ts";
-import { readEntriesFile } from "./entries-file.ts";
+import { checksumBytes, readEntriesFile } from "./entries-file.ts";
 import { type EntriesName, entriesPrefix, parseName, type SnapshotName } from "./names.ts";
 import { readSnapshot } from "./read-snapshot.ts";
-import { type BackupTarget, BackupTargetError, type ListedFile, readWhole } from "./target.ts";
+import { type BackupTarget, BackupTargetError, type ListedFile } from "./target.ts";
 
 export type SnapshotFile = SnapshotName & ListedFile;
 export type LogFile = EntriesName & ListedFile;
@@ -99,6 +100,27 @@ export async function* logFiles(
 /** Decoding this many records takes about 1 ms. */
 const recordsPerIteration = 4096;
 
+/** Copying this many bytes and computing their checksum takes 1 to 2 ms. */
+const bytesPerIteration = 1024 * 1024;
+
+/** Returns an entries file and the CRC-32 that it should end with. Joining a file of 16 MiB at once would take 20 ms. */
+async function readWithChecksum(target: BackupTarget, name: string): Promise<[Uint8Array, number]> {
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of target.read(name)) chunks.push(chunk);
+  const bytes = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
+  let [at, yieldedAt, checksum] = [0, 0, 0];
+  for (const chunk of chunks) {
+    bytes.set(chunk, at);
+    const end = Math.min(at + chunk.length, bytes.length - checksumBytes);
+    if (end > at) checksum = crc32(bytes.subarray(at, end), checksum);
+    at += chunk.length;
+    if (at - yieldedAt < bytesPerIteration) continue;
+    yieldedAt = at;
+    await nextIteration();
+  }
+  return [bytes, checksum];
+}
+
 /** Reads an entries file and verifies its checksum, without blocking the event loop. @throws EntriesFileError, BackupTargetError */
 export async function forEachEntry(
   target: BackupTarget,
@@ -106,7 +128,7 @@ export async function forEachEntry(
   visit: (entry: Entry) => void,
 ): Promise<void> {
   let records = 0;
-  for (const record of readEntriesFile(name, await readWhole(target, name))) {
+  for (const record of readEntriesFile(name, ...(await readWithChecksum(target, name)))) {
     if ("entry" in record) visit(record.entry);
     if (++records % recordsPerIteration === 0) await nextIteration();
   }

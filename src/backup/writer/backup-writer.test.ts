@@ -450,9 +450,12 @@ describe("BackupWriter", () => {
     const target = new MovingTarget();
     const member = await TestMember.start(target);
     await member.startWriter({ delayMs: 1000 });
-    await member.pass(500);
-    await member.write(1, 8_000_000);
-    await member.pass(6000);
+    // With this much data, the chain is read only every 10 seconds.
+    for (let written = 0; written < 5; written++) {
+      await member.pass(500);
+      await member.write(1, 500_000);
+    }
+    await member.pass(2000);
     const name = [...target.files.keys()].find((file) => file.includes("snapshot-"))!;
     target.files.set(name, target.files.get(name)!.slice(0, 50));
     await member.pass(5000);
