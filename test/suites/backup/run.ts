@@ -170,9 +170,10 @@ async function comeBack(cluster: ProcessCluster, place: Place): Promise<void> {
     ];
     await mustExec(program, ["utl", "restore", ...words, ...who]);
   }
+  // Before the start: the restored cluster adds its own revisions to the backup.
+  const newest = Math.max(...(await listBackups(program, place.name)).windows.map(({ to }) => to.revision));
   await Promise.all(cluster.members.map((member) => cluster.startMember(member)));
   await cluster.ready();
-  const newest = Math.max(...(await listBackups(program, place.name)).windows.map(({ to }) => to.revision));
   const revisions = await Promise.all(cluster.urls.map(async (url) => (await status(url)).revision));
   assert.ok(revisions.every((revision) => revision >= newest + 1_000_000_000));
   const hashes = await Promise.all(cluster.urls.map((url) => hashKv(url, Math.min(...revisions))));
