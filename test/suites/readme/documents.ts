@@ -67,10 +67,10 @@ export const documents: readonly Document[] = [
       "the history of a key says when it was deleted": /^ +4 .* deleted$/m,
       "the second before comes back":
         /, revision 5 [\s\S]*^Left out, .*: delete_range:<[\s\S]*^greeting\ngood morning$/m,
-      "its files are whole": /^All \d+ files are whole\.$/m,
+      "its files are intact": /^All \d+ files are intact\.$/m,
       "a backup is saved and whole": /^Snapshot saved at backup\.db$[\s\S]*│ +3\.7\.0 │/m,
       "a restored folder is sound": /^no problems found$/m,
-      "the script keeps a backup": /^\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ\.db$/m,
+      "the script keeps a backup": /^000001-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ\.db$/m,
     },
   },
   {
