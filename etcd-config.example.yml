@@ -422,8 +422,7 @@ max-learners: 1
 # How often the leader looks whether a downgrade is done (0: never).
 downgrade-check-time: '5s'
 
-# How many log entries to keep after a snapshot, for members that are behind: at most 64 MiB. Who lacks more gets a
-# snapshot.
+# Number of entries kept for lagging followers, in up to 1 GiB of WAL. A follower that lacks more gets a snapshot.
 snapshot-catchup-entries: 5000
 
 # -------- Unsafe --------
