@@ -315,12 +315,12 @@ auth-token: 'simple'
 # How much work a password's hash is: 4 to 31, one more doubles it.
 bcrypt-cost: 10
 
-# For how many seconds a simple token is good after it was last used, and with --keep-logins each login.
+# For how many seconds a simple token is good after it was last used, and with --auth-token-persistent each login.
 auth-token-ttl: 300
 
 # Logins outlive restarts and changes of roles and of other users; needs --auth-token=jwt,... (docs/tokens.md).
 # (etclite only)
-keep-logins: false
+auth-token-persistent: false
 
 # Start with authentication on; the password of a root user made for it is shown once, or put in a file
 # (docs/tokens.md). (etclite only)

@@ -111,3 +111,15 @@ describe("where the old and the new form are there", () => {
     });
   }
 });
+
+it("accepts keep-logins as an alias of auth-token-persistent, with a warning", async () => {
+  const forms = [
+    loadGood({ args: ["--keep-logins"] }),
+    loadGood({ env: { ETCD_KEEP_LOGINS: "true" } }),
+    loadYaml("keep-logins: true"),
+  ];
+  for (const { config, notices } of await Promise.all(forms)) {
+    assert.equal(config.authTokenPersistent, true);
+    assert.equal(warnings(notices).filter((text) => text.includes("--auth-token-persistent")).length, 1);
+  }
+});

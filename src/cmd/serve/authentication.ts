@@ -25,7 +25,7 @@ export async function openAuthentication(
 ): Promise<AuthenticationOptions & { close(): void }> {
   const makeTokens = await openTokens({
     authToken: config.authToken,
-    keepLogins: config.keepLogins,
+    authTokenPersistent: config.authTokenPersistent,
     ttlSeconds: config.authTokenTtlSeconds,
     clock: systemClock,
     logger: logger.at("server/auth/open-tokens.ts"),

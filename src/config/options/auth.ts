@@ -14,9 +14,9 @@ export const authOptions = {
   }),
   authTokenTtlSeconds: integer("auth-token-ttl", "uint", {
     default: 300,
-    help: "For how many seconds a simple token is good after it was last used, and with --keep-logins each login.",
+    help: "For how many seconds a simple token is good after it was last used, and with --auth-token-persistent each login.",
   }),
-  keepLogins: bool("keep-logins", {
+  authTokenPersistent: bool("auth-token-persistent", {
     default: false,
     ours: true,
     help: "Logins outlive restarts and changes of roles and of other users; needs --auth-token=jwt,... (docs/tokens.md).",

@@ -16,7 +16,7 @@ const signed = "jwt,sign-method=HS256,priv-key=key";
 
 interface MemberOptions {
   readonly authToken?: string;
-  readonly keepLogins?: boolean;
+  readonly authTokenPersistent?: boolean;
   readonly files?: MemoryFiles;
   readonly clock?: FakeClock;
   readonly users?: AuthState;
@@ -25,12 +25,12 @@ interface MemberOptions {
 }
 
 async function member(options: MemberOptions = {}) {
-  const { authToken = signed, keepLogins = true, users = new AuthState() } = options;
+  const { authToken = signed, authTokenPersistent = true, users = new AuthState() } = options;
   const { apply = assert.fail } = options;
   const { files = new MemoryFiles({ key }), clock = new FakeClock() } = options;
   const makeProvider = await openTokens({
     authToken,
-    keepLogins,
+    authTokenPersistent,
     files,
     clock,
     environment: {},
@@ -66,7 +66,7 @@ async function login(tokens: TokenProvider, { revision: authRevision }: AuthStat
 
 const alice = ({ revision: authRevision }: AuthState) => ({ username: "alice", authRevision });
 
-describe("--keep-logins", () => {
+describe("--auth-token-persistent", () => {
   it("lets a login outlive changes of roles and of others, at the newest revision", async () => {
     const { tokens, users, token } = await loggedIn();
     const before = users.revision;
@@ -150,7 +150,7 @@ describe("--keep-logins", () => {
 
   it("knows tokens of members without it, and they its own, as of when they were given out", async () => {
     const { tokens, users, token } = await loggedIn();
-    const plain = await member({ users, keepLogins: false });
+    const plain = await member({ users, authTokenPersistent: false });
     const old = await login(plain.tokens, users);
     const then = alice(users);
     addRole(users, "r");
@@ -163,7 +163,7 @@ describe("--keep-logins", () => {
     for (const authToken of ["simple", "", "some-secret-token"]) {
       await assert.rejects(member({ authToken }), {
         name: "TokenOptionsError",
-        message: /^--keep-logins needs .* --auth-token=jwt,sign-method=HS256,priv-key=FILE/,
+        message: /^--auth-token-persistent needs .* --auth-token=jwt,sign-method=HS256,priv-key=FILE/,
       });
     }
   });

@@ -1,5 +1,5 @@
 /**
- * `--keep-logins`: a signed token is good until it is over, or until its user is removed or gets another password, whatever
+ * `--auth-token-persistent`: a signed token is good until it is over, or until its user is removed or gets another password, whatever
  * else happens to users and roles. What the user may do is always looked up as it is now. src/auth/DESIGN.md says why so.
  */
 import { createHash } from "node:crypto";

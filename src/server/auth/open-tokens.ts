@@ -9,8 +9,8 @@ import type { MakeTokenProvider, TokenHost, TokenProvider } from "./token-provid
 export interface OpenTokensOptions extends Omit<SimpleTokensOptions, "appliedIndex"> {
   /** `--auth-token`. */
   readonly authToken: string;
-  /** `--keep-logins`. */
-  readonly keepLogins?: boolean;
+  /** `--auth-token-persistent`. */
+  readonly authTokenPersistent?: boolean;
   readonly files: KeyFiles;
   readonly environment: Readonly<Record<string, string | undefined>>;
 }
@@ -20,11 +20,11 @@ export interface OpenTokensOptions extends Omit<SimpleTokensOptions, "appliedInd
  * the server cannot start.
  */
 export async function openTokens(options: OpenTokensOptions): Promise<MakeTokenProvider> {
-  const { authToken, keepLogins = false, logger } = options;
+  const { authToken, authTokenPersistent = false, logger } = options;
   const simple = (host: Pick<TokenHost, "appliedIndex">) =>
     new SimpleTokens({ ...options, appliedIndex: () => host.appliedIndex() });
   const kind = authToken.split(",", 1)[0];
-  if (keepLogins && kind !== "jwt") throw new TokenOptionsError(needsKey);
+  if (authTokenPersistent && kind !== "jwt") throw new TokenOptionsError(needsKey);
   if (authToken === "") return () => noTokens;
   if (kind === "simple") {
     parseTokenOptions(authToken, logger);
@@ -35,7 +35,7 @@ export async function openTokens(options: OpenTokensOptions): Promise<MakeTokenP
     // With all its signature methods: loaded only for those who want it.
     const { JwtTokens } = await import("./jwt-tokens.ts");
     const tokenOptions = parseTokenOptions(authToken, logger);
-    if (!keepLogins) {
+    if (!authTokenPersistent) {
       const tokens = await JwtTokens.open({ ...options, tokenOptions });
       return () => tokens;
     }
@@ -48,7 +48,7 @@ export async function openTokens(options: OpenTokensOptions): Promise<MakeTokenP
 }
 
 const needsKey =
-  "--keep-logins needs tokens that are signed with a key of all members, as with " +
+  "--auth-token-persistent needs tokens that are signed with a key of all members, as with " +
   "--auth-token=jwt,sign-method=HS256,priv-key=FILE (docs/tokens.md)";
 
 /** With an empty `--auth-token` nobody gets a token. */

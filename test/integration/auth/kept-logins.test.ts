@@ -1,4 +1,4 @@
-/** `--keep-logins` by every door: what a role change leaves of a login, and what another password does. */
+/** `--auth-token-persistent` by every door: what a role change leaves of a login, and what another password does. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
@@ -35,7 +35,7 @@ describe("a kept login", () => {
   before(async () => {
     const makeTokens = await openTokens({
       authToken: "jwt,sign-method=HS256,priv-key=key",
-      keepLogins: true,
+      authTokenPersistent: true,
       files: new MemoryFiles({ key: "a secret of all members" }),
       clock: { ...systemClock, wallMs: () => systemClock.wallMs() + laterMs },
       environment: {},

@@ -21,7 +21,7 @@ describe("after a change of users, a signed token", () => {
   before(async () => {
     const makeTokens = await openTokens({
       authToken: "jwt,sign-method=HS256,priv-key=key",
-      keepLogins: false,
+      authTokenPersistent: false,
       files: new MemoryFiles({ key: "a secret of all members" }),
       clock: systemClock,
       environment: {},

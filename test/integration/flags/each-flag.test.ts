@@ -88,7 +88,7 @@ const onlyDefaults = new Set([
 
 /** Without which the flag is refused, or means nothing. */
 const company: Readonly<Record<string, readonly string[]>> = {
-  "keep-logins": ["--auth-token=jwt,sign-method=HS256,priv-key=@/server.key"],
+  "auth-token-persistent": ["--auth-token=jwt,sign-method=HS256,priv-key=@/server.key"],
   "root-password-file": ["--enable-authorization"],
   "backup-to": ["--storage-backend=sqlite"],
   "initial-advertise-peer-urls": ["--initial-cluster=default=http://127.0.0.1:2390"],

@@ -1,5 +1,5 @@
 /**
- * `--keep-logins`: a client that logs in once and never again, as many do, over a restart of each member and changes of users and
+ * `--auth-token-persistent`: a client that logs in once and never again, as many do, over a restart of each member and changes of users and
  * roles; and members with it beside an etcd with the same key.
  */
 import assert from "node:assert/strict";
@@ -51,7 +51,7 @@ async function startMembers(program: string, folder: string): Promise<Secured> {
   const members = await ThreeMembers.start(program, folder, (by) => [
     `--auth-token=jwt,sign-method=HS256,priv-key=${key}`,
     "--bcrypt-cost=4",
-    ...(basename(by) === "etcd" ? [] : ["--keep-logins"]),
+    ...(basename(by) === "etcd" ? [] : ["--auth-token-persistent"]),
   ]);
   return {
     members,
