@@ -63,22 +63,34 @@ export const documents: readonly Document[] = [
     path: "docs/backup.md",
     begins: "in a clone",
     expected: {
-      "the backup has moments that can be restored": /^\S+ to \S+: revisions \d+ to \d+, 1 snapshot, /m,
-      "the history of a key says when it was deleted": /^ +4 .* deleted$/m,
-      "the second before comes back":
+      "the backup lists recovery points": /^\S+ to \S+: revisions \d+ to \d+, 1 snapshot, /m,
+      "the history of a key shows its deletion": /^ +4 .* deleted$/m,
+      "the preceding revision is restored":
         /, revision 5 [\s\S]*^Left out, .*: delete_range:<[\s\S]*^greeting\ngood morning$/m,
       "its files are intact": /^All \d+ files are intact\.$/m,
-      "a backup is saved and whole": /^Snapshot saved at backup\.db$[\s\S]*│ +3\.7\.0 │/m,
-      "a restored folder is sound": /^no problems found$/m,
+      "a snapshot is saved and readable": /^Snapshot saved at backup\.db$[\s\S]*│ +3\.7\.0 │/m,
+      "the restored data directory is intact": /^no problems found$/m,
       "the script keeps a backup": /^000001-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ\.db$/m,
+    },
+  },
+  {
+    path: "docs/maintenance.md",
+    begins: "in an empty folder",
+    expected: {
+      "compaction removes the old version and keeps the current one":
+        /^compacted revision 3\nError: etcdserver: mvcc: required revision has been compacted\ncolor\ngreen$/m,
+      "the member is defragmented": /^Finished defragmenting etcd member/m,
+      "a snapshot is saved": /^Snapshot saved at snapshot\.db$/m,
+      "the snapshot has the member's hash": /^http:\S+, (\d+), 3\n\1, 3, 3$/m,
+      "the data directory is intact": /^no problems found$/m,
     },
   },
   {
     path: "docs/full-disk.md",
     begins: "in an empty folder",
     expected: {
-      "the store is full": /^Error: etcdserver: mvcc: database space exceeded\nmemberID:\d+ alarm:NOSPACE$/m,
-      "room is made": /^compacted revision \d+\nmemberID:\d+ alarm:NOSPACE\nOK\nFinished defragmenting/m,
+      "the quota is exceeded": /^Error: etcdserver: mvcc: database space exceeded\nmemberID:\d+ alarm:NOSPACE$/m,
+      "writes are accepted again": /^compacted revision \d+\nmemberID:\d+ alarm:NOSPACE\nOK\nFinished defragmenting/m,
     },
   },
   {
