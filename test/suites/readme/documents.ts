@@ -89,8 +89,10 @@ export const documents: readonly Document[] = [
     path: "docs/full-disk.md",
     begins: "in an empty folder",
     expected: {
-      "the quota is exceeded": /^Error: etcdserver: mvcc: database space exceeded\nmemberID:\d+ alarm:NOSPACE$/m,
-      "writes are accepted again": /^compacted revision \d+\nmemberID:\d+ alarm:NOSPACE\nOK\nFinished defragmenting/m,
+      "the quota is exceeded":
+        /^Error: etcdserver: mvcc: database space exceeded\nmemberID:\d+ alarm:NOSPACE$/m,
+      "writes are accepted again":
+        /^compacted revision \d+\nmemberID:\d+ alarm:NOSPACE\nOK\nFinished defragmenting/m,
     },
   },
   {
