@@ -29,6 +29,13 @@ describe("tidy", () => {
 
   it("names in documents what is there", () => none(missingFiles(sources)));
 
+  it("keeps the TypeScript sample in docs/browsers.md equal to its type-checked copy", () => {
+    const page = readFileSync(join(repository, "docs", "browsers.md"), "utf8");
+    const copy = readFileSync(join(import.meta.dirname, "browser-example.ts"), "utf8");
+    const expected = copy.replace(/^.*\n/, "").replace(/"\.\.\/\.\.\/src\/(.*)\.ts"/, '"./$1"');
+    assert.equal(/^```ts\n([\s\S]*?)^```$/m.exec(page)?.[1], expected);
+  });
+
   it("type-checks as pure what the tests call pure", () => {
     const config = readFileSync(join(repository, "tsconfig.pure.json"), "utf8");
     const included = /"include": \[([^\]]*)\]/.exec(config)?.[1] ?? "";

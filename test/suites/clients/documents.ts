@@ -18,7 +18,7 @@ const expected: Readonly<Record<string, readonly RegExp[]>> = {
   "docs/recipes.md": [
     /^services\/web\/10\.0\.0\.7:8080$/m,
     /^DELETE\nservices\/web\/10\.0\.0\.7:8080$/m,
-    /^only one of us is here$/m,
+    /^lock acquired$/m,
     /^leader\/web\/[0-9a-f]+\nnode-1$/m,
     /^SUCCESS\n\nOK$/m,
   ],

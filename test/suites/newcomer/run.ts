@@ -106,7 +106,7 @@ await way("with the archive alone", async () => {
 await way("with Node and npm, by npx from a registry", async () => {
   const debian = await machineWithNode("npx");
   const registry = await startRegistry(folder);
-  const commands = sessionOf("docs/library.md", "The program");
+  const commands = sessionOf("docs/library.md", "Command line");
   return seconds(await firstPut(debian, `/${home}`, commands, registry));
 });
 
