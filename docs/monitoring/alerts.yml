@@ -4,58 +4,74 @@ groups:
       - alert: MemberDown
         expr: up{job="etclite"} == 0
         for: 2m
-        annotations: { summary: "{{ $labels.instance }} does not answer" }
+        labels: { severity: critical }
+        annotations: { summary: "Member {{ $labels.instance }} is down or cannot be scraped." }
       - alert: NoLeader
         expr: etcd_server_has_leader == 0
         for: 1m
-        annotations: { summary: "{{ $labels.instance }} has no leader: writes and linearizable reads fail" }
+        labels: { severity: critical }
+        annotations: { summary: "Member {{ $labels.instance }} has no leader. Writes and linearizable reads fail." }
       - alert: SplitBrain
         expr: etclite_split_brain == 1
-        annotations: { summary: "split brain: {{ $labels.instance }} and one of its peers serve separate clusters; see docs/clusters.md" }
+        labels: { severity: critical }
+        annotations: { summary: "Split brain: {{ $labels.instance }} and one of its peers serve separate clusters. See docs/clusters.md." }
       - alert: BackendCorrupt
         expr: etclite_backend_corrupt == 1
-        annotations: { summary: "{{ $labels.instance }} has detected corruption in its database; see docs/corruption.md" }
-      - alert: LeaderChangesOften
+        labels: { severity: critical }
+        annotations: { summary: "Member {{ $labels.instance }} has detected corruption in its database. See docs/corruption.md." }
+      - alert: HighNumberOfLeaderChanges
         expr: increase(etcd_server_leader_changes_seen_total[15m]) >= 4
-        annotations: { summary: "elections: look for a slow disk, a slow network, or a busy processor" }
-      - alert: ProposalsFail
+        labels: { severity: warning }
+        annotations: { summary: "Member {{ $labels.instance }} has seen frequent leader changes. Check disk latency, network latency and CPU load." }
+      - alert: HighNumberOfFailedProposals
         expr: rate(etcd_server_proposals_failed_total[5m]) > 0.1
         for: 5m
-        annotations: { summary: "{{ $labels.instance }} loses proposals" }
-      - alert: SlowDisk
+        labels: { severity: warning }
+        annotations: { summary: "Raft proposals are failing on {{ $labels.instance }}." }
+      - alert: HighFsyncDurations
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m]))) > 0.5
         for: 10m
-        annotations: { summary: "{{ $labels.instance }} takes {{ $value }} s to sync its log" }
-      - alert: SpaceRunsOut
+        labels: { severity: warning }
+        annotations: { summary: "The p99 WAL fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}." }
+      - alert: DatabaseQuotaLowSpace
         expr: etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.9
         for: 5m
-        annotations: { summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its quota" }
-      - alert: DiskRunsOut
+        labels: { severity: critical }
+        annotations: { summary: "The database of {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota." }
+      - alert: DiskSpaceLow
         expr: etclite_disk_available_bytes / etclite_disk_size_bytes < 0.1 and etclite_disk_available_bytes < 4 * 2^30
         for: 5m
-        annotations: { summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left" }
+        labels: { severity: warning }
+        annotations: { summary: "The data disk of {{ $labels.instance }} has only {{ $value | humanizePercentage }} free space." }
       - alert: DiskFull
         expr: etclite_disk_full == 1
-        annotations: { summary: "{{ $labels.instance }} refuses writes: its disk is full" }
-      - alert: CertificateEnds
+        labels: { severity: critical }
+        annotations: { summary: "Member {{ $labels.instance }} rejects writes because its disk is full. See docs/full-disk.md." }
+      - alert: CertificateExpiringSoon
         expr: etclite_certificate_days_left < 30
-        annotations: { summary: "{{ $labels.instance }}: {{ $labels.subject }} in {{ $labels.file }} ends in {{ $value }} days" }
-      - alert: ClockIsOff
+        labels: { severity: warning }
+        annotations: { summary: "Certificate {{ $labels.subject }} in {{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanize }} days." }
+      - alert: ClockSkewDetected
         expr: abs(etclite_peer_clock_difference_seconds) > 1
         for: 2m
-        annotations: { summary: "the clocks of {{ $labels.instance }} and member {{ $labels.To }} differ by {{ $value }} s" }
-      - alert: EventLoopLate
+        labels: { severity: warning }
+        annotations: { summary: "The clocks of {{ $labels.instance }} and member {{ $labels.To }} differ by {{ $value | humanizeDuration }}." }
+      - alert: HighEventLoopDelay
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(etclite_event_loop_delay_seconds_bucket[5m]))) > 0.1
         for: 10m
-        annotations: { summary: "{{ $labels.instance }} has too little processor" }
-      - alert: FilesRunOut
+        labels: { severity: warning }
+        annotations: { summary: "The p99 event loop delay on {{ $labels.instance }} is {{ $value | humanizeDuration }}. Check for CPU saturation." }
+      - alert: HighFileDescriptorUsage
         expr: process_open_fds / process_max_fds > 0.8
         for: 5m
-        annotations: { summary: "{{ $labels.instance }} is near its limit of open files" }
-      - alert: AuditLogDropsLines
+        labels: { severity: warning }
+        annotations: { summary: "Member {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptor limit." }
+      - alert: AuditLogLinesDropped
         expr: increase(etclite_audit_log_dropped_lines_total[15m]) > 0
-        annotations: { summary: "the disk of {{ $labels.instance }}'s audit log is full or too slow: lines are missing" }
-      - alert: BackupIsOld
+        labels: { severity: warning }
+        annotations: { summary: "Member {{ $labels.instance }} dropped audit log lines because the disk is full or too slow." }
+      - alert: BackupStale
         expr: time() - max by (job) (etclite_backup_newest_timestamp_seconds) > 300
         for: 5m
-        annotations: { summary: "what was written in the last {{ $value | humanizeDuration }} is not in the backup" }
+        labels: { severity: warning }
+        annotations: { summary: "The latest recovery point is {{ $value | humanizeDuration }} old. Later writes are not backed up." }
