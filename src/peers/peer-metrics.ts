@@ -98,7 +98,7 @@ export class PeerMetrics {
       ),
       clockDifferenceSeconds: this.#metrics.gauge(
         "etclite_peer_clock_difference_seconds",
-        "How far this member's clock is ahead of the other's. Negative: behind.",
+        "Clock offset from the peer in seconds; positive if this member's clock is ahead.",
         to,
       ),
       snapshotSend: this.#snapshots("send", to),

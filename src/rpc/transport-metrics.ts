@@ -15,7 +15,7 @@ export function registerTransportMetrics(metrics: Metrics, transport: TransportS
   metrics.observed(
     "gauge",
     "etclite_open_connections",
-    "Connections of clients.",
+    "Number of open client connections.",
     () => transport.counters.openHttp2Connections + transport.counters.openHttp1Connections,
   );
   countCalls(metrics, transport);

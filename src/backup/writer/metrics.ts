@@ -8,10 +8,10 @@ export function createBackupMetrics(metrics: Metrics) {
   return {
     failures: metrics.counter(
       "etclite_backup_failures_total",
-      "Failed uploads, and checks that found the latest recovery point unrestorable.",
+      "Total number of failed uploads and of checks that found the latest recovery point unrestorable.",
     ),
-    snapshots: metrics.counter("etclite_backup_snapshots_total", "Snapshots that went to the backup."),
-    entries: metrics.counter("etclite_backup_entries_total", "Entries of the log that went to the backup."),
+    snapshots: metrics.counter("etclite_backup_snapshots_total", "Total number of snapshots backed up."),
+    entries: metrics.counter("etclite_backup_entries_total", "Total number of Raft entries backed up."),
   };
 }
 
@@ -24,12 +24,12 @@ export function registerProgress(metrics: Metrics, progress: () => BackupProgres
     });
   gauge(
     "etclite_backup_newest_timestamp_seconds",
-    "Time of the latest restorable point, as checked against the target; 0 if none is known. Exported by the leader.",
+    "Unix time of the latest recovery point, as verified against the target; 0 if none is known. Exported by the leader.",
     ({ newestMs }) => newestMs / 1000,
   );
   gauge(
     "etclite_backup_waiting_entries",
-    "Entries of the log that are applied and not in the backup yet. Shown by the member in charge.",
+    "Number of applied Raft entries not yet backed up. Exported by the leader.",
     ({ waitingEntries }) => waitingEntries,
   );
 }

@@ -65,13 +65,13 @@ export function openAudit(config: Config, metrics: Metrics): OpenAudit | undefin
   metrics.observed(
     "counter",
     "etclite_audit_log_lines_total",
-    "Lines for the audit log, those included that were dropped.",
+    "Total number of audit log lines, including dropped lines.",
     () => log.lines,
   );
   metrics.observed(
     "counter",
     "etclite_audit_log_dropped_lines_total",
-    "Lines of the audit log that were dropped because its disk was full or too slow.",
+    "Total number of audit log lines dropped because the disk was full or too slow.",
     () => changes.droppedLines + denials.droppedLines,
   );
   return { log, close: async () => void (await Promise.all([denials.close(), changes.close()])) };

@@ -45,7 +45,7 @@ export class CertificateWatch {
     metrics.collected(
       "gauge",
       "etclite_certificate_days_left",
-      "Days until a certificate or an authority in use ends.",
+      "Days until a TLS certificate or CA certificate in use expires.",
       () => this.#shown.map(({ labels, endMs }) => [labels, (endMs - clock.wallMs()) / dayMs]),
     );
     this.#lookLater();

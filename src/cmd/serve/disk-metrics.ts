@@ -6,16 +6,16 @@ export function registerDiskMetrics(metrics: Metrics, room: DiskRoom): void {
   metrics.observed(
     "gauge",
     "etclite_disk_full",
-    "1 while the disk of the data is full and nothing is taken that adds to it. 0 otherwise.",
+    "1 while the data disk is full and writes that add data are rejected, otherwise 0.",
     () => Number(room.isFull),
   );
   metrics.collected(
     "gauge",
     "etclite_disk_available_bytes",
-    "What can still be written to the disk of the data, looked at once a minute.",
+    "Available space on the data disk in bytes, sampled every 10 seconds.",
     () => room.spaces.map(({ dir, space }) => [{ dir }, space.availableBytes]),
   );
-  metrics.collected("gauge", "etclite_disk_size_bytes", "The size of the disk of the data.", () =>
+  metrics.collected("gauge", "etclite_disk_size_bytes", "Total size of the data disk in bytes.", () =>
     room.spaces.map(({ dir, space }) => [{ dir }, space.totalBytes]),
   );
 }

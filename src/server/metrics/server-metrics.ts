@@ -135,7 +135,7 @@ function createHistograms(metrics: Metrics) {
     ),
     loopDelaySeconds: metrics.histogram(
       "etclite_event_loop_delay_seconds",
-      "How late the event loop was for its clock, looked at in each tick.",
+      "Event loop delay in seconds, sampled on each Raft tick.",
       exponentialBounds(0.001, 2, 12),
     ),
   };
@@ -267,7 +267,7 @@ const observed: readonly (readonly [
   ["etcd_debugging_auth_revision", "The current revision of auth store.", (from) => from.authRevision()],
   [
     "etclite_store_overlay_bytes",
-    "Bytes applied and not yet in the backend.",
+    "Bytes of applied changes not yet committed to the backend.",
     (from) => from.store.overlayBytes,
   ],
 ];
