@@ -1,434 +1,448 @@
-# Settings of etclite, with their defaults: a file like this, given with --config-file, stands for all flags and
-# ETCD_* variables, which are then ignored. The keys are etcd's, except where it says "etclite only". A key has the name
-# of its flag, except where another flag is named.
+# Example etclite configuration file, listing every key with its default value. Load it with --config-file; all other
+# flags and ETCD_* environment variables are then ignored. The keys are the same as etcd's, except for those marked
+# "etclite only". Each key has the name of its flag, unless its comment names a different flag.
 #
-# Durations are texts such as '10s' or '1h30m', or whole numbers of nanoseconds (all that etcd itself takes). Lists may
-# also be texts with commas. A key without a value leaves the default. A key that does not exist stops the start.
+# Durations are strings such as '10s' or '1h30m', or integers in nanoseconds (the only form that etcd accepts). Lists
+# can also be comma-separated strings. A key without a value keeps its default. An unknown key is a startup error.
 #
-# docs/configuration.md has the whole story.
+# See docs/configuration.md for the full reference.
 
 # -------- Member --------
 
-# The member's name, for people and for --initial-cluster.
+# Human-readable name of this member, as used in --initial-cluster.
 name: 'default'
 
-# The folder that holds everything the member must not lose.
+# Path to the data directory.
 data-dir: ''
 
-# Another folder for the Raft log, perhaps on a disk of its own.
+# Path to a dedicated WAL directory, for example on a separate disk.
 wal-dir: ''
 
-# After so many applied entries the older part of the Raft log is let go.
+# Number of applied entries after which the Raft log is compacted.
 snapshot-count: 10000
 
-# Milliseconds between a leader's heartbeats; Raft's tick.
+# Interval in milliseconds between the leader's heartbeats (one Raft tick).
 heartbeat-interval: 100
 
-# Milliseconds without a leader before a member stands for election. At least 5 heartbeats, at most 50000.
+# Time in milliseconds without a leader before a member starts an election. At least 5 heartbeat intervals, at most
+# 50000.
 election-timeout: 1000
 
-# At a start, wait for one heartbeat or two and not for a whole election timeout before standing.
+# At startup, start an election after one or two heartbeat intervals instead of a full election timeout.
 initial-election-tick-advance: true
 
-# Where to listen for other members.
+# URLs to listen on for peer traffic.
 listen-peer-urls: 'http://localhost:2380'
 
-# Where to listen for clients: gRPC and, unless --listen-client-http-urls is set, HTTP.
+# URLs to listen on for client traffic: gRPC and, unless --listen-client-http-urls is set, HTTP.
 listen-client-urls: 'http://localhost:2379'
 
-# Where to listen for HTTP clients only. Takes HTTP away from --listen-client-urls.
+# URLs to listen on for HTTP client traffic only. If set, --listen-client-urls no longer serves HTTP.
 listen-client-http-urls: ''
 
-# How many snapshot files to keep (0: all). [deprecated, no effect]
+# Maximum number of snapshot files to retain (0: unlimited). [deprecated, no effect]
 max-snapshots: 5
 
-# How many files of the Raft log to keep beyond those that are needed (0: all).
+# Maximum number of WAL files to retain in addition to those still needed (0: unlimited).
 max-wals: 5
 
-# Keep the process's memory from being swapped out. [no effect: data is not kept in memory as a whole]
+# Lock the process's memory to prevent swapping. [no effect: the database is not held in memory]
 memory-mlock: false
 
-# The size the store may reach before writes are refused. 0: 2 GiB; negative: no limit.
+# Database size in bytes above which writes are rejected (0: 2 GiB; negative: no limit).
 quota-backend-bytes: 0
 
-# How bbolt keeps its list of free pages (array or map). [no effect: the store is not bbolt]
+# Freelist type of the bbolt backend: array or map. [no effect: etclite does not use bbolt]
 backend-bbolt-freelist-type: 'map'
 
-# The longest time before bbolt's transaction is committed. [no effect: the store is not bbolt]
+# Maximum time before the bbolt transaction is committed. [no effect: etclite does not use bbolt]
 backend-batch-interval: '0s'
 
-# The most operations before bbolt's transaction is committed. [no effect: the store is not bbolt]
+# Maximum number of operations before the bbolt transaction is committed. [no effect: etclite does not use bbolt]
 backend-batch-limit: 0
 
-# The most operations in one transaction.
+# Maximum number of operations in a transaction.
 max-txn-ops: 128
 
-# The largest request of a client, in bytes.
+# Maximum size of a client request, in bytes.
 max-request-bytes: 1572864
 
-# The most streams (calls under way) on one connection.
+# Maximum number of concurrent streams (in-flight calls) per client connection.
 max-concurrent-streams: 4294967295
 
-# A client that pings more often than this is disconnected (with TLS only if HTTP has a port of its own).
+# Disconnect clients that ping more often than this. With TLS, applies only if --listen-client-http-urls is set.
 grpc-keepalive-min-time: '5s'
 
-# A connection that was quiet for so long is pinged (0: never; with TLS only if HTTP has a port of its own).
+# Idle time before the server pings a client (0: disabled). With TLS, applies only if --listen-client-http-urls is
+# set.
 grpc-keepalive-interval: '2h0m0s'
 
-# A connection that leaves a ping unanswered for so long is closed (0: never).
+# Time to wait for a ping response before closing the connection (0: disabled).
 grpc-keepalive-timeout: '20s'
 
-# Serve the API over HTTP: the JSON gateway (/v3/), WebSockets, Connect and gRPC-web. The console needs it.
+# Serve the API over HTTP: the JSON gateway (/v3/), WebSockets, Connect and gRPC-web. The console requires it.
 enable-grpc-gateway: true
 
-# A peer connection that brings nothing for so long is closed. At least 5s. (etclite only)
+# Close a peer connection that receives no data for this long. At least 5s. (etclite only)
 raft-read-timeout: '5s'
 
-# A peer connection that takes nothing for so long is closed. At least 5s. (etclite only)
+# Close a peer connection on which writes are blocked for this long. At least 5s. (etclite only)
 raft-write-timeout: '5s'
 
-# Serve the console, a page for browsers, at /console on the clients' HTTP. (etclite only)
+# Serve the web console at /console on the client HTTP listeners. (etclite only)
 enable-console: true
 
-# Switches for unfinished features, as Name=true,Other=false. They are listed at the end.
+# Feature gates to enable or disable, as Name=true,Other=false. The available gates are listed separately.
 feature-gates: ''
 
 socket-options:
-  # Listen with SO_REUSEPORT: another process may listen on the same port. Flag: --socket-reuse-port.
+  # Set SO_REUSEPORT on listeners, so that another process can bind the same port. Flag: --socket-reuse-port.
   reuse-port: false
 
-  # Listen with SO_REUSEADDR: on addresses whose old connections are in TIME_WAIT. [no effect: listeners always have
-  # SO_REUSEADDR] Flag: --socket-reuse-address.
+  # Set SO_REUSEADDR on listeners, so that they can bind an address with connections in TIME_WAIT. [no effect:
+  # listeners always set SO_REUSEADDR] Flag: --socket-reuse-address.
   reuse-address: false
 
 # -------- Storage --------
 
-# What keeps the data: 'sqlite', or 'memory', which is empty after a restart. (etclite only)
+# Storage backend: 'sqlite', or 'memory', which loses all data on restart. (etclite only)
 storage-backend: 'sqlite'
 
-# How much memory SQLite may take for its pages, at most a 64th of the machine's. (etclite only)
+# Maximum size in bytes of SQLite's page cache, capped at 1/64 of the host's memory. (etclite only)
 storage-cache-bytes: 8388608
 
-# How much may wait in memory for the store, at most a 16th of the machine's; past it, writes wait. (The log has
-# it.) (etclite only)
+# Maximum bytes of changes in the WAL that are buffered for the backend, capped at 1/16 of host memory. At the
+# limit, writes wait. (etclite only)
 storage-overlay-bytes: 33554432
 
 # -------- Backup --------
 
-# Where the member that leads keeps a backup up to date: a folder, or s3://bucket/prefix. (etclite only)
+# Target of the continuous backup, which the leader writes: a directory or s3://bucket/prefix. (etclite only)
 backup-to: ''
 
-# How much may be missing from the backup, while its place answers. (etclite only)
+# Maximum backup lag (RPO) while the target is reachable. (etclite only)
 backup-delay: '10s'
 
-# How often all data go to the backup. In between only the changes do, which a restore has to repeat. (etclite only)
+# Interval between full snapshots. In between, only changes are backed up, and a restore replays them. (etclite
+# only)
 backup-snapshot-interval: '24h0m0s'
 
-# How far back a restore can go (0: without an end). (etclite only)
+# How long recovery points are retained (0: forever). (etclite only)
 backup-retention: '168h0m0s'
 
-# At most so many snapshots of a cluster are kept, with the changes behind them (0: any number). (etclite only)
+# Maximum number of snapshots to retain per cluster, each with the changes that follow it (0: unlimited). (etclite
+# only)
 backup-keep: 0
 
-# How much of the Raft log is kept for a backup that cannot be written. Beyond it a time is missing, and a snapshot
-# comes next. (etclite only)
+# Maximum bytes of WAL retained while the backup is failing. Beyond this, the backup has a gap and resumes with a
+# new snapshot. (etclite only)
 backup-backlog-bytes: 268435456
 
 # -------- Clustering --------
 
-# Under which URLs the other members reach this one.
+# Peer URLs of this member to advertise to the rest of the cluster.
 initial-advertise-peer-urls: 'http://localhost:2380'
 
-# The members of a new cluster, as name=URL,name=URL. A member that has data ignores it.
+# Initial members for bootstrapping a cluster, as name=URL,name=URL. Once a member has data, it uses the stored
+# membership.
 initial-cluster: 'default=http://localhost:2380'
 
-# 'new' to begin a cluster, 'existing' to join one; a member that has data ignores both. 'auto' to find out which at
+# 'new' bootstraps a cluster and 'existing' joins one; both are ignored once the member has data. 'auto' decides at
 # each start.
 initial-cluster-state: 'new'
 
-# With --initial-cluster-state auto: a member whose data is damaged gets a copy from the others. The damaged data is
-# kept aside. (etclite only)
+# With --initial-cluster-state auto, replace corrupt data with a snapshot from a peer. The corrupt data is
+# quarantined. (etclite only)
 replace-damaged-data: true
 
-# Clusters that begin with different tokens never mistake each other's members for their own.
+# Cluster token for bootstrapping. A unique token per cluster prevents members of different clusters from being
+# confused.
 initial-cluster-token: 'etcd-cluster'
 
-# Under which URLs clients reach this member. Needed when --listen-client-urls is set.
+# Client URLs of this member to advertise to clients. Required if --listen-client-urls is set.
 advertise-client-urls: 'http://localhost:2379'
 
-# The DNS domain whose SRV records name the members.
+# DNS domain whose SRV records list the initial members.
 discovery-srv: ''
 
-# A suffix of the service names asked for in DNS.
+# Suffix of the SRV service name queried during DNS discovery.
 discovery-srv-name: ''
 
-# Refuse a change of members that would lose the quorum.
+# Reject membership changes that would cause a loss of quorum.
 strict-reconfig-check: true
 
-# Ask whether an election could be won before holding it, so that a returning member does not disturb.
+# Enable Raft's pre-vote phase, which prevents a rejoining member from disrupting the cluster.
 pre-vote: true
 
-# How much history to keep: a duration (a bare number means hours) or a number of revisions. 0: all of it.
+# History retained by auto-compaction: a duration (a bare number means hours) or a number of revisions. 0 disables
+# it.
 auto-compaction-retention: '0'
 
-# What --auto-compaction-retention counts: 'periodic' time, or 'revision' revisions.
+# How to interpret --auto-compaction-retention: 'periodic' for a duration, 'revision' for a number of revisions.
 auto-compaction-mode: 'periodic'
 
-# Forget the oldest history when the quota or the disk is nearly full, and end the alarm NOSPACE when there is room.
-# (etclite only)
+# Compact the oldest history when the quota or the disk is nearly full, and clear the NOSPACE alarm once space is
+# available. (etclite only)
 auto-compaction-near-quota: false
 
-# The stage of the v2 store's removal. Has no effect: there is no v2 store. [deprecated, no effect]
+# Deprecation stage of the v2 store. Has no effect, because etclite has no v2 store. [deprecated, no effect]
 v2-deprecation: 'write-only'
 
 discovery-config:
-  # The new cluster's token at the discovery service. Flag: --discovery-token.
+  # Token that identifies the new cluster in the discovery service. Flag: --discovery-token.
   token: ''
 
   client:
-    # Addresses of the discovery service (another etcd cluster). Flag: --discovery-endpoints.
+    # Endpoints of the discovery service (another etcd cluster). Flag: --discovery-endpoints.
     endpoints: []
 
-    # How long connecting to the discovery service may take. Flag: --discovery-dial-timeout.
+    # Timeout for connecting to the discovery service. Flag: --discovery-dial-timeout.
     dial-timeout: '2s'
 
-    # How long a call to the discovery service may take. Flag: --discovery-request-timeout.
+    # Timeout for a request to the discovery service. Flag: --discovery-request-timeout.
     request-timeout: '5s'
 
-    # How often to ping the discovery service. Flag: --discovery-keepalive-time.
+    # Interval between keepalive pings to the discovery service. Flag: --discovery-keepalive-time.
     keepalive-time: '2s'
 
-    # How long the discovery service may leave a ping unanswered. Flag: --discovery-keepalive-timeout.
+    # Timeout for the discovery service's response to a keepalive ping. Flag: --discovery-keepalive-timeout.
     keepalive-timeout: '6s'
 
     secure:
-      # Talk to the discovery service without TLS. Flag: --discovery-insecure-transport.
+      # Connect to the discovery service without TLS. Flag: --discovery-insecure-transport.
       insecure-transport: true
 
-      # Believe any certificate of the discovery service. For tests only. Flag:
+      # Skip verification of the discovery service's certificate. For testing only. Flag:
       # --discovery-insecure-skip-tls-verify.
       insecure-skip-tls-verify: false
 
-      # The certificate to show to the discovery service. Flag: --discovery-cert.
+      # Client certificate file for the discovery service. Flag: --discovery-cert.
       cert: ''
 
-      # The key of that certificate. Flag: --discovery-key.
+      # Private key file for --discovery-cert. Flag: --discovery-key.
       key: ''
 
-      # Who may have signed the discovery service's certificate. Flag: --discovery-cacert.
+      # CA bundle used to verify the discovery service's certificate. Flag: --discovery-cacert.
       cacert: ''
 
     auth:
-      # The user at the discovery service, as name or name:password. Flag: --discovery-user.
+      # User for the discovery service, as name or name:password. Flag: --discovery-user.
       username: ''
 
-      # That user's password, if it is not given with the name. Flag: --discovery-password.
+      # Password for the discovery service, if --discovery-user does not include it. Flag: --discovery-password.
       password: ''
 
 # -------- Security --------
 
-# For how many years certificates made at the start are good.
+# Validity in years of the certificates generated by --auto-tls and --peer-auto-tls.
 self-signed-cert-validity: 1
 
-# The cipher suites of TLS 1.2, best first, by Go's names (empty: the runtime's choice).
+# TLS 1.2 cipher suites in order of preference, by their Go names (empty: the runtime's defaults).
 cipher-suites: []
 
-# Pages of which origins may call from a browser (*: all).
+# Origins allowed to make cross-origin (CORS) requests (*: all).
 cors: '*'
 
-# Under which host names HTTP without TLS answers (* or nothing: all).
+# Hostnames accepted in the Host header of HTTP requests without TLS (* or empty: all).
 host-whitelist: '*'
 
-# The oldest version of TLS to accept: TLS1.2 or TLS1.3.
+# Minimum TLS version: TLS1.2 or TLS1.3.
 tls-min-version: 'TLS1.2'
 
-# The newest version of TLS to accept: TLS1.2 or TLS1.3 (empty: the newest there is).
+# Maximum TLS version: TLS1.2 or TLS1.3 (empty: the latest supported).
 tls-max-version: ''
 
 client-transport-security:
-  # The server's certificate for clients. Flag: --cert-file.
+  # TLS certificate file for the client listeners. Flag: --cert-file.
   cert-file: ''
 
-  # The key of that certificate. Flag: --key-file.
+  # Private key file for --cert-file. Flag: --key-file.
   key-file: ''
 
-  # Let in only clients with a certificate signed by --trusted-ca-file. Flag: --client-cert-auth.
+  # Require clients to present a certificate signed by a CA in --trusted-ca-file (mTLS). Flag: --client-cert-auth.
   client-cert-auth: false
 
-  # The certificate the server shows when it is its own client (else --cert-file). Flag: --client-cert-file.
+  # Certificate file that the server presents when it connects to its own client port (default: --cert-file). Flag:
+  # --client-cert-file.
   client-cert-file: ''
 
-  # The key of that certificate (else --key-file). Flag: --client-key-file.
+  # Private key file for --client-cert-file (default: --key-file). Flag: --client-key-file.
   client-key-file: ''
 
-  # The list of revoked client certificates. (etclite only) Flag: --client-crl-file.
+  # Certificate revocation list (CRL) file for client certificates. (etclite only) Flag: --client-crl-file.
   crl-file: ''
 
-  # Let in only clients whose certificate is for one of these host names. Flag: --client-cert-allowed-hostname.
+  # Accept only client certificates that are valid for one of these hostnames. Flag: --client-cert-allowed-hostname.
   allowed-hostname: []
 
-  # Who may have signed clients' certificates. Flag: --trusted-ca-file.
+  # CA bundle used to verify client certificates. Flag: --trusted-ca-file.
   trusted-ca-file: ''
 
-  # Serve clients with a certificate made at the start. Flag: --auto-tls.
+  # Use an automatically generated, self-signed certificate for client TLS. Flag: --auto-tls.
   auto-tls: false
 
 peer-transport-security:
-  # The member's certificate for other members. Flag: --peer-cert-file.
+  # TLS certificate file for peer connections. Flag: --peer-cert-file.
   cert-file: ''
 
-  # The key of that certificate. Flag: --peer-key-file.
+  # Private key file for --peer-cert-file. Flag: --peer-key-file.
   key-file: ''
 
-  # Let in only members with a certificate signed by --peer-trusted-ca-file. Flag: --peer-client-cert-auth.
+  # Require peers to present a certificate signed by a CA in --peer-trusted-ca-file (mTLS). Flag:
+  # --peer-client-cert-auth.
   client-cert-auth: false
 
-  # The certificate shown when connecting to other members (else --peer-cert-file). Flag: --peer-client-cert-file.
+  # Certificate file that this member presents when it connects to peers (default: --peer-cert-file). Flag:
+  # --peer-client-cert-file.
   client-cert-file: ''
 
-  # The key of that certificate (else --peer-key-file). Flag: --peer-client-key-file.
+  # Private key file for --peer-client-cert-file (default: --peer-key-file). Flag: --peer-client-key-file.
   client-key-file: ''
 
-  # Who may have signed members' certificates. Flag: --peer-trusted-ca-file.
+  # CA bundle used to verify peer certificates. Flag: --peer-trusted-ca-file.
   trusted-ca-file: ''
 
-  # Let in only members whose certificate has one of these common names. Flag: --peer-cert-allowed-cn.
+  # Accept only peer certificates with one of these common names (CN). Flag: --peer-cert-allowed-cn.
   allowed-cn: []
 
-  # Let in only members whose certificate is for one of these host names. Flag: --peer-cert-allowed-hostname.
+  # Accept only peer certificates that are valid for one of these hostnames. Flag: --peer-cert-allowed-hostname.
   allowed-hostname: []
 
-  # Talk to members with a certificate made at the start. Flag: --peer-auto-tls.
+  # Use an automatically generated, self-signed certificate for peer TLS. Flag: --peer-auto-tls.
   auto-tls: false
 
-  # The list of revoked members' certificates. (etclite only) Flag: --peer-crl-file.
+  # Certificate revocation list (CRL) file for peer certificates. (etclite only) Flag: --peer-crl-file.
   crl-file: ''
 
-  # Do not compare a connecting member's address with its certificate. Flag: --peer-skip-client-san-verification.
+  # Do not verify a connecting peer's address against the subject alternative names (SAN) in its certificate. Flag:
+  # --peer-skip-client-san-verification.
   skip-client-san-verification: false
 
 # -------- Auth --------
 
-# The kind of token: 'simple', 'jwt,pub-key=...,priv-key=...,sign-method=...', or one's own (docs/tokens.md).
+# Auth token type: 'simple', 'jwt,pub-key=...,priv-key=...,sign-method=...', or a pre-shared token (see
+# docs/tokens.md).
 auth-token: 'simple'
 
-# How much work a password's hash is: 4 to 31, one more doubles it.
+# bcrypt cost factor for password hashes, from 4 to 31. Each increment doubles the hashing time.
 bcrypt-cost: 10
 
-# For how many seconds a simple token is good after it was last used, and with --auth-token-persistent each login.
+# Lifetime in seconds of a simple token after its last use, or of a token issued with --auth-token-persistent.
 auth-token-ttl: 300
 
-# Logins outlive restarts and changes of roles and of other users; needs --auth-token=jwt,... (docs/tokens.md).
-# (etclite only)
+# Keep auth tokens valid across restarts and changes to roles or other users. Requires --auth-token=jwt,...
+# (docs/tokens.md). (etclite only)
 auth-token-persistent: false
 
-# Start with authentication on; the password of a root user made for it is shown once, or put in a file
-# (docs/tokens.md). (etclite only)
+# Enable authentication at startup. A generated root password is printed once or written to a file (see
+# docs/tokens.md). (etclite only)
 enable-authorization: false
 
-# Holds the password of a root user that --enable-authorization makes. (etclite only)
+# File containing the password for the root user that --enable-authorization creates. (etclite only)
 root-password-file: ''
 
 # -------- Profiling and monitoring --------
 
-# Serve profiles under /debug/pprof/.
+# Serve runtime profiles at /debug/pprof/.
 enable-pprof: false
 
-# 'extensive' adds histograms of calls to the metrics.
+# Level of detail of the metrics: 'basic', or 'extensive' to add gRPC latency histograms.
 metrics: 'basic'
 
-# Where else to serve /metrics and /health.
+# Additional URLs on which to serve /metrics and /health.
 listen-metrics-urls: ''
 
 # -------- Logging --------
 
-# The form of the log. There is only 'zap'.
+# Logger implementation. Only 'zap' is supported.
 logger: 'zap'
 
-# Where the log goes: stderr ('default' too), stdout, systemd/journal, files.
+# Log destinations: stderr (or 'default'), stdout, systemd/journal, or file paths.
 log-outputs: ['default']
 
-# The least important lines to log: debug, info, warn, error, panic or fatal.
+# Minimum log level: debug, info, warn, error, panic or fatal.
 log-level: 'info'
 
-# json, or console: for people.
+# Log format: 'json', or 'console' for human-readable output.
 log-format: 'json'
 
-# Begin a new log file when the old one is full.
+# Rotate the log file according to --log-rotation-config-json.
 enable-log-rotation: false
 
-# When a log file is full (maxsize, MB), and how long old ones stay (maxage, days; maxbackups).
+# Log rotation settings: file size limit (maxsize, in MB) and retention of rotated files (maxage, in days;
+# maxbackups).
 log-rotation-config-json: '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}'
 
-# A call that takes longer is logged as a warning.
+# Log a warning if a unary request takes longer than this.
 warning-unary-request-duration: '300ms'
 
-# File that gets a line of JSON for each change: time, user, address, keys. Denials go to NAME.denied.EXT beside it.
-# (etclite only)
+# Audit log file, with one JSON line per change: time, user, address and keys. Denied requests are logged to
+# NAME.denied.EXT. (etclite only)
 audit-log: ''
 
-# MB after which the audit log begins a new file. (etclite only)
+# Size in MB at which the audit log is rotated. (etclite only)
 audit-log-maxsize: 100
 
-# How many full files of the audit log stay. 0: all. (etclite only)
+# Maximum number of rotated audit log files to retain (0: unlimited). (etclite only)
 audit-log-maxbackup: 10
 
-# After how many days full files of the audit log go. 0: never. (etclite only)
+# Delete rotated audit log files older than this many days (0: no age limit). (etclite only)
 audit-log-maxage: 0
 
 # -------- Distributed tracing --------
 
-# Send spans to a collector.
+# Export OpenTelemetry spans to a collector.
 enable-distributed-tracing: false
 
-# The collector's address (OTLP over gRPC).
+# Address of the OpenTelemetry collector (OTLP over gRPC).
 distributed-tracing-address: 'localhost:4317'
 
-# The name of the service in the spans: the same for all members.
+# Service name reported in spans. Use the same name for all members.
 distributed-tracing-service-name: 'etcd'
 
-# The name of this member in the spans: another for each.
+# Instance ID reported in spans. Use a unique ID for each member.
 distributed-tracing-instance-id: ''
 
-# How many of a million requests are traced.
+# Number of requests to sample per million.
 distributed-tracing-sampling-rate: 0
 
 # -------- Features --------
 
-# How often members compare the hashes of all their data (0: never).
+# Interval between corruption checks, which compare the hashes of all members' data (0: disabled).
 corrupt-check-time: '0s'
 
-# How often the leader compares the hashes of compactions.
+# Interval at which the leader compares the members' compaction hashes.
 compact-hash-check-time: '1m0s'
 
-# How many revisions a compaction removes at a time.
+# Maximum number of revisions deleted in one compaction batch.
 compaction-batch-limit: 1000
 
-# How long a compaction rests after each batch.
+# Pause between compaction batches.
 compaction-sleep-interval: '10ms'
 
-# How often a quiet watcher that asked for it hears how far it has got.
+# Interval between progress notifications to idle watchers that requested them.
 watch-progress-notify-interval: '10m0s'
 
-# A change that takes longer to apply is logged as a warning.
+# Log a warning if applying a request takes longer than this.
 warning-apply-duration: '100ms'
 
-# Defragment at the start if that frees so many megabytes (0: never).
+# Defragment at startup if that would free at least this many megabytes (0: disabled).
 bootstrap-defrag-threshold-megabytes: 0
 
-# The most learners in the cluster.
+# Maximum number of learners in the cluster.
 max-learners: 1
 
-# How often the leader looks whether a downgrade is done (0: never).
+# Interval at which the leader checks whether a downgrade has completed (0: disabled).
 downgrade-check-time: '5s'
 
-# Number of entries kept for lagging followers, in up to 1 GiB of WAL. A follower that lacks more gets a snapshot.
+# Number of entries retained for lagging followers, in up to 1 GiB of WAL. A follower that lags further receives a
+# snapshot.
 snapshot-catchup-entries: 5000
 
 # -------- Unsafe --------
 
-# Start with this member's data as a new cluster of one.
+# Create a new single-member cluster from this member's data.
 force-new-cluster: false
 
-# Do not wait for the disk. Acknowledged writes are lost when the machine stops.
+# Disable fsync. Acknowledged writes can be lost if the host crashes or loses power.
 unsafe-no-fsync: false

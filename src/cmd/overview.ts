@@ -7,34 +7,34 @@ import { nearMiss } from "../lib/near-miss.ts";
 import { utlCommands } from "../utl/main.ts";
 
 const commands = {
-  run: "gives a command an etcd of its own:  etclite run -- npm test",
-  dev: "starts a cluster to play with:  etclite dev --members 3",
-  ctl: "talks to a server, as etcdctl does:  etclite ctl put greeting hello",
-  utl: "works on data folders and backups, as etcdutl does",
-  gateway: "forwards connections to a cluster",
-  "grpc-proxy": "serves many clients with few connections to a cluster",
-  version: "shows the versions",
-  help: "shows this;  help COMMAND  tells more, and  help flags  lists every flag of the server",
+  run: "Run a command against a temporary server:  etclite run -- npm test",
+  dev: "Start a local development cluster:  etclite dev --members 3",
+  ctl: "Send requests to a server (etcdctl):  etclite ctl put greeting hello",
+  utl: "Manage data directories, snapshots and backups offline (etcdutl)",
+  gateway: "Run a TCP proxy that forwards connections to a cluster",
+  "grpc-proxy": "Run a gRPC proxy that serves many clients over a few connections",
+  version: "Print version information",
+  help: 'Show this help; "help COMMAND" describes a command, "help flags" lists all server flags',
 };
 
-const overview = `etclite is an etcd in one program.
+const overview = `etclite is an etcd v3-compatible key-value store in a single binary.
 
 Usage:
-  etclite [flags]    starts a server
+  etclite [flags]    Start a server
   etclite COMMAND
 
 Commands:
 ${Object.entries(commands)
   .map(([name, does]) => `  ${name.padEnd(12)}${does}\n`)
   .join("")}
-Flags of the server that most begin with:
-  --data-dir DIR               where the data is kept (default.etcd)
-  --listen-client-urls URL     where clients connect (http://localhost:2379)
-  --advertise-client-urls URL  what they are told, if --listen-client-urls is given
-  --config-file FILE           a YAML file with all settings, instead of flags
+Common server flags:
+  --data-dir DIR               Path to the data directory (default: default.etcd)
+  --listen-client-urls URL     URLs to listen on for clients (default: http://localhost:2379)
+  --advertise-client-urls URL  URLs to advertise to clients; required with --listen-client-urls
+  --config-file FILE           YAML configuration file to use instead of flags
 
-Where help says "etcdctl" or "etcdutl", type "etclite ctl" or "etclite utl".
-Linked to the names etcd, etcdctl and etcdutl, it is those programs.
+Where a help text says "etcdctl" or "etcdutl", use "etclite ctl" or "etclite utl".
+Invoked through a link named etcd, etcdctl or etcdutl, the binary behaves as that tool.
 `;
 
 /** Gives the status to end with. `start` runs the program that the words name. */

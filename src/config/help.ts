@@ -7,29 +7,29 @@ import type { Option, Status } from "./option.ts";
 export const usage = `Usage:
 
   etclite [flags]
-    Start a server. Under the name "etcd" it is the same program.
+    Start a server. The binary can also be invoked as "etcd".
 
   etclite --config-file FILE
-    Start a server with the settings of a YAML or JSON file. Flags and ETCD_* variables are then ignored.
+    Start a server from a YAML or JSON configuration file. Other flags and ETCD_* variables are ignored.
 
   etclite --version
-    Show the versions.
+    Print version information.
 
   etclite help flags | etcd --help
-    Show every flag.
+    List all server flags.
 
   etclite ctl ...
-    Be etcdctl. So is the program under the name "etcdctl".
+    Run the command-line client. Equivalent to invoking the binary as "etcdctl".
 
   etclite utl ...
-    Be etcdutl. So is the program under the name "etcdutl".
+    Run the offline tools. Equivalent to invoking the binary as "etcdutl".
 `;
 
 /** Goes to stdout. */
 export function helpText(): string {
   const parts = [
-    "Every flag can be set by a variable as well: --listen-client-urls is ETCD_LISTEN_CLIENT_URLS.\n",
-    `  --config-file ''\n    The YAML or JSON file that holds the settings. It makes flags and variables be ignored.\n`,
+    "Every flag has an environment variable, such as ETCD_LISTEN_CLIENT_URLS for --listen-client-urls.\n",
+    `  --config-file ''\n    Path to a YAML or JSON configuration file. If set, other flags and variables are ignored.\n`,
   ];
   for (const [theme, table] of Object.entries<Readonly<Record<string, Option>>>(themes)) {
     parts.push(`${theme}:\n${Object.values(table).map(flagText).join("")}`);

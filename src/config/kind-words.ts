@@ -38,7 +38,7 @@ export function expectation(kind: Kind): string {
 export function typeName(kind: Kind): string {
   switch (kind.type) {
     case "text":
-      return "text";
+      return "string";
     case "bool":
       return "boolean";
     case "integer":
@@ -59,7 +59,7 @@ export function typeName(kind: Kind): string {
     case "choices":
       return kind.of.map((word) => `\`${word}\``).join(", ");
     case "gates":
-      return "gates";
+      return "feature gates";
     case "retention":
       return "duration or integer ≥ 0";
   }

@@ -21,7 +21,7 @@ type Table = Readonly<Record<string, Option>>;
 export function settingsTables(): string {
   const parts = Object.entries<Table>(themes).map(([theme, table]) => {
     const rows = Object.values(table).map(settingRow);
-    return `### ${theme}\n\n${markdownTable(["flag", "YAML key", "type", "default", "what it is", "state"], rows)}`;
+    return `### ${theme}\n\n${markdownTable(["Flag", "YAML key", "Type", "Default", "Description", "Status"], rows)}`;
   });
   const gates = gateEntries.map(([name, gate]) => [
     `\`${name}\``,
@@ -31,28 +31,31 @@ export function settingsTables(): string {
     gateState(gate),
   ]);
   parts.push(
-    `### Feature gates\n\n${markdownTable(["gate", "stage", "default", "what it is", "state"], gates)}`,
+    `### Feature gates\n\n${markdownTable(["Gate", "Stage", "Default", "Description", "Status"], gates)}`,
   );
   const removed = Object.keys(removedFlags).map((flag) => [`\`--${flag}\``, ...fateOf(flag)]);
-  parts.push(`### Flags of older etcds\n\n${markdownTable(["flag", "what to do", "until then"], removed)}`);
+  parts.push(
+    `### Removed and renamed flags\n\n${markdownTable(["Flag", "Migration", "Current behaviour"], removed)}`,
+  );
   const keys = Object.entries(ignoredKeys).map(([key, why]) => [`\`${key}\``, why]);
-  parts.push(`### Keys of etcd's files that do nothing\n\n${markdownTable(["key", "why"], keys)}`);
+  parts.push(`### Ignored keys and flags\n\n${markdownTable(["Key", "Reason"], keys)}`);
   const silent = ignoredFlags.map((flag) => `\`--${flag}\``).join(", ");
-  parts.push(`Flags of the first etcds that are taken and do nothing, as in etcd: ${silent}.\n`);
+  parts.push(`As in etcd, these flags from early releases are accepted and ignored: ${silent}.\n`);
   return parts.join("\n");
 }
 
 function settingRow(option: Option): string[] {
-  const key = option.yaml === undefined ? "none" : `\`${option.yaml}\`${option.yamlIsOurs ? " (ours)" : ""}`;
+  const key =
+    option.yaml === undefined ? "none" : `\`${option.yaml}\`${option.yamlIsOurs ? " (etclite only)" : ""}`;
   const shown = option.defaultText === "" ? "empty" : `\`${option.defaultText}\``;
-  const help = option.ours ? `${option.help} (Ours.)` : option.help;
+  const help = option.ours ? `${option.help} (etclite only)` : option.help;
   return [`\`--${option.flag}\``, key, typeName(option.kind), shown, help, stateOf(option.status)];
 }
 
 function stateOf(status: Status): string {
   switch (status.is) {
     case "works":
-      return "works";
+      return "supported";
     case "accepted":
       return `no effect: ${status.why}`;
     case "deprecated":
@@ -61,14 +64,14 @@ function stateOf(status: Status): string {
 }
 
 function gateState(gate: Gate): string {
-  return gate.accepted === undefined ? "works" : `no effect: ${gate.accepted}`;
+  return gate.accepted === undefined ? "supported" : `no effect: ${gate.accepted}`;
 }
 
 /** What to do about an old flag, and what it does as long as it is there. */
 function fateOf(flag: string): string[] {
   const replacement = replacementOf(flag);
-  if (!replacement) return [adviceFor(flag) ?? "", "refused"];
-  return [`use ${formOfToday(replacement, true)}`, "taken as that"];
+  if (!replacement) return [adviceFor(flag) ?? "", "rejected"];
+  return [`use ${formOfToday(replacement, true)}`, "accepted with a warning"];
 }
 
 function markdownTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -87,14 +90,14 @@ export function exampleFile(): string {
   return file;
 }
 
-const exampleHead = `# Settings of etclite, with their defaults: a file like this, given with --config-file, stands for all flags and
-# ETCD_* variables, which are then ignored. The keys are etcd's, except where it says "etclite only". A key has the name
-# of its flag, except where another flag is named.
+const exampleHead = `# Example etclite configuration file, listing every key with its default value. Load it with --config-file; all other
+# flags and ETCD_* environment variables are then ignored. The keys are the same as etcd's, except for those marked
+# "etclite only". Each key has the name of its flag, unless its comment names a different flag.
 #
-# Durations are texts such as '10s' or '1h30m', or whole numbers of nanoseconds (all that etcd itself takes). Lists may
-# also be texts with commas. A key without a value leaves the default. A key that does not exist stops the start.
+# Durations are strings such as '10s' or '1h30m', or integers in nanoseconds (the only form that etcd accepts). Lists
+# can also be comma-separated strings. A key without a value keeps its default. An unknown key is a startup error.
 #
-# docs/configuration.md has the whole story.
+# See docs/configuration.md for the full reference.
 `;
 
 /** The options of one section: those with keys of their own first, then the sections inside. */

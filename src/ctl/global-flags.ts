@@ -83,7 +83,7 @@ export const contextFlag: Flag = {
   kind: "string",
   default: "",
   isHidden: true,
-  usage: "name of the context in the configuration file to take settings from",
+  usage: "name of the context to use from the configuration file",
 };
 
 /** Every one hidden: `etcdctl options` shows them. */

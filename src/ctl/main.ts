@@ -27,7 +27,7 @@ export function ctlCommands(
     use: "etcdctl",
     short: "A simple command line client for etcd3.",
     ...(showsBeyond && {
-      long: "A client for the command line. Where this help says etcdctl, type `etclite ctl`.",
+      long: "A command-line client for etclite and etcd. Where this help says etcdctl, use `etclite ctl`.",
     }),
     persistentFlags: globalFlags,
     commands: [

@@ -48,7 +48,7 @@ export const utlCommands: Command = {
   commands: [
     {
       use: "backups --from {target}",
-      short: "Lists what can be restored from the backups of a server with --backup-to",
+      short: "Lists the recovery points in a continuous backup (see --backup-to)",
       flags: [
         fromFlag,
         {
@@ -62,13 +62,13 @@ export const utlCommands: Command = {
     },
     {
       use: "check --data-dir {data dir}",
-      short: "Verifies a data directory of this program",
+      short: "Checks an etclite data directory for corruption",
       flags: [
         {
-          ...text("data-dir", "Required. Verifies a data directory that no server uses."),
+          ...text("data-dir", "Required. The data directory to check. It must not be in use by a server."),
           isRequired: true,
         },
-        text("wal-dir", "Path to the log, if it is not in the data directory"),
+        text("wal-dir", "Path to the WAL, if it is not in the data directory"),
       ],
       run: async (call) => (await import("./check.ts")).check(call),
     },
@@ -91,11 +91,11 @@ export const utlCommands: Command = {
     },
     {
       use: "export --to-etcd {output dir} --data-dir {data dir}",
-      short: "Makes a data directory of etcd from one of this program",
+      short: "Converts an etclite data directory to an etcd data directory",
       flags: [
-        text("to-etcd", "Path to the data directory that is made"),
-        text("data-dir", "Path to the data directory of this program"),
-        text("wal-dir", "Path to the log, if it is not in the data directory"),
+        text("to-etcd", "Path to the etcd data directory to create"),
+        text("data-dir", "Path to the etclite data directory"),
+        text("wal-dir", "Path to the WAL, if it is not in the data directory"),
       ],
       run: async (call) => (await import("./move.ts")).exportCommand(call),
     },
@@ -115,13 +115,13 @@ export const utlCommands: Command = {
     },
     { use: "help", short: "Help about any command" },
     {
-      use: "import --from-etcd {data dir of etcd} --data-dir {output dir}",
-      short: "Makes a data directory of this program from one of etcd 3.4 or newer",
+      use: "import --from-etcd {etcd data dir} --data-dir {output dir}",
+      short: "Converts a data directory of etcd 3.4 or later to an etclite data directory",
       flags: [
-        text("from-etcd", "Path to the data directory of etcd, which is only read"),
+        text("from-etcd", "Path to the etcd data directory, which is not modified"),
         text("from-wal-dir", "Path to etcd's WAL, if it is not in its data directory"),
-        text("data-dir", "Path to the data directory that is made"),
-        text("wal-dir", "Path to the log that is made (in --data-dir if none given)"),
+        text("data-dir", "Path to the etclite data directory to create"),
+        text("wal-dir", "Path to the WAL directory to create (default: inside --data-dir)"),
       ],
       run: async (call) => (await import("./move.ts")).importCommand(call),
     },
@@ -166,7 +166,7 @@ export const utlCommands: Command = {
     },
     {
       use: "restore --from {target} --data-dir {output dir} [options]",
-      short: "Makes a data directory as of any moment that the backups of a server with --backup-to have",
+      short: "Restores a data directory to a point in time from a continuous backup (see --backup-to)",
       flags: backupRestoreFlags,
       run: async (call) => (await import("./backup/restore.ts")).restore(call),
     },

@@ -69,7 +69,7 @@ export const restoreFlags: readonly Flag[] = [
 ];
 
 export const fromFlag: Flag = {
-  ...text("from", "", "Required. Where the backups are: a directory, or s3://bucket/prefix"),
+  ...text("from", "", "Required. The backup target: a directory, or s3://bucket/prefix"),
   isRequired: true,
 };
 
@@ -84,12 +84,12 @@ export const backupRestoreFlags: readonly Flag[] = [
     name: "to-revision",
     kind: "uint",
     default: 0n,
-    usage: "The last revision that is restored (default: the newest)",
+    usage: "Restore up to and including this revision (default: the latest)",
   },
   text(
     "to-time",
     "",
-    'The time whose state is restored, as "2026-12-23T14:05:00Z", local without the Z; or how long ago, as 10m',
+    'Restore to this point in time: a timestamp ("2026-12-23T14:05:00Z"; local time without the Z) or a duration ago (10m)',
   ),
   text(
     "timeline",
@@ -102,7 +102,7 @@ export const backupRestoreFlags: readonly Flag[] = [
     kind: "bool",
     default: false,
     usage:
-      "Go on with the revision after the restored one, and keep older ones. Programs that watch may then miss changes",
+      "Continue from the restored revision and keep the older history, instead of bumping the revision. Watch clients may miss changes",
   },
   ...newMemberFlags,
 ];

@@ -10,20 +10,21 @@ const commands: Command = {
   commands: [
     {
       use: "run [flags] -- COMMAND [ARGUMENT...]",
-      short: "Runs a command with an etcd of its own",
-      long: `Starts an etcd in memory on free ports, runs the command, and ends with it and with its status.
+      short: "Runs a command against a temporary server",
+      long: `Starts an in-memory server on free ports and runs the command. When the command exits, etclite stops the server
+and exits with the command's status. If the server fails to start, the exit status is 125.
 
-The command finds the etcd by ETCDCTL_ENDPOINTS and ETCD_ENDPOINTS, which are http://127.0.0.1:PORT, or several with
-commas. If the etcd cannot be started, the status is 125.`,
+The command receives the endpoints in ETCDCTL_ENDPOINTS and ETCD_ENDPOINTS, as a comma-separated list of
+http://127.0.0.1:PORT URLs.`,
       example: "  etclite run -- npm test\n  etclite run --members 3 -- go test ./...",
       flags: localFlags,
       run: runWithServer,
     },
     {
       use: "dev",
-      short: "Starts a cluster to play with, until Ctrl+C",
-      long: `Starts a cluster on this machine and says where it is. All of its members are in one process and, without --data-dir,
-in memory. Their ports are 2379, 22379, 32379 and so on, or others if those are taken.`,
+      short: "Runs a local development cluster until Ctrl+C",
+      long: `Starts a cluster on this host and prints its endpoints. All members run in one process, and keep their data in
+memory unless --data-dir is set. The client ports are 2379, 22379, 32379 and so on, or free ports if those are in use.`,
       example: "  etclite dev --members 3",
       flags: [...localFlags, dataDirFlag],
       run: runDev,

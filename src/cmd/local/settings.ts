@@ -10,13 +10,13 @@ export const localFlags: readonly Flag[] = [
     name: "members",
     kind: "int",
     default: 1n,
-    usage: `how many members the cluster has, ${localMembersMax} at most`,
+    usage: `number of cluster members (at most ${localMembersMax})`,
   },
   {
     name: "log-level",
     kind: "string",
     default: "error",
-    usage: "shows the servers' log from this level on: info, for instance",
+    usage: "minimum level of server log messages to print, such as info",
     choices: logLevels,
   },
 ];
@@ -25,7 +25,7 @@ export const dataDirFlag: Flag = {
   name: "data-dir",
   kind: "string",
   default: "",
-  usage: "keeps the data in this folder, for the next time; there may be more members then",
+  usage: "persist data in this directory; a later run can increase --members",
 };
 
 export interface LocalSettings {

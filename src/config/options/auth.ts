@@ -4,31 +4,31 @@ import { bool, integer, type OptionTable, text } from "../option.ts";
 export const authOptions = {
   authToken: text("auth-token", {
     default: "simple",
-    help: "The kind of token: 'simple', 'jwt,pub-key=...,priv-key=...,sign-method=...', or one's own (docs/tokens.md).",
+    help: "Auth token type: 'simple', 'jwt,pub-key=...,priv-key=...,sign-method=...', or a pre-shared token (see docs/tokens.md).",
     // It may be a token itself, and that of root.
     secret: true,
   }),
   bcryptCost: integer("bcrypt-cost", "uint", {
     default: 10,
-    help: "How much work a password's hash is: 4 to 31, one more doubles it.",
+    help: "bcrypt cost factor for password hashes, from 4 to 31. Each increment doubles the hashing time.",
   }),
   authTokenTtlSeconds: integer("auth-token-ttl", "uint", {
     default: 300,
-    help: "For how many seconds a simple token is good after it was last used, and with --auth-token-persistent each login.",
+    help: "Lifetime in seconds of a simple token after its last use, or of a token issued with --auth-token-persistent.",
   }),
   authTokenPersistent: bool("auth-token-persistent", {
     default: false,
     ours: true,
-    help: "Logins outlive restarts and changes of roles and of other users; needs --auth-token=jwt,... (docs/tokens.md).",
+    help: "Keep auth tokens valid across restarts and changes to roles or other users. Requires --auth-token=jwt,... (docs/tokens.md).",
   }),
   enableAuthorization: bool("enable-authorization", {
     default: false,
     ours: true,
-    help: "Start with authentication on; the password of a root user made for it is shown once, or put in a file (docs/tokens.md).",
+    help: "Enable authentication at startup. A generated root password is printed once or written to a file (see docs/tokens.md).",
   }),
   rootPasswordFile: text("root-password-file", {
     default: "",
     ours: true,
-    help: "Holds the password of a root user that --enable-authorization makes.",
+    help: "File containing the password for the root user that --enable-authorization creates.",
   }),
 } satisfies OptionTable;

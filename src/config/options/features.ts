@@ -5,50 +5,50 @@ export const featureOptions = {
   corruptCheckTimeMs: duration("corrupt-check-time", {
     default: 0,
     defaultText: "0s",
-    help: "How often members compare the hashes of all their data (0: never).",
+    help: "Interval between corruption checks, which compare the hashes of all members' data (0: disabled).",
   }),
   compactHashCheckTimeMs: duration("compact-hash-check-time", {
     default: 60_000,
     defaultText: "1m0s",
-    help: "How often the leader compares the hashes of compactions.",
+    help: "Interval at which the leader compares the members' compaction hashes.",
   }),
   compactionBatchLimit: integer("compaction-batch-limit", "int", {
     default: 1_000,
     zeroIsDefault: true,
-    help: "How many revisions a compaction removes at a time.",
+    help: "Maximum number of revisions deleted in one compaction batch.",
   }),
   compactionSleepIntervalMs: duration("compaction-sleep-interval", {
     default: 10,
     defaultText: "10ms",
     zeroIsDefault: true,
-    help: "How long a compaction rests after each batch.",
+    help: "Pause between compaction batches.",
   }),
   watchProgressNotifyIntervalMs: duration("watch-progress-notify-interval", {
     default: 600_000,
     defaultText: "10m0s",
     zeroIsDefault: true,
-    help: "How often a quiet watcher that asked for it hears how far it has got.",
+    help: "Interval between progress notifications to idle watchers that requested them.",
   }),
   warningApplyDurationMs: duration("warning-apply-duration", {
     default: 100,
     defaultText: "100ms",
-    help: "A change that takes longer to apply is logged as a warning.",
+    help: "Log a warning if applying a request takes longer than this.",
   }),
   bootstrapDefragThresholdMegabytes: integer("bootstrap-defrag-threshold-megabytes", "uint", {
     default: 0,
-    help: "Defragment at the start if that frees so many megabytes (0: never).",
+    help: "Defragment at startup if that would free at least this many megabytes (0: disabled).",
   }),
   maxLearners: integer("max-learners", "int", {
     default: 1,
-    help: "The most learners in the cluster.",
+    help: "Maximum number of learners in the cluster.",
   }),
   downgradeCheckTimeMs: duration("downgrade-check-time", {
     default: 5_000,
     defaultText: "5s",
-    help: "How often the leader looks whether a downgrade is done (0: never).",
+    help: "Interval at which the leader checks whether a downgrade has completed (0: disabled).",
   }),
   snapshotCatchupEntries: integer("snapshot-catchup-entries", "uint64", {
     default: 5_000,
-    help: "Number of entries kept for lagging followers, in up to 1 GiB of WAL. A follower that lacks more gets a snapshot.",
+    help: "Number of entries retained for lagging followers, in up to 1 GiB of WAL. A follower that lags further receives a snapshot.",
   }),
 } satisfies OptionTable;

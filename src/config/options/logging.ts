@@ -4,53 +4,53 @@ import { bool, duration, integer, type OptionTable, set, text } from "../option.
 export const loggingOptions = {
   logger: text("logger", {
     default: "zap",
-    help: "The form of the log. There is only 'zap'.",
+    help: "Logger implementation. Only 'zap' is supported.",
   }),
   logOutputs: set("log-outputs", {
     default: "default",
-    help: "Where the log goes: stderr ('default' too), stdout, systemd/journal, files.",
+    help: "Log destinations: stderr (or 'default'), stdout, systemd/journal, or file paths.",
   }),
   logLevel: text("log-level", {
     default: "info",
-    help: "The least important lines to log: debug, info, warn, error, panic or fatal.",
+    help: "Minimum log level: debug, info, warn, error, panic or fatal.",
   }),
   logFormat: text("log-format", {
     default: "json",
-    help: "json, or console: for people.",
+    help: "Log format: 'json', or 'console' for human-readable output.",
   }),
   enableLogRotation: bool("enable-log-rotation", {
     default: false,
-    help: "Begin a new log file when the old one is full.",
+    help: "Rotate the log file according to --log-rotation-config-json.",
   }),
   logRotationConfigJson: text("log-rotation-config-json", {
     default: '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}',
-    help: "When a log file is full (maxsize, MB), and how long old ones stay (maxage, days; maxbackups).",
+    help: "Log rotation settings: file size limit (maxsize, in MB) and retention of rotated files (maxage, in days; maxbackups).",
   }),
   warningUnaryRequestDurationMs: duration("warning-unary-request-duration", {
     default: 300,
     defaultText: "300ms",
     zeroIsDefault: true,
-    help: "A call that takes longer is logged as a warning.",
+    help: "Log a warning if a unary request takes longer than this.",
   }),
   auditLog: text("audit-log", {
     default: "",
     ours: true,
-    help: "File that gets a line of JSON for each change: time, user, address, keys. Denials go to NAME.denied.EXT beside it.",
+    help: "Audit log file, with one JSON line per change: time, user, address and keys. Denied requests are logged to NAME.denied.EXT.",
   }),
   auditLogMaxMegabytes: integer("audit-log-maxsize", "uint32", {
     default: 100,
     ours: true,
     zeroIsDefault: true,
-    help: "MB after which the audit log begins a new file.",
+    help: "Size in MB at which the audit log is rotated.",
   }),
   auditLogMaxBackups: integer("audit-log-maxbackup", "uint32", {
     default: 10,
     ours: true,
-    help: "How many full files of the audit log stay. 0: all.",
+    help: "Maximum number of rotated audit log files to retain (0: unlimited).",
   }),
   auditLogMaxAgeDays: integer("audit-log-maxage", "uint32", {
     default: 0,
     ours: true,
-    help: "After how many days full files of the audit log go. 0: never.",
+    help: "Delete rotated audit log files older than this many days (0: no age limit).",
   }),
 } satisfies OptionTable;

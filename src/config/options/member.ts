@@ -11,151 +11,151 @@ import {
   urls,
 } from "../option.ts";
 
-const bboltOnly = accepted("the store is not bbolt");
+const bboltOnly = accepted("etclite does not use bbolt");
 
 export const memberOptions = {
   name: text("name", {
     default: "default",
-    help: "The member's name, for people and for --initial-cluster.",
+    help: "Human-readable name of this member, as used in --initial-cluster.",
   }),
   /** Never empty in a `Config`: without one it is the name with ".etcd" behind it. */
   dataDir: text("data-dir", {
     default: "",
     defaultText: "<name>.etcd",
-    help: "The folder that holds everything the member must not lose.",
+    help: "Path to the data directory.",
   }),
   /** Empty: inside `dataDir`. */
   walDir: text("wal-dir", {
     default: "",
-    help: "Another folder for the Raft log, perhaps on a disk of its own.",
+    help: "Path to a dedicated WAL directory, for example on a separate disk.",
   }),
   snapshotCount: integer("snapshot-count", "uint64", {
     default: 10_000,
-    help: "After so many applied entries the older part of the Raft log is let go.",
+    help: "Number of applied entries after which the Raft log is compacted.",
   }),
   heartbeatIntervalMs: integer("heartbeat-interval", "uint", {
     default: 100,
-    help: "Milliseconds between a leader's heartbeats; Raft's tick.",
+    help: "Interval in milliseconds between the leader's heartbeats (one Raft tick).",
   }),
   electionTimeoutMs: integer("election-timeout", "uint", {
     default: 1000,
-    help: "Milliseconds without a leader before a member stands for election. At least 5 heartbeats, at most 50000.",
+    help: "Time in milliseconds without a leader before a member starts an election. At least 5 heartbeat intervals, at most 50000.",
   }),
   initialElectionTickAdvance: bool("initial-election-tick-advance", {
     default: true,
-    help: "At a start, wait for one heartbeat or two and not for a whole election timeout before standing.",
+    help: "At startup, start an election after one or two heartbeat intervals instead of a full election timeout.",
   }),
   listenPeerUrls: urls("listen-peer-urls", {
     default: "http://localhost:2380",
-    help: "Where to listen for other members.",
+    help: "URLs to listen on for peer traffic.",
   }),
   listenClientUrls: urls("listen-client-urls", {
     default: "http://localhost:2379",
-    help: "Where to listen for clients: gRPC and, unless --listen-client-http-urls is set, HTTP.",
+    help: "URLs to listen on for client traffic: gRPC and, unless --listen-client-http-urls is set, HTTP.",
   }),
   listenClientHttpUrls: urls("listen-client-http-urls", {
     default: "",
-    help: "Where to listen for HTTP clients only. Takes HTTP away from --listen-client-urls.",
+    help: "URLs to listen on for HTTP client traffic only. If set, --listen-client-urls no longer serves HTTP.",
   }),
   maxSnapshots: integer("max-snapshots", "uint", {
     default: 5,
-    help: "How many snapshot files to keep (0: all).",
+    help: "Maximum number of snapshot files to retain (0: unlimited).",
     status: deprecated("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),
   }),
   maxWals: integer("max-wals", "uint", {
     default: 5,
-    help: "How many files of the Raft log to keep beyond those that are needed (0: all).",
+    help: "Maximum number of WAL files to retain in addition to those still needed (0: unlimited).",
   }),
   memoryMlock: bool("memory-mlock", {
     default: false,
-    help: "Keep the process's memory from being swapped out.",
-    status: accepted("data is not kept in memory as a whole"),
+    help: "Lock the process's memory to prevent swapping.",
+    status: accepted("the database is not held in memory"),
   }),
   /** Negative: no limit. */
   quotaBackendBytes: integer("quota-backend-bytes", "int64", {
     default: 2_147_483_648,
     defaultText: "0",
     zeroIsDefault: true,
-    help: "The size the store may reach before writes are refused. 0: 2 GiB; negative: no limit.",
+    help: "Database size in bytes above which writes are rejected (0: 2 GiB; negative: no limit).",
   }),
   backendBboltFreelistType: text("backend-bbolt-freelist-type", {
     default: "map",
-    help: "How bbolt keeps its list of free pages (array or map).",
+    help: "Freelist type of the bbolt backend: array or map.",
     status: bboltOnly,
   }),
   backendBatchIntervalMs: duration("backend-batch-interval", {
     default: 0,
     defaultText: "0s",
-    help: "The longest time before bbolt's transaction is committed.",
+    help: "Maximum time before the bbolt transaction is committed.",
     status: bboltOnly,
   }),
   backendBatchLimit: integer("backend-batch-limit", "int", {
     default: 0,
-    help: "The most operations before bbolt's transaction is committed.",
+    help: "Maximum number of operations before the bbolt transaction is committed.",
     status: bboltOnly,
   }),
   maxTxnOps: integer("max-txn-ops", "uint", {
     default: 128,
-    help: "The most operations in one transaction.",
+    help: "Maximum number of operations in a transaction.",
   }),
   maxRequestBytes: integer("max-request-bytes", "uint", {
     default: 1_572_864,
-    help: "The largest request of a client, in bytes.",
+    help: "Maximum size of a client request, in bytes.",
   }),
   maxConcurrentStreams: integer("max-concurrent-streams", "uint32", {
     default: 4_294_967_295,
-    help: "The most streams (calls under way) on one connection.",
+    help: "Maximum number of concurrent streams (in-flight calls) per client connection.",
   }),
   grpcKeepaliveMinTimeMs: duration("grpc-keepalive-min-time", {
     default: 5_000,
     defaultText: "5s",
-    help: "A client that pings more often than this is disconnected (with TLS only if HTTP has a port of its own).",
+    help: "Disconnect clients that ping more often than this. With TLS, applies only if --listen-client-http-urls is set.",
   }),
   grpcKeepaliveIntervalMs: duration("grpc-keepalive-interval", {
     default: 7_200_000,
     defaultText: "2h0m0s",
-    help: "A connection that was quiet for so long is pinged (0: never; with TLS only if HTTP has a port of its own).",
+    help: "Idle time before the server pings a client (0: disabled). With TLS, applies only if --listen-client-http-urls is set.",
   }),
   grpcKeepaliveTimeoutMs: duration("grpc-keepalive-timeout", {
     default: 20_000,
     defaultText: "20s",
-    help: "A connection that leaves a ping unanswered for so long is closed (0: never).",
+    help: "Time to wait for a ping response before closing the connection (0: disabled).",
   }),
   socketReusePort: bool("socket-reuse-port", {
     default: false,
     yaml: "socket-options.reuse-port",
-    help: "Listen with SO_REUSEPORT: another process may listen on the same port.",
+    help: "Set SO_REUSEPORT on listeners, so that another process can bind the same port.",
   }),
   socketReuseAddress: bool("socket-reuse-address", {
     default: false,
     yaml: "socket-options.reuse-address",
-    help: "Listen with SO_REUSEADDR: on addresses whose old connections are in TIME_WAIT.",
-    status: accepted("listeners always have SO_REUSEADDR"),
+    help: "Set SO_REUSEADDR on listeners, so that they can bind an address with connections in TIME_WAIT.",
+    status: accepted("listeners always set SO_REUSEADDR"),
   }),
   enableGrpcGateway: bool("enable-grpc-gateway", {
     default: true,
-    help: "Serve the API over HTTP: the JSON gateway (/v3/), WebSockets, Connect and gRPC-web. The console needs it.",
+    help: "Serve the API over HTTP: the JSON gateway (/v3/), WebSockets, Connect and gRPC-web. The console requires it.",
   }),
   /** At least 5000. */
   raftReadTimeoutMs: duration("raft-read-timeout", {
     default: 5_000,
     defaultText: "5s",
     yamlIsOurs: true,
-    help: "A peer connection that brings nothing for so long is closed. At least 5s.",
+    help: "Close a peer connection that receives no data for this long. At least 5s.",
   }),
   /** At least 5000. */
   raftWriteTimeoutMs: duration("raft-write-timeout", {
     default: 5_000,
     defaultText: "5s",
     yamlIsOurs: true,
-    help: "A peer connection that takes nothing for so long is closed. At least 5s.",
+    help: "Close a peer connection on which writes are blocked for this long. At least 5s.",
   }),
   enableConsole: bool("enable-console", {
     default: true,
     ours: true,
-    help: "Serve the console, a page for browsers, at /console on the clients' HTTP.",
+    help: "Serve the web console at /console on the client HTTP listeners.",
   }),
   featureGates: gates("feature-gates", {
-    help: "Switches for unfinished features, as Name=true,Other=false. They are listed at the end.",
+    help: "Feature gates to enable or disable, as Name=true,Other=false. The available gates are listed separately.",
   }),
 } satisfies OptionTable;

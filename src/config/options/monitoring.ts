@@ -4,15 +4,15 @@ import { bool, type OptionTable, text, urls } from "../option.ts";
 export const monitoringOptions = {
   enablePprof: bool("enable-pprof", {
     default: false,
-    help: "Serve profiles under /debug/pprof/.",
+    help: "Serve runtime profiles at /debug/pprof/.",
   }),
   /** "extensive" or anything else, as in etcd. */
   metrics: text("metrics", {
     default: "basic",
-    help: "'extensive' adds histograms of calls to the metrics.",
+    help: "Level of detail of the metrics: 'basic', or 'extensive' to add gRPC latency histograms.",
   }),
   listenMetricsUrls: urls("listen-metrics-urls", {
     default: "",
-    help: "Where else to serve /metrics and /health.",
+    help: "Additional URLs on which to serve /metrics and /health.",
   }),
 } satisfies OptionTable;

@@ -9,132 +9,132 @@ export const securityOptions = {
   certFile: text("cert-file", {
     default: "",
     yaml: client("cert-file"),
-    help: "The server's certificate for clients.",
+    help: "TLS certificate file for the client listeners.",
   }),
   keyFile: text("key-file", {
     default: "",
     yaml: client("key-file"),
-    help: "The key of that certificate.",
+    help: "Private key file for --cert-file.",
   }),
   clientCertAuth: bool("client-cert-auth", {
     default: false,
     yaml: client("client-cert-auth"),
-    help: "Let in only clients with a certificate signed by --trusted-ca-file.",
+    help: "Require clients to present a certificate signed by a CA in --trusted-ca-file (mTLS).",
   }),
   clientCertFile: text("client-cert-file", {
     default: "",
     yaml: client("client-cert-file"),
-    help: "The certificate the server shows when it is its own client (else --cert-file).",
+    help: "Certificate file that the server presents when it connects to its own client port (default: --cert-file).",
   }),
   clientKeyFile: text("client-key-file", {
     default: "",
     yaml: client("client-key-file"),
-    help: "The key of that certificate (else --key-file).",
+    help: "Private key file for --client-cert-file (default: --key-file).",
   }),
   clientCrlFile: text("client-crl-file", {
     default: "",
     yaml: client("crl-file"),
     yamlIsOurs: true,
-    help: "The list of revoked client certificates.",
+    help: "Certificate revocation list (CRL) file for client certificates.",
   }),
   clientCertAllowedHostname: list("client-cert-allowed-hostname", {
     default: "",
     yaml: client("allowed-hostname"),
-    help: "Let in only clients whose certificate is for one of these host names.",
+    help: "Accept only client certificates that are valid for one of these hostnames.",
   }),
   trustedCaFile: text("trusted-ca-file", {
     default: "",
     yaml: client("trusted-ca-file"),
-    help: "Who may have signed clients' certificates.",
+    help: "CA bundle used to verify client certificates.",
   }),
   autoTls: bool("auto-tls", {
     default: false,
     yaml: client("auto-tls"),
-    help: "Serve clients with a certificate made at the start.",
+    help: "Use an automatically generated, self-signed certificate for client TLS.",
   }),
   peerCertFile: text("peer-cert-file", {
     default: "",
     yaml: peer("cert-file"),
-    help: "The member's certificate for other members.",
+    help: "TLS certificate file for peer connections.",
   }),
   peerKeyFile: text("peer-key-file", {
     default: "",
     yaml: peer("key-file"),
-    help: "The key of that certificate.",
+    help: "Private key file for --peer-cert-file.",
   }),
   peerClientCertAuth: bool("peer-client-cert-auth", {
     default: false,
     yaml: peer("client-cert-auth"),
-    help: "Let in only members with a certificate signed by --peer-trusted-ca-file.",
+    help: "Require peers to present a certificate signed by a CA in --peer-trusted-ca-file (mTLS).",
   }),
   peerClientCertFile: text("peer-client-cert-file", {
     default: "",
     yaml: peer("client-cert-file"),
-    help: "The certificate shown when connecting to other members (else --peer-cert-file).",
+    help: "Certificate file that this member presents when it connects to peers (default: --peer-cert-file).",
   }),
   peerClientKeyFile: text("peer-client-key-file", {
     default: "",
     yaml: peer("client-key-file"),
-    help: "The key of that certificate (else --peer-key-file).",
+    help: "Private key file for --peer-client-cert-file (default: --peer-key-file).",
   }),
   peerTrustedCaFile: text("peer-trusted-ca-file", {
     default: "",
     yaml: peer("trusted-ca-file"),
-    help: "Who may have signed members' certificates.",
+    help: "CA bundle used to verify peer certificates.",
   }),
   peerCertAllowedCn: list("peer-cert-allowed-cn", {
     default: "",
     yaml: peer("allowed-cn"),
-    help: "Let in only members whose certificate has one of these common names.",
+    help: "Accept only peer certificates with one of these common names (CN).",
   }),
   peerCertAllowedHostname: list("peer-cert-allowed-hostname", {
     default: "",
     yaml: peer("allowed-hostname"),
-    help: "Let in only members whose certificate is for one of these host names.",
+    help: "Accept only peer certificates that are valid for one of these hostnames.",
   }),
   peerAutoTls: bool("peer-auto-tls", {
     default: false,
     yaml: peer("auto-tls"),
-    help: "Talk to members with a certificate made at the start.",
+    help: "Use an automatically generated, self-signed certificate for peer TLS.",
   }),
   peerCrlFile: text("peer-crl-file", {
     default: "",
     yaml: peer("crl-file"),
     yamlIsOurs: true,
-    help: "The list of revoked members' certificates.",
+    help: "Certificate revocation list (CRL) file for peer certificates.",
   }),
   peerSkipClientSanVerification: bool("peer-skip-client-san-verification", {
     default: false,
     yaml: peer("skip-client-san-verification"),
-    help: "Do not compare a connecting member's address with its certificate.",
+    help: "Do not verify a connecting peer's address against the subject alternative names (SAN) in its certificate.",
   }),
   selfSignedCertValidityYears: integer("self-signed-cert-validity", "uint", {
     default: 1,
     zeroIsDefault: true,
-    help: "For how many years certificates made at the start are good.",
+    help: "Validity in years of the certificates generated by --auto-tls and --peer-auto-tls.",
   }),
   /** Go's names: `cipherSuites` in cipher-suites.ts gives those of OpenSSL. */
   cipherSuites: list("cipher-suites", {
     default: "",
-    help: "The cipher suites of TLS 1.2, best first, by Go's names (empty: the runtime's choice).",
+    help: "TLS 1.2 cipher suites in order of preference, by their Go names (empty: the runtime's defaults).",
   }),
   /** "*" allows every origin. */
   cors: origins("cors", {
     default: "*",
-    help: "Pages of which origins may call from a browser (*: all).",
+    help: "Origins allowed to make cross-origin (CORS) requests (*: all).",
   }),
   /** "*", or nothing, allows every host. */
   hostWhitelist: set("host-whitelist", {
     default: "*",
-    help: "Under which host names HTTP without TLS answers (* or nothing: all).",
+    help: "Hostnames accepted in the Host header of HTTP requests without TLS (* or empty: all).",
   }),
   /** "TLS1.2" or "TLS1.3"; empty: the runtime's choice. */
   tlsMinVersion: text("tls-min-version", {
     default: "TLS1.2",
-    help: "The oldest version of TLS to accept: TLS1.2 or TLS1.3.",
+    help: "Minimum TLS version: TLS1.2 or TLS1.3.",
   }),
   tlsMaxVersion: text("tls-max-version", {
     default: "",
-    help: "The newest version of TLS to accept: TLS1.2 or TLS1.3 (empty: the newest there is).",
+    help: "Maximum TLS version: TLS1.2 or TLS1.3 (empty: the latest supported).",
   }),
 } satisfies OptionTable;

@@ -5,16 +5,16 @@ export const storageOptions = {
   storageBackend: choice("storage-backend", ["sqlite", "memory"], {
     default: "sqlite",
     ours: true,
-    help: "What keeps the data: 'sqlite', or 'memory', which is empty after a restart.",
+    help: "Storage backend: 'sqlite', or 'memory', which loses all data on restart.",
   }),
   storageCacheBytes: integer("storage-cache-bytes", "uint", {
     default: 8_388_608,
     ours: true,
-    help: "How much memory SQLite may take for its pages, at most a 64th of the machine's.",
+    help: "Maximum size in bytes of SQLite's page cache, capped at 1/64 of the host's memory.",
   }),
   storageOverlayBytes: integer("storage-overlay-bytes", "uint", {
     default: 33_554_432,
     ours: true,
-    help: "How much may wait in memory for the store, at most a 16th of the machine's; past it, writes wait. (The log has it.)",
+    help: "Maximum bytes of changes in the WAL that are buffered for the backend, capped at 1/16 of host memory. At the limit, writes wait.",
   }),
 } satisfies OptionTable;

@@ -4,10 +4,10 @@ import { bool, type OptionTable } from "../option.ts";
 export const unsafeOptions = {
   forceNewCluster: bool("force-new-cluster", {
     default: false,
-    help: "Start with this member's data as a new cluster of one.",
+    help: "Create a new single-member cluster from this member's data.",
   }),
   unsafeNoFsync: bool("unsafe-no-fsync", {
     default: false,
-    help: "Do not wait for the disk. Acknowledged writes are lost when the machine stops.",
+    help: "Disable fsync. Acknowledged writes can be lost if the host crashes or loses power.",
   }),
 } satisfies OptionTable;

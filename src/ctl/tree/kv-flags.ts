@@ -29,7 +29,7 @@ export const getFlags: readonly Flag[] = [
 /** Ours, and for the command alone: a transaction reads what is there now. */
 export const atTimeFlag: Flag = text(
   "at-time",
-  "Read as it was at a time (as 2026-01-31T12:00:00Z), or so long ago (as 10m); needs etclite",
+  "Read at a point in time: a timestamp (2026-01-31T12:00:00Z) or a duration ago (10m); requires an etclite server",
 );
 
 export const putFlags: readonly Flag[] = [

@@ -28,7 +28,7 @@ const snapshotExample = [
 /** For those who look here for what older versions of etcdctl did with a file. */
 const fileExample = [
   "",
-  "# Look at such a file, or make a data folder of it",
+  "# Inspect a snapshot file, or restore it to a data directory",
   "etclite utl snapshot status /backup/etcd-snapshot.db",
   "etclite utl snapshot restore /backup/etcd-snapshot.db --data-dir /var/lib/restored",
 ];

@@ -119,16 +119,16 @@ export const proxyFlags: readonly Flag[] = [
   text(
     "tls-max-version",
     "",
-    "Maximum TLS version supported by grpc proxy. Possible values: TLS1.2, TLS1.3 (empty: the newest).",
+    "Maximum TLS version supported by grpc proxy. Possible values: TLS1.2, TLS1.3 (empty: the latest supported).",
   ),
   bool(
     "experimental-serializable-ordering",
-    "Ensure serializable reads have monotonically increasing store revisions across endpoints. (Not in this version.)",
+    "Ensure serializable reads have monotonically increasing store revisions across endpoints. (Not supported by etclite.)",
   ),
   text(
     "experimental-leasing-prefix",
     "",
-    "leasing metadata prefix for disconnected linearized reads. (Not in this version.)",
+    "leasing metadata prefix for disconnected linearized reads. (Not supported by etclite.)",
   ),
   bool("experimental-enable-grpc-logging", "logging all grpc requests and responses"),
   bool("debug", "Enable debug-level logging for grpc-proxy."),
