@@ -17,6 +17,8 @@ import type { Watcher, WatcherStream } from "./watcher.ts";
 
 /** Responses without events that are sent in one step. */
 const responsesPerStep = 128;
+/** A watcher that has waited this long for its client since it was last synced has a slow client, and never counts as recovering. */
+const recoveringLagMaxMs = 500;
 
 export interface WatchCounts {
   readonly streams: number;
@@ -29,6 +31,7 @@ export interface WatchCounts {
 
 export class WatchHub implements StreamOwner {
   #source: WatchSource;
+  readonly #nowMs: () => number;
   #pin: ReadPin;
   /** Called when work arises that is not a new revision. Set by the driver. */
   onWork: () => void = () => {};
@@ -40,8 +43,10 @@ export class WatchHub implements StreamOwner {
   #lagging = 0;
   #events = 0;
 
-  constructor(source: WatchSource) {
+  /** `nowMs` is a monotonic clock. It only affects `recoveringCursors`. */
+  constructor(source: WatchSource, nowMs = () => 0) {
     this.#source = source;
+    this.#nowMs = nowMs;
     this.#synced = new Cursor(source.revision);
     this.#pin = source.pins.hold(source.revision, true);
   }
@@ -247,8 +252,12 @@ export class WatchHub implements StreamOwner {
     stream.lagging.clear();
     this.#lagging -= watchers.length;
     this.#catchUps.addAll(watchers);
-    for (const { cursor, minRevision, replayUpTo } of watchers) {
-      if (cursor !== undefined && minRevision > replayUpTo) cursor.isRecovering = true;
+    const nowMs = this.#nowMs();
+    for (const watcher of watchers) {
+      watcher.laggedMs += nowMs - watcher.laggingSinceMs;
+      const { cursor, minRevision, replayUpTo, laggedMs } = watcher;
+      if (cursor !== undefined && minRevision > replayUpTo && laggedMs < recoveringLagMaxMs)
+        cursor.isRecovering = true;
     }
     if (stream.progressWanted || stream.tickWanted) this.#progressPending.add(stream);
     if (watchers.length > 0 || this.#progressPending.has(stream)) this.onWork();
@@ -269,6 +278,7 @@ export class WatchHub implements StreamOwner {
 
   #enterSynced(watcher: Watcher): void {
     watcher.state = "synced";
+    watcher.laggedMs = 0;
     this.#synced.index.add(watcher);
   }
 
@@ -292,6 +302,7 @@ export class WatchHub implements StreamOwner {
   #fallBehind(watcher: Watcher): void {
     this.#detach(watcher);
     watcher.state = "lagging";
+    watcher.laggingSinceMs = this.#nowMs();
     watcher.stream.lagging.add(watcher);
     this.#lagging++;
   }

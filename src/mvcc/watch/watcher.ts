@@ -53,6 +53,9 @@ export class Watcher implements WatcherInfo {
   /** Events were sent since the last tick, so that no progress need be told. */
   sentSinceTick = false;
   replayUpTo = 0;
+  /** When it last started lagging, and how long it has lagged in total since it was last synced. */
+  laggingSinceMs = 0;
+  laggedMs = 0;
   /** Its catch-up cursor, if it has one. */
   cursor: { isRecovering: boolean } | undefined = undefined;
 

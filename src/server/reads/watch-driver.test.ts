@@ -104,6 +104,22 @@ describe("Watch delivery", () => {
     assert.ok((await iterationsUntil(test, () => test.server.watchHub.counts.slow === 0)) < 200);
   });
 
+  it("does not slow writers for a watcher that is behind because of its client", async () => {
+    const test = await start();
+    const { sink, stream } = watch(test, 1);
+    sink.room = 1;
+    for (let i = 0; i < 100; i++) put(test, () => {}, new Uint8Array(300_000));
+    await iterationsUntil(test, () => test.server.store.revision === 101 && !test.server.watchHub.hasWork);
+    await test.pass(1000);
+    sink.room = Number.POSITIVE_INFINITY;
+    sink.onReceived = () => test.clock.pause(2);
+    stream.drained();
+    await iterationsUntil(test, () => sink.received.length > 10);
+    let acknowledged = 0;
+    for (let i = 0; i < 100; i++) put(test, () => acknowledged++);
+    assert.ok((await iterationsUntil(test, () => acknowledged === 100)) < 20);
+  });
+
   it("does not slow writers for a client that does not read", async () => {
     const iterations: number[] = [];
     for (const watchers of [0, 500]) {
