@@ -166,7 +166,11 @@ export function checkNotStale({ auth }: AuthSource, caller: Caller | undefined):
 }
 
 interface Proposing extends AuthSource {
-  propose<Request, Result>(asked: ProposedRequest<Request, Result>, done: ProposalDone<Result>): void;
+  propose<Request, Result>(
+    asked: ProposedRequest<Request, Result>,
+    done: ProposalDone<Result>,
+    sender?: GrpcCall,
+  ): void;
 }
 
 /** Puts a request through the log in the name of whoever makes the call. */
@@ -177,12 +181,14 @@ export function proposeFor<Request, Result>(
   done: ProposalDone<Result>,
 ): void {
   if (!server.auth.enabled) {
-    server.propose(server.audit === undefined ? asked : { ...asked, by: call }, done);
+    server.propose(server.audit === undefined ? asked : { ...asked, by: call }, done, call);
     return;
   }
   const propose = (caller: Caller | undefined, failed: Failed) =>
-    server.propose({ ...asked, caller, by: call }, (error, result) =>
-      error ? failed(error) : done(undefined, result),
+    server.propose(
+      { ...asked, caller, by: call },
+      (error, result) => (error ? failed(error) : done(undefined, result)),
+      call,
     );
   withCaller(server, call, propose, done);
 }

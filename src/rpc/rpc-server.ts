@@ -1,4 +1,5 @@
 /** What the services need of the server. */
+
 import type { HeaderFields } from "../codec/header.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { AlarmMember } from "../gen/etcdserverpb/rpc_pb.ts";
@@ -18,6 +19,7 @@ import type { StatusSource } from "../server/members/member-report.ts";
 import type { MemberStates } from "../server/members/member-states.ts";
 import type { ReadTimes } from "../server/metrics/read-times.ts";
 import type { SlowTraces } from "../server/metrics/slow-traces.ts";
+import type { WriteSender } from "../server/propose/large-writes.ts";
 import type { Gate } from "../server/reads/slices.ts";
 import type { BackupProgress } from "../server/server-parts.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../server/snapshot/database-snapshot.ts";
@@ -49,7 +51,11 @@ export interface RpcServer extends ClusterSource {
   /** The header of an answer at a given revision. */
   headerAt(revision: number): HeaderFields;
   /** Puts a request through the log and applies it. */
-  propose<Request, Result>(asked: ProposedRequest<Request, Result>, done: ProposalDone<Result>): void;
+  propose<Request, Result>(
+    asked: ProposedRequest<Request, Result>,
+    done: ProposalDone<Result>,
+    sender?: WriteSender,
+  ): void;
   /**
    * Calls `ready` once everything that was committed when this call was made is applied here; often at once.
    * `failed` gets etcd's errors (no leader, timeout).

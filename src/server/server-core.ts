@@ -34,6 +34,12 @@ import type { MemberChanges } from "./members/member-changes.ts";
 import { publish } from "./members/publisher.ts";
 import type { ServerMetrics } from "./metrics/server-metrics.ts";
 import { SlowTraces } from "./metrics/slow-traces.ts";
+import {
+  type LargeWrite,
+  LargeWrites,
+  smallWriteBytesMax,
+  type WriteSender,
+} from "./propose/large-writes.ts";
 import type { Proposals } from "./propose/proposal.ts";
 import { makeProposals, Proposer } from "./propose/proposer.ts";
 import { LinearizableReads } from "./reads/linearizable-reads.ts";
@@ -72,6 +78,7 @@ export class ServerCore {
   protected readonly leadership: Leadership;
   readonly #proposals: Proposals;
   readonly #proposer: Proposer;
+  readonly #largeWrites: LargeWrites;
   #applyContext: ApplyContext | undefined;
   readonly #applyLoop: ApplyLoop;
   readonly #raftLoop: RaftLoop;
@@ -101,7 +108,8 @@ export class ServerCore {
     this.slices = new Slices(clock);
     this.turnClock = new TurnClock(clock);
     this.store = parts.store;
-    this.watchHub = new WatchHub(parts.store);
+    this.watchHub = new WatchHub(parts.store, () => clock.monotonicMs());
+    this.#largeWrites = new LargeWrites(clock);
     this.leadership = new Leadership(parts);
     this.slowTraces = new SlowTraces({ ...parts, revision: () => this.store.revision });
     this.#proposals = makeProposals(
@@ -367,7 +375,22 @@ export class ServerCore {
 
   // The way of a request.
 
-  propose<Request, Result>(asked: ProposedRequest<Request, Result>, done: ProposalDone<Result>): void {
+  /** A large request with a `sender` first waits for admission: see `LargeWrites`. */
+  propose<Request, Result>(
+    asked: ProposedRequest<Request, Result>,
+    done: ProposalDone<Result>,
+    sender?: WriteSender,
+  ): void {
+    const bytes = asked.bytes.length;
+    if (sender !== undefined && bytes > smallWriteBytesMax) {
+      const propose: LargeWrite["propose"] = (completed) =>
+        this.propose(asked, (error, result) => {
+          completed(error);
+          done(error, result);
+        });
+      this.#largeWrites.add({ bytes, sender, propose, fail: done });
+      return;
+    }
     const { quota, current } = this.storage;
     const corrupt = asked.kind.touchesData && this.corruption.writeError(current.writer.hasRoom);
     if (this.#removed) done(errors.stopped());
@@ -410,7 +433,7 @@ export class ServerCore {
   }
 
   get pendingProposals(): number {
-    return this.#proposals.count;
+    return this.#proposals.count + this.#largeWrites.waiting;
   }
 
   protected get appliedIndex(): RaftIndex {
@@ -481,6 +504,7 @@ export class ServerCore {
     metrics.loopDelaySeconds.observe(Math.max(0, nowMs - this.#lastTickMs - settings.tickMs) / 1000);
     if (this.isLeader) noticeLateHeartbeats(this.parts, nowMs - this.#lastTickMs);
     this.#lastTickMs = nowMs;
+    this.#largeWrites.tick(requestTimeoutMs(settings));
     this.#proposer.tick(nowMs);
     this.leadership.hurryFirstElection(nowMs);
     this.#reads.tick(requestTimeoutMs(settings));

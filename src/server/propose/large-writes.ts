@@ -1,0 +1,106 @@
+/**
+ * Admission control for large client writes. Only a few are proposed at a time. The request timeout of the others has not
+ * started, so a burst takes longer instead of failing, and small writes do not queue behind it.
+ */
+import type { EtcdError } from "../../errors/etcd-error.ts";
+import { errors } from "../../errors/table.ts";
+import type { Clock } from "../../lib/clock.ts";
+
+const MiB = 1024 * 1024;
+
+/** Requests up to this size are proposed at once. */
+export const smallWriteBytesMax = 16 * 1024;
+/** No further large write is proposed while this much is pending. Half of the proposal window, so small writes fit beside it. */
+const proposedBytesMax = 16 * MiB;
+/** Beyond this, waiting requests count against the request budget, so flow control blocks their senders. */
+const unchargedBytesMax = 256 * MiB;
+const expiriesPerTick = 500;
+
+/** The call on whose behalf a request is proposed. */
+export interface WriteSender {
+  readonly peer: { readonly requests?: { retain(bytes: number): () => void } | undefined };
+  onCancel(callback: () => void): void;
+}
+
+export interface LargeWrite {
+  readonly bytes: number;
+  readonly sender: WriteSender;
+  /** Proposes the request. Must call `completed` exactly once. */
+  readonly propose: (completed: (error: EtcdError | undefined) => void) => void;
+  /** Called instead of `propose` if the request expires or is cancelled while it waits. */
+  readonly fail: (error: EtcdError) => void;
+}
+
+export class LargeWrites {
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  /** In arrival order. */
+  readonly #waiting = new Map<LargeWrite, { readonly sinceMs: number; readonly release?: () => void }>();
+  #waitingBytes = 0;
+  #proposedBytes = 0;
+  #lastSuccessMs = Number.NEGATIVE_INFINITY;
+  #isAdmitting = false;
+
+  constructor(clock: Pick<Clock, "monotonicMs">) {
+    this.#clock = clock;
+  }
+
+  /** The number of writes that wait to be proposed. */
+  get waiting(): number {
+    return this.#waiting.size;
+  }
+
+  add(write: LargeWrite): void {
+    if (this.#waiting.size === 0 && this.#proposedBytes < proposedBytesMax) {
+      this.#propose(write);
+      return;
+    }
+    const { bytes, sender } = write;
+    this.#waitingBytes += bytes;
+    const release = this.#waitingBytes > unchargedBytesMax ? sender.peer.requests?.retain(bytes) : undefined;
+    this.#waiting.set(write, { sinceMs: this.#clock.monotonicMs(), ...(release && { release }) });
+    // The client may retry, so a cancelled write must not be proposed later.
+    sender.onCancel(() => {
+      if (this.#remove(write)) write.fail(errors.contextCanceled());
+    });
+  }
+
+  /** Fails the writes that have waited for `timeoutMs` during which no large write succeeded. */
+  tick(timeoutMs: number): void {
+    const beforeMs = this.#clock.monotonicMs() - timeoutMs;
+    if (this.#lastSuccessMs > beforeMs) return;
+    let count = 0;
+    for (const [write, { sinceMs }] of this.#waiting) {
+      if (sinceMs > beforeMs || count++ === expiriesPerTick) return;
+      this.#remove(write);
+      write.fail(errors.contextDeadlineExceeded());
+    }
+  }
+
+  #remove(write: LargeWrite): boolean {
+    this.#waiting.get(write)?.release?.();
+    if (!this.#waiting.delete(write)) return false;
+    this.#waitingBytes -= write.bytes;
+    return true;
+  }
+
+  #propose(write: LargeWrite): void {
+    this.#proposedBytes += write.bytes;
+    write.propose((error) => {
+      this.#proposedBytes -= write.bytes;
+      if (!error) this.#lastSuccessMs = this.#clock.monotonicMs();
+      this.#admit();
+    });
+  }
+
+  /** A write that is rejected at once re-enters this method without effect. */
+  #admit(): void {
+    if (this.#isAdmitting) return;
+    this.#isAdmitting = true;
+    for (const write of this.#waiting.keys()) {
+      if (this.#proposedBytes >= proposedBytesMax) break;
+      this.#remove(write);
+      this.#propose(write);
+    }
+    this.#isAdmitting = false;
+  }
+}
