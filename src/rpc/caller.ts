@@ -167,7 +167,7 @@ export function checkNotStale({ auth }: AuthSource, caller: Caller | undefined):
 
 interface Proposing extends AuthSource {
   propose<Request, Result>(
-    asked: ProposedRequest<Request, Result>,
+    request: ProposedRequest<Request, Result>,
     done: ProposalDone<Result>,
     sender?: GrpcCall,
   ): void;
@@ -177,16 +177,16 @@ interface Proposing extends AuthSource {
 export function proposeFor<Request, Result>(
   server: Proposing,
   call: GrpcCall,
-  asked: ProposedRequest<Request, Result>,
+  request: ProposedRequest<Request, Result>,
   done: ProposalDone<Result>,
 ): void {
   if (!server.auth.enabled) {
-    server.propose(server.audit === undefined ? asked : { ...asked, by: call }, done, call);
+    server.propose(server.audit === undefined ? request : { ...request, by: call }, done, call);
     return;
   }
   const propose = (caller: Caller | undefined, failed: Failed) =>
     server.propose(
-      { ...asked, caller, by: call },
+      { ...request, caller, by: call },
       (error, result) => (error ? failed(error) : done(undefined, result)),
       call,
     );
@@ -197,10 +197,10 @@ export function proposeFor<Request, Result>(
 export function proposedFor<Request, Result>(
   server: Proposing,
   call: GrpcCall,
-  asked: ProposedRequest<Request, Result>,
+  request: ProposedRequest<Request, Result>,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
-    proposeFor(server, call, asked, (error, result) => (error ? reject(error) : resolve(result as Result)));
+    proposeFor(server, call, request, (error, result) => (error ? reject(error) : resolve(result as Result)));
   });
 }
 

@@ -52,7 +52,7 @@ export interface RpcServer extends ClusterSource {
   headerAt(revision: number): HeaderFields;
   /** Puts a request through the log and applies it. */
   propose<Request, Result>(
-    asked: ProposedRequest<Request, Result>,
+    request: ProposedRequest<Request, Result>,
     done: ProposalDone<Result>,
     sender?: WriteSender,
   ): void;

@@ -377,14 +377,14 @@ export class ServerCore {
 
   /** A large request with a `sender` first waits for admission: see `LargeWrites`. */
   propose<Request, Result>(
-    asked: ProposedRequest<Request, Result>,
+    request: ProposedRequest<Request, Result>,
     done: ProposalDone<Result>,
     sender?: WriteSender,
   ): void {
-    const bytes = asked.bytes.length;
+    const bytes = request.bytes.length;
     if (sender !== undefined && bytes > smallWriteBytesMax) {
       const propose: LargeWrite["propose"] = (completed) =>
-        this.propose(asked, (error, result) => {
+        this.propose(request, (error, result) => {
           completed(error);
           done(error, result);
         });
@@ -392,10 +392,10 @@ export class ServerCore {
       return;
     }
     const { quota, current } = this.storage;
-    const corrupt = asked.kind.touchesData && this.corruption.writeError(current.writer.hasRoom);
+    const corrupt = request.kind.touchesData && this.corruption.writeError(current.writer.hasRoom);
     if (this.#removed) done(errors.stopped());
     else if (corrupt) done(corrupt);
-    else if (quota.takes(asked.kind.addedBytes(asked.request))) this.#proposer.propose(asked, done);
+    else if (quota.takes(request.kind.addedBytes(request.request))) this.#proposer.propose(request, done);
     else quota.refuse(() => done(errors.noSpace()));
   }
 

@@ -1,5 +1,5 @@
 /**
- * Admission control for large client writes. Only a few are proposed at a time. The request timeout of the others has not
+ * Admission control for large client writes. Only a few are proposed at a time. The request timeout of a waiting write has not
  * started, so a burst takes longer instead of failing, and small writes do not queue behind it.
  */
 import type { EtcdError } from "../../errors/etcd-error.ts";
