@@ -97,4 +97,33 @@ describe("a physical compaction", () => {
     await clock.advance(100);
     await done;
   });
+
+  it("does not expire its own hash while that waits for the disk", async () => {
+    const { store, backend, put, flush, compact } = storeFixture([]);
+    for (let i = 0; i < 2000; i++) put(`key ${i}`, "old");
+    compact(store.revision);
+    flush();
+    const clock = new FakeClock();
+    const failures: Error[] = [];
+    const runner = new CompactionRunner({
+      backend: backend as unknown as Backend,
+      store,
+      clock,
+      logger: silentLogger,
+      before: async (revision) => {
+        const hash = store.hashByRevision(revision, 0 as Revision);
+        assert.equal(hash.next().done, false);
+        await new Promise<void>((resolve) => clock.after(3000, resolve));
+        while (!hash.next().done);
+      },
+      releaseHolds: () => {},
+      whenFull: () => Promise.reject(new Error("not full")),
+      onFatal: (error) => failures.push(error),
+      onFinished: () => {},
+    });
+    const done = runner.done(store.revision);
+    await clock.advance(4000);
+    assert.deepEqual(failures, []);
+    await done;
+  });
 });

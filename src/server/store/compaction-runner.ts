@@ -79,8 +79,11 @@ export class CompactionRunner {
     this.#preemptTimer = clock.after(preemptIntervalMs, () => {
       this.#preemptTimer = undefined;
       if (this.#waiters.length === 0) return;
-      store.expireSlowReads(backend.position.compactRevision);
-      if (this.#holds > 0 && !this.#running) releaseHolds();
+      // A running compaction waits for no reader, and its own hash is a read that must not expire.
+      if (!this.#running) {
+        store.expireSlowReads(backend.position.compactRevision);
+        if (this.#holds > 0) releaseHolds();
+      }
       this.#preemptLater();
     });
   }
