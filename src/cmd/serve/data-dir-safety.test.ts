@@ -19,6 +19,7 @@ import { configFromObject } from "../../config/from-object.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { DirInUseError } from "../../runtime/dir-lock.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
+import { isLostData } from "../../server/members/auto/lost-data.ts";
 import { foundingMembers } from "../../server/members/founding-members.ts";
 import { databaseIn, isEtcdMember } from "../../utl/data-folder/etcd-notice.ts";
 import { makeLog } from "../../utl/data-folder/make-log.ts";
@@ -190,6 +191,26 @@ describe("a WAL directory", () => {
     );
     assert.match(restored.text, /exists and contains a WAL/);
     await mustUtl("check", ...dirArgs(a.dir));
+  });
+
+  it("may be discarded by an empty auto member only if that member wrote it", { timeout }, async () => {
+    const { dir, dataDir, walDir } = await started("replaced disk");
+    rmSync(dataDir, { recursive: true });
+    const errorOf = (settings: object) =>
+      openData(configFromObject({ dataDir, walDir, ...settings }), silentLogger).then(
+        close,
+        (error) => error,
+      );
+    for (const other of [
+      { name: "other" },
+      { initialClusterToken: "other" },
+      { dataDir: join(dir, "other") },
+    ]) {
+      const error = await errorOf(other);
+      assert.match(error.message, /belongs to another data directory/);
+      assert.equal(isLostData(error), false);
+    }
+    assert.equal(isLostData(await errorOf({})), true);
   });
 });
 

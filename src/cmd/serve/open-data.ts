@@ -1,4 +1,5 @@
 /** The data folder: made, locked, and its store opened. */
+import { createHash } from "node:crypto";
 import { rmSync } from "node:fs";
 import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -61,7 +62,10 @@ export async function openData(config: Config, logger: Logger): Promise<DataFold
   }
   const dir = resolve(config.dataDir);
   const walDir = config.walDir === "" ? undefined : resolve(config.walDir);
-  const { places, release } = await lockDataDir(dir, walDir, logger);
+  // Names repeat across clusters, and paths across containers.
+  const identity = JSON.stringify([config.name, config.initialClusterToken, dir]);
+  const user = `${createHash("sha256").update(identity).digest("hex")}\n`;
+  const { places, release } = await lockDataDir(dir, walDir, user, logger);
   let room: DiskRoom | undefined;
   try {
     await turnEtcdAway(join(dir, "member"), logger);
@@ -88,7 +92,7 @@ export async function openData(config: Config, logger: Logger): Promise<DataFold
       snapshotDir: join(places.stores, "snapshots"),
       fixturesDir: join(dir, "fixtures"),
       passwordFile: join(dir, passwordName),
-      bindWal: () => bindOrWarn(places, logger),
+      bindWal: () => bindOrWarn(places, user, logger),
       release: () => {
         room?.stop();
         release();
@@ -105,6 +109,7 @@ export async function openData(config: Config, logger: Logger): Promise<DataFold
 async function lockDataDir(
   dir: string,
   walDir: string | undefined,
+  user: string,
   logger: Logger,
 ): Promise<DirLock & { readonly places: DataPlaces }> {
   const member = join(dir, "member");
@@ -123,7 +128,7 @@ async function lockDataDir(
     if (!(await exists(join(places.stores, "store")))) await refuseLostDatabase(member);
     await nodeDisk.makeDir(places.log);
     locks.push(await lockWalDir(places.log, member));
-    if ((await verifyWalBinding(places)) === "new") await unbindWal(places);
+    if ((await verifyWalBinding(places, user)) === "new") await unbindWal(places);
     return { places, release };
   } catch (error) {
     release();
@@ -132,8 +137,8 @@ async function lockDataDir(
 }
 
 /** A member whose disk is full must still start, so that an operator can compact it. The next start binds its WAL. */
-async function bindOrWarn(places: DataPlaces, logger: Logger): Promise<void> {
-  await bindWal(places).catch((error: NodeJS.ErrnoException) => {
+async function bindOrWarn(places: DataPlaces, user: string, logger: Logger): Promise<void> {
+  await bindWal(places, user).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "ENOSPC" && error.code !== "EDQUOT") throw error;
     logger
       .at("cmd/serve/open-data.ts")

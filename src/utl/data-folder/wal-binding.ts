@@ -4,10 +4,13 @@
  *
  * The ID is written after the WAL's first segment, to the data directory first. A data directory with an ID has therefore had a
  * WAL, and a WAL with an ID has had a data directory with the same ID. Directories without an ID are bound at the next start.
+ *
+ * A server also records its `user` label in the WAL directory. When the data directory is empty, only that label distinguishes a
+ * member that has lost its disk, and may discard the WAL, from one that was given another member's WAL.
  */
 import { randomBytes } from "node:crypto";
 import { readFile, realpath, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { join, sep } from "node:path";
 import { crc32 } from "node:zlib";
 import { LostDataError } from "../../lib/lost-data-error.ts";
 import { type DirLock, lockDir } from "../../runtime/dir-lock.ts";
@@ -30,10 +33,11 @@ export async function lockWalDir(walDir: string, member: string): Promise<DirLoc
 
 /**
  * Verifies that the WAL directory belongs to the data directory. Changes nothing.
+ * @param user The label that this server passes to `bindWal`.
  * @returns "new" if there is neither a WAL nor a database.
  * @throws LostDataError if one of the two is missing, and Error if the WAL belongs to a different data directory.
  */
-export async function verifyWalBinding(paths: DataPlaces): Promise<"new" | "existing"> {
+export async function verifyWalBinding(paths: DataPlaces, user?: string): Promise<"new" | "existing"> {
   const { stores, log } = paths;
   const [storeFile, walFile] = [idFileOfStore(paths), idFileOfWal(log)];
   const storeId = await readId(storeFile);
@@ -49,7 +53,8 @@ export async function verifyWalBinding(paths: DataPlaces): Promise<"new" | "exis
   if (walId === undefined || walId === storeId) return "existing";
   const advice = "check --data-dir and --wal-dir, and that both disks are mounted";
   if (storeId === undefined) {
-    throw new LostDataError(
+    const isOwn = log.startsWith(stores + sep) || (await readText(walFile)) === `${walId}${user}`;
+    throw new (isOwn ? LostDataError : Error)(
       `the WAL in ${log} belongs to another data directory (${storeFile} is missing or corrupt): ${advice}`,
     );
   }
@@ -58,11 +63,11 @@ export async function verifyWalBinding(paths: DataPlaces): Promise<"new" | "exis
   );
 }
 
-/** Writes the ID to both directories, where it is not there yet. Durable when it resolves. */
-export async function bindWal(paths: DataPlaces): Promise<void> {
+/** Writes the ID to both directories and `user` (ASCII) to the WAL's, unless they are there. Durable when it resolves. */
+export async function bindWal(paths: DataPlaces, user = ""): Promise<void> {
   const id = (await readId(idFileOfStore(paths))) ?? withChecksum(randomBytes(16).toString("hex"));
   await writeId(paths.stores, idFileOfStore(paths), id);
-  await writeId(paths.log, idFileOfWal(paths.log), id);
+  await writeId(paths.log, idFileOfWal(paths.log), id + user);
 }
 
 /** Removes the IDs that remain after both the WAL and the database were deleted or moved away. */
@@ -80,19 +85,24 @@ const withChecksum = (random: string): string => `${random}-${crc32(random).toSt
 
 /** Returns undefined if the file is missing or fails its checksum. */
 async function readId(path: string): Promise<string | undefined> {
-  const text = await readFile(path, "latin1").catch((error: NodeJS.ErrnoException) => {
+  const text = await readText(path);
+  const id = withChecksum(text.slice(0, 32));
+  return text.startsWith(id) ? id : undefined;
+}
+
+function readText(path: string): Promise<string> {
+  return readFile(path, "latin1").catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "ENOENT") throw error;
     return "";
   });
-  return text === withChecksum(text.slice(0, 32)) ? text : undefined;
 }
 
 /** An interrupted write fails the checksum, so no temporary file is needed. */
-async function writeId(dir: string, path: string, id: string): Promise<void> {
-  if ((await readId(path)) === id) return;
+async function writeId(dir: string, path: string, text: string): Promise<void> {
+  if ((await readText(path)) === text) return;
   const file = await nodeDisk.open(path, "create");
   try {
-    await file.writeDurably(Buffer.from(id), 0);
+    await file.writeDurably(Buffer.from(text), 0);
   } finally {
     await file.close();
   }
