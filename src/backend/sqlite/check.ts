@@ -2,7 +2,7 @@
  * Looks a whole store over: SQLite's own structure, every checksum, and that log, cur, milestones and state tell the
  * same story. For a store that is not open elsewhere, and for tests. Reads everything; changes nothing.
  */
-import { existsSync } from "node:fs";
+import { existsSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 import {
@@ -90,17 +90,31 @@ export async function checkStore(
  * @throws BackendCorruptError if the files are inconsistent.
  */
 export async function verifyIfCopied(file: string, driver: SqliteDriverName | undefined): Promise<void> {
-  if (!existsSync(file) || !existsSync(`${file}-wal`)) return;
+  if (!existsSync(file)) return;
+  const walBytes = statSync(`${file}-wal`, { throwIfNoEntry: false })?.size;
+  try {
+    await verifyCopy(file, driver, walBytes);
+  } finally {
+    // A read-only connection leaves these files behind, and the next start would take them for the remains of a crash.
+    if (walBytes === undefined) for (const suffix of ["-wal", "-shm"]) rmSync(file + suffix, { force: true });
+  }
+}
+
+async function verifyCopy(
+  file: string,
+  driver: SqliteDriverName | undefined,
+  walBytes: number | undefined,
+): Promise<void> {
   requireDiskSpace(file);
   let db: SqliteDatabase | undefined;
   let ErrorType = BackendCorruptError;
   try {
     db = openReader(await sqliteDriver(driver), file, cacheBytes);
-    if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file)) return;
+    if (pragmaValue(db, "schema_version") === 0 || !isCopy(db, file, walBytes)) return;
     if (isOtherFile(db, file)) ErrorType = BackendCopyError;
   } catch (error) {
-    // The writer reports I/O errors.
-    if (!(toBackendError(error, file) instanceof BackendCorruptError)) return;
+    // The writer reports I/O errors, and a closed database that it cannot open.
+    if (walBytes === undefined || !(toBackendError(error, file) instanceof BackendCorruptError)) return;
   } finally {
     db?.close();
   }

@@ -1,6 +1,6 @@
 /** Database files that were copied at different times are rejected; consistent copies are not. */
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, it } from "node:test";
@@ -70,13 +70,38 @@ it("recognizes the original files, and rejects them once overwritten in place", 
   const { dir, backend, staleFile } = await changed("in place", changes["an overwritten key"]!);
   const file = join(dir, "store.db");
   const db = openReader(await sqliteDriver(), file, 1024 * 1024);
-  assert.equal(isCopy(db, file), false);
+  assert.equal(isCopy(db, file, statSync(`${file}-wal`).size), false);
   db.close();
   const wal = readFileSync(`${file}-wal`);
   await backend.close();
   writeFileSync(file, staleFile);
   writeFileSync(`${file}-wal`, wal);
   await assert.rejects(open(dir), rejected);
+});
+
+it("rejects a file that was copied during a checkpoint, without its -wal file", { timeout }, async () => {
+  const { dir, backend, staleFile } = await changed("torn", changes["an overwritten key"]!);
+  await backend.defragment();
+  await backend.close();
+  const reopened = await open(dir);
+  await reopened.write({ ...reopened.position, versions: [], meta: [] });
+  const file = join(dir, "store.db");
+  const intact = readFileSync(file);
+  await reopened.close();
+  const torn = Buffer.from(intact);
+  for (let at = 0; at < staleFile.length; at += 4096) {
+    const page = staleFile.subarray(at, at + 4096);
+    // The page of `cur` that has the key, and no values.
+    if (page.includes(keyOf(7)) && !page.includes("old")) page.copy(torn, at);
+  }
+  const copy = `${dir} copy`;
+  mkdirSync(copy);
+  for (const target of [copy, dir]) {
+    writeFileSync(join(target, "store.db"), torn);
+    for (let attempt = 0; attempt < 2; attempt++) await assert.rejects(open(target), rejected);
+  }
+  writeFileSync(join(copy, "store.db"), intact);
+  await (await open(copy)).close();
 });
 
 it("opens a consistent copy that has a corrupt row, and detects it when it is read", {

@@ -30,9 +30,16 @@ interface Seal extends Totals {
   readonly fileId: string;
   /** Modification time of the database file. Absent if a checkpoint, which changes it, follows. */
   readonly mtimeNs?: string;
+  /** The writer closed the database, and the file was complete before this seal reached it. */
+  readonly isClosed?: true;
 }
 
+/** What follows the transaction of a seal. */
+export type SealOccasion = "transaction" | "checkpoint" | "close";
+
 export class SealWriter {
+  /** Whether the last seal is that of a closed database. */
+  isClosed: boolean;
   readonly #file: string;
   readonly #put: SqliteStatement;
   #committed: Totals;
@@ -42,6 +49,7 @@ export class SealWriter {
     this.#file = file;
     this.#put = db.prepare("INSERT OR REPLACE INTO meta VALUES (?, ?, ?, ?)");
     const seal = readSeal(db);
+    this.isClosed = seal?.isClosed === true;
     // Earlier versions write the database without updating the seal.
     const { metaSum, removedRows } = seal?.state === stateCheck(state) ? seal : countTotals(db, state);
     this.#committed = { metaSum, removedRows };
@@ -58,16 +66,18 @@ export class SealWriter {
   }
 
   /** Writes the seal in the open transaction. The caller then calls `commit` or `rollBack`. */
-  write(state: State, { beforeCheckpoint = false } = {}): void {
+  write(state: State, occasion: SealOccasion = "transaction"): void {
     const { fileId, mtimeNs } = identify(this.#file);
     const seal: Seal = {
       ...this.#pending,
       state: stateCheck(state),
       fileId,
-      ...(!beforeCheckpoint && { mtimeNs }),
+      ...(occasion === "transaction" && { mtimeNs }),
+      ...(occasion === "close" && { isClosed: true }),
     };
     const value = new TextEncoder().encode(JSON.stringify(seal));
     this.#put.run(sealBucket, sealKey, value, metaCheck(sealBucket, sealKey, value));
+    this.isClosed = occasion === "close";
   }
 
   commit(): void {
@@ -79,13 +89,19 @@ export class SealWriter {
   }
 }
 
-/** Whether the database file may differ from the one that the last transaction was written against. */
-export function isCopy(db: SqliteDatabase, file: string): boolean {
+/**
+ * Whether the database may have been copied while it was open.
+ * @param walBytes The size of the -wal file before `db` was opened, which creates one; undefined if there was none.
+ */
+export function isCopy(db: SqliteDatabase, file: string, walBytes: number | undefined): boolean {
   const seal = readSeal(db);
+  const hasFrames = (walBytes ?? 0) > 0;
+  if (seal?.isClosed && !hasFrames) return false;
+  // Only closing removes the -wal file. Earlier versions wrote no seal.
+  if (walBytes === undefined) return seal !== undefined;
   const { fileId, mtimeNs } = identify(file);
   if (seal?.fileId !== fileId) return true;
   // Overwritten in place. Without frames in the -wal file, the seal predates the checkpoint at the last start.
-  const hasFrames = (statSync(`${file}-wal`, { throwIfNoEntry: false })?.size ?? 0) > 0;
   return hasFrames && seal.mtimeNs !== undefined && seal.mtimeNs !== mtimeNs;
 }
 

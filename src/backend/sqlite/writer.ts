@@ -20,7 +20,7 @@ import { Filling } from "./filling.ts";
 import { GenerationReader } from "./generation-buffer.ts";
 import { KeyCollector } from "./known-keys.ts";
 import { LogToucher, type Touched } from "./read-ahead.ts";
-import { SealWriter } from "./seal.ts";
+import { type SealOccasion, SealWriter } from "./seal.ts";
 import { prepareStateUpdate, readState, type State, values } from "./state.ts";
 
 export interface WriterOptions extends ConnectionOptions {
@@ -169,9 +169,13 @@ export class SqliteWriter {
 
   /** Brings the -wal file home: into the database, with both synced, and cuts it to nothing. */
   checkpoint(): void {
-    if (this.#broken || this.#walBytes() === 0 || !mayBringHome(this.#db, this.file)) return;
+    if (this.#walBytes() > 0) this.#sealAndCheckpoint("checkpoint");
+  }
+
+  #sealAndCheckpoint(occasion: SealOccasion): void {
+    if (this.#broken || !mayBringHome(this.#db, this.file)) return;
     this.#guard(() => {
-      this.#announceCheckpoint();
+      this.#announceCheckpoint(occasion);
       try {
         const [row] = this.#checkpoint.all();
         // Busy only if a reader of another process holds it up; the next checkpoint will do it.
@@ -218,6 +222,7 @@ export class SqliteWriter {
   close(): void {
     try {
       this.checkpoint();
+      if (!this.#seal.isClosed && this.#walBytes() === 0) this.#sealAndCheckpoint("close");
     } finally {
       this.#filling?.close();
       this.#db.close();
@@ -230,9 +235,9 @@ export class SqliteWriter {
   }
 
   /** Without this, the start after a crash during the checkpoint would take the modified file for a copy and check all of it. */
-  #announceCheckpoint(): void {
+  #announceCheckpoint(occasion: SealOccasion): void {
     try {
-      this.#seal.write(this.#state, { beforeCheckpoint: true });
+      this.#seal.write(this.#state, occasion);
     } catch (error) {
       if (!isDiskFull(error)) throw error;
     }
@@ -275,6 +280,8 @@ export class SqliteWriter {
 
   #transaction(change: () => State): void {
     this.#throwIfBroken();
+    // The database file must stop claiming to be closed before a checkpoint changes any other page of it.
+    if (this.#seal.isClosed) this.#sealAndCheckpoint("checkpoint");
     try {
       this.#begin.run();
       const next = change();
