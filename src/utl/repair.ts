@@ -1,5 +1,5 @@
 /** `etclite utl repair`: replaces the corrupt database of a stopped single member, and reports what was lost. */
-import { rm } from "node:fs/promises";
+import { link, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Backend } from "../backend/backend.ts";
 import { BackendCorruptError } from "../backend/errors.ts";
@@ -16,6 +16,7 @@ import { confStateFromJson, confStateKey, metaBucket } from "../membership/conf-
 import { nodeDisk } from "../runtime/disk.ts";
 import { missingEntries } from "../wal/missing-entries.ts";
 import { openWal } from "../wal/open.ts";
+import { listSegments } from "../wal/segment-list.ts";
 import { verifyWal } from "../wal/verify.ts";
 import type { WalContents } from "../wal/wal.ts";
 import { syncFiles } from "./data-folder/make-store.ts";
@@ -65,7 +66,9 @@ async function repairLocked({ store, paths }: LockedDataDir, isDryRun: boolean):
   const salvage = isWalComplete ? undefined : await Salvage.open(store);
   const applied = salvage?.position.appliedIndex ?? (0 as RaftIndex);
   const staging = join(paths.stores, "store.repair");
-  const { wal, contents } = await openWal({ dir: paths.log, metadata: new Uint8Array(0) }, applied);
+  // The smallest segment size makes the snapshot record below start a new segment.
+  const walOptions = { dir: paths.log, metadata: new Uint8Array(0), segmentBytes: 0 };
+  const { wal, contents } = await openWal(walOptions, applied);
   try {
     const missing = salvage && missingEntries(contents, salvage.position);
     if (missing !== undefined) throw new Error(missing);
@@ -75,8 +78,7 @@ async function repairLocked({ store, paths }: LockedDataDir, isDryRun: boolean):
     const { confState, ...built } = await build(staging, source, contents).finally(() => salvage?.close());
     const report = { ...built, source: isWalComplete ? "wal" : "database" } as const;
     if (isDryRun) return { ...report, quarantine: undefined };
-    // The steps of installing a leader's snapshot: the snapshot record in the WAL commits the repair. It also ends the log that
-    // led to the old database, so that a new member receives a snapshot instead of replaying entries with other outcomes.
+    // The steps of installing a leader's snapshot: the snapshot record in the WAL commits the repair.
     const next = join(paths.stores, store.endsWith(".2") ? "store" : "store.2");
     await rename(staging, next, paths.stores);
     await new Promise<void>((resolve, reject) => {
@@ -87,6 +89,12 @@ async function repairLocked({ store, paths }: LockedDataDir, isDryRun: boolean):
     const quarantine = join(paths.stores, `corrupt-${new Date().toISOString().replaceAll(/[-:.]/g, "")}`);
     await rename(store, quarantine, paths.stores);
     await rename(next, store, paths.stores);
+    // The old entries must reach neither a new member nor a backup: without the journal, rejected ones would succeed there.
+    for (const { name } of (await listSegments(nodeDisk, paths.log)).segments.slice(0, -1)) {
+      // Kept for inspection only, so a WAL on another file system is not copied.
+      await link(join(paths.log, name), join(quarantine, name)).catch(() => {});
+    }
+    wal.release(index, 1);
     return { ...report, quarantine };
   } finally {
     await wal.close();

@@ -43,10 +43,6 @@ export async function serveHalted(
       },
     },
   });
-  const fetch: FetchHandler = async (request, ...rest) =>
-    new URL(request.url).pathname.startsWith("/v3")
-      ? Response.json({ code: error.code, message: error.message }, { status: 503 })
-      : fetchMetrics(request, ...rest);
   const handler: GrpcHandler = {
     kind: "stream",
     open(call) {
@@ -55,6 +51,14 @@ export async function serveHalted(
     },
   };
   const routes = new Map(methods.map(({ path }) => [path, handler]));
+  const fetch: FetchHandler = async (request, ...rest) => {
+    const { pathname } = new URL(request.url);
+    const isGateway = pathname.startsWith("/v3");
+    if (!isGateway && !routes.has(pathname)) return fetchMetrics(request, ...rest);
+    // gRPC-web and streaming Connect clients derive Unavailable from the HTTP status.
+    const code = isGateway ? error.code : "unavailable";
+    return Response.json({ code, message: error.message }, { status: 503 });
+  };
   const served = {
     routes,
     fetch,

@@ -122,7 +122,8 @@ export function* rangeRows(
 
 /** The same for a request for a single key, which needs no steps. */
 export function oneKey(view: ReadView, request: RangeRequest): RangeRows {
-  const version = view.versionAt(toBinaryKey(request.key));
+  const key = toBinaryKey(request.key);
+  const version = request.keysOnly || request.countOnly ? view.keyAt(key) : view.versionAt(key);
   if (version === undefined || version.version === 0) return { rows: [], count: 0, more: false };
   const wanted = !request.countOnly && passesFilters(request, version);
   return { rows: wanted ? [version] : [], count: 1, more: false };

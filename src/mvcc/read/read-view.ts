@@ -3,7 +3,7 @@
  * drops do not change what it sees. (Compaction may, unless the revision is pinned: see read-pins.ts.)
  */
 
-import type { BinaryKey, KeySpan, Version, VersionHead } from "../../backend/backend.ts";
+import type { BinaryKey, KeySpan, Version } from "../../backend/backend.ts";
 import { BackendCorruptError } from "../../backend/errors.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { OverlayGeneration } from "../overlay/generation.ts";
@@ -54,8 +54,8 @@ export class ReadView {
     return this.backend.versionAt(key, this.backendRevision);
   }
 
-  /** Like `versionAt`, but succeeds if only the value is corrupt. */
-  headAt(key: BinaryKey): VersionHead | undefined {
+  /** Like `versionAt`, but succeeds with an empty value if only the latest value is corrupt. */
+  keyAt(key: BinaryKey): Version | undefined {
     try {
       // Reading the value too fills the cache for the operations that usually follow.
       return this.versionAt(key);
@@ -63,7 +63,7 @@ export class ReadView {
       if (!(error instanceof BackendCorruptError)) throw error;
       const head = this.backend.newestHead(key);
       if (head === undefined || head.modRevision > this.backendRevision) throw error;
-      return head;
+      return { ...head, key, value: new Uint8Array(0) };
     }
   }
 

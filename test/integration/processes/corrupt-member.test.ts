@@ -7,9 +7,15 @@ import { after, afterEach, describe, it } from "node:test";
 import { type InProcessServer, openInProcess } from "../../../src/cmd/serve/in-process.ts";
 import { configFromObject } from "../../../src/config/from-object.ts";
 import { isCorruption } from "../../../src/errors/etcd-error.ts";
+import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
+import { nodeDisk } from "../../../src/runtime/disk.ts";
 import { sqliteDriver } from "../../../src/runtime/sqlite.ts";
+import { systemClock } from "../../../src/runtime/system-clock.ts";
 import { runUtl } from "../../../src/utl/main.ts";
+import { EntryCursor } from "../../../src/wal/entry-cursor.ts";
+import { EntriesGoneError } from "../../../src/wal/entry-runs.ts";
+import { verifyWal } from "../../../src/wal/verify.ts";
 import { freePort } from "../../support/ports.ts";
 import { MemberProcess, until } from "./member-process.ts";
 
@@ -181,6 +187,8 @@ describe("a single member", () => {
       await assert.rejects(member.call(path, request), corrupt, path);
     }
     assert.deepEqual(await member.keys(), before);
+    assert.equal((await member.call("kv/range", { ...key("bad"), keys_only: true })).kvs[0].version, "2");
+    assert.equal((await member.call("kv/range", { ...key("bad"), count_only: true })).count, "1");
     assert.match(await member.get("/readyz"), /data_corruption failed/);
     assert.match(await member.get("/health"), /"health":"true"/);
     assert.match(await member.get("/metrics"), /^etclite_backend_corrupt 1$/m);
@@ -268,6 +276,7 @@ describe("a single member", () => {
       assert.equal(await get("/livez"), "ok\n");
       assert.match(await get("/readyz"), /data_corruption failed/);
       await assert.rejects(halted.call("kv/range", key("a")), /halted by corruption/);
+      assert.equal(JSON.parse(await get("/etcdserverpb.KV/Range")).code, "unavailable");
       assert.match(halted.log(), /"member halted by corruption".*checksum.*store\.db/);
       assert.match(await member.repair(), /lost key: "bad".*\nlost write: entry \d+: put key:"bad"/);
       halted.signal("SIGTERM");
@@ -368,6 +377,19 @@ describe("utl repair", () => {
       await (await member.start()).keys(),
       before.filter((name) => !lost.includes(name)),
     );
+  });
+
+  it("leaves no rejected write in the WAL for a new member to replay", slow, async () => {
+    const member = await (await withBadValue("old-entries")).start();
+    await assert.rejects(member.call("kv/txn", valueCompare), corrupt);
+    await member.call("kv/put", put("large", "x".repeat(1_200_000)));
+    await member.stop();
+    await member.repair();
+    const options = { disk: nodeDisk, clock: systemClock, dir: join(member.dataDir, "member", "log") };
+    const { firstIndex } = await verifyWal(options.dir);
+    const last = { index: firstIndex, term: 100 as Term };
+    const read = new EntryCursor(options).read((firstIndex - 4) as RaftIndex, last, 1);
+    await assert.rejects(read, EntriesGoneError);
   });
 
   it("does not drop a corrupt membership row", slow, async () => {
