@@ -97,10 +97,20 @@ export class Applier {
   *#rejectIfCorrupt(error: unknown, applying: Applying): DiskSteps<void> {
     const { rejections, store } = this.#context;
     if (!(error instanceof BackendCorruptError) || rejections === undefined) throw error;
+    if (!rejections.isSingleMember && isAwaited(applying)) return yield* this.#applyAsPeers(applying, error);
     const { index, term } = applying.entry;
     yield rejections.reject(index, error);
     store.applyNothing(index, term);
     this.#finish({ error: EtcdError.from(error) }, applying);
+  }
+
+  /** Applies the entry again without the reads that only its response needs, and fails the call instead of the member. */
+  *#applyAsPeers(applying: Applying, cause: BackendCorruptError): DiskSteps<void> {
+    const rest = this.#applyRequest({ ...applying, proposal: undefined });
+    if (rest) yield* rest;
+    const { code, message } = EtcdError.from(cause);
+    const error = new EtcdError(code, `${message}; the request was applied, but its response is unavailable`);
+    this.#context.proposals.finish(applying.proposal!, error);
   }
 
   /** What each request passes, in etcd's order: a client hears of an alarm, and not of a permission that it would need. */

@@ -13,6 +13,8 @@ import type { Proposals } from "../propose/proposal.ts";
 
 /** Committed entries that have no effect because they need a corrupt row. */
 export interface EntryRejections {
+  /** False if peers apply the same entries. */
+  readonly isSingleMember: boolean;
   /** Whether an entry before `index` was rejected. If so, the log no longer reproduces the state on another member. */
   hasRejectedBefore(index: RaftIndex): boolean;
   isRejected(index: RaftIndex): boolean;

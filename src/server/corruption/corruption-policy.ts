@@ -96,7 +96,7 @@ export class CorruptionPolicy implements EntryRejections {
     // This does not hold for errors from SQLite, which name no row and need not recur.
     const wasKnown = error.cause === undefined && (this.#causes.get(error.place) ?? index) < index;
     const mayBeAcknowledged = index <= this.#options.replayedIndex && !wasKnown;
-    if (!this.#isSingleMember || mayBeAcknowledged) throw error;
+    if (!this.isSingleMember || mayBeAcknowledged) throw error;
     const record = { event: "rejected", index, location: error.place } as const;
     this.#load(record);
     return new Promise((resolve) => {
@@ -107,7 +107,7 @@ export class CorruptionPolicy implements EntryRejections {
   /** The backend failed to write a generation. A single member continues with its changes in memory and in the WAL. */
   writeFailed(error: BackendCorruptError): void {
     this.detected(error);
-    if (this.#isSingleMember) this.#writeFailure = error;
+    if (this.isSingleMember) this.#writeFailure = error;
     else this.#options.halt(error);
   }
 
@@ -121,7 +121,7 @@ export class CorruptionPolicy implements EntryRejections {
     );
   }
 
-  get #isSingleMember(): boolean {
+  get isSingleMember(): boolean {
     const { cluster } = this.#options;
     const members = cluster.members();
     return members.length === 1 && members[0]!.id === cluster.localId;
@@ -132,12 +132,12 @@ export class CorruptionPolicy implements EntryRejections {
     const nowMs = clock.monotonicMs();
     if (nowMs >= this.#nextLogMs) {
       this.#nextLogMs = nowMs + logIntervalMs;
-      const remedy = this.#isSingleMember
+      const remedy = this.isSingleMember
         ? "stop the member and run `etclite utl repair`"
         : "replace the member";
       logger.error("detected corruption in the backend", { error: error.message, remedy });
     }
-    if (replacesData && !this.#isSingleMember) halt(error);
+    if (replacesData && !this.isSingleMember) halt(error);
   }
 
   #record(record: CorruptionRecord): void {

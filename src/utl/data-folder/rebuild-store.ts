@@ -139,6 +139,7 @@ async function replay(backend: Backend, { entries, rejected }: RebuildSource): P
     clock: systemClock,
     logger: silentLogger,
     rejections: {
+      isSingleMember: true,
       hasRejectedBefore: (index) => (rejected[0] ?? index) < index,
       isRejected: (index) => known.has(index),
       reject: (index) => void failed.add(index),

@@ -422,7 +422,9 @@ it("a cluster member halts instead of rejecting an entry that its peers apply", 
     await assert.rejects(members[1].repair(), /belongs to a cluster/);
     await start();
     await assert.rejects(members[1].call("kv/range", key("bad")), corrupt);
-    await members[1].call("kv/put", put("a"));
+    const success = [{ request_put: put("a") }, { request_range: key("bad") }];
+    await assert.rejects(members[1].call("kv/txn", { success }), /15 .*the request was applied/);
+    for (const member of members) assert.deepEqual(await member.keys(), ["a@3", "bad@2"]);
     assert.equal(await members[0].get("/readyz"), "ok\n");
     members[0].call("kv/txn", valueCompare).catch(() => {});
     await until("the member halts", () => members[1].fatal.some(isCorruption));
