@@ -51,4 +51,24 @@ describe("a large request body", () => {
       await waitFor("the budget to be free", () => budget.usedBytes === 0);
     });
   }
+
+  it("is rejected once the first reads of waiting bodies fill their share of the budget", async () => {
+    const budget = new RequestBudget(2 ** 20, { ...systemClock, after: () => ({ cancel() {} }) });
+    new RequestAccount(budget, 2 ** 20).retain(2 ** 19);
+    const handler = createHttpHandler(testHttpOptions(app.routes));
+    const bodies: ReadableStreamDefaultController<Uint8Array>[] = [];
+    const statuses: number[] = [];
+    for (let count = 0; count < 10; count++) {
+      const body = new ReadableStream<Uint8Array>({ start: (controller) => void bodies.push(controller) });
+      bodies[count]!.enqueue(json.subarray(0, 100_000));
+      const init = { method: "POST", body, duplex: "half" };
+      const peer = { address: "", secure: false, requests: new RequestAccount(budget, 2 ** 20) };
+      const response = handler(new Request("http://localhost/v3/kv/put", init as RequestInit), peer);
+      void Promise.resolve(response).then(({ status }) => statuses.push(status));
+    }
+    await waitFor("the last four to be rejected", () => statuses.length === 4);
+    assert.deepEqual(new Set(statuses), new Set([429]));
+    assert.equal(budget.bufferedBytes, 600_000);
+    for (const body of bodies) body.error(new Error("the client left"));
+  });
 });

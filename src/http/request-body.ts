@@ -1,5 +1,6 @@
 import type { Peer } from "../transport/grpc.ts";
 import {
+  overflowError,
   type Reservation,
   stalledRequestError,
   throttledBytesMax,
@@ -17,7 +18,7 @@ export interface BodyOptions {
 /**
  * Yields the chunks of a request body and charges incomplete messages to the connection's request budget. Reading waits,
  * and so does the client, until a large message has a reservation.
- * @throws EtcdError `ResourceExhausted` if the client stalls in mid-message while others wait for the memory.
+ * @throws EtcdError `ResourceExhausted` if the client stalls in mid-message while others wait for the memory, or if too many wait.
  */
 export async function* readBody(
   request: Request,
@@ -62,6 +63,7 @@ export async function* readBody(
         reservation ??= account.reserve(Math.min(length, options.messageBytesMax), holder);
       }
       if (reservation?.isGranted === false) {
+        if (!account.budget.mayWait(bytes)) throw overflowError();
         charge(bytes);
         await new Promise<void>((resolve) => {
           wake = resolve;

@@ -20,6 +20,8 @@ export const throttledBytesMax = 1 * KiB;
 const shares = { first: 1 / 2, small: 3 / 8, further: 1 / 4 };
 /** Fraction of the budget for buffered bytes, and another for the connection windows that could add to them. */
 const bufferedShare = 1 / 8;
+/** Fraction of the budget in buffered bytes beyond which a request that holds many of them may not start to wait. */
+const overflowShare = 1 / 2;
 /** A connection that buffers no more than this is never throttled for the sake of others. */
 const harmlessBytes = 16 * KiB;
 /** While other connections starve, the sender of a reserved message must deliver this much in 10 s. */
@@ -30,6 +32,10 @@ const stalledChecksMax = 10;
 /** The error of a request whose reservation was evicted. */
 export const stalledRequestError = (): EtcdError =>
   new EtcdError(GrpcCode.resourceExhausted, "etcdserver: request stalled while others wait for its memory");
+
+/** The error of a request for which `RequestBudget.mayWait` is false. */
+export const overflowError = (): EtcdError =>
+  new EtcdError(GrpcCode.resourceExhausted, "etcdserver: too many requests");
 
 export interface ReservationHolder {
   /** Called when a reservation that had to wait is granted. */
@@ -73,6 +79,14 @@ export class RequestBudget {
   /** The HTTP/2 connection window that each connection may have, in bytes. */
   get connectionWindowBytes(): number {
     return Math.max(128 * KiB, Math.floor((this.maxBytes * bufferedShare) / this.accounts.size));
+  }
+
+  /**
+   * Whether a request that already holds `heldBytes` may wait for a reservation. HTTP/1.1 has no window, so each connection
+   * delivers one socket read before it can be paused, and only the number of waiting requests bounds that memory.
+   */
+  mayWait(heldBytes: number): boolean {
+    return heldBytes <= harmlessBytes || this.bufferedBytes <= this.maxBytes * overflowShare;
   }
 
   /** Whether `account` may reserve `bytes` now. */

@@ -27,7 +27,7 @@ import { RequestAccount, RequestBudget } from "./request-budget.ts";
 import { CoarseTimers } from "./timers/coarse-timers.ts";
 
 /** Requests that all connections together may keep while they are incomplete or unread. */
-export const defaultRequestMemoryBytes = 512 * 1024 * 1024;
+export const defaultRequestMemoryBytes = 256 * 1024 * 1024;
 /** How long the answers may take to leave that end because the server stops. */
 const lastWordMs = 250;
 /** HTTP/1.1 knows no GOAWAY: a question may be on its way when the server stops, and whoever closes then leaves its client in

@@ -1,6 +1,7 @@
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import { createRequire } from "node:module";
 import type { Socket } from "node:net";
+import { collectSoon } from "../../runtime/garbage.ts";
 import type { Peer } from "../grpc.ts";
 import { Unsent } from "../http2/unsent.ts";
 import { Waiting } from "../listen/waiting.ts";
@@ -14,6 +15,10 @@ import { asksForWebSocket, writePlainly } from "./upgrade.ts";
 
 /** Beyond this many bytes of a request body, the socket is read only on demand. */
 const readAheadBytes = 16 * 1024;
+const collectAfterBytes = 32 * 1024 * 1024;
+
+/** Only Bun's handle has `pause`; `Socket.resume` undoes it. */
+type BunSocket = Socket & { readonly _handle?: { pause?(): void } };
 
 interface Connection {
   readonly peer: Peer;
@@ -37,6 +42,7 @@ export class Http1Server {
   /** Those between two requests. */
   readonly idle: Waiting;
   readonly #onIdle: () => void;
+  #discardedBytes = 0;
   #isStopping = false;
   /** Nobody is waited for any more. */
   #isOver = false;
@@ -221,6 +227,14 @@ export class Http1Server {
     return new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
   }
 
+  /** The bodies of rejected requests arrive faster than Bun would collect them by itself. */
+  #discard(chunk: Buffer): void {
+    this.#discardedBytes += chunk.length;
+    if (this.#discardedBytes < collectAfterBytes) return;
+    this.#discardedBytes = 0;
+    collectSoon();
+  }
+
   /** The request's body as a stream that makes the client wait for its reader. */
   #readBody(incoming: IncomingMessage, outgoing: ServerResponse): ReadableStream<Uint8Array> {
     const { maxBodyBytes } = this.#service.limits;
@@ -250,9 +264,10 @@ export class Http1Server {
         if (received < readAheadBytes || received === Number(incoming.headers["content-length"])) return;
         isPaused = true;
         incoming.pause();
-        // Bun keeps reading the socket of a paused request.
+        // Bun keeps reading the socket of a paused request, and a paused socket until its buffer is full.
         socket.pause();
-      }
+        setImmediate(() => isPaused && (socket as BunSocket)._handle?.pause?.());
+      } else this.#discard(chunk);
     });
     incoming.on("end", () => {
       isWhole = true;
