@@ -22,7 +22,7 @@ export async function writeSampleData(port: number): Promise<void> {
     postJson(port, "/v3/kv/put", { key: base64(key), value: base64(value), ...(lease && { lease }) });
   for (const [id, ttl] of [
     ["1001", "600"],
-    ["1002", "90"],
+    ["1002", "1800"],
     ["1003", "7200"],
   ]) {
     await postJson(port, "/v3/lease/grant", { ID: id, TTL: ttl });

@@ -98,7 +98,10 @@ export async function tryValues(suite: ConsoleSuite, server: ServerProcess): Pro
     await page.getByLabel("Seconds that a new lease lives").fill("3");
     await picture(suite, page, "new-key");
     await page.getByRole("button", { name: "Put" }).click();
-    await page.getByRole("region", { name: "Key", exact: true }).getByText("Lease").waitFor();
+    await page
+      .getByRole("region", { name: "Key", exact: true })
+      .getByText("Lease", { exact: true })
+      .waitFor();
     const endMs = performance.now() + 30_000;
     while ((await storedAt("/values/leased")) !== undefined) {
       assert.ok(performance.now() < endMs, "the key outlived its lease");
