@@ -65,15 +65,15 @@ export async function openData(config: Config, logger: Logger): Promise<DataFold
   // Names repeat across clusters, and paths across containers.
   const identity = JSON.stringify([config.name, config.initialClusterToken, dir]);
   const user = `${createHash("sha256").update(identity).digest("hex")}\n`;
-  const { places, release } = await lockDataDir(dir, walDir, user, logger);
+  const { paths, release } = await lockDataDir(dir, walDir, user, logger);
   let room: DiskRoom | undefined;
   try {
     await turnEtcdAway(join(dir, "member"), logger);
-    await nodeDisk.makeDir(places.stores);
-    const disks = await dataDisksOf(places);
+    await nodeDisk.makeDir(paths.stores);
+    const disks = await dataDisksOf(paths);
     room = new DiskRoom(systemClock, logger.at("server/disk/disk-room.ts"), disks);
     await room.start();
-    const stores = await openStoreSlots(places.stores, (storeDir, isFilling) =>
+    const stores = await openStoreSlots(paths.stores, (storeDir, isFilling) =>
       openBackend({
         kind: "sqlite",
         dir: storeDir,
@@ -88,11 +88,11 @@ export async function openData(config: Config, logger: Logger): Promise<DataFold
     return {
       stores,
       room,
-      logDir: places.log,
-      snapshotDir: join(places.stores, "snapshots"),
+      logDir: paths.log,
+      snapshotDir: join(paths.stores, "snapshots"),
       fixturesDir: join(dir, "fixtures"),
       passwordFile: join(dir, passwordName),
-      bindWal: () => bindOrWarn(places, user, logger),
+      bindWal: () => bindOrWarn(paths, user, logger),
       release: () => {
         room?.stop();
         release();
@@ -111,7 +111,7 @@ async function lockDataDir(
   walDir: string | undefined,
   user: string,
   logger: Logger,
-): Promise<DirLock & { readonly places: DataPlaces }> {
+): Promise<DirLock & { readonly paths: DataPlaces }> {
   const member = join(dir, "member");
   await makeAccessible("data", dir, logger);
   await rejectIncomplete(dir);
@@ -124,12 +124,12 @@ async function lockDataDir(
     // A restore may have started before `member` existed.
     await rejectIncomplete(dir);
     await adoptEtcdData(dir, walDir, logger);
-    const places = await placesIn(dir, walDir);
-    if (!(await exists(join(places.stores, "store")))) await refuseLostDatabase(member);
-    await nodeDisk.makeDir(places.log);
-    locks.push(await lockWalDir(places.log, member));
-    if ((await verifyWalBinding(places, user)) === "new") await unbindWal(places);
-    return { places, release };
+    const paths = await placesIn(dir, walDir);
+    if (!(await exists(join(paths.stores, "store")))) await refuseLostDatabase(member);
+    await nodeDisk.makeDir(paths.log);
+    locks.push(await lockWalDir(paths.log, member));
+    if ((await verifyWalBinding(paths, user)) === "new") await unbindWal(paths);
+    return { paths, release };
   } catch (error) {
     release();
     throw error;
@@ -137,8 +137,8 @@ async function lockDataDir(
 }
 
 /** A member whose disk is full must still start, so that an operator can compact it. The next start binds its WAL. */
-async function bindOrWarn(places: DataPlaces, user: string, logger: Logger): Promise<void> {
-  await bindWal(places, user).catch((error: NodeJS.ErrnoException) => {
+async function bindOrWarn(paths: DataPlaces, user: string, logger: Logger): Promise<void> {
+  await bindWal(paths, user).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "ENOSPC" && error.code !== "EDQUOT") throw error;
     logger
       .at("cmd/serve/open-data.ts")
