@@ -18,7 +18,7 @@ export const rulesTakenOut: readonly PlantedBug[] = [
   {
     name: "members are replaced while another one does not vote yet",
     size: 5,
-    firstSeed: 10,
+    firstSeed: 14,
     faults: ["isolate leader", "partition"],
     autoFaults: ["lost disk"],
     autoFaultEveryMs: 500,
@@ -37,6 +37,7 @@ export const rulesTakenOut: readonly PlantedBug[] = [
   },
   {
     name: "a member is taken out while it is there",
+    firstSeed: 3,
     faults: [],
     autoFaults: ["two of one name"],
     found: /members stay/,

@@ -77,7 +77,7 @@ class BelievesItsLog extends RawNode {
 const answersBeforeSync: PlantedBug = {
   name: "answer before sync",
   found: /safety|durable|linearizable|corrupted or lost|liveness/,
-  firstSeed: 10,
+  firstSeed: 23,
   faults: ["power loss"],
   wrapWal: (wal) => ({
     get sizeBytes() {

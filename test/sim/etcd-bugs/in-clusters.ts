@@ -16,7 +16,7 @@ const indexBeforeData: PlantedEtcdBug = {
   name: "Inconsistent revision caused by crash during high load",
   here: "The applied index is written to the store before the data that belong to it.",
   found: /revision/,
-  firstSeed: 11,
+  firstSeed: 21,
   faults: ["kill", "slow disk"],
   onStore: (store) => {
     const write = store.write.bind(store);
@@ -59,7 +59,7 @@ const defragmentationLosesIndex: PlantedEtcdBug = {
   name: "Inconsistent revision caused by crash during defrag",
   here: "After a defragmentation, data are written to the store before the applied index that belongs to them.",
   found: /revision/,
-  firstSeed: 13,
+  firstSeed: 46,
   faults: ["kill", "slow disk"],
   changesHistory: true,
   onStore: (store) => {
@@ -85,7 +85,7 @@ const watchersBeginAgain: PlantedEtcdBug = {
   name: "Watch traveling back in time after network partition",
   here: "When a leader's snapshot is installed, watchers go back to the revision that they once began with.",
   found: /watches are (ordered and unique|complete)/,
-  firstSeed: 88,
+  firstSeed: 136,
   faults: ["partition", "kill"],
   onServer: ({ watchHub }) => {
     const watchers = new Set<Watcher>();
@@ -156,7 +156,7 @@ const revisionFromRows: PlantedEtcdBug = {
   name: "Revision decreasing caused by crash during compaction",
   here: "At a start the revision is that of the newest change in the store, which a compaction may have removed.",
   found: /revision/,
-  firstSeed: 9,
+  firstSeed: 10,
   faults: ["kill"],
   changesHistory: true,
   onStore: (store) => {
@@ -213,7 +213,7 @@ const startForgetsDeletions: PlantedEtcdBug = {
   name: "Missing delete event on watch opened on same revision as compaction",
   here: "After a start, a deletion is not told to watchers if a compaction left nothing else of its key.",
   found: /watches are complete/,
-  firstSeed: 29,
+  firstSeed: 32,
   faults: ["kill"],
   changesHistory: true,
   size: 1,
@@ -232,7 +232,7 @@ const progressBeforeStart: PlantedEtcdBug = {
   name: "Watch on future revision returns notifications",
   here: "A watcher that waits for a revision to come is told the progress of the member until then.",
   found: /watches are ordered and unique: .* was told of revision/,
-  firstSeed: 28,
+  firstSeed: 29,
   faults: ["partition", "freeze"],
   changesHistory: true,
   onServer: ({ watchHub }) => {
