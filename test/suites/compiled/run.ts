@@ -23,7 +23,7 @@ const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString("base6
 await report.check("--version names etcd's version", async () => {
   const { stdout, status } = await exec(program, ["--version"]);
   assert.equal(status, 0);
-  assert.match(stdout, /^etcd Version: 3\.7\.4$/m);
+  assert.match(stdout, /^etcd Version: 3\.7\.5$/m);
 });
 await report.check("an unknown flag is refused", async () => {
   const { status, stderr, stdout } = await exec(program, ["--no-such-flag"]);
