@@ -89,8 +89,9 @@ function scriptOf({ path }: Document, ports: PortNames): string {
   const script = withPorts(sessionOf(path), ports);
   if (path !== "README.md") return script;
   const [client, peer] = [`http://127.0.0.1:${ports.client}`, `http://127.0.0.1:${ports.peer}`];
+  // The shell that npm starts does not forward signals, so the server of `npm start` is found by its arguments.
   const serve = `serve() {
-  if [ -n "\${server:-}" ]; then kill $server; wait $server || true; fi
+  if [ -n "\${server:-}" ]; then pkill -f '^bun .* --listen-client-urls ${client} '; wait $server || true; fi
   "$@" & server=$!
   until curl -sf ${client}/health; do kill -0 $server; sleep 1; done
 }`;
