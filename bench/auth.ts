@@ -24,8 +24,8 @@ interface LoginsResult {
 export async function auth(context: Context): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
     for (const subject of inTurn(context, round)) {
-      await withServer(context, subject, async (server, folder) => {
-        await cost(context, subject, server, folder);
+      await withServer(context, subject, async (server, dir) => {
+        await cost(context, subject, server, dir);
         await flood(context, subject, server);
       });
     }
@@ -33,16 +33,11 @@ export async function auth(context: Context): Promise<void> {
 }
 
 /** The same requests by nobody in particular and then by a user, to the same server. */
-async function cost(
-  context: Context,
-  subject: Subject,
-  server: ServerProcess,
-  folder: string,
-): Promise<void> {
+async function cost(context: Context, subject: Subject, server: ServerProcess, dir: string): Promise<void> {
   const rates = async (token?: string) => {
     const rate = async (what: "puts" | "ranges") => {
       const count = Math.max(1_000, Math.round(requests[what] * context.scale));
-      return requestsPerSecond[what](server, folder, count, load, { token });
+      return requestsPerSecond[what](server, dir, count, load, { token });
     };
     return { puts: await rate("puts"), ranges: await rate("ranges") };
   };

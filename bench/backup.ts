@@ -20,14 +20,13 @@ const putsBefore = 600_000;
 
 export async function backup(context: Context): Promise<void> {
   const ours = context.subjects.at(-1)!;
-  const folder = join(context.folder, "backup");
+  const dir = join(context.folder, "backup");
   await withServer(context, ours, (plain) =>
     withServer(
-      { ...context, folder },
+      { ...context, folder: dir },
       ours,
       async (backedUp) => {
-        const put = (server: ServerProcess, puts: number) =>
-          requestsPerSecond.puts(server, folder, puts, load);
+        const put = (server: ServerProcess, puts: number) => requestsPerSecond.puts(server, dir, puts, load);
         for (const server of [plain, backedUp]) await put(server, Math.round(putsBefore * context.scale));
         for (let round = 0; round < context.rounds; round++) {
           const before = [plain, backedUp].map((server) => server.cpuSeconds());
@@ -40,7 +39,7 @@ export async function backup(context: Context): Promise<void> {
           context.results.add(ratio, "ours", withIt! / without!);
         }
       },
-      ["--backup-to", join(folder, "kept")],
+      ["--backup-to", join(dir, "kept")],
     ),
   );
 }

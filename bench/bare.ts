@@ -38,10 +38,10 @@ async function logged(file: string): Promise<GrpcHandler> {
   };
 }
 
-const folder = flag("data-dir");
-mkdirSync(folder, { recursive: true });
+const dir = flag("data-dir");
+mkdirSync(dir, { recursive: true });
 const txn: GrpcHandler = process.argv.includes("--log")
-  ? await logged(join(folder, "log"))
+  ? await logged(join(dir, "log"))
   : { kind: "single", onRequest: (call) => call.respond(answer) };
 const server = new RpcServer({
   routes: new Map([["/etcdserverpb.KV/Txn", txn]]),

@@ -34,7 +34,7 @@ export function inTurn(context: Context, round: number): readonly Subject[] {
 export async function withServer<T>(
   context: Context,
   subject: Subject,
-  body: (server: ServerProcess, folder: string) => Promise<T>,
+  body: (server: ServerProcess, dir: string) => Promise<T>,
   flags: readonly string[] = [],
   clientPort?: number,
 ): Promise<T> {
@@ -56,8 +56,8 @@ export async function withServer<T>(
 }
 
 /** Compiles a program of this folder as ours is, and gives its path. */
-export async function compiled(name: string, folder: string): Promise<string> {
-  const program = join(folder, name);
+export async function compiled(name: string, dir: string): Promise<string> {
+  const program = join(dir, name);
   const how = ["--compile", "--minify", "--bytecode", "--format=esm", "--outfile", program];
   await mustExec(process.execPath, ["build", ...how, join(repository, "bench", `${name}.ts`)]);
   return program;

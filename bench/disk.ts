@@ -37,14 +37,11 @@ export async function disk(context: Context): Promise<void> {
       const add = (metric: typeof inAnHour, value: number) =>
         context.results.add(metric, subject.name, value);
       try {
-        await withServer({ ...context, folder: device.folder }, subject, async (server, folder) => {
+        await withServer({ ...context, folder: device.folder }, subject, async (server, dir) => {
           await sleep(settledMs);
           const puts = Math.round(2_000 * context.scale);
           const load = { connections: 1, streams: 1 };
-          add(
-            oneByOne,
-            (await device.during(() => requestsPerSecond.puts(server, folder, puts, load))) / puts,
-          );
+          add(oneByOne, (await device.during(() => requestsPerSecond.puts(server, dir, puts, load))) / puts);
           await sleep(settledMs);
           let paced = 0;
           const written = await device.during(async () => {
@@ -71,23 +68,23 @@ class LoopDevice {
   /** Where its file system is. */
   readonly folder: string;
 
-  private constructor(image: string, device: string, folder: string) {
+  private constructor(image: string, device: string, dir: string) {
     this.#image = image;
     this.#device = device;
-    this.folder = folder;
+    this.folder = dir;
   }
 
   static async make(scratch: string): Promise<LoopDevice> {
     const image = join(scratch, "disk.img");
-    const folder = join(scratch, "disk");
-    mkdirSync(folder, { recursive: true });
+    const dir = join(scratch, "disk");
+    mkdirSync(dir, { recursive: true });
     await mustExec("truncate", ["-s", "1G", image]);
     const { stdout } = await mustExec("losetup", ["--find", "--show", image]);
     const device = stdout.trim();
     // What is left for later would be written, and counted, while a server runs.
     await mustExec("mkfs.ext4", ["-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", device]);
-    await mustExec("mount", [device, folder]);
-    return new LoopDevice(image, device, folder);
+    await mustExec("mount", [device, dir]);
+    return new LoopDevice(image, device, dir);
   }
 
   /** The bytes that were written because of what `work` did. */

@@ -152,11 +152,11 @@ class Flooder {
 
 export async function floodedPuts(context: Context): Promise<void> {
   for (const subject of context.subjects) {
-    await withServer(context, subject, async (server, folder) => {
+    await withServer(context, subject, async (server, dir) => {
       const value = Buffer.alloc(largeBytes);
       await postJson(server.clientPort, "/v3/kv/put", { key: base64(largeKey), value: base64(value) });
       for (const [name, flood] of Object.entries(floods)) {
-        const { rate, work, heldBytes } = await beside(context, server, folder, flood);
+        const { rate, work, heldBytes } = await beside(context, server, dir, flood);
         const add = (title: string, unit: string, figure: number, digits: number) =>
           context.results.add({ title: `${title}, ${name}`, unit, digits }, subject.name, figure);
         add("puts beside a flood", "of the rate alone", rate, 2);
@@ -168,7 +168,7 @@ export async function floodedPuts(context: Context): Promise<void> {
 }
 
 /** The flood comes and goes while others put all the time, so that whatever else the machine does meets both alike. */
-async function beside(context: Context, server: ServerProcess, folder: string, flood: Flood) {
+async function beside(context: Context, server: ServerProcess, dir: string, flood: Flood) {
   const putsSoFar = async () => {
     const { kvs } = await postJson<{ kvs?: { version: string }[] }>(server.clientPort, "/v3/kv/range", {
       key: base64(key),
@@ -176,7 +176,7 @@ async function beside(context: Context, server: ServerProcess, folder: string, f
     return Number(kvs?.[0]?.version ?? 0);
   };
   const load = h2loadFor({
-    ...{ url: server.url, path: "/etcdserverpb.KV/Put", message: putOf(key), folder },
+    ...{ url: server.url, path: "/etcdserverpb.KV/Put", message: putOf(key), folder: dir },
     ...{ seconds: 2 * context.rounds * (windowMs / 1000) + 2, connections: 10, streams: 10 },
   });
   await sleep(500);

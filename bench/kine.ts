@@ -78,13 +78,13 @@ async function withKine(
   words: readonly string[],
   measure: Measure,
 ): Promise<void> {
-  const folder = join(context.folder, "kine");
-  mkdirSync(folder, { recursive: true });
+  const dir = join(context.folder, "kine");
+  mkdirSync(dir, { recursive: true });
   const port = await freePort();
-  const log = openSync(join(folder, "log"), "a");
+  const log = openSync(join(dir, "log"), "a");
   const flags = [`--listen-address=127.0.0.1:${port}`, "--metrics-bind-address=0", ...words];
   // Without an endpoint it keeps a SQLite file in the folder it is started in.
-  const child = spawn(program, flags, { cwd: folder, stdio: ["ignore", log, log] });
+  const child = spawn(program, flags, { cwd: dir, stdio: ["ignore", log, log] });
   closeSync(log);
   tie(child);
   const exited = new Promise((resolve) => child.once("exit", resolve));
@@ -94,6 +94,6 @@ async function withKine(
   } finally {
     child.kill("SIGKILL");
     await exited;
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   }
 }

@@ -21,17 +21,17 @@ const keepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
 export async function leases(context: Context): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
     for (const subject of inTurn(context, round)) {
-      await withServer(context, subject, async (server, folder) => {
+      await withServer(context, subject, async (server, dir) => {
         const lease = String(ttlAndLease);
         await postJson(server.clientPort, "/v3/lease/grant", { ID: lease, TTL: lease });
         const count = Math.round(requests * context.scale);
         const add = (title: string, value: number) =>
           context.results.add({ title, unit: "1/s", goal: { ratioMin: 2.5 } }, subject.name, value);
-        await run(server, folder, 2_000, [grant, keepAlive]);
-        add("leases granted, 10 x 100", await run(server, folder, count, [grant]));
+        await run(server, dir, 2_000, [grant, keepAlive]);
+        add("leases granted, 10 x 100", await run(server, dir, count, [grant]));
         add(
           "leases granted and keepalives in turn, 10 x 100",
-          await run(server, folder, count, [grant, keepAlive]),
+          await run(server, dir, count, [grant, keepAlive]),
         );
       });
     }
@@ -39,9 +39,9 @@ export async function leases(context: Context): Promise<void> {
 }
 
 /** As many leases must have been granted and renewed as there were answers. */
-async function run(server: ServerProcess, folder: string, count: number, path: readonly string[]) {
+async function run(server: ServerProcess, dir: string, count: number, path: readonly string[]) {
   const before = await done(server);
-  const result = await h2load({ url: server.url, path, message, requests: count, ...load, folder });
+  const result = await h2load({ url: server.url, path, message, requests: count, ...load, folder: dir });
   const made = (await done(server)) - before;
   if (made !== count) throw new Error(`${count} requests granted or renewed ${made} leases`);
   return result.perSecond;

@@ -7,14 +7,14 @@ import { goProgram } from "../test/support/tools.ts";
 import { type Context, compiled } from "./context.ts";
 
 /** Creates a second when nothing is kept, and when all there is is a log. */
-export async function createsLimit({ folder, rounds, results }: Context): Promise<void> {
-  const program = await compiled("bare", folder);
+export async function createsLimit({ folder: dir, rounds, results }: Context): Promise<void> {
+  const program = await compiled("bare", dir);
   const load = await goProgram("bench/load");
   for (const [what, flags] of [
     ["only answers", []],
     ["only logs and answers", ["--log"]],
   ] as const) {
-    const server = await ServerProcess.ready({ program, folder: join(folder, "bare-data"), flags });
+    const server = await ServerProcess.ready({ program, folder: join(dir, "bare-data"), flags });
     for (let round = 0; round < rounds; round++) {
       const { stdout } = await mustExec(load, ["creates", "-endpoint", `127.0.0.1:${server.clientPort}`]);
       const { createsPerSecond } = JSON.parse(stdout) as { createsPerSecond: number };
@@ -28,9 +28,9 @@ const rangeRows = 20_000;
 const measureMs = 3_000;
 
 /** Rows a second that SQLite gives out in ranges at random places of the store of a server that has ended. */
-export async function rowsLimit({ rounds, results, keys }: Context, dataFolder: string): Promise<void> {
+export async function rowsLimit({ rounds, results, keys }: Context, dataDir: string): Promise<void> {
   const driver = await sqliteDriver();
-  const store = driver.open(join(dataFolder, "member", "store", "store.db"), { readOnly: true });
+  const store = driver.open(join(dataDir, "member", "store", "store.db"), { readOnly: true });
   const range = store.prepare(
     `SELECT cur.key, log.value FROM cur JOIN log ON log.seq = cur.seq
       WHERE cur.key >= (SELECT key FROM log WHERE seq = ?) ORDER BY cur.key LIMIT ${rangeRows}`,

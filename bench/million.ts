@@ -36,14 +36,14 @@ interface LatencyResult {
 export async function million(context: Context, parts: ReadonlySet<string>): Promise<void> {
   const load = await goProgram("bench/load");
   for (const subject of context.subjects) {
-    await withServer(context, subject, async (first, folder) => {
+    await withServer(context, subject, async (first, dir) => {
       await fill(context, subject, first, load);
       if (parts.has("latency")) await latency(context, subject, first, load);
       if (parts.has("reads")) await reads(context, subject, first, load);
       await first.stop(60_000);
       if (parts.has("reads") && subject.name === "ours") await rowsLimit(context, first.dataFolder);
       if (!parts.has("start")) return;
-      await restarts(context, subject, folder, first);
+      await restarts(context, subject, dir, first);
     });
   }
 }
@@ -65,10 +65,7 @@ async function fill(context: Context, subject: Subject, server: ServerProcess, l
     { title: `resident 5 s after loading ${suffix(context)}`, unit: "MiB", goal },
     mebibytes(server.residentBytes()),
   );
-  add(
-    { title: `data folder with ${suffix(context)}`, unit: "MiB" },
-    mebibytes(folderBytes(server.dataFolder)),
-  );
+  add({ title: `data folder with ${suffix(context)}`, unit: "MiB" }, mebibytes(dirBytes(server.dataFolder)));
   const idle = await processorPercent(server, 3_000);
   add({ title: `idle with ${suffix(context)}, processor`, unit: "% of a core", digits: 2 }, idle);
 }
@@ -102,10 +99,10 @@ async function latency(
 async function restarts(
   context: Context,
   subject: Subject,
-  folder: string,
+  dir: string,
   { clientPort, peerPort }: ServerProcess,
 ): Promise<void> {
-  const again = { program: subject.program, folder, clientPort, peerPort };
+  const again = { program: subject.program, folder: dir, clientPort, peerPort };
   const add = (metric: Metric, value: number) => context.results.add(metric, subject.name, value);
   for (let round = 0; round < Math.max(3, context.rounds); round++) {
     const clean = await ServerProcess.start(again);
@@ -135,12 +132,12 @@ async function goLoad<T>(
   return JSON.parse(stdout) as T;
 }
 
-function folderBytes(folder: string): number {
-  if (!existsSync(folder)) return 0;
-  return readdirSync(folder, { withFileTypes: true })
+function dirBytes(dir: string): number {
+  if (!existsSync(dir)) return 0;
+  return readdirSync(dir, { withFileTypes: true })
     .map((entry) => {
-      const path = join(folder, entry.name);
-      return entry.isDirectory() ? folderBytes(path) : statSync(path).blocks * 512;
+      const path = join(dir, entry.name);
+      return entry.isDirectory() ? dirBytes(path) : statSync(path).blocks * 512;
     })
     .reduce((sum, bytes) => sum + bytes, 0);
 }

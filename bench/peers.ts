@@ -14,7 +14,7 @@ import { silentLogger } from "../src/lib/testing/silent-logger.ts";
 import { PeerServer } from "../src/peers/peer-server.ts";
 import { PeerTransport } from "../src/peers/peer-transport.ts";
 import { createPeerRoutes } from "../src/peers/routes.ts";
-import { SnapshotFolder } from "../src/peers/snapshot/snapshot-folder.ts";
+import { SnapshotDir } from "../src/peers/snapshot/snapshot-folder.ts";
 import { quietMember } from "../src/peers/testing/quiet-member.ts";
 import { systemClock } from "../src/runtime/system-clock.ts";
 
@@ -35,7 +35,7 @@ async function startMember(id: MemberId, receive: (message: Message) => void) {
     localId: id,
     clusterId: 7n as ClusterId,
     localUrls: [],
-    snapshots: await SnapshotFolder.open({ disk: new FaultDisk(), dir: "none", clock: systemClock, metrics }),
+    snapshots: await SnapshotDir.open({ disk: new FaultDisk(), dir: "none", clock: systemClock, metrics }),
     clock: systemClock,
     logger: silentLogger,
     metrics,

@@ -5,10 +5,10 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { mustExec, tie } from "../test/support/exec.ts";
 import { freePort } from "../test/support/ports.ts";
-import { scratchFolder } from "../test/support/scratch.ts";
+import { scratchDir } from "../test/support/scratch.ts";
 import { sleep } from "./context.ts";
 
-const debianFolder = "/usr/lib/postgresql";
+const debianDir = "/usr/lib/postgresql";
 
 export class Postgres {
   readonly #child: ChildProcess;
@@ -22,10 +22,10 @@ export class Postgres {
 
   /** With its data below `dir`. Undefined if it is not installed. */
   static async start(dir: string): Promise<Postgres | undefined> {
-    const version = existsSync(debianFolder) ? readdirSync(debianFolder).sort().at(-1) : undefined;
+    const version = existsSync(debianDir) ? readdirSync(debianDir).sort().at(-1) : undefined;
     if (version === undefined) return undefined;
-    const program = (name: string) => join(debianFolder, version, "bin", name);
-    const folder = scratchFolder("postgres", { dir });
+    const program = (name: string) => join(debianDir, version, "bin", name);
+    const folder = scratchDir("postgres", { dir });
     const words = await unprivileged(folder);
     const run = (...more: readonly string[]) => [...words, ...more] as [string, ...string[]];
     const [first, ...rest] = run(program("initdb"), "-D", join(folder, "data"), "-U", "kine", "-A", "trust");
@@ -54,10 +54,10 @@ export class Postgres {
 }
 
 /** PostgreSQL refuses to run as root: what to write before its commands, so that the package's own user runs them. */
-async function unprivileged(folder: string): Promise<string[]> {
+async function unprivileged(dir: string): Promise<string[]> {
   if (process.getuid?.() !== 0) return [];
   const id = async (flag: string) => Number((await mustExec("id", [flag, "postgres"])).stdout);
-  chownSync(folder, await id("-u"), await id("-g"));
+  chownSync(dir, await id("-u"), await id("-g"));
   return ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"];
 }
 

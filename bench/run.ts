@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { cpus } from "node:os";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { commonHelp, commonOptions, scratchFolder, serverProgram } from "../test/support/scratch.ts";
+import { commonHelp, commonOptions, scratchDir, serverProgram } from "../test/support/scratch.ts";
 import { tool } from "../test/support/tools.ts";
 import type { Context, Subject } from "./context.ts";
 import { parts } from "./parts.ts";
@@ -54,7 +54,7 @@ const etcd = async (): Promise<Subject> => ({
 const context: Context = {
   subjects: options["no-etcd"] ? [ours] : [await etcd(), ours],
   results: new Results(),
-  folder: scratchFolder("bench", options),
+  folder: scratchDir("bench", options),
   rounds: Number(options.rounds ?? (options.quick ? 1 : 3)),
   keys: Number(options.keys ?? (options.quick ? 100_000 : 1_000_000)),
   minutes: Number(options.minutes ?? (options.quick ? 0.5 : 10)),

@@ -48,10 +48,10 @@ export async function smallStore(context: Context): Promise<void> {
 }
 
 /** What a program holds that answers HTTP/1.1 and does nothing else. */
-async function listenerMiB(folder: string): Promise<number> {
-  const program = await compiled("listener", folder);
+async function listenerMiB(dir: string): Promise<number> {
+  const program = await compiled("listener", dir);
   const clientPort = await freePort();
-  const listener = await ServerProcess.ready({ program, folder: join(folder, "listening"), clientPort });
+  const listener = await ServerProcess.ready({ program, folder: join(dir, "listening"), clientPort });
   await sleep(settledMs);
   const bytes = listener.residentBytes();
   await listener.kill();

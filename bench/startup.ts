@@ -10,11 +10,11 @@ const stopIdle = { title: "SIGTERM to end, idle", unit: "ms", goal: { max: 1000 
 export async function startup(context: Context): Promise<void> {
   for (let round = 0; round < Math.max(3, context.rounds); round++) {
     for (const subject of inTurn(context, round)) {
-      const folder = join(context.folder, subject.name);
-      const server = await ServerProcess.start({ program: subject.program, folder });
+      const dir = join(context.folder, subject.name);
+      const server = await ServerProcess.start({ program: subject.program, folder: dir });
       context.results.add(startEmpty, subject.name, await server.ready());
       context.results.add(stopIdle, subject.name, await server.stop());
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(dir, { recursive: true, force: true });
     }
   }
 }

@@ -33,9 +33,9 @@ export const requestsPerSecond = { puts: put, ranges: range };
 export async function throughput(context: Context, what: "puts" | "ranges"): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
     for (const subject of inTurn(context, round)) {
-      await withServer(context, subject, async (server, folder) => {
-        await put(server, folder, 200, { connections: 1, streams: 1 });
-        for (const shape of shapes) await run(context, subject, server, folder, what, shape);
+      await withServer(context, subject, async (server, dir) => {
+        await put(server, dir, 200, { connections: 1, streams: 1 });
+        for (const shape of shapes) await run(context, subject, server, dir, what, shape);
       });
     }
   }
@@ -45,12 +45,12 @@ async function run(
   context: Context,
   subject: Subject,
   server: ServerProcess,
-  folder: string,
+  dir: string,
   what: "puts" | "ranges",
   shape: Shape,
 ): Promise<void> {
   const requests = Math.max(shape.connections * shape.streams, Math.round(shape[what] * context.scale));
-  const perSecond = await (what === "puts" ? put : range)(server, folder, requests, shape);
+  const perSecond = await (what === "puts" ? put : range)(server, dir, requests, shape);
   context.results.add(metricOf(what, shape), subject.name, perSecond);
 }
 
@@ -73,7 +73,7 @@ const headersOf = (token: string | undefined) => (token === undefined ? [] : [`t
 /** Puts a second. Each put of a run must have made its own revision. */
 async function put(
   server: ServerProcess,
-  folder: string,
+  dir: string,
   requests: number,
   load: Load,
   { url = server.url, token }: To = {},
@@ -81,7 +81,7 @@ async function put(
   const before = await revision(server, token);
   const path = "/etcdserverpb.KV/Put";
   const headers = headersOf(token);
-  const result = await h2load({ url, path, message: putMessage, requests, ...load, folder, headers });
+  const result = await h2load({ url, path, message: putMessage, requests, ...load, folder: dir, headers });
   const made = (await revision(server, token)) - before;
   if (made !== requests) throw new Error(`${requests} puts made ${made} revisions`);
   return result.perSecond;
@@ -90,14 +90,14 @@ async function put(
 /** Ranges of one key a second. Each answer must have been long enough to hold the value. */
 async function range(
   server: ServerProcess,
-  folder: string,
+  dir: string,
   requests: number,
   load: Load,
   { url = server.url, token }: To = {},
 ): Promise<number> {
   const path = "/etcdserverpb.KV/Range";
   const headers = headersOf(token);
-  const result = await h2load({ url, path, message: rangeMessage, requests, ...load, folder, headers });
+  const result = await h2load({ url, path, message: rangeMessage, requests, ...load, folder: dir, headers });
   const least = requests * (value.length + key.length);
   if (result.dataBytes < least) {
     throw new Error(

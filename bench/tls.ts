@@ -32,18 +32,18 @@ export async function tls(context: Context): Promise<void> {
       await withServer(
         context,
         subject,
-        async (server, folder) => {
+        async (server, dir) => {
           for (const what of ["puts", "ranges"] as const) {
             const count = Math.max(1_000, Math.round(requests[what] * context.scale));
             const run = requestsPerSecond[what];
-            await run(server, folder, 1_000, load);
-            const plain = await run(server, folder, count, load);
-            const overTls = await run(server, folder, count, load, { url: secure });
+            await run(server, dir, 1_000, load);
+            const plain = await run(server, dir, count, load);
+            const overTls = await run(server, dir, count, load, { url: secure });
             add(`${what} over TLS, 10 x 100`, "1/s", overTls);
             add(`${what}, TLS to plain`, "of the rate", overTls / plain, 2);
           }
           const short = { connections: shortConnections, streams: 1 };
-          const rate = await requestsPerSecond.ranges(server, folder, shortConnections, short, {
+          const rate = await requestsPerSecond.ranges(server, dir, shortConnections, short, {
             url: secure,
           });
           add("connections with a handshake and a range", "1/s", rate);

@@ -42,13 +42,13 @@ const message = toBinary(
 export async function txns(context: Context): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
     for (const subject of inTurn(context, round)) {
-      await withServer(context, subject, async (server, folder) => {
+      await withServer(context, subject, async (server, dir) => {
         for (const key of keys) {
           const put = { key: key.toString("base64"), value: value.toString("base64") };
           await postJson(server.clientPort, "/v3/kv/put", put);
         }
-        await run(server, folder, 2_000);
-        const perSecond = await run(server, folder, Math.round(requests * context.scale));
+        await run(server, dir, 2_000);
+        const perSecond = await run(server, dir, Math.round(requests * context.scale));
         const title = `transactions (compare, put, ${keys.length} gets), 10 x 100`;
         context.results.add({ title, unit: "1/s", goal: { ratioMin: 2.5 } }, subject.name, perSecond);
       });
@@ -57,10 +57,10 @@ export async function txns(context: Context): Promise<void> {
 }
 
 /** Each transaction must have put its key, and have answered with all the values. */
-async function run(server: ServerProcess, folder: string, count: number): Promise<number> {
+async function run(server: ServerProcess, dir: string, count: number): Promise<number> {
   const before = await revision(server);
   const path = "/etcdserverpb.KV/Txn";
-  const result = await h2load({ url: server.url, path, message, requests: count, ...load, folder });
+  const result = await h2load({ url: server.url, path, message, requests: count, ...load, folder: dir });
   const made = (await revision(server)) - before;
   if (made !== count) throw new Error(`${count} transactions made ${made} revisions`);
   const least = count * keys.length * value.length;

@@ -3,11 +3,11 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-const folders = [import.meta.dirname, join(import.meta.dirname, "suites")];
+const dirs = [import.meta.dirname, join(import.meta.dirname, "suites")];
 const programs = new Map(
-  folders.flatMap((folder) =>
-    readdirSync(folder)
-      .map((name) => [name, join(folder, name, "run.ts")] as const)
+  dirs.flatMap((dir) =>
+    readdirSync(dir)
+      .map((name) => [name, join(dir, name, "run.ts")] as const)
       .filter(([, file]) => existsSync(file)),
   ),
 );

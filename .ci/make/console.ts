@@ -12,7 +12,7 @@ import { consoleSourcesHash } from "../../src/http/console/sources-hash.ts";
 
 const root = join(dirname(fileURLToPath(import.meta.url)), "..", "..");
 const source = join(root, "src", "console");
-const folder = mkdtempSync(join(tmpdir(), "etclite-console-"));
+const dir = mkdtempSync(join(tmpdir(), "etclite-console-"));
 
 const build = spawnSync(
   process.execPath,
@@ -25,7 +25,7 @@ const build = spawnSync(
     "--entry-naming=[name].[ext]",
     "--chunk-naming=[name].[ext]",
     "--outdir",
-    folder,
+    dir,
     join(source, "main.ts"),
     join(source, "style.css"),
   ],
@@ -33,18 +33,16 @@ const build = spawnSync(
 );
 if (build.status !== 0) process.exit(1);
 
-const scripts = readdirSync(folder)
+const scripts = readdirSync(dir)
   .filter((name) => name.endsWith(".js"))
   .sort();
 const files: readonly (readonly [name: string, type: string, bytes: Buffer])[] = [
   ["index.html", "text/html; charset=utf-8", readFileSync(join(source, "index.html"))],
   ["icon.svg", "image/svg+xml", readFileSync(join(source, "icon.svg"))],
-  ...scripts.map(
-    (name) => [name, "text/javascript; charset=utf-8", readFileSync(join(folder, name))] as const,
-  ),
-  ["style.css", "text/css; charset=utf-8", readFileSync(join(folder, "style.css"))],
+  ...scripts.map((name) => [name, "text/javascript; charset=utf-8", readFileSync(join(dir, name))] as const),
+  ["style.css", "text/css; charset=utf-8", readFileSync(join(dir, "style.css"))],
 ];
-rmSync(folder, { recursive: true });
+rmSync(dir, { recursive: true });
 
 let total = 0;
 const entries = files.map(([name, type, bytes]) => {

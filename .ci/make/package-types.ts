@@ -2,10 +2,10 @@
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-/** Removes all files in `folder` but `entries` and what they import. Throws when they import another package. */
-export function keepReachable(folder: string, entries: readonly string[]): void {
+/** Removes all files in `dir` but `entries` and what they import. Throws when they import another package. */
+export function keepReachable(dir: string, entries: readonly string[]): void {
   const kept = new Set<string>();
-  const waiting = entries.map((path) => join(folder, path));
+  const waiting = entries.map((path) => join(dir, path));
   for (let file = waiting.pop(); file !== undefined; file = waiting.pop()) {
     if (kept.has(file)) continue;
     kept.add(file);
@@ -15,8 +15,8 @@ export function keepReachable(folder: string, entries: readonly string[]): void 
         throw new Error(`${file} needs the types of ${specifier}, which is not installed with the package`);
     }
   }
-  for (const name of readdirSync(folder, { recursive: true, encoding: "utf8" })) {
-    const path = join(folder, name);
+  for (const name of readdirSync(dir, { recursive: true, encoding: "utf8" })) {
+    const path = join(dir, name);
     if (existsSync(path) && statSync(path).isFile() && !kept.has(path)) rmSync(path);
   }
 }

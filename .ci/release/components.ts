@@ -23,23 +23,21 @@ interface LockFile {
 export function bundledPackages(metafile: string): Component[] {
   const { inputs } = JSON.parse(readFileSync(metafile, "utf8")) as { inputs: Record<string, unknown> };
   const lock = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")) as LockFile;
-  const folders = Object.keys(inputs).map((path) => /.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0]);
-  const distinct = [...new Set(folders)].filter((folder) => folder !== undefined);
-  return distinct
-    .map((folder) => packageIn(folder.slice(folder.indexOf("node_modules/")), lock))
-    .sort(byName);
+  const dirs = Object.keys(inputs).map((path) => /.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0]);
+  const distinct = [...new Set(dirs)].filter((dir) => dir !== undefined);
+  return distinct.map((dir) => packageIn(dir.slice(dir.indexOf("node_modules/")), lock)).sort(byName);
 }
 
 const byName = (a: Component, b: Component): number => (a.name < b.name ? -1 : 1);
 
-function packageIn(folder: string, lock: LockFile): Component {
-  const path = join(root, folder);
+function packageIn(dir: string, lock: LockFile): Component {
+  const path = join(root, dir);
   const { name, version, license } = JSON.parse(readFileSync(join(path, "package.json"), "utf8")) as {
     name: string;
     version: string;
     license?: string;
   };
-  const integrity = lock.packages[folder]?.integrity;
+  const integrity = lock.packages[dir]?.integrity;
   return {
     name,
     version,
@@ -50,10 +48,10 @@ function packageIn(folder: string, lock: LockFile): Component {
   };
 }
 
-function licenceText(folder: string): string {
-  const files = existsSync(folder) ? readdirSync(folder) : [];
+function licenceText(dir: string): string {
+  const files = existsSync(dir) ? readdirSync(dir) : [];
   const wanted = files.filter((name) => /^(licen[cs]e|copying|notice)/i.test(name)).sort();
-  return wanted.map((name) => readFileSync(join(folder, name), "utf8").trim()).join("\n\n");
+  return wanted.map((name) => readFileSync(join(dir, name), "utf8").trim()).join("\n\n");
 }
 
 /** Libraries that are linked into Bun, with their licences, as Bun's own list names them. */

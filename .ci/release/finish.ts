@@ -13,9 +13,9 @@ export const notesOf = (version: string, key: SigningKey | undefined): string =>
   releaseNotes({ version, changelog: text("CHANGELOG.md"), upgrading: text("docs/upgrading.md"), key });
 
 /** To be called when everything else is in the folder. */
-export function finishRelease(folder: string, notes: string, key: SigningKey | undefined): void {
-  writeFileSync(join(folder, notesName), notes);
-  if (key) writeSigners(folder, key);
-  writeSums(folder);
-  if (key) signSums(folder, key);
+export function finishRelease(dir: string, notes: string, key: SigningKey | undefined): void {
+  writeFileSync(join(dir, notesName), notes);
+  if (key) writeSigners(dir, key);
+  writeSums(dir);
+  if (key) signSums(dir, key);
 }

@@ -10,7 +10,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { type Architecture, libc } from "./libc.ts";
-import { type Entry, file, folder, link, writeTar } from "./tar.ts";
+import { dir, type Entry, file, link, writeTar } from "./tar.ts";
 import type { Version } from "./version.ts";
 
 const ociType = (name: string): string => `application/vnd.oci.image.${name}`;
@@ -84,7 +84,7 @@ function system(): Entry[] {
     file("etc/group", `root:x:0:\netcd:x:${user}:\n`),
     file("etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n"),
     file("etc/os-release", 'NAME="Debian GNU/Linux"\nID=debian\nVERSION_ID="13"\n'),
-    folder("tmp", 0o1777),
+    dir("tmp", 0o1777),
   ];
 }
 
@@ -100,7 +100,7 @@ function program(unpacked: ReadonlyMap<string, Entry>): Entry[] {
     ...["etclite", "etcdctl", "etcdutl"].map((name) => link(`usr/local/bin/${name}`, "etcd")),
     ...documents.map((name) => from(name, `usr/share/doc/etclite/${name}`)),
     // Where people who use etcd's image put its data. A new volume takes over the mode, so any user can write there.
-    ...["var/lib/etcd", "var/etcd", "etcd", "etcd-data", "data"].map((path) => folder(path, 0o1777)),
+    ...["var/lib/etcd", "var/etcd", "etcd", "etcd-data", "data"].map((path) => dir(path, 0o1777)),
   ];
 }
 

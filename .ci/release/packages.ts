@@ -9,29 +9,29 @@ import type { Version } from "./version.ts";
 
 const architectures: readonly Architecture[] = ["amd64", "arm64"];
 
-/** Makes them for each processor whose archive is in `folder`, into `folder`. Returns the names of the files. */
-export async function makePackages(folder: string, version: Version): Promise<string[]> {
+/** Makes them for each processor whose archive is in `dir`, into `dir`. Returns the names of the files. */
+export async function makePackages(dir: string, version: Version): Promise<string[]> {
   const images: Image[] = [];
   const packages: string[] = [];
   for (const architecture of architectures) {
     const name = `etclite-v${version.name}-linux-${architecture}`;
-    const archive = join(folder, `${name}.tar.gz`);
+    const archive = join(dir, `${name}.tar.gz`);
     if (!existsSync(archive)) continue;
     const unpacked = await unpack(archive, name);
     images.push(await makeImage(version, architecture, unpacked));
     const deb = `etclite_${version.name}_${architecture}.deb`;
-    writeFileSync(join(folder, deb), makeDeb(version, architecture, unpacked));
+    writeFileSync(join(dir, deb), makeDeb(version, architecture, unpacked));
     packages.push(deb);
   }
-  return [...packages, ...writeImages(folder, version, images)];
+  return [...packages, ...writeImages(dir, version, images)];
 }
 
 /** An archive's entries by their paths in its one folder. */
-async function unpack(archive: string, folder: string): Promise<Map<string, Entry>> {
+async function unpack(archive: string, dir: string): Promise<Map<string, Entry>> {
   const entries = await readTar(readFileSync(archive));
   const inside = [...entries.values()].map((entry) => ({
     ...entry,
-    path: entry.path.slice(folder.length + 1),
+    path: entry.path.slice(dir.length + 1),
   }));
   return new Map(inside.map((entry) => [entry.path, entry]));
 }

@@ -4,4 +4,4 @@ import { fileURLToPath } from "node:url";
 /** The repository. */
 export const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 /** What a release consists of. */
-export const releaseFolder = join(root, "dist", "release");
+export const releaseDir = join(root, "dist", "release");

@@ -24,7 +24,7 @@ import { bun, bundledPackages, type Component } from "./components.ts";
 import { billOfMaterials, licences } from "./documents.ts";
 import { finishRelease, notesOf } from "./finish.ts";
 import { makePackages } from "./packages.ts";
-import { releaseFolder, root } from "./paths.ts";
+import { releaseDir, root } from "./paths.ts";
 import { keyVariable, signingKey } from "./sign.ts";
 import { sha256 } from "./sums.ts";
 import { chosenTargets, type Target } from "./targets.ts";
@@ -61,9 +61,9 @@ interface Made {
 }
 
 /** Those that are in the repository. */
-function filesOf(folder: string): string[] {
-  const { status, stdout } = spawnSync("git", ["ls-files", "-z", folder], { cwd: root, encoding: "utf8" });
-  if (status !== 0) throw new Error(`git cannot list ${folder}`);
+function filesOf(dir: string): string[] {
+  const { status, stdout } = spawnSync("git", ["ls-files", "-z", dir], { cwd: root, encoding: "utf8" });
+  if (status !== 0) throw new Error(`git cannot list ${dir}`);
   return stdout.split("\0").filter((path) => path !== "");
 }
 
@@ -88,48 +88,48 @@ const launchers = [
 ] as const;
 
 /** The program's other names: links where archives can hold them, otherwise copies of a few bytes that start it. */
-function otherNames(target: Target, folder: string): void {
+function otherNames(target: Target, dir: string): void {
   if (target.isWindows) {
     for (const [name, word] of launchers)
-      writeFileSync(join(folder, `${name}.cmd`), `@"%~dp0etcd.exe" ${word} %*\r\n`);
+      writeFileSync(join(dir, `${name}.cmd`), `@"%~dp0etcd.exe" ${word} %*\r\n`);
   } else if (target.archive === "tar.gz") {
-    for (const name of ["etclite", "etcdctl", "etcdutl"]) symlinkSync("etcd", join(folder, name));
+    for (const name of ["etclite", "etcdctl", "etcdutl"]) symlinkSync("etcd", join(dir, name));
   } else {
     for (const [name, word] of launchers) {
       const launcher = `#!/bin/sh\nexec "$(dirname "$0")/etcd" ${word} "$@"\n`;
-      writeFileSync(join(folder, name), launcher);
-      chmodSync(join(folder, name), 0o755);
+      writeFileSync(join(dir, name), launcher);
+      chmodSync(join(dir, name), 0o755);
     }
   }
 }
 
 async function make(target: Target, into: string): Promise<Made> {
   const name = `etclite-v${version.name}-${target.name}`;
-  const folder = join(into, name);
-  mkdirSync(folder, { recursive: true });
-  const program = join(folder, target.isWindows ? "etcd.exe" : "etcd");
+  const dir = join(into, name);
+  mkdirSync(dir, { recursive: true });
+  const program = join(dir, target.isWindows ? "etcd.exe" : "etcd");
   const components = compile(target, program);
-  otherNames(target, folder);
+  otherNames(target, dir);
   for (const path of documents) {
-    mkdirSync(dirname(join(folder, path)), { recursive: true });
-    copyFileSync(join(root, path), join(folder, path));
+    mkdirSync(dirname(join(dir, path)), { recursive: true });
+    copyFileSync(join(root, path), join(dir, path));
   }
   if (target.name.startsWith("linux"))
-    copyFileSync(join(root, "docs/deploy/etclite.service"), join(folder, "etclite.service"));
+    copyFileSync(join(root, "docs/deploy/etclite.service"), join(dir, "etclite.service"));
   if (target.name.startsWith("darwin"))
-    cpSync(join(root, "docs/deploy/io.etclite.server.plist"), join(folder, "io.etclite.server.plist"));
-  writeFileSync(join(folder, "THIRD-PARTY-LICENSES.txt"), licences(components));
-  writeFileSync(join(folder, "sbom.cdx.json"), billOfMaterials(version, target.name, components));
+    cpSync(join(root, "docs/deploy/io.etclite.server.plist"), join(dir, "io.etclite.server.plist"));
+  writeFileSync(join(dir, "THIRD-PARTY-LICENSES.txt"), licences(components));
+  writeFileSync(join(dir, "sbom.cdx.json"), billOfMaterials(version, target.name, components));
   const file = `${name}.${target.archive}`;
   if (target.archive === "zip") writeZip(join(into, file), into, name, version.date);
   else await writeTarGz(join(into, file), into, name, version.date);
   const programBytes = readFileSync(program).length;
-  rmSync(folder, { recursive: true });
+  rmSync(dir, { recursive: true });
   return { ...measured(into, file), programBytes };
 }
 
-function measured(folder: string, file: string): Made {
-  const path = join(folder, file);
+function measured(dir: string, file: string): Made {
+  const path = join(dir, file);
   return { file, sha256: sha256(path), bytes: statSync(path).size };
 }
 
@@ -143,8 +143,8 @@ async function makeAll(into: string): Promise<Made[]> {
 }
 
 if (hasUncommittedChanges()) console.log("note: there are changes that the commit does not have");
-const made = await makeAll(releaseFolder);
-finishRelease(releaseFolder, notes, key);
+const made = await makeAll(releaseDir);
+finishRelease(releaseDir, notes, key);
 const mib = (bytes: number) => `${(bytes / 2 ** 20).toFixed(1)} MiB`.padStart(10);
 for (const { file, bytes, programBytes } of made)
   console.log(
@@ -154,7 +154,7 @@ console.log(
   key ? `signed with ${key.fingerprint}` : `NOT SIGNED: ${keyVariable} would name the file of an SSH key`,
 );
 if (values.check) {
-  const second = join(releaseFolder, "second");
+  const second = join(releaseDir, "second");
   const again = await makeAll(second);
   rmSync(second, { recursive: true });
   const differ = made.filter(({ sha256 }, at) => sha256 !== again[at]!.sha256).map(({ file }) => file);

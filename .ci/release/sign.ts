@@ -37,13 +37,13 @@ export function signingKey(env: NodeJS.ProcessEnv): SigningKey | undefined {
 }
 
 /** Writes who may sign. Comes before the sums, which then cover it. */
-export function writeSigners(folder: string, { publicKey }: SigningKey): void {
-  writeFileSync(join(folder, signersName), `${signer} namespaces="${namespace}" ${publicKey}\n`);
+export function writeSigners(dir: string, { publicKey }: SigningKey): void {
+  writeFileSync(join(dir, signersName), `${signer} namespaces="${namespace}" ${publicKey}\n`);
 }
 
 /** Writes SHA256SUMS.sig. */
-export function signSums(folder: string, { file }: SigningKey): void {
-  keygen(["-Y", "sign", "-q", "-n", namespace, "-f", file, join(folder, sumsName)]);
+export function signSums(dir: string, { file }: SigningKey): void {
+  keygen(["-Y", "sign", "-q", "-n", namespace, "-f", file, join(dir, sumsName)]);
 }
 
 function keyText(file: string): string {

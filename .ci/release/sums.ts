@@ -8,13 +8,10 @@ export const sumsName = "SHA256SUMS";
 export const sha256 = (file: string): string => createHash("sha256").update(readFileSync(file)).digest("hex");
 
 /** Writes the sums of all the files in a folder, whoever has put them there. */
-export function writeSums(folder: string): void {
-  const names = readdirSync(folder, { recursive: true, encoding: "utf8" })
-    .filter((name) => !name.startsWith(sumsName) && statSync(join(folder, name)).isFile())
+export function writeSums(dir: string): void {
+  const names = readdirSync(dir, { recursive: true, encoding: "utf8" })
+    .filter((name) => !name.startsWith(sumsName) && statSync(join(dir, name)).isFile())
     .map((name) => name.replaceAll("\\", "/"))
     .sort();
-  writeFileSync(
-    join(folder, sumsName),
-    names.map((name) => `${sha256(join(folder, name))}  ${name}\n`).join(""),
-  );
+  writeFileSync(join(dir, sumsName), names.map((name) => `${sha256(join(dir, name))}  ${name}\n`).join(""));
 }

@@ -16,7 +16,7 @@ export const file = (path: string, data: Uint8Array | string, mode = 0o644): Ent
   mode,
   data: typeof data === "string" ? Buffer.from(data) : data,
 });
-export const folder = (path: string, mode = 0o755): Entry => ({ path, mode });
+export const dir = (path: string, mode = 0o755): Entry => ({ path, mode });
 export const link = (path: string, target: string): Entry => ({ path, mode: 0o777, link: target });
 
 const blockBytes = 512;
@@ -26,17 +26,17 @@ export function writeTar(entries: readonly Entry[], date: Date, prefix = ""): Bu
   const all = new Map(entries.map((entry) => [entry.path, entry]));
   for (const { path } of entries)
     for (let parent = posix.dirname(path); parent !== "."; parent = posix.dirname(parent))
-      if (!all.has(parent)) all.set(parent, folder(parent));
+      if (!all.has(parent)) all.set(parent, dir(parent));
   const sorted = [...all.values()].sort((a, b) => (a.path < b.path ? -1 : 1));
   const blocks = sorted.flatMap((entry) => [header(entry, date, prefix), ...content(entry)]);
   return Buffer.concat([...blocks, Buffer.alloc(2 * blockBytes)]);
 }
 
 function header({ path, mode, data, link: target }: Entry, date: Date, prefix: string): Buffer {
-  const isFolder = data === undefined && target === undefined;
+  const isDir = data === undefined && target === undefined;
   const block = new Header({
-    path: `${prefix}${path}${isFolder ? "/" : ""}`,
-    type: isFolder ? "Directory" : target === undefined ? "File" : "SymbolicLink",
+    path: `${prefix}${path}${isDir ? "/" : ""}`,
+    type: isDir ? "Directory" : target === undefined ? "File" : "SymbolicLink",
     mode,
     uid: 0,
     gid: 0,
@@ -74,7 +74,7 @@ function collect(read: ReadEntry, into: Map<string, Entry>): void {
   const chunks: Buffer[] = [];
   read.on("data", (chunk) => chunks.push(chunk));
   read.on("end", () => {
-    if (read.type === "Directory") into.set(path, folder(path, mode));
+    if (read.type === "Directory") into.set(path, dir(path, mode));
     else if (read.type === "SymbolicLink") into.set(path, link(path, read.linkpath ?? ""));
     else into.set(path, file(path, Buffer.concat(chunks), mode));
   });

@@ -20,7 +20,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { unzipSync } from "fflate";
 import { extract } from "tar";
-import { releaseFolder, root } from "./paths.ts";
+import { releaseDir, root } from "./paths.ts";
 import { type Target, targets } from "./targets.ts";
 
 /** The words before the program's path, or why it cannot be run here. */
@@ -59,15 +59,9 @@ function wineRunner(): Runner {
 }
 
 /** Puts beside the program what Debian's Wine lacks. */
-function completeWine(folder: string): void {
+function completeWine(dir: string): void {
   const source = join(root, ".ci/release/bcryptprimitives.c");
-  const made = spawnSync(mingw, [
-    "-shared",
-    "-o",
-    join(folder, "bcryptprimitives.dll"),
-    source,
-    "-ladvapi32",
-  ]);
+  const made = spawnSync(mingw, ["-shared", "-o", join(dir, "bcryptprimitives.dll"), source, "-ladvapi32"]);
   if (made.status !== 0) throw new Error(`${mingw}: ${made.stderr}`);
 }
 
@@ -94,13 +88,13 @@ async function tryTarget(
   file: string,
   words: readonly string[],
 ): Promise<string | undefined> {
-  const folder = mkdtempSync(join(tmpdir(), `try-${target.name}-`));
+  const dir = mkdtempSync(join(tmpdir(), `try-${target.name}-`));
   try {
-    const unpacked = await unpack(file, folder);
+    const unpacked = await unpack(file, dir);
     const program = join(unpacked, target.isWindows ? "etcd.exe" : "etcd");
     if (target.isWindows) completeWine(unpacked);
-    const start = join(folder, "start");
-    const env = { ...process.env, WINEPREFIX: join(folder, "wine"), WINEDEBUG: "-all" };
+    const start = join(dir, "start");
+    const env = { ...process.env, WINEPREFIX: join(dir, "wine"), WINEDEBUG: "-all" };
     writeFileSync(start, `#!/bin/sh\nexec ${[...words, `"${program}"`].join(" ")} "$@"\n`);
     chmodSync(start, 0o755);
     const version = spawnSync(start, ["--version"], { encoding: "utf8", timeout: 120_000, env });
@@ -110,20 +104,20 @@ async function tryTarget(
     const { status, stdout } = spawnSync(process.execPath, checks, { cwd: root, encoding: "utf8", env });
     return status === 0 ? undefined : stdout.trim().split("\n").slice(-8).join("\n");
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   }
 }
 
 async function run(target: Target, archive: string, words: Runner, say: (what: string) => void) {
   if (typeof words === "string") return say(`not run: ${words}`);
-  const problem = await tryTarget(target, join(releaseFolder, archive), words);
+  const problem = await tryTarget(target, join(releaseDir, archive), words);
   if (problem === undefined) passed++;
   else failed++;
   const under = words.length > 0 ? ` (under ${words.slice(0, 3).join(" ")})` : "";
   say(problem === undefined ? `works${under}` : `FAILED${under}: ${problem}`);
 }
 
-const archives = existsSync(releaseFolder) ? readdirSync(releaseFolder) : [];
+const archives = existsSync(releaseDir) ? readdirSync(releaseDir) : [];
 let passed = 0;
 let failed = 0;
 for (const target of targets) {

@@ -22,9 +22,9 @@ const message = toBinary(PutRequestSchema, create(PutRequestSchema, { key, value
 export async function clusterThroughput(context: Context): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
     for (const subject of inTurn(context, round)) {
-      await withCluster(context, subject, 3, async (cluster, folder) => {
+      await withCluster(context, subject, 3, async (cluster, dir) => {
         await cluster.aLeader();
-        for (const shape of shapes) await run(context, subject, cluster, folder, shape);
+        for (const shape of shapes) await run(context, subject, cluster, dir, shape);
         await sameEverywhere(cluster);
       });
     }
@@ -35,7 +35,7 @@ async function run(
   context: Context,
   subject: Subject,
   cluster: ProcessCluster,
-  folder: string,
+  dir: string,
   { connections, streams }: (typeof shapes)[number],
 ): Promise<void> {
   const { urls } = cluster;
@@ -57,7 +57,7 @@ async function run(
 
   async function load(url: string, clients: number): Promise<number> {
     const path = "/etcdserverpb.KV/Put";
-    const options = { url, path, message, connections: clients, streams, folder, seconds };
+    const options = { url, path, message, connections: clients, streams, folder: dir, seconds };
     return (await h2loadFor(options)).perSecond;
   }
 }

@@ -9,7 +9,7 @@ export async function withCluster<T>(
   context: Context,
   subject: Subject,
   size: number,
-  body: (cluster: ProcessCluster, folder: string) => Promise<T>,
+  body: (cluster: ProcessCluster, dir: string) => Promise<T>,
   settings: Settings = {},
 ): Promise<T> {
   const folder = join(context.folder, subject.name);

@@ -15,8 +15,8 @@ export async function openTarget(place: string): Promise<BackupTarget> {
   }
   const scheme = /^([a-z][a-z0-9+.-]+):\/\//i.exec(place)?.[1]?.toLowerCase();
   // "s3:/bucket" is a slip, and would be a folder on the disk that is to be backed up.
-  const isFolder = scheme === undefined && place !== "" && !/^s3:/i.test(place);
-  if (isFolder) return new DirectoryTarget(place);
+  const isDir = scheme === undefined && place !== "" && !/^s3:/i.test(place);
+  if (isDir) return new DirectoryTarget(place);
   if (scheme === "s3") {
     const { openS3Target } = await import("./s3/open-s3-target.ts");
     return openS3Target(place);

@@ -12,17 +12,17 @@ const main = fileURLToPath(new URL("./main.ts", import.meta.url));
 const deno = process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
 
 describe("the program", () => {
-  let folder = "";
+  let dir = "";
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-cmd-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-cmd-"));
   });
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  after(() => rmSync(dir, { recursive: true, force: true }));
 
   function run(args: string[], env: Record<string, string> = {}) {
     // HOME is for runtimes that keep a cache there; the program itself needs none.
     const inherited = { PATH: process.env["PATH"] ?? "", HOME: process.env["HOME"] ?? "" };
     const { status, stdout, stderr } = spawnSync(process.execPath, [...deno, main, ...args], {
-      cwd: folder,
+      cwd: dir,
       env: { ...inherited, ...env },
       encoding: "utf8",
       timeout: 60_000,
@@ -88,7 +88,7 @@ describe("the program", () => {
   it("answers as etcd does under its name", () => {
     const asEtcd = (...args: string[]) => {
       const words = [...deno, main, ...args];
-      return spawnSync(process.execPath, words, { cwd: folder, argv0: "etcd", encoding: "utf8" });
+      return spawnSync(process.execPath, words, { cwd: dir, argv0: "etcd", encoding: "utf8" });
     };
     const help = asEtcd("--help");
     assert.match(help.stderr, /^Usage:\n/);
@@ -143,7 +143,7 @@ describe("the program", () => {
       "--auto-compaction-mode=x",
     ]);
     assert.deepEqual([status, stderr], [1, ""]);
-    const log = readFileSync(join(folder, "refused.log"), "utf8");
+    const log = readFileSync(join(dir, "refused.log"), "utf8");
     assert.match(
       log,
       /\twarn\tconfig\/load\.ts\tfailed to verify flags\t\{"error": "unknown auto-compaction-mode/,
@@ -160,7 +160,7 @@ describe("the program", () => {
   });
 
   it("says where a file is wrong", () => {
-    writeFileSync(join(folder, "bad.yml"), "name: a\nnmae: b\n");
+    writeFileSync(join(dir, "bad.yml"), "name: a\nnmae: b\n");
     const { status, stderr } = run(["--config-file", "bad.yml"]);
     assert.equal(status, 1);
     assert.equal(lines(stderr).at(-1)?.["error"], 'bad.yml:2:1: unknown key "nmae"; did you mean "name"?');

@@ -12,7 +12,7 @@ import type { AutoStart } from "../server/members/auto/auto-bootstrap.ts";
 import { walExists } from "../wal/open.ts";
 import { announceServing, announceStart, type MemberPlace } from "./serve/announce-start.ts";
 import { probePorts } from "./serve/listen.ts";
-import { type DataFolder, openData } from "./serve/open-data.ts";
+import { type DataDir, openData } from "./serve/open-data.ts";
 import { startServer } from "./serve/start-server.ts";
 import { type Stop, untilStopped } from "./serve/until-stopped.ts";
 
@@ -80,7 +80,7 @@ async function runUntilCorrupt({ config, logger, stop: outer, onReady }: Omit<Ru
 interface Run {
   readonly config: Config;
   readonly logger: Logger;
-  readonly data: DataFolder;
+  readonly data: DataDir;
   readonly stop: Stop;
   readonly onReady: (clientPorts: readonly number[]) => void;
   readonly auto?: AutoStart;
@@ -110,7 +110,7 @@ async function run({ config, logger, data, stop, onReady, auto }: Run): Promise<
   return status;
 }
 
-async function placeOf(config: Config, { logDir }: DataFolder): Promise<MemberPlace> {
+async function placeOf(config: Config, { logDir }: DataDir): Promise<MemberPlace> {
   if (logDir === undefined) return { initialized: false, memberDir: undefined };
   return { initialized: await walExists(logDir), memberDir: join(resolve(config.dataDir), "member") };
 }

@@ -48,9 +48,9 @@ class Portion {
   }
 }
 
-const rangeOf = ({ key, isFolder }: Selected) => ({
+const rangeOf = ({ key, isFolder: isDir }: Selected) => ({
   key: toBase64(key),
-  ...(isFolder && { rangeEnd: toBase64(prefixEnd(key)) }),
+  ...(isDir && { rangeEnd: toBase64(prefixEnd(key)) }),
 });
 
 export async function countKeys(selected: readonly Selected[]): Promise<number> {

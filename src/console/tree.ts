@@ -22,7 +22,7 @@ interface TreeRange extends Omit<LevelRange, "limit"> {
 /** So many found keys are listed before somebody asks for more. */
 const foundPerPage = 500;
 
-const folderOf = (key: string): string => key.slice(0, key.lastIndexOf("/") + 1);
+const dirOf = (key: string): string => key.slice(0, key.lastIndexOf("/") + 1);
 
 interface TreeOptions {
   readonly onOpen: (key: string) => void;
@@ -167,7 +167,7 @@ export class KeyTree {
         if (rangeEnd === "") this.element.append(this.#item({ key, isFolder: false, count: 1 }, "", 1));
         else {
           await this.#fill(this.element, {
-            prefix: folderOf(key),
+            prefix: dirOf(key),
             from: key,
             end: rangeEnd,
             depth: 1,
@@ -213,7 +213,7 @@ export class KeyTree {
     const shownPrefix = range.isRoot ? "" : prefix;
     const items = level.entries.map((entry) => this.#item(entry, shownPrefix, depth));
     list.append(...items);
-    if (level.entries.some(({ isFolder }) => isFolder)) this.#countLater(asked, items);
+    if (level.entries.some(({ isFolder: isDir }) => isDir)) this.#countLater(asked, items);
     const { next } = level;
     if (next === undefined) return;
     const more = h(
@@ -267,7 +267,9 @@ export class KeyTree {
     this.#counting = this.#counting.then(async () => {
       if (!items.some(({ isConnected }) => isConnected)) return;
       const { entries } = await readLevel(range, true).catch((): Level => ({ entries: [], next: undefined }));
-      const counts = new Map(entries.map(({ key, isFolder, count }) => [key, isFolder ? count : undefined]));
+      const counts = new Map(
+        entries.map(({ key, isFolder: isDir, count }) => [key, isDir ? count : undefined]),
+      );
       for (const item of items) {
         const count = counts.get(item.dataset["key"]!);
         if (count !== undefined) item.querySelector(".count")!.textContent = count.toLocaleString("en");

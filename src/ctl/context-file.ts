@@ -25,8 +25,8 @@ const replacedBy: Readonly<Record<string, readonly string[]>> = {
 export function contextPath({ env }: CtlIo): string | undefined {
   const named = env[configVariable];
   if (named) return named;
-  const folder = env["XDG_CONFIG_HOME"] || (env["HOME"] && join(env["HOME"], ".config"));
-  return folder ? join(folder, "etclite", "ctl.yaml") : undefined;
+  const dir = env["XDG_CONFIG_HOME"] || (env["HOME"] && join(env["HOME"], ".config"));
+  return dir ? join(dir, "etclite", "ctl.yaml") : undefined;
 }
 
 /** Sets the flags that neither the command line nor a variable has set. */

@@ -7,9 +7,9 @@ import { givenWords } from "./given-words.ts";
 import { bytesOf } from "./words.ts";
 
 describe("the command line's bytes", () => {
-  const folder = mkdtempSync(join(tmpdir(), "etclite-words-"));
-  const path = join(folder, "cmdline");
-  after(() => rmSync(folder, { recursive: true }));
+  const dir = mkdtempSync(join(tmpdir(), "etclite-words-"));
+  const path = join(dir, "cmdline");
+  after(() => rmSync(dir, { recursive: true }));
 
   /** The words after the program, as Linux tells them and as a runtime does. */
   function given(...words: Buffer[]): readonly string[] | undefined {
@@ -34,7 +34,7 @@ describe("the command line's bytes", () => {
   it("are not made up where the system tells none, or others", () => {
     writeFileSync(path, "etclite\0ctl\0get\0a\xff\0", "latin1");
     assert.equal(givenWords(["get", "b\ufffd"], path), undefined);
-    assert.equal(givenWords(["get", "a\ufffd"], join(folder, "none")), undefined);
-    assert.deepEqual(givenWords(["get", "a"], join(folder, "none")), ["get", "a"]);
+    assert.equal(givenWords(["get", "a\ufffd"], join(dir, "none")), undefined);
+    assert.deepEqual(givenWords(["get", "a"], join(dir, "none")), ["get", "a"]);
   });
 });

@@ -19,8 +19,8 @@ import type { GrpcHandler } from "../transport/grpc.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
 import { ctl } from "./testing/run-ctl.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-ctl-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-ctl-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 
 const single = (answer: (message: Uint8Array) => Uint8Array): GrpcHandler => ({
   kind: "single",
@@ -144,7 +144,7 @@ describe("etcdctl", () => {
     withServer(
       { "/etcdserverpb.KV/Range": single(() => encode(RangeResponseSchema, { header, kvs: [kv] })) },
       async (endpoint) => {
-        const path = join(folder, "ctl.yaml");
+        const path = join(dir, "ctl.yaml");
         const text = `# mine\ncurrent-context: a\ncontexts:\n  a: { endpoints: [${endpoint}], write-out: json }\n  b: { endpoints: [127.0.0.1:1], command-timeout: 50ms }\n`;
         writeFileSync(path, text);
         const env = { ETCDCTL_CONFIG: path };
@@ -157,7 +157,7 @@ describe("etcdctl", () => {
         assert.equal((await ctl(["context"], { env })).out, "* a\n  b\n");
         assert.equal((await ctl(["context", "b"], { env })).out, "b is the current context\n");
         assert.match(readFileSync(path, "utf8"), /^# mine\ncurrent-context: b\n/);
-        const missing = await ctl(["get", "k"], { env: { ETCDCTL_CONFIG: join(folder, "nosuch") } });
+        const missing = await ctl(["get", "k"], { env: { ETCDCTL_CONFIG: join(dir, "nosuch") } });
         assert.match(missing.err, /^Error: ETCDCTL_CONFIG: there is no file /);
         const both = { env: { ETCDCTL_ENDPOINTS: endpoint } };
         const shadowed = await ctl(["get", "k", "--endpoints", endpoint], both);
@@ -185,7 +185,7 @@ describe("etcdctl", () => {
         },
       },
       async (endpoint) => {
-        const path = join(folder, "logins.yaml");
+        const path = join(dir, "logins.yaml");
         const logins = {
           one: "user: me:mine",
           two: "user: me, password: mine",
@@ -220,7 +220,7 @@ describe("etcdctl", () => {
       onRequest: (call) => call.fail(errors.permissionDenied()),
     };
     return withServer({ "/etcdserverpb.Maintenance/Snapshot": refuse }, async (endpoint) => {
-      const path = join(folder, "refused.db");
+      const path = join(dir, "refused.db");
       const { status, err } = await ctl(["snapshot", "save", path, "--endpoints", endpoint]);
       assert.equal(status, 5);
       assert.match(err, /"failed to receive from snapshot stream; closing"/);

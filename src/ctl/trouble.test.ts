@@ -17,8 +17,8 @@ import { TlsIdentity } from "../transport/tls/tls-identity.ts";
 import type { TlsSettings } from "../transport/tls/tls-settings.ts";
 import { ctl } from "./testing/run-ctl.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-trouble-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-trouble-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 
 const here = { dns: ["localhost"], ips: ["127.0.0.1"] };
 
@@ -45,8 +45,8 @@ describe("a command that does not get through", () => {
   let authority: TestAuthority;
   let stranger: TestAuthority;
   const file = (name: string, text: string): string => {
-    writeFileSync(join(folder, name), text);
-    return join(folder, name);
+    writeFileSync(join(dir, name), text);
+    return join(dir, name);
   };
   const issue = async (name: string, spec: CertificateSpec, by = authority) => {
     const { cert, key } = await by.issue(spec);
@@ -85,7 +85,7 @@ describe("a command that does not get through", () => {
     return err.slice("Error: ".length, -1);
   }
 
-  const ca = () => `--cacert=${join(folder, "ca.crt")}`;
+  const ca = () => `--cacert=${join(dir, "ca.crt")}`;
 
   it("says which side speaks TLS", async () => {
     await withTls(here, async (address) => {
@@ -125,7 +125,7 @@ describe("a command that does not get through", () => {
         await said(secure),
         /signed by "test authority", which this machine does not know: .*--cacert/,
       );
-      const other = `--cacert=${join(folder, "stranger.crt")}`;
+      const other = `--cacert=${join(dir, "stranger.crt")}`;
       assert.match(
         await said(secure, other),
         /signed by "test authority", and not by an authority in the file/,
@@ -141,7 +141,7 @@ describe("a command that does not get through", () => {
     const person = { commonName: "alice", usage: "client" } as const;
     const old = await shown("old", { ...person, fromDays: -30, untilDays: -3 });
     const foreign = await shown("foreign", person, stranger);
-    const asks = { trustedCaFile: join(folder, "ca.crt"), clientCertAuth: true };
+    const asks = { trustedCaFile: join(dir, "ca.crt"), clientCertAuth: true };
     await withTls(
       here,
       async (address) => {
@@ -153,8 +153,8 @@ describe("a command that does not get through", () => {
       asks,
     );
     const [cert, key] = await shown("revoked", person);
-    const { serialNumber } = new X509Certificate(readFileSync(join(folder, "revoked.crt")));
-    const crlFile = join(folder, "crl");
+    const { serialNumber } = new X509Certificate(readFileSync(join(dir, "revoked.crt")));
+    const crlFile = join(dir, "crl");
     writeFileSync(crlFile, await authority.revoke([serialNumber]));
     await withTls(
       here,
@@ -179,7 +179,7 @@ describe("a command that does not get through", () => {
       [[`--cert=${key}`, `--key=${key}`], /^Error: tls: failed to find any PEM data in certificate input /],
       [[`--cert=${cert}`, `--key=${cert}`], /^Error: tls: failed to find any PEM data in key input /],
       [[`--cacert=${empty}`], /^Error: no certificates of authorities in .*empty\.crt\n$/],
-      [[`--cacert=${join(folder, "none.crt")}`], /^Error: open .*none\.crt: no such file or directory\n$/],
+      [[`--cacert=${join(dir, "none.crt")}`], /^Error: open .*none\.crt: no such file or directory\n$/],
     ];
     for (const [flags, wanted] of cases) {
       const { status, err } = await ctl(["get", "a", "--endpoints", "https://127.0.0.1:1", ...flags]);

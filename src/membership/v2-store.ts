@@ -49,7 +49,7 @@ export function membersFromV2Store(json: string): V2Members {
 }
 
 export function membersToV2Store({ members, removed, version }: V2Members): string {
-  const folder = (path: string, children: readonly (readonly [string, (path: string) => Node])[]): Node => ({
+  const dir = (path: string, children: readonly (readonly [string, (path: string) => Node])[]): Node => ({
     Path: path,
     Children: Object.fromEntries(children.map(([name, make]) => [name, make(`${path}/${name}`)])),
   });
@@ -62,16 +62,16 @@ export function membersToV2Store({ members, removed, version }: V2Members): stri
   const member =
     ({ peerUrls, isLearner, name, clientUrls }: Member) =>
     (path: string) =>
-      folder(path, [
+      dir(path, [
         ["raftAttributes", key({ peerURLs: peerUrls, ...(isLearner ? { isLearner } : {}) })],
         ["attributes", key({ name, clientURLs: clientUrls })],
       ]);
   const cluster = (path: string) =>
-    folder(path, [
+    dir(path, [
       [
         "members",
         (at) =>
-          folder(
+          dir(
             at,
             members.map((each) => [formatId(each.id), member(each)]),
           ),
@@ -79,13 +79,13 @@ export function membersToV2Store({ members, removed, version }: V2Members): stri
       [
         "removed_members",
         (at) =>
-          folder(
+          dir(
             at,
             removed.map((id) => [formatId(id), key("")]),
           ),
       ],
       ...(version === undefined ? [] : [["version", key(version)] as const]),
     ]);
-  const root = { Path: "/", Children: { "0": cluster("/0"), "1": folder("/1", []) } };
+  const root = { Path: "/", Children: { "0": cluster("/0"), "1": dir("/1", []) } };
   return JSON.stringify({ Root: root, CurrentVersion: 2 });
 }

@@ -189,11 +189,11 @@ describe("hostile requests", () => {
 
 describe("hostile streams", () => {
   /** A member whose streams answer with these octets. */
-  async function reading(octets: Uint8Array): Promise<TestMember> {
+  async function reading(bytes: Uint8Array): Promise<TestMember> {
     const a = await TestMember.start({ id: 1 });
     const { url, server } = await fakePeer((socket) => {
       socket.write(streamHead);
-      socket.write(octets);
+      socket.write(bytes);
     });
     a.transport.add({ id: 2n as MemberId, peerUrls: [url] });
     await until(
@@ -215,9 +215,9 @@ describe("hostile streams", () => {
     ["send no chunks", Buffer.from("hello\r\n\r\n"), /malformed chunk size/],
     ["say nothing", new Uint8Array(0), /i\/o timeout/],
   ];
-  for (const [name, octets, why] of bad) {
+  for (const [name, bytes, why] of bad) {
     it(`that ${name} are given up`, async () => {
-      const a = await reading(octets);
+      const a = await reading(bytes);
       assert.deepEqual(a.received, []);
       assert.ok(a.logged(why), JSON.stringify(a.log.at(-1)));
       await a.stop();
@@ -249,13 +249,13 @@ describe("hostile streams", () => {
   it("with random octets never bring the member down", async () => {
     for (let seed = 1; seed <= 30; seed++) {
       const random = new Prng(seed);
-      const octets = Uint8Array.from({ length: 1 + random.below(200) }, () =>
+      const bytes = Uint8Array.from({ length: 1 + random.below(200) }, () =>
         random.below(random.chance(0.5) ? 3 : 256),
       );
       const a = await TestMember.start({ id: 1, limits: { streamTimeoutMs: 100 } });
       const { url, server } = await fakePeer((socket) => {
-        if (random.chance(0.2)) socket.end(octets);
-        else socket.end(Buffer.concat([Buffer.from(streamHead), chunk(octets), Buffer.from("0\r\n\r\n")]));
+        if (random.chance(0.2)) socket.end(bytes);
+        else socket.end(Buffer.concat([Buffer.from(streamHead), chunk(bytes), Buffer.from("0\r\n\r\n")]));
       });
       a.transport.add({ id: 2n as MemberId, peerUrls: [url] });
       const failed = /lost TCP streaming|peer deactivated again|unsupported/;

@@ -32,7 +32,7 @@ import { LostMessages } from "./lost-messages.ts";
 import { Peer, type PeerEnvironment } from "./peer.ts";
 import { PeerMetrics, type PeerSeries } from "./peer-metrics.ts";
 import { Remote } from "./remote.ts";
-import type { SnapshotFolder } from "./snapshot/snapshot-folder.ts";
+import type { SnapshotDir } from "./snapshot/snapshot-folder.ts";
 
 /** A leader listens for a while before it takes a member in. */
 const joinTimeoutMs = 30_000;
@@ -43,7 +43,7 @@ export interface PeerTransportOptions {
   /** This member's `--initial-advertise-peer-urls`: how members that do not know it yet reach it. */
   readonly localUrls: readonly string[];
   /** Where snapshots of other members are kept while they come in. */
-  readonly snapshots: SnapshotFolder;
+  readonly snapshots: SnapshotDir;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -58,7 +58,7 @@ export interface PeerTransportOptions {
 export class PeerTransport implements Peers {
   readonly local: LocalIdentity;
   readonly limits: PeerLimits;
-  readonly snapshots: SnapshotFolder;
+  readonly snapshots: SnapshotDir;
   readonly #client: HttpClient;
   readonly #asking: AskOptions;
   readonly #logger: Logger;

@@ -8,15 +8,15 @@ import { describe, it } from "node:test";
 import { runCommand, Stage } from "./testing/transcript/commands.ts";
 import { parseCommand, parseTranscript, printTranscript } from "./testing/transcript/parse.ts";
 
-const folder = new URL("./testdata/", import.meta.url);
+const dir = new URL("./testdata/", import.meta.url);
 const rewrite = process.env["RAFT_TRANSCRIPTS"] === "rewrite";
 
 describe("transcripts", () => {
-  const files = readdirSync(folder).filter((file) => file.endsWith(".txt"));
+  const files = readdirSync(dir).filter((file) => file.endsWith(".txt"));
   assert.ok(files.length > 0);
   for (const file of files) {
     it(file.replace(".txt", "").replaceAll("-", " "), () => {
-      const path = new URL(file, folder);
+      const path = new URL(file, dir);
       const steps = parseTranscript(readFileSync(path, "utf8"));
       const stage = new Stage();
       const outputs = steps.map((step) => {

@@ -12,6 +12,6 @@ export async function exists(path: string): Promise<boolean> {
 }
 
 /** The folder itself, or the first one above it that is there. */
-export async function existingFolder(dir: string): Promise<string> {
-  return (await exists(dir)) ? dir : existingFolder(dirname(resolve(dir)));
+export async function existingDir(dir: string): Promise<string> {
+  return (await exists(dir)) ? dir : existingDir(dirname(resolve(dir)));
 }

@@ -6,7 +6,7 @@ import { fchownSync, lchownSync, lstatSync, readdirSync, statSync } from "node:f
 import { dirname, join, resolve } from "node:path";
 import type { Disk } from "../lib/disk.ts";
 import { nodeDisk } from "./disk.ts";
-import { existingFolder } from "./exists.ts";
+import { existingDir } from "./exists.ts";
 
 /** What mkfs puts at the top of a disk. */
 const filesOfDisk = "lost+found";
@@ -17,21 +17,21 @@ interface Owner {
 }
 
 /** Undefined if there is nobody to give anything to. */
-function otherOwner(folder: string): Owner | undefined {
+function otherOwner(dir: string): Owner | undefined {
   if (process.geteuid?.() !== 0) return undefined;
-  const { uid, gid } = statSync(folder);
+  const { uid, gid } = statSync(dir);
   return uid === 0 ? undefined : { uid, gid };
 }
 
-/** Gives a new file, open as `descriptor`, to the owner of `folder`. */
-export function giveFileToOwner(folder: string, descriptor: number): void {
-  const owner = otherOwner(folder);
+/** Gives a new file, open as `descriptor`, to the owner of `dir`. */
+export function giveFileToOwner(dir: string, descriptor: number): void {
+  const owner = otherOwner(dir);
   if (owner !== undefined) unlessForbidden(() => fchownSync(descriptor, owner.uid, owner.gid));
 }
 
-/** Transfers what root owns at `path`, including the contents of a directory by default, to the owner of `folder`. */
-export function giveTreeToOwner(folder: string, path: string, { recursive = true } = {}): void {
-  const owner = otherOwner(folder);
+/** Transfers what root owns at `path`, including the contents of a directory by default, to the owner of `dir`. */
+export function giveTreeToOwner(dir: string, path: string, { recursive = true } = {}): void {
+  const owner = otherOwner(dir);
   if (owner !== undefined) unlessForbidden(() => give(path, owner, recursive));
 }
 
@@ -40,20 +40,20 @@ export function giveTreeToOwner(folder: string, path: string, { recursive = true
  * @param child A subdirectory to create in the same step, before any fsync. It stays the caller's.
  */
 export async function makeDirForOwner(dir: string, child = ""): Promise<void> {
-  const existing = resolve(await existingFolder(dir));
+  const existing = resolve(await existingDir(dir));
   await nodeDisk.makeDir(join(dir, child));
   for (let created = resolve(dir); created !== existing; created = dirname(created)) {
     giveTreeToOwner(existing, created, { recursive: false });
   }
 }
 
-/** The disk, for writing in `folder`: its owner gets each file that is made. */
-export function diskForOwner(folder: string): Disk {
+/** The disk, for writing in `dir`: its owner gets each file that is made. */
+export function diskForOwner(dir: string): Disk {
   return {
     ...nodeDisk,
     open: async (path, mode) => {
       const file = await nodeDisk.open(path, mode);
-      if (mode === "create") giveTreeToOwner(folder, path);
+      if (mode === "create") giveTreeToOwner(dir, path);
       return file;
     },
   };

@@ -7,14 +7,14 @@ import { after, before, describe, it } from "node:test";
 import { openLogOutput, queuedBytesMax } from "./log-output.ts";
 
 describe("log output", () => {
-  let folder = "";
+  let dir = "";
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-log-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-log-"));
   });
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  after(() => rmSync(dir, { recursive: true, force: true }));
 
   it("appends lines to a file in order", async () => {
-    const path = join(folder, "ordered.log");
+    const path = join(dir, "ordered.log");
     writeFileSync(path, "before\n");
     const output = openLogOutput([path]);
     for (let i = 0; i < 1_000; i++) {
@@ -28,7 +28,7 @@ describe("log output", () => {
   });
 
   it("writes to several outputs", async () => {
-    const paths = [join(folder, "a.log"), join(folder, "b.log")];
+    const paths = [join(dir, "a.log"), join(dir, "b.log")];
     const output = openLogOutput(paths);
     output.write("é\n", false);
     await output.flush();
@@ -40,7 +40,7 @@ describe("log output", () => {
   });
 
   it("has an urgent line written when it returns", () => {
-    const path = join(folder, "urgent.log");
+    const path = join(dir, "urgent.log");
     const output = openLogOutput([path]);
     output.write("first\n", false);
     output.write("last\n", true);
@@ -48,7 +48,7 @@ describe("log output", () => {
   });
 
   it("drops lines beyond its limit, counts them, and tells", async () => {
-    const path = join(folder, "full.log");
+    const path = join(dir, "full.log");
     const told: number[] = [];
     const output = openLogOutput([path], (lines) => told.push(lines));
     const line = `${"x".repeat(1023)}\n`;
@@ -66,7 +66,7 @@ describe("log output", () => {
   });
 
   it("refuses a file that cannot be opened in etcd's words", () => {
-    const path = join(folder, "no", "such.log");
+    const path = join(dir, "no", "such.log");
     assert.throws(() => openLogOutput(["stderr", path]), {
       message: `open sink "${path}": open ${path}: no such file or directory`,
     });
@@ -75,8 +75,8 @@ describe("log output", () => {
   it("begins a line anew behind one that a full disk has cut", async () => {
     if (process.platform === "win32") return; // has no such limits
     // A limit for the size of files takes a part of a write and then refuses, as a full disk does.
-    const path = join(folder, "cut.log");
-    const script = join(folder, "cut.mjs");
+    const path = join(dir, "cut.log");
+    const script = join(dir, "cut.mjs");
     const module = new URL("./log-output.ts", import.meta.url).href;
     writeFileSync(
       script,
@@ -101,7 +101,7 @@ describe("log output", () => {
   it("outlives a reader that goes away", async () => {
     // The child writes far more than a pipe holds while nobody reads, loses its reader, and still ends by itself.
     const module = new URL("./log-output.ts", import.meta.url).href;
-    const script = join(folder, "writer.mjs");
+    const script = join(dir, "writer.mjs");
     writeFileSync(
       script,
       `import { openLogOutput } from ${JSON.stringify(module)};

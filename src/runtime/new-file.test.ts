@@ -11,21 +11,21 @@ const seed = Number(process.env["SEED"] ?? Date.now() % 1e9);
 describe(`NewFile (SEED=${seed})`, () => {
   const random = new Prng(seed);
   // Beside the sources, for a folder of temporary files is often in memory and has no way past the cache.
-  const folders = [tmpdir(), import.meta.dirname];
+  const dirs = [tmpdir(), import.meta.dirname];
   let made: string[] = [];
   before(() => {
-    made = folders.map((folder) => mkdtempSync(join(folder, ".new-file-")));
+    made = dirs.map((dir) => mkdtempSync(join(dir, ".new-file-")));
   });
   after(() => {
-    for (const folder of made) rmSync(folder, { recursive: true, force: true });
+    for (const dir of made) rmSync(dir, { recursive: true, force: true });
   });
 
   const lengths = [0, 1, 4096, 300_000, 1 << 20, (1 << 20) + 1, 3 * (1 << 20) + 4096 + 7];
   for (const length of lengths) {
     it(`has its ${length} bytes, in whatever pieces they come`, async () => {
       const bytes = new Uint8Array(length).map((_, at) => at * 31 + (at >> 12));
-      for (const folder of made) {
-        const path = join(folder, String(length));
+      for (const dir of made) {
+        const path = join(dir, String(length));
         const file = await NewFile.create(path, length);
         for (let at = 0; at < length; ) {
           const end = at + 1 + random.below(random.pick([10_000, 2_000_000]));

@@ -12,7 +12,7 @@ const sockDgram = 2;
 const msgDontwait = 0x40;
 
 /** What a message to `name` arrives as; on Node through a stand-in for `systemd-notify`. */
-async function received(folder: string, name: string, state: string): Promise<string> {
+async function received(dir: string, name: string, state: string): Promise<string> {
   const libc = await openLibc({
     socket: { parameters: ["i32", "i32", "i32"], result: "i32" },
     bind: { parameters: ["i32", "buffer", "u32"], result: "i32" },
@@ -21,12 +21,12 @@ async function received(folder: string, name: string, state: string): Promise<st
   });
   process.env["NOTIFY_SOCKET"] = name;
   if (!libc) {
-    const program = join(folder, "systemd-notify");
-    writeFileSync(program, `#!/bin/sh\nprintf '%s' "$1" > "${folder}/said"\n`);
+    const program = join(dir, "systemd-notify");
+    writeFileSync(program, `#!/bin/sh\nprintf '%s' "$1" > "${dir}/said"\n`);
     chmodSync(program, 0o755);
-    process.env["PATH"] = `${folder}:${process.env["PATH"]}`;
+    process.env["PATH"] = `${dir}:${process.env["PATH"]}`;
     assert.equal(await notifySystemd(state), true);
-    return readFileSync(join(folder, "said"), "utf8");
+    return readFileSync(join(dir, "said"), "utf8");
   }
   const text = new TextEncoder().encode(name.startsWith("@") ? `\0${name.slice(1)}` : `${name}\0`);
   const address = new Uint8Array([afUnix, 0, ...text]);
@@ -44,12 +44,12 @@ async function received(folder: string, name: string, state: string): Promise<st
 
 describe("notifySystemd", () => {
   const { NOTIFY_SOCKET: socketBefore, PATH: pathBefore } = process.env;
-  let folder = "";
+  let dir = "";
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), "notify-"));
+    dir = mkdtempSync(join(tmpdir(), "notify-"));
   });
   after(() => {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
     process.env["PATH"] = pathBefore;
     if (socketBefore === undefined) delete process.env["NOTIFY_SOCKET"];
     else process.env["NOTIFY_SOCKET"] = socketBefore;
@@ -62,11 +62,11 @@ describe("notifySystemd", () => {
 
   if (linux) {
     it("sends to a socket in the file system", async () => {
-      assert.equal(await received(folder, join(folder, "socket"), "READY=1\n"), "READY=1\n");
+      assert.equal(await received(dir, join(dir, "socket"), "READY=1\n"), "READY=1\n");
     });
 
     it("sends to an abstract socket", async () => {
-      assert.equal(await received(folder, `@etclite-${process.pid}`, "STOPPING=1\n"), "STOPPING=1\n");
+      assert.equal(await received(dir, `@etclite-${process.pid}`, "STOPPING=1\n"), "STOPPING=1\n");
     });
 
     it("refuses what is no address", async () => {

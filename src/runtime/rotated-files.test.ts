@@ -6,19 +6,19 @@ import { afterEach, beforeEach, describe, it } from "node:test";
 import { withOlder } from "./rotated-files.ts";
 
 describe("a log's older files", () => {
-  let folder = "";
+  let dir = "";
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-older-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-older-"));
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
+  afterEach(() => rmSync(dir, { recursive: true }));
 
   /** Makes files, the oldest first, and gives those that belong to `audit.log`. */
   async function foundAmong(...names: string[]): Promise<string[]> {
     for (const [at, name] of names.entries()) {
-      writeFileSync(join(folder, name), "");
-      utimesSync(join(folder, name), 1_000 + at, 1_000 + at);
+      writeFileSync(join(dir, name), "");
+      utimesSync(join(dir, name), 1_000 + at, 1_000 + at);
     }
-    return (await withOlder(join(folder, "audit.log"))).map((path) => path.slice(folder.length + 1));
+    return (await withOlder(join(dir, "audit.log"))).map((path) => path.slice(dir.length + 1));
   }
 
   it("have the names that the server and logrotate give them, and come in the order of time", async () => {

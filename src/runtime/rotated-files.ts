@@ -10,7 +10,7 @@ const renaming = /^(?:\.\d+|-\d{4}-?\d\d-?\d\d[-.T\d]*)$/;
 
 /** The log's files in the order in which they were last written, `path` at the end. Rejects with the system's error. */
 export async function withOlder(path: string): Promise<string[]> {
-  const folder = dirname(path);
+  const dir = dirname(path);
   const name = basename(path);
   const extension = extname(path);
   const stem = basename(path, extension);
@@ -19,7 +19,7 @@ export async function withOlder(path: string): Promise<string[]> {
     (plain.startsWith(stem) &&
       plain.endsWith(extension) &&
       renaming.test(plain.slice(stem.length, plain.length - extension.length)));
-  const names = await readdir(folder);
+  const names = await readdir(dir);
   const found = names.sort().filter((other) => {
     const plain = basename(other, gzipped);
     // A file that is just being compressed has both names.
@@ -27,7 +27,7 @@ export async function withOlder(path: string): Promise<string[]> {
   });
   const older = await Promise.all(
     found.map(async (other) => {
-      const file = join(folder, other);
+      const file = join(dir, other);
       return { file, writtenMs: (await stat(file)).mtimeMs };
     }),
   );

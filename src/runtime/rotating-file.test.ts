@@ -27,12 +27,12 @@ const dayMs = 86_400_000;
 const nowMs = Date.UTC(2026, 0, 2, 3, 4, 5, 6);
 
 describe("a rotating log", () => {
-  let folder = "";
-  const path = () => join(folder, "etcd.log");
+  let dir = "";
+  const path = () => join(dir, "etcd.log");
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-rotate-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-rotate-"));
   });
-  afterEach(() => rmSync(folder, { recursive: true, force: true }));
+  afterEach(() => rmSync(dir, { recursive: true, force: true }));
 
   it("keeps every line in order, and no file larger than the limit", async () => {
     writeFileSync(path(), `${"x".repeat(94)}\n`);
@@ -42,8 +42,8 @@ describe("a rotating log", () => {
     await output.flush();
     output.write("urgent\n", true);
     await output.close();
-    const names = readdirSync(folder).filter((name) => name !== "etcd.log");
-    const all = [...names.sort(), "etcd.log"].map((name) => readFileSync(join(folder, name), "utf8"));
+    const names = readdirSync(dir).filter((name) => name !== "etcd.log");
+    const all = [...names.sort(), "etcd.log"].map((name) => readFileSync(join(dir, name), "utf8"));
     assert.ok(all.length > 3);
     for (const text of all) assert.ok(text.length <= 100 && text.endsWith("\n"), text);
     assert.equal(all.join(""), `${"x".repeat(94)}\n${lines.join("")}urgent\n`);
@@ -57,7 +57,7 @@ describe("a rotating log", () => {
     file.close();
     await file.tidied();
     const names = ["etcd-2026-01-02T03-04-05.006.log", "etcd-2026-01-02T03-04-05.007.log", "etcd.log"];
-    assert.deepEqual(readdirSync(folder).sort(), names);
+    assert.deepEqual(readdirSync(dir).sort(), names);
   });
 
   it("begins a new file when somebody has removed or renamed the old one", () => {
@@ -79,7 +79,7 @@ describe("a rotating log", () => {
     const file = new RotatingFile(path(), rotation, () => nowMs);
     file.grow(100);
     assert.ok(!file.hasRoom(1));
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
     file.rotate();
     writeSync(file.fd, "still a file");
     assert.ok(file.hasRoom(100));
@@ -96,8 +96,8 @@ describe("a rotating log", () => {
       await file.tidied();
       file.close();
     }
-    const full = readdirSync(folder).filter((name) => name !== "etcd.log");
-    return full.map((name) => textOf(join(folder, name))).sort();
+    const full = readdirSync(dir).filter((name) => name !== "etcd.log");
+    return full.map((name) => textOf(join(dir, name))).sort();
   }
 
   const textOf = (file: string): string => {
@@ -112,7 +112,7 @@ describe("a rotating log", () => {
         const newest = ["0", "1", "2", "3", "4", "5"].slice(0, count).slice(-3);
         const left = await leftAfter(times.slice(0, count), { maxBackups: 3, compress });
         assert.deepEqual(left, newest);
-        rmSync(folder, { recursive: true });
+        rmSync(dir, { recursive: true });
       }
     }
   });
@@ -130,17 +130,17 @@ describe("a rotating log", () => {
       new Date(nowMs - ago * dayMs).toISOString().replaceAll(":", "-").slice(0, -1);
     const ours = [1, 2, 3, 9].map((ago) => `etcd-${days(ago)}.log`);
     const others = ["etcd-other.log", `peer-${days(9)}.log`, "etcd-2026.log.gz"];
-    for (const name of [...ours, ...others]) writeFileSync(join(folder, name), name);
+    for (const name of [...ours, ...others]) writeFileSync(join(dir, name), name);
     // By its change the first is the newest.
-    for (const [at, name] of ours.entries()) utimesSync(join(folder, name), 9 - at, 9 - at);
+    for (const [at, name] of ours.entries()) utimesSync(join(dir, name), 9 - at, 9 - at);
     const old = new RotatingFile(path(), { ...rotation, maxAgeDays: 5 }, () => nowMs);
     await old.tidied();
     old.close();
-    assert.deepEqual(readdirSync(folder).sort(), [...ours.slice(0, 3), ...others, "etcd.log"].sort());
+    assert.deepEqual(readdirSync(dir).sort(), [...ours.slice(0, 3), ...others, "etcd.log"].sort());
     const many = new RotatingFile(path(), { ...rotation, maxBackups: 2 }, () => nowMs);
     await many.tidied();
     many.close();
-    assert.deepEqual(readdirSync(folder).sort(), [...ours.slice(0, 2), ...others, "etcd.log"].sort());
+    assert.deepEqual(readdirSync(dir).sort(), [...ours.slice(0, 2), ...others, "etcd.log"].sort());
   });
 
   it("compresses what is full", async () => {
@@ -150,7 +150,7 @@ describe("a rotating log", () => {
     await file.tidied();
     file.close();
     const name = "etcd-2026-01-02T03-04-05.006.log.gz";
-    assert.deepEqual(readdirSync(folder).sort(), [name, "etcd.log"]);
-    assert.equal(gunzipSync(readFileSync(join(folder, name))).toString(), "a line\n");
+    assert.deepEqual(readdirSync(dir).sort(), [name, "etcd.log"]);
+    assert.equal(gunzipSync(readFileSync(join(dir, name))).toString(), "a line\n");
   });
 });

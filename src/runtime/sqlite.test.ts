@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { after, describe, it } from "node:test";
 import { SqliteCode, type SqliteDriver, sqliteCodeOf, sqliteDriver, sqliteDriverNames } from "./sqlite.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-sqlite-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-sqlite-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 
 const drivers: SqliteDriver[] = [];
 for (const name of sqliteDriverNames) {
@@ -18,7 +18,7 @@ for (const name of sqliteDriverNames) {
 }
 
 let files = 0;
-const newFile = () => join(folder, `${++files}.db`);
+const newFile = () => join(dir, `${++files}.db`);
 
 function thrown(action: () => void): unknown {
   try {
@@ -121,9 +121,7 @@ for (const driver of drivers) {
         SqliteCode.notADatabase,
       );
       foreign.close();
-      assert.ok(
-        thrown(() => driver.open(join(folder, "none", "x.db"), { readOnly: true }).prepare("SELECT 1")),
-      );
+      assert.ok(thrown(() => driver.open(join(dir, "none", "x.db"), { readOnly: true }).prepare("SELECT 1")));
       assert.equal(sqliteCodeOf(new Error("of something else")), undefined);
       assert.equal(sqliteCodeOf("a string"), undefined);
     });

@@ -154,9 +154,9 @@ describe("listening", () => {
   });
 
   it("serves a unix socket, over one that was left behind", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "listen-"));
+    const dir = mkdtempSync(join(tmpdir(), "listen-"));
     try {
-      const path = join(folder, "socket");
+      const path = join(dir, "socket");
       const server = await TestServer.start();
       const stale = await server.server.listen(`unix://${path}`);
       assert.equal(stale.port, undefined);
@@ -171,7 +171,7 @@ describe("listening", () => {
       await assert.rejects(third.server.listen(`unix://${path}`));
       await third.stop();
     } finally {
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(dir, { recursive: true, force: true });
     }
   });
 

@@ -1,7 +1,7 @@
 /** `etclite utl check`: verifies a data folder, changes nothing, and says what is wrong with which file. */
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { progressBar } from "../lib/progress-bar.ts";
-import { type FolderReport, inspectFolder } from "./data-folder/inspect.ts";
+import { type DirReport, inspectDir } from "./data-folder/inspect.ts";
 import { lockStopped } from "./data-folder/open-stopped.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 
@@ -19,7 +19,7 @@ export async function check({ flags, output }: CommandCall): Promise<number> {
     );
     try {
       const bar = progressBar({ isTerminal: process.stderr.isTTY === true, err: output.err }, "checking");
-      const report = await inspectFolder({ store, ...paths }, (what, done, total) =>
+      const report = await inspectDir({ store, ...paths }, (what, done, total) =>
         bar.at(done, total, what),
       ).finally(() => bar.end());
       output.out(format === "json" ? `${JSON.stringify(report)}\n` : textOf(report));
@@ -32,7 +32,7 @@ export async function check({ flags, output }: CommandCall): Promise<number> {
   }
 }
 
-function textOf({ log, store, notes, problems }: FolderReport): string {
+function textOf({ log, store, notes, problems }: DirReport): string {
   const lines: string[] = [];
   if (log) {
     const { dir, segments, entries, firstIndex, lastIndex, lastTerm, commit } = log;

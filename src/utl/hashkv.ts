@@ -29,9 +29,9 @@ export async function hashKv({ flags, args, output }: CommandCall): Promise<numb
   }
   try {
     const revision = Number(flags.int("rev"));
-    const isFolder = (await stat(path)).isDirectory();
-    const hash = isFolder
-      ? await hashFolder(path, revision, flags.durationMs("timeout"))
+    const isDir = (await stat(path)).isDirectory();
+    const hash = isDir
+      ? await hashDir(path, revision, flags.durationMs("timeout"))
       : await hashFile(nodeDisk, path, revision);
     const print = printers[format];
     if (print === undefined) {
@@ -46,7 +46,7 @@ export async function hashKv({ flags, args, output }: CommandCall): Promise<numb
 }
 
 /** Of what is in the store: a server that was stopped has left nothing in its log beyond it. */
-async function hashFolder(dataDir: string, revision: number, timeoutMs: number): Promise<HashKv> {
+async function hashDir(dataDir: string, revision: number, timeoutMs: number): Promise<HashKv> {
   const { backend, close } = await openStopped(dataDir, timeoutMs);
   try {
     const store = new MvccStore({ backend, leases: { has: () => false } });

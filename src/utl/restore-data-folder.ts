@@ -10,7 +10,7 @@ import { nodeDisk } from "../runtime/disk.ts";
 import { firstTerm } from "../server/members/founding-members.ts";
 import type { Imported } from "../server/snapshot/import-database.ts";
 import { makeStore } from "./data-folder/make-store.ts";
-import { clusterRows, makeMemberFolder, type NewMemberOptions } from "./data-folder/new-member.ts";
+import { clusterRows, makeMemberDir, type NewMemberOptions } from "./data-folder/new-member.ts";
 import { stagingDirOf } from "./data-folder/staging.ts";
 import { goFileError } from "./go-file-error.ts";
 import { verifyHash } from "./hash-trailer.ts";
@@ -23,7 +23,7 @@ export interface RestoreOptions extends NewMemberOptions {
 }
 
 /** Rejects with an Error that says what to tell. */
-export async function restoreDataFolder(options: RestoreOptions, logger: Logger): Promise<Imported> {
+export async function restoreDataDir(options: RestoreOptions, logger: Logger): Promise<Imported> {
   const { snapshotPath, dataDir, bumpRevision } = options;
   await rejectNonEmpty(dataDir);
   const places = {
@@ -34,7 +34,7 @@ export async function restoreDataFolder(options: RestoreOptions, logger: Logger)
   };
   logger.info("restoring snapshot", places);
   let imported: Imported | undefined;
-  const local = await makeMemberFolder(options, logger, async (dir, makeCluster) => {
+  const local = await makeMemberDir(options, logger, async (dir, makeCluster) => {
     const cluster = makeCluster();
     const file = await openSnapshot(options);
     try {

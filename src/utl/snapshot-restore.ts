@@ -2,7 +2,7 @@
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
-import { type RestoreOptions, restoreDataFolder } from "./restore-data-folder.ts";
+import { type RestoreOptions, restoreDataDir } from "./restore-data-folder.ts";
 import { restoreMemberOf } from "./restore-member.ts";
 import { defaultClusterToken } from "./snapshot-restore-flags.ts";
 
@@ -25,7 +25,7 @@ export async function snapshotRestore(call: CommandCall): Promise<number> {
       bumpRevision: Number(bumpRevision),
     };
     const logger = loggerTo(output, "utl/snapshot-restore.ts");
-    await restoreDataFolder(options, logger);
+    await restoreDataDir(options, logger);
     const mayReuseToken =
       !flags.isGiven("initial-cluster-token") || options.initialClusterToken === defaultClusterToken;
     if (options.initialCluster.size > 1 && mayReuseToken) {

@@ -17,8 +17,8 @@ import { startTestServer } from "../server/testing/test-server.ts";
 import { openWal } from "../wal/open.ts";
 import { runUtl } from "./main.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-utl-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-utl-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 
 async function utl(...words: string[]): Promise<{ status: number; out: string; err: string }> {
   let out = "";
@@ -63,12 +63,12 @@ function withHash(bytes: Uint8Array): Uint8Array {
 
 let files = 0;
 function saved(bytes: Uint8Array): string {
-  const path = join(folder, `snapshot-${files++}.db`);
+  const path = join(dir, `snapshot-${files++}.db`);
   writeFileSync(path, bytes);
   return path;
 }
 
-const newFolder = () => join(folder, `data-${files++}`);
+const newDir = () => join(dir, `data-${files++}`);
 const goodSnapshot = async () => saved(withHash(snapshotOf(await sourceStore())));
 
 describe("etcdutl snapshot status", () => {
@@ -116,7 +116,7 @@ describe("etcdutl snapshot restore", () => {
   const members = ["--initial-cluster", "a=http://a:2380,b=http://b:2380,c=http://c:2380"];
 
   it("makes a folder that a server starts from", async () => {
-    const dir = newFolder();
+    const dir = newDir();
     const peers = ["--initial-cluster", "b=http://b:2380"];
     const { status, err } = await utl(
       "snapshot",
@@ -164,7 +164,7 @@ describe("etcdutl snapshot restore", () => {
   });
 
   it("derives ids as etcd does, and forgets the old cluster", async () => {
-    const dir = newFolder();
+    const dir = newDir();
     const path = await goodSnapshot();
     const { status, err } = await utl(
       ...["snapshot", "restore", path, "--data-dir", dir, ...cluster, ...members],
@@ -205,14 +205,7 @@ describe("etcdutl snapshot restore", () => {
   it("warns of a member that its old cluster would take for its own", async () => {
     const path = await goodSnapshot();
     const warnings = async (...words: string[]) => {
-      const { status, out, err } = await utl(
-        "snapshot",
-        "restore",
-        path,
-        "--data-dir",
-        newFolder(),
-        ...words,
-      );
+      const { status, out, err } = await utl("snapshot", "restore", path, "--data-dir", newDir(), ...words);
       assert.deepEqual([status, out], [0, ""]);
       return err.split("\n").filter((line) => line.includes("\twarn\t"));
     };
@@ -222,8 +215,8 @@ describe("etcdutl snapshot restore", () => {
   });
 
   it("puts the log where it is told to", async () => {
-    const dir = newFolder();
-    const walDir = newFolder();
+    const dir = newDir();
+    const walDir = newDir();
     const { status, err } = await utl(
       "snapshot",
       "restore",
@@ -239,7 +232,7 @@ describe("etcdutl snapshot restore", () => {
   });
 
   it("bumps the revision when told to", async () => {
-    const dir = newFolder();
+    const dir = newDir();
     const bump = ["--bump-revision", "1000", "--mark-compacted"];
     const { status, err } = await utl(
       "snapshot",
@@ -270,10 +263,10 @@ describe("etcdutl snapshot restore", () => {
     const bare = saved(bytes.subarray(0, bytes.length - 32));
     bytes[9 * 4096]! ^= 1;
     const damaged = saved(bytes);
-    const full = newFolder();
+    const full = newDir();
     mkdirSync(join(full, "member"), { recursive: true });
     writeFileSync(join(full, "0000000000000000-0000000000000000.wal"), "");
-    const fresh = newFolder();
+    const fresh = newDir();
     const to = ["--data-dir", fresh];
     const cases: [string[], string][] = [
       [[path, "--data-dir", full], `data-dir "${full}" not empty or could not be read`],
@@ -302,8 +295,8 @@ describe("etcdutl snapshot restore", () => {
     // The last page of bucket key.
     const at = Buffer.from(bytes).indexOf("\x0a\x04gone");
     bytes[at + 1] = 0x7f;
-    const dir = newFolder();
-    const walDir = newFolder();
+    const dir = newDir();
+    const walDir = newDir();
     const words = ["snapshot", "restore", saved(bytes), "--data-dir", dir, "--wal-dir", walDir];
     const { status, err } = await utl(...words, "--skip-hash-check");
     assert.equal(status, 1);

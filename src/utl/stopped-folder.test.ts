@@ -20,7 +20,7 @@ import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.t
 import { type Entry, EntryType, emptyConfState } from "../lib/raft-entry.ts";
 import { lockDir } from "../runtime/dir-lock.ts";
 import { makeLog } from "./data-folder/make-log.ts";
-import { makeEtcdFolder } from "./data-folder/testing/etcd-folder.ts";
+import { makeEtcdDir } from "./data-folder/testing/etcd-folder.ts";
 import { runUtl } from "./main.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "etclite-stopped-"));
@@ -288,7 +288,7 @@ describe("utl, run by root on the folder of another user", () => {
       return dir;
     };
     const [imported, exported, restored] = [existing("imported"), existing("exported"), existing("restored")];
-    const etcd = await makeEtcdFolder(join(folder, "from-etcd"));
+    const etcd = await makeEtcdDir(join(folder, "from-etcd"));
     const snapshot = join(etcd, "member", "snap", "db");
     const wal = join(folder, "restored-wal");
     const mustRun = async (...words: string[]): Promise<void> => {

@@ -15,9 +15,9 @@ export interface Files {
  * Two authorities as with kubeadm, one for the store (`etcd-ca`: `etcd-server`, `etcd-peer`, `etcd-client`) and one for
  * the API (`ca`: `apiserver`, `admin`, `controllers`, `scheduler`); each name has a .crt and, if it is no authority, a .key.
  */
-export async function makeFiles(folder: string): Promise<Files> {
-  mkdirSync(folder, { recursive: true });
-  const path = (name: string): string => join(folder, name);
+export async function makeFiles(dir: string): Promise<Files> {
+  mkdirSync(dir, { recursive: true });
+  const path = (name: string): string => join(dir, name);
   const put = (name: string, text: string): void => writeFileSync(path(name), text, { mode: 0o600 });
   const authorities = {
     "etcd-ca": await TestAuthority.make("etcd-ca"),
@@ -48,7 +48,7 @@ export async function makeFiles(folder: string): Promise<Files> {
   });
   put("sa.key", privateKey);
   put("sa.pub", publicKey);
-  return { folder, path };
+  return { folder: dir, path };
 }
 
 /** A kubeconfig for one of the users; returns its path. */

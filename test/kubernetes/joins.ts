@@ -36,14 +36,14 @@ interface Context {
 export async function joinChecks(world: World, report: Report): Promise<void> {
   const taken = await whyNot(addresses);
   if (taken !== undefined) return report.skipped("kubeadm's members", taken);
-  const folder = world.newFolder("nodes");
+  const dir = world.newFolder("nodes");
   const nodes = addresses.map((address, i): Node => {
     const name = `n${i}`;
     return {
       name,
       address,
       clientUrl: `https://${address}:2379`,
-      folder: join(folder, name),
+      folder: join(dir, name),
       pod: undefined,
     };
   }) as unknown as Context["nodes"];
@@ -83,13 +83,13 @@ async function whyNot(addresses: readonly string[]): Promise<string | undefined>
 }
 
 async function kubeadm(
-  { name, address, folder }: Node,
+  { name, address, folder: dir }: Node,
   verb: "init" | "join" | "reset",
   api?: ApiServer,
 ): Promise<void> {
   const program = await tool("kubeadm-etcd-member");
   const access = api === undefined ? [] : [`-kubeconfig=${api.kubeconfig}`];
-  const args = [`-name=${name}`, `-address=${address}`, `-folder=${folder}`, "-v=5", ...access, verb];
+  const args = [`-name=${name}`, `-address=${address}`, `-folder=${dir}`, "-v=5", ...access, verb];
   const { status, stdout, stderr } = await exec(program, args, { timeoutMs: 200_000 });
   assert.equal(status, 0, `${verb}: ${stdout}\n${stderr}`);
 }
@@ -187,8 +187,8 @@ async function whileAsked(
   watch.close();
 }
 
-async function voters({ nodes: [{ folder, clientUrl }] }: Context): Promise<string[]> {
-  const pki = (name: string): string => join(folder, "pki", name);
+async function voters({ nodes: [{ folder: dir, clientUrl }] }: Context): Promise<string[]> {
+  const pki = (name: string): string => join(dir, "pki", name);
   const tls = [`--cacert=${pki("etcd/ca.crt")}`, `--cert=${pki("apiserver-etcd-client.crt")}`];
   const args = [`--endpoints=${clientUrl}`, ...tls, `--key=${pki("apiserver-etcd-client.key")}`];
   const { stdout } = await mustExec(await tool("etcdctl"), [...args, "member", "list", "-w=json"], {

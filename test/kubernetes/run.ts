@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { exec } from "../support/exec.ts";
 import { Report } from "../support/report.ts";
-import { commonHelp, commonOptions, scratchFolder, serverProgram } from "../support/scratch.ts";
+import { commonHelp, commonOptions, scratchDir, serverProgram } from "../support/scratch.ts";
 import { kubernetesVersion, tool } from "../support/tools.ts";
 import { controllerChecks } from "./controllers.ts";
 import { encryptionChecks } from "./encryption.ts";
@@ -43,7 +43,7 @@ ${commonHelp}
 const only = options.only.split(",");
 for (const name of only) if (!parts.includes(name)) throw new Error(`--only has no part ${name}`);
 const program = serverProgram(options.server);
-const folder = scratchFolder("kubernetes", options);
+const dir = scratchDir("kubernetes", options);
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
 const reports: Report[] = [];
 const newReport = (prefix: string): Report => {
@@ -58,13 +58,13 @@ const programs = await kubePrograms().catch(leaveWithoutModules);
 if (only.includes("storage") && !options.figures) await buildStorageTests().catch(leaveWithoutModules);
 console.log(`Kubernetes ${kubernetesVersion()} on ${program}`);
 if (options.figures) {
-  const etcd = await World.make(join(folder, "etcd"), await tool("etcd"), programs);
-  const etclite = await World.make(join(folder, "ours"), program, programs);
+  const etcd = await World.make(join(dir, "etcd"), await tool("etcd"), programs);
+  const etclite = await World.make(join(dir, "ours"), program, programs);
   await compareFigures({ etcd, etclite }, Number(options.rounds));
   process.exit(0);
 }
 
-const world = await World.make(folder, program, programs);
+const world = await World.make(dir, program, programs);
 if (only.includes("api")) {
   const members = await world.startStore();
   const api = await world.startApi(members, [...hastyFlags, "--disable-admission-plugins=ServiceAccount"]);

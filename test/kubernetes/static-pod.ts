@@ -26,11 +26,11 @@ export class StaticPod {
   readonly #pod: KubeObject;
   readonly #name: string;
 
-  private constructor(pod: KubeObject, { node, program, folder }: StaticPodOptions) {
+  private constructor(pod: KubeObject, { node, program, folder: dir }: StaticPodOptions) {
     this.#name = `${pod.metadata.name}-${node}`;
     const spec = { ...pod["spec"], nodeName: node };
     this.#pod = { ...pod, metadata: { ...pod.metadata, name: this.#name }, spec };
-    this.process = new Daemon(program, this.#container.command.slice(1), join(folder, "log"));
+    this.process = new Daemon(program, this.#container.command.slice(1), join(dir, "log"));
   }
 
   /** Waits for the manifest, and starts what it says. */

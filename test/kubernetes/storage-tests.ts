@@ -64,7 +64,7 @@ async function runTests(options: {
   /** Gets all verdicts but failures. */
   readonly report: Report | undefined;
 }): Promise<Run> {
-  const { program, folder, server, pattern, report } = options;
+  const { program, folder: dir, server, pattern, report } = options;
   const args = ["-test.v", "-test.timeout=20m", ...(pattern === undefined ? [] : [`-test.run=${pattern}`])];
   const failed: string[] = [];
   let isWhole = false;
@@ -78,7 +78,7 @@ async function runTests(options: {
     else failed.push(test);
   };
   const env = { ...cleanEnvironment(), ETCD_PROGRAM: server };
-  const result = await exec(program, args, { cwd: folder, env, onLine, timeoutMs: 1_300_000 });
+  const result = await exec(program, args, { cwd: dir, env, onLine, timeoutMs: 1_300_000 });
   return { result, isWhole: isWhole && !result.timedOut, failed };
 }
 

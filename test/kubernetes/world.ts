@@ -55,29 +55,29 @@ export class World {
   readonly #etcdctl: string;
   #made = 0;
 
-  private constructor(folder: string, store: string, files: Files, programs: KubePrograms, etcdctl: string) {
-    this.folder = folder;
+  private constructor(dir: string, store: string, files: Files, programs: KubePrograms, etcdctl: string) {
+    this.folder = dir;
     this.store = store;
     this.files = files;
     this.programs = programs;
     this.#etcdctl = etcdctl;
   }
 
-  static async make(folder: string, store: string, programs: KubePrograms): Promise<World> {
-    const files = await makeFiles(join(folder, "pki"));
-    return new World(folder, store, files, programs, await tool("etcdctl"));
+  static async make(dir: string, store: string, programs: KubePrograms): Promise<World> {
+    const files = await makeFiles(join(dir, "pki"));
+    return new World(dir, store, files, programs, await tool("etcdctl"));
   }
 
   /** A folder of its own for what is started next. */
   newFolder(name: string): string {
-    const folder = join(this.folder, `${name}-${++this.#made}`);
-    mkdirSync(folder, { recursive: true });
-    return folder;
+    const dir = join(this.folder, `${name}-${++this.#made}`);
+    mkdirSync(dir, { recursive: true });
+    return dir;
   }
 
   /** Starts so many members of one cluster and waits until all of them serve. */
   async startStore(size = 1, more: readonly string[] = []): Promise<Member[]> {
-    const folder = this.newFolder("store");
+    const dir = this.newFolder("store");
     const places = [];
     for (let i = 0; i < size; i++) {
       const [clientPort, peerPort, metricsPort] = [await freePort(), await freePort(), await freePort()];
@@ -88,7 +88,7 @@ export class World {
         clientUrl,
         peerPort,
         metricsPort,
-        folder: join(folder, `m${i}`),
+        folder: join(dir, `m${i}`),
       });
     }
     const cluster = places.map(({ name, peerPort }) => `${name}=https://127.0.0.1:${peerPort}`).join();

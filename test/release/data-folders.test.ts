@@ -89,15 +89,15 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
     });
 
     it("are read by each of three members, of which one can go on alone", async () => {
-      const folder = mkdtempSync(join(scratch, "three-"));
-      await extract({ file: fixture("three.tar.gz"), cwd: folder });
+      const dir = mkdtempSync(join(scratch, "three-"));
+      await extract({ file: fixture("three.tar.gz"), cwd: dir });
       const expected = recorded("three");
-      const folders = expected.members.members.map(({ name }) => ({
+      const dirs = expected.members.members.map(({ name }) => ({
         name,
-        dataDir: join(folder, name, "data"),
+        dataDir: join(dir, name, "data"),
       }));
-      assert.equal(folders.length, 3);
-      for (const member of folders) {
+      assert.equal(dirs.length, 3);
+      for (const member of dirs) {
         await serving(
           { ...member, listenPeerUrls: anyPort },
           { peers: true, waits: false },
@@ -106,7 +106,7 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
           },
         );
       }
-      const alone = { ...folders[0]!, listenPeerUrls: anyPort, forceNewCluster: true };
+      const alone = { ...dirs[0]!, listenPeerUrls: anyPort, forceNewCluster: true };
       await serving(alone, { peers: true, waits: true }, async (caller) => {
         assert.deepEqual(await agreedState(caller), pick(expected, agreed));
         const { header } = await caller.call(KV.method.put, { key: Uint8Array.of(1) });

@@ -14,13 +14,13 @@ import { mustExec } from "../support/exec.ts";
 import { repository } from "../support/paths.ts";
 import { type Released, releasedProgram } from "../support/released.ts";
 import { eventually } from "../support/report.ts";
-import { scratchFolder } from "../support/scratch.ts";
+import { scratchDir } from "../support/scratch.ts";
 import { Caller, type Login } from "./caller.ts";
 import { agreedState, storedState } from "./state.ts";
 
 const version = process.argv[2] as Released;
 const program = await releasedProgram(version);
-const scratch = scratchFolder("data-folders");
+const scratch = scratchDir("data-folders");
 const fixtures = join(repository, "test", "fixtures", version);
 mkdirSync(fixtures, { recursive: true });
 

@@ -15,20 +15,20 @@ const { version } = JSON.parse(readFileSync(join(repository, "package.json"), "u
 
 /** A folder as `npm run release` leaves it, but with small files. */
 function release(name: string, key: SigningKey | undefined): string {
-  const folder = join(scratch, name);
-  mkdirSync(join(folder, "image"), { recursive: true });
-  writeFileSync(join(folder, "one.tar.gz"), "one");
-  writeFileSync(join(folder, "image", "two"), "two");
-  finishRelease(folder, notesOf(version, key), key);
-  return folder;
+  const dir = join(scratch, name);
+  mkdirSync(join(dir, "image"), { recursive: true });
+  writeFileSync(join(dir, "one.tar.gz"), "one");
+  writeFileSync(join(dir, "image", "two"), "two");
+  finishRelease(dir, notesOf(version, key), key);
+  return dir;
 }
 
 /** Runs what the notes tell users to run. */
-function check(folder: string): { isGood: boolean; output: string } {
-  const notes = readFileSync(join(folder, "RELEASE-NOTES.md"), "utf8");
+function check(dir: string): { isGood: boolean; output: string } {
+  const notes = readFileSync(join(dir, "RELEASE-NOTES.md"), "utf8");
   const command = /```sh\n([\s\S]*?)```/.exec(notes)?.[1];
   assert.ok(command, "the notes have no command");
-  const { status, stdout, stderr } = spawnSync("sh", ["-c", command], { cwd: folder, encoding: "utf8" });
+  const { status, stdout, stderr } = spawnSync("sh", ["-c", command], { cwd: dir, encoding: "utf8" });
   return { isGood: status === 0, output: stdout + stderr };
 }
 
@@ -57,35 +57,35 @@ if (runs("ssh-keygen") && runs("sha256sum")) {
     const key = newKey("key");
 
     it("passes the check in its notes, which names the key", () => {
-      const folder = release("good", key);
-      const { isGood, output } = check(folder);
+      const dir = release("good", key);
+      const { isGood, output } = check(dir);
       assert.ok(isGood, output);
       assert.ok(output.includes(key.fingerprint), output);
-      assert.ok(readFileSync(join(folder, "RELEASE-NOTES.md"), "utf8").includes(key.fingerprint));
+      assert.ok(readFileSync(join(dir, "RELEASE-NOTES.md"), "utf8").includes(key.fingerprint));
       for (const name of ["one.tar.gz", "image/two", "RELEASE-NOTES.md"])
         assert.match(output, new RegExp(`^${name}: OK$`, "m"));
     });
 
     it("is refused when an archive was changed", () => {
-      const folder = release("archive", key);
-      appendFileSync(join(folder, "one.tar.gz"), "!");
-      const { isGood, output } = check(folder);
+      const dir = release("archive", key);
+      appendFileSync(join(dir, "one.tar.gz"), "!");
+      const { isGood, output } = check(dir);
       assert.ok(!isGood);
       assert.match(output, /^one\.tar\.gz: FAILED$/m);
     });
 
     it("is refused when the sums were changed with it", () => {
-      const folder = release("sums", key);
-      const sums = readFileSync(join(folder, "SHA256SUMS"), "utf8");
-      writeFileSync(join(folder, "SHA256SUMS"), sums.replace(/^.*one\.tar\.gz\n/m, ""));
-      assert.ok(!check(folder).isGood);
+      const dir = release("sums", key);
+      const sums = readFileSync(join(dir, "SHA256SUMS"), "utf8");
+      writeFileSync(join(dir, "SHA256SUMS"), sums.replace(/^.*one\.tar\.gz\n/m, ""));
+      assert.ok(!check(dir).isGood);
     });
 
     it("is refused when somebody else signed it, by the signers kept from an earlier one", () => {
       const kept = readFileSync(join(release("earlier", key), "allowed_signers"));
-      const folder = release("later", newKey("other"));
-      writeFileSync(join(folder, "allowed_signers"), kept);
-      assert.ok(!check(folder).isGood);
+      const dir = release("later", newKey("other"));
+      writeFileSync(join(dir, "allowed_signers"), kept);
+      assert.ok(!check(dir).isGood);
     });
   });
 }

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { type ExecResult, exec, mustExec, tie } from "./exec.ts";
-import { toolsFolder } from "./paths.ts";
+import { toolsDir } from "./paths.ts";
 
 const release = "trixie";
 const environment = {
@@ -22,10 +22,10 @@ export class Debian {
 
   /** Copies the smallest Debian into a new folder `root`. It is downloaded the first time only. */
   static async make(root: string): Promise<Debian> {
-    const kept = join(toolsFolder, `debian-${release}`);
+    const kept = join(toolsDir, `debian-${release}`);
     if (!existsSync(kept)) {
       console.error("downloading a Debian");
-      mkdirSync(toolsFolder, { recursive: true });
+      mkdirSync(toolsDir, { recursive: true });
       const part = `${kept}.${process.pid}`;
       await mustExec("debootstrap", ["--variant=minbase", release, part], { timeoutMs: 1_800_000 });
       renameSync(part, kept);

@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 export const repository = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
 /** Programs built or fetched for the slow suites: `ETCLITE_TOOLS`, or a folder that git ignores. */
-export const toolsFolder = resolve(process.env["ETCLITE_TOOLS"] ?? join(repository, ".scratch", "tools"));
+export const toolsDir = resolve(process.env["ETCLITE_TOOLS"] ?? join(repository, ".scratch", "tools"));
 
 /** The compiled program: what every suite tests unless `--server` names another. */
 export const compiledProgram = join(

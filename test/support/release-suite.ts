@@ -4,7 +4,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { repository } from "./paths.ts";
-import { scratchFolder } from "./scratch.ts";
+import { scratchDir } from "./scratch.ts";
 
 export interface ReleaseSuite {
   /** The path of the file under test. */
@@ -47,14 +47,14 @@ export function beginReleaseSuite(name: string, { endings, programs }: ReleaseSu
   const missing = programs.filter((program) => spawnSync("sh", ["-c", `command -v ${program}`]).status !== 0);
   if (missing.length > 0) end(`not installed: ${missing.join(", ")} (Debian's packages have these names)`, 2);
   if (process.getuid?.() !== 0) end(`only root can run the suite ${name}`, 2);
-  return { file, folder: scratchFolder(name, { keep: values.keep }) };
+  return { file, folder: scratchDir(name, { keep: values.keep }) };
 }
 
 function fileOfRelease(endings: readonly string[]): string | undefined {
-  const folder = join(repository, "dist", "release");
-  const names = existsSync(folder) ? readdirSync(folder) : [];
+  const dir = join(repository, "dist", "release");
+  const names = existsSync(dir) ? readdirSync(dir) : [];
   const name = endings.flatMap((ending) => names.filter((candidate) => candidate.endsWith(ending)))[0];
-  return name && join(folder, name);
+  return name && join(dir, name);
 }
 
 function end(text: string, status: number): never {

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { exec, mustExec } from "./exec.ts";
-import { repository, toolsFolder } from "./paths.ts";
+import { repository, toolsDir } from "./paths.ts";
 
 /** By version, the commit that stands for it as long as there is no tag, as in "v0.1.0". */
 const commits = { "0.1.0": "53d7a32eda019aa12a7f828ac5ec25ac1a421992" } as const;
@@ -14,12 +14,12 @@ export const releasedVersions = Object.keys(commits) as readonly Released[];
 /** The path of its executable, which is compiled the first time. */
 export async function releasedProgram(version: Released): Promise<string> {
   const commit = await commitOf(version);
-  const folder = join(toolsFolder, `etclite-${version}-${commit.slice(0, 12)}`);
-  const program = join(folder, "etclite");
+  const dir = join(toolsDir, `etclite-${version}-${commit.slice(0, 12)}`);
+  const program = join(dir, "etclite");
   if (existsSync(program)) return program;
   console.error(`building etclite ${version} of ${commit}`);
-  const source = `${folder}.${process.pid}`;
-  mkdirSync(folder, { recursive: true });
+  const source = `${dir}.${process.pid}`;
+  mkdirSync(dir, { recursive: true });
   try {
     await mustExec("git", ["clone", "--quiet", "--no-checkout", repository, source]);
     await mustExec("git", ["checkout", "--quiet", commit], { cwd: source });

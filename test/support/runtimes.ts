@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { mustExec } from "./exec.ts";
-import { toolsFolder } from "./paths.ts";
+import { toolsDir } from "./paths.ts";
 
 export interface NpmProgram {
   /** Of the package, and of the program in it. */
@@ -16,18 +16,18 @@ export const verdaccio: NpmProgram = { name: "verdaccio", version: "6.8.0" };
 
 /** The path of the program. */
 export async function fetchProgram({ name, version }: NpmProgram): Promise<string> {
-  const folder = join(toolsFolder, `${name}-${version}`);
-  const program = join(folder, "node_modules", ".bin", name);
+  const dir = join(toolsDir, `${name}-${version}`);
+  const program = join(dir, "node_modules", ".bin", name);
   if (existsSync(program)) return program;
-  mkdirSync(folder, { recursive: true });
+  mkdirSync(dir, { recursive: true });
   const wanted = {
     private: true,
     dependencies: { [name]: version },
     allowScripts: { [name]: true }, // runtimes fetch the executable for this machine in an install script
   };
-  writeFileSync(join(folder, "package.json"), JSON.stringify(wanted));
+  writeFileSync(join(dir, "package.json"), JSON.stringify(wanted));
   console.error(`fetching ${name} ${version}`);
   const args = ["install", "--no-audit", "--no-fund", "--loglevel=error"];
-  await mustExec("npm", args, { cwd: folder, timeoutMs: 300_000 });
+  await mustExec("npm", args, { cwd: dir, timeoutMs: 300_000 });
   return program;
 }

@@ -24,22 +24,22 @@ export function serverProgram(option: string | undefined): string {
 }
 
 /** Makes a folder that is removed at the end of the process, unless `keep`. */
-export function scratchFolder(
+export function scratchDir(
   name: string,
   options: { readonly keep?: boolean | undefined; readonly dir?: string | undefined } = {},
 ): string {
-  const folder = mkdtempSync(join(options.dir ?? tmpdir(), `etclite-${name}-`));
+  const dir = mkdtempSync(join(options.dir ?? tmpdir(), `etclite-${name}-`));
   if (options.keep) keep = true;
   process.once("exit", () => {
-    if (keep) console.log(`files are in ${folder}`);
-    else rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
+    if (keep) console.log(`files are in ${dir}`);
+    else rmSync(dir, { recursive: true, force: true, maxRetries: 3 });
   });
-  return folder;
+  return dir;
 }
 
 let keep = false;
 
 /** Leaves the folders where they are, because a run has failed and somebody will want to look. */
-export function keepScratchFolders(): void {
+export function keepScratchDirs(): void {
   keep = true;
 }

@@ -1,6 +1,6 @@
 /** How each suite begins: what it was told, the program that it tests, and a folder for its files. */
 import { type ParseArgsConfig, parseArgs } from "node:util";
-import { commonHelp, commonOptions, scratchFolder, serverProgram } from "./scratch.ts";
+import { commonHelp, commonOptions, scratchDir, serverProgram } from "./scratch.ts";
 
 type Options = NonNullable<ParseArgsConfig["options"]>;
 
@@ -35,5 +35,5 @@ export function beginSuite<const Own extends Options = Record<never, never>>(
     process.exit(0);
   }
   const program = serverProgram(server);
-  return { options: values as Values<Own>, program, folder: scratchFolder(name, { dir, keep }) };
+  return { options: values as Values<Own>, program, folder: scratchDir(name, { dir, keep }) };
 }

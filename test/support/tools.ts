@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { mustExec } from "./exec.ts";
-import { repository, toolsFolder } from "./paths.ts";
+import { repository, toolsDir } from "./paths.ts";
 
 const goPackages = {
   etcd: ["etcd", "go.etcd.io/etcd/server/v3"],
@@ -37,9 +37,9 @@ export type ToolName = keyof typeof goPackages;
 export async function tool(name: ToolName): Promise<string> {
   const [set, pkg] = goPackages[name];
   const source = join(repository, "test", "tools", set);
-  const folder = join(toolsFolder, `${set}-${hashOf(source)}`);
-  await build(source, pkg, join(folder, name), linkFlags(set));
-  return join(folder, name);
+  const dir = join(toolsDir, `${set}-${hashOf(source)}`);
+  await build(source, pkg, join(dir, name), linkFlags(set));
+  return join(dir, name);
 }
 
 /** The version of Kubernetes that test/tools/kubernetes pins: `v1.37.3`. */
@@ -71,7 +71,7 @@ export async function kubernetesStorageTests(
   pkg: string,
 ): Promise<{ program: string; folder: string }> {
   const source = join(repository, "test", "tools", "kubernetes-storage");
-  const program = join(toolsFolder, `kubernetes-storage-${hashOf(source)}`, `${name}.test`);
+  const program = join(toolsDir, `kubernetes-storage-${hashOf(source)}`, `${name}.test`);
   if (!existsSync(program)) {
     mkdirSync(join(program, ".."), { recursive: true });
     console.error(`building the tests of k8s.io/apiserver/${pkg}`);
@@ -94,14 +94,14 @@ export async function goModule(set: string, module: string): Promise<string> {
 /** `adya`, which judges histories of transactions. Built by the `cargo` on the path, without its drivers for databases. */
 export async function adya(): Promise<string> {
   const version = "0.1.0";
-  const folder = join(toolsFolder, `adya-${version}`);
-  const program = join(folder, "bin", "adya");
+  const dir = join(toolsDir, `adya-${version}`);
+  const program = join(dir, "bin", "adya");
   if (!existsSync(program)) {
     console.error(`building adya ${version}`);
-    const part = `${folder}.${process.pid}`;
+    const part = `${dir}.${process.pid}`;
     const args = ["install", "adya", "--version", version, "--locked", "--no-default-features"];
     await mustExec("cargo", [...args, "--root", part], { timeoutMs: 1_800_000 });
-    renameSync(part, folder); // another process finds a whole folder or none
+    renameSync(part, dir); // another process finds a whole folder or none
   }
   return program;
 }
@@ -109,7 +109,7 @@ export async function adya(): Promise<string> {
 /** The path of a jar from Maven Central, such as `group:name:1.0`, fetched by `mvn` if need be. Another hash is an error. */
 export async function mavenJar(artifact: string, sha256: string): Promise<string> {
   const [, name, version] = artifact.split(":");
-  const file = join(toolsFolder, `${name}-${version}.jar`);
+  const file = join(toolsDir, `${name}-${version}.jar`);
   if (!existsSync(file)) {
     console.error(`fetching ${artifact}`);
     const part = `${file}.${process.pid}`;
@@ -125,22 +125,22 @@ export async function mavenJar(artifact: string, sha256: string): Promise<string
 }
 
 /** Runs `fill` unless an earlier call has completed `folder`. */
-export async function prepareOnce(what: string, folder: string, fill: () => Promise<void>): Promise<void> {
-  const marker = join(folder, "ready");
+export async function prepareOnce(what: string, dir: string, fill: () => Promise<void>): Promise<void> {
+  const marker = join(dir, "ready");
   if (existsSync(marker)) return;
   console.error(`preparing ${what}`);
-  rmSync(folder, { recursive: true, force: true });
-  mkdirSync(toolsFolder, { recursive: true });
+  rmSync(dir, { recursive: true, force: true });
+  mkdirSync(toolsDir, { recursive: true });
   await fill();
   mkdirSync(marker);
 }
 
 /** Returns the interpreter of a virtual environment with the packages that `source`/requirements.txt pins. */
 export async function pythonEnvironment(name: string, source: string): Promise<string> {
-  const folder = join(toolsFolder, `${name}-${hashOf(source)}`);
-  const python = join(folder, "bin", "python");
-  await prepareOnce(name, folder, async () => {
-    await mustExec("python3", ["-m", "venv", folder], { timeoutMs: 120_000 });
+  const dir = join(toolsDir, `${name}-${hashOf(source)}`);
+  const python = join(dir, "bin", "python");
+  await prepareOnce(name, dir, async () => {
+    await mustExec("python3", ["-m", "venv", dir], { timeoutMs: 120_000 });
     const install = ["-m", "pip", "install", "--quiet", "-r", join(source, "requirements.txt")];
     await mustExec(python, install, { timeoutMs: 600_000 });
   });
@@ -148,7 +148,7 @@ export async function pythonEnvironment(name: string, source: string): Promise<s
 }
 
 /** The folder with etcd, etcdctl and etcdutl in it. */
-export async function etcdFolder(): Promise<string> {
+export async function etcdDir(): Promise<string> {
   const etcd = await tool("etcd");
   await tool("etcdctl");
   await tool("etcdutl");
@@ -156,9 +156,9 @@ export async function etcdFolder(): Promise<string> {
 }
 
 /** Builds the Go program whose main package and go.mod are in `folder` (relative to the repository). */
-export async function goProgram(folder: string): Promise<string> {
-  const source = join(repository, folder);
-  const target = join(toolsFolder, `${folder.replaceAll(/[\\/]/g, "-")}-${hashOf(source)}`);
+export async function goProgram(dir: string): Promise<string> {
+  const source = join(repository, dir);
+  const target = join(toolsDir, `${dir.replaceAll(/[\\/]/g, "-")}-${hashOf(source)}`);
   await build(source, ".", target);
   return target;
 }
@@ -169,7 +169,7 @@ export type EtcdSuite = "common" | "e2e";
 /** One of them as a test program that starts the servers found in a folder, and its own certificates. */
 export async function etcdTests(suite: EtcdSuite): Promise<{ program: string; fixtures: string }> {
   const source = join(repository, "test", "tools", "etcd");
-  const program = join(toolsFolder, `etcd-${hashOf(source)}`, `${suite}.test`);
+  const program = join(toolsDir, `etcd-${hashOf(source)}`, `${suite}.test`);
   if (!existsSync(program)) {
     mkdirSync(join(program, ".."), { recursive: true });
     const part = `${program}.${process.pid}`;
@@ -210,11 +210,11 @@ async function buildAnew(
 }
 
 /** A hash of all the files of a folder: twelve hexadecimal digits. */
-export function hashOf(folder: string): string {
+export function hashOf(dir: string): string {
   const hash = createHash("sha256");
-  for (const name of readdirSync(folder, { recursive: true, encoding: "utf8" }).sort()) {
+  for (const name of readdirSync(dir, { recursive: true, encoding: "utf8" }).sort()) {
     if (!/\.(go|mod|sum|txt|xml|java)$/.test(name)) continue;
-    hash.update(`${name}\0`).update(readFileSync(join(folder, name)));
+    hash.update(`${name}\0`).update(readFileSync(join(dir, name)));
   }
   return hash.digest("hex").slice(0, 12);
 }

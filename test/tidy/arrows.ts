@@ -1,6 +1,6 @@
 /** Checks the import graph of src/ against the layers. Each function answers with a list of problems. */
 import { layers, sideways } from "./layers.ts";
-import { at, codeOf, inSrc, isTest, isTypeScript, layerFolder, type Source } from "./sources.ts";
+import { at, codeOf, inSrc, isTest, isTypeScript, layerDir, type Source } from "./sources.ts";
 
 export interface Import {
   readonly from: Source;
@@ -50,13 +50,13 @@ function resolve(from: string, specifier: string): string | undefined {
   return parts.join("/");
 }
 
-const rankOf = (folder: string): number => layers.findIndex((line) => line.includes(folder));
+const rankOf = (dir: string): number => layers.findIndex((line) => line.includes(dir));
 
 /** Imports that point up or along a line, and folders that the table does not know. */
 export function wrongArrows(sources: readonly Source[]): string[] {
   const problems: string[] = [];
   for (const source of sources.filter((s) => inSrc(s) && isTypeScript(s))) {
-    const from = layerFolder(source.path) as string;
+    const from = layerDir(source.path) as string;
     if (rankOf(from) < 0) problems.push(`${source.path}: the layers do not know the folder ${from}`);
     for (const found of importsOf(source)) {
       const why = wrongArrow(source, from, found);
@@ -68,7 +68,7 @@ export function wrongArrows(sources: readonly Source[]): string[] {
 
 function wrongArrow(source: Source, from: string, found: Import): string | undefined {
   if (found.target === undefined) return undefined;
-  const to = layerFolder(found.target);
+  const to = layerDir(found.target);
   if (to === undefined) {
     // A test may use what the suites share; the product may not reach out of src/.
     const allowed = isTest(source) || found.target.endsWith(".json");

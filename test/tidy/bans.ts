@@ -1,6 +1,6 @@
 /** What must not be written where. Each ban is a pattern, a place and a reason. */
-import { pureFolders } from "./layers.ts";
-import { at, codeOf, inSrc, isGenerated, isTest, isTypeScript, layerFolder, type Source } from "./sources.ts";
+import { pureDirs } from "./layers.ts";
+import { at, codeOf, inSrc, isGenerated, isTest, isTypeScript, layerDir, type Source } from "./sources.ts";
 
 interface Ban {
   readonly pattern: RegExp;
@@ -13,10 +13,10 @@ interface Ban {
 const ours = (source: Source): boolean => isTypeScript(source) && !isGenerated(source);
 const product = (source: Source): boolean => ours(source) && inSrc(source) && !isTest(source);
 const pure = (source: Source): boolean =>
-  product(source) && pureFolders.includes(layerFolder(source.path) as string);
+  product(source) && pureDirs.includes(layerDir(source.path) as string);
 const productOutsideRuntime = (source: Source): boolean =>
-  product(source) && layerFolder(source.path) !== "runtime";
-const outsideRuntime = (source: Source): boolean => ours(source) && layerFolder(source.path) !== "runtime";
+  product(source) && layerDir(source.path) !== "runtime";
+const outsideRuntime = (source: Source): boolean => ours(source) && layerDir(source.path) !== "runtime";
 
 // Written in pieces, so that this file does not hold what it forbids.
 // The user of an image that docs/deploy builds on has a home everywhere.

@@ -27,7 +27,7 @@ export const sideways: readonly { readonly from: string; readonly to: string; re
 ];
 
 /** Folders with no clock, no random numbers, no files, no network and no promises: see tsconfig.pure.json. */
-export const pureFolders: readonly string[] = [
+export const pureDirs: readonly string[] = [
   "raft",
   "lease",
   "auth",

@@ -15,10 +15,10 @@ const binary = /\.(png|ico|gif|jpg|woff2?|db|crt|key|gz|bin)$/;
 /** All text files, without what is fetched or built. */
 export function allSources(): Source[] {
   const found: Source[] = [];
-  const walk = (folder: string) => {
-    for (const entry of readdirSync(join(repository, folder), { withFileTypes: true })) {
+  const walk = (dir: string) => {
+    for (const entry of readdirSync(join(repository, dir), { withFileTypes: true })) {
       if (skipped.has(entry.name)) continue; // `.git` is a file in a linked work tree
-      const path = folder === "" ? entry.name : `${folder}/${entry.name}`;
+      const path = dir === "" ? entry.name : `${dir}/${entry.name}`;
       if (entry.isDirectory()) {
         if (!entry.name.endsWith(".etcd")) walk(path);
       } else if (entry.isFile() && !binary.test(path) && !path.endsWith(".log")) {
@@ -38,7 +38,7 @@ export const isTest = (source: Source): boolean =>
   /\.test\.ts$|\/(testing|testdata)\//.test(source.path) || source.path.startsWith("test/");
 
 /** The folder of src/ that a path is in; a file directly in src/ belongs to `cmd`: it may import everything. */
-export function layerFolder(path: string): string | undefined {
+export function layerDir(path: string): string | undefined {
   const parts = path.split("/");
   if (parts[0] !== "src") return undefined;
   return parts.length === 2 ? "cmd" : parts[1];

@@ -7,7 +7,7 @@ import { repository } from "../support/paths.ts";
 import { cycles, wrongArrows, wrongEndings } from "./arrows.ts";
 import { broken, emptyNames } from "./bans.ts";
 import { missingFiles } from "./documents.ts";
-import { layers, pureFolders } from "./layers.ts";
+import { layers, pureDirs } from "./layers.ts";
 import { longFiles, longFunctions } from "./sizes.ts";
 import { allSources } from "./sources.ts";
 
@@ -39,8 +39,8 @@ describe("tidy", () => {
   it("type-checks as pure what the tests call pure", () => {
     const config = readFileSync(join(repository, "tsconfig.pure.json"), "utf8");
     const included = /"include": \[([^\]]*)\]/.exec(config)?.[1] ?? "";
-    const folders = [...included.matchAll(/"src\/(\w+)"/g)].map((match) => match[1]);
-    assert.deepEqual(folders.toSorted(), [...pureFolders].toSorted());
+    const dirs = [...included.matchAll(/"src\/(\w+)"/g)].map((match) => match[1]);
+    assert.deepEqual(dirs.toSorted(), [...pureDirs].toSorted());
   });
 
   it("draws in docs/architecture.md the layers that it checks", () => {

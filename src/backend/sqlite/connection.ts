@@ -61,7 +61,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
     const isHome = bringHome(db, file, options.sync);
     verify(db, file);
     if (isHome) verifyLength(db, file);
-    syncFolder(dirname(file));
+    syncDir(dirname(file));
     return db;
   } catch (error) {
     db.close();
@@ -230,9 +230,9 @@ function verifyLength(db: SqliteDatabase, file: string): void {
 }
 
 /** A file's name is only safe once its folder is on the disk. Whoever made the file may have been killed before. */
-function syncFolder(folder: string): void {
+function syncDir(dir: string): void {
   if (process.platform === "win32") return;
-  const descriptor = openSync(folder, "r");
+  const descriptor = openSync(dir, "r");
   try {
     fsyncSync(descriptor);
   } finally {

@@ -7,8 +7,8 @@ import { ConfigError } from "../../config/config.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { type LocalCluster, type LocalClusterOptions, startLocalCluster } from "./members.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-local-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-local-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 
 const fatal: Error[] = [];
 const start = (options: Partial<LocalClusterOptions> & { members: number }): Promise<LocalCluster> =>
@@ -30,7 +30,7 @@ describe("a cluster in this process", () => {
   it("keeps its data, and has more members the next time, on whatever ports", {
     timeout: 120_000,
   }, async () => {
-    const dataDir = join(folder, "grows");
+    const dataDir = join(dir, "grows");
     for (const [members, names] of [
       [1, ["m1"]],
       [3, ["m1", "m2", "m3"]],
@@ -58,7 +58,7 @@ describe("a cluster in this process", () => {
   it("ends when one of its members cannot start, though the others wait for it", {
     timeout: 60_000,
   }, async () => {
-    const dataDir = join(folder, "broken");
+    const dataDir = join(dir, "broken");
     mkdirSync(dataDir);
     writeFileSync(join(dataDir, "m2"), "no folder");
     await assert.rejects(start({ members: 3, dataDir }), /m2/);
@@ -69,7 +69,7 @@ describe("a cluster in this process", () => {
 
   it("ends when it is told to while members wait for each other", { timeout: 60_000 }, async () => {
     const reason = new Error("enough");
-    const dataDir = join(folder, "stopped");
+    const dataDir = join(dir, "stopped");
     await assert.rejects(start({ members: 3, dataDir, signal: AbortSignal.abort(reason) }), reason);
   });
 });

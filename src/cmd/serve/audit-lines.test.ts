@@ -8,16 +8,16 @@ import { currentLines } from "../../server/audit/timelines.ts";
 import { auditLinesAt } from "./audit-lines.ts";
 
 describe("the lines of an audit log", () => {
-  let folder: string;
+  let dir: string;
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-audit-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-audit-"));
   });
-  after(() => rmSync(folder, { recursive: true }));
+  after(() => rmSync(dir, { recursive: true }));
 
   it("are found by revisions, in all files, among refusals and long lines", async () => {
     const seed = Math.floor(Math.random() * 2 ** 31);
     const random = new Prng(seed);
-    const path = join(folder, "audit.log");
+    const path = join(dir, "audit.log");
     const older = ["audit-2026-01-01T00-00-00.000.log", "audit-2026-01-02T00-00-00.000.log"];
     const byRevision = new Map<number, string>();
     let revision = 1;
@@ -36,7 +36,7 @@ describe("the lines of an audit log", () => {
           byRevision.set(revision, line);
         }
       }
-      writeFileSync(join(folder, name), `${lines.join("\n")}\n`);
+      writeFileSync(join(dir, name), `${lines.join("\n")}\n`);
     }
     const asked = [
       1,
@@ -51,8 +51,8 @@ describe("the lines of an audit log", () => {
   });
 
   it("are none in an empty log", async () => {
-    writeFileSync(join(folder, "empty.log"), "");
-    assert.deepEqual(await auditLinesAt(join(folder, "empty.log"), [1, 2]), []);
-    await assert.rejects(auditLinesAt(join(folder, "none.log"), [1]), /ENOENT/);
+    writeFileSync(join(dir, "empty.log"), "");
+    assert.deepEqual(await auditLinesAt(join(dir, "empty.log"), [1, 2]), []);
+    await assert.rejects(auditLinesAt(join(dir, "none.log"), [1]), /ENOENT/);
   });
 });

@@ -9,10 +9,10 @@ import { errors } from "../../errors/table.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { denialPathOf, openAudit } from "./audit.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-audit-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-audit-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 
-const path = join(folder, "audit.log");
+const path = join(dir, "audit.log");
 const call = { path: "/etcdserverpb.KV/Put", peer: { address: "10.0.0.7:4711" }, metadata: new Map() };
 
 async function open(...args: string[]) {
@@ -57,14 +57,14 @@ describe("the file of --audit-log", () => {
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
     await close();
-    const files = () => readdirSync(folder).filter((name) => !name.includes("denied"));
+    const files = () => readdirSync(dir).filter((name) => !name.includes("denied"));
     while (files().length > 3) await new Promise((resolve) => setTimeout(resolve, 10));
     assert.equal(files().length, 3);
     assert.ok(statSync(path).size <= 1024 * 1024);
   });
 
   it("keeps every change record during a flood of denials, whose disk space is bounded", async () => {
-    const own = join(folder, "flood", "audit.log");
+    const own = join(dir, "flood", "audit.log");
     const { log, write, close } = await open(
       `--audit-log=${own}`,
       "--audit-log-maxsize=1",
@@ -80,19 +80,19 @@ describe("the file of --audit-log", () => {
   });
 
   it("starts one new file for a restore, however often the member restarts", async () => {
-    const own = join(folder, "restore", "audit.log");
+    const own = join(dir, "restore", "audit.log");
     for (let start = 0; start < 4; start++) {
       const { log, write, close } = await open(`--audit-log=${own}`);
       if (start === 0) write(1);
       else log.timelineStarts(7);
       await close();
     }
-    assert.equal(readdirSync(join(folder, "restore")).filter((name) => name.startsWith("audit-")).length, 1);
+    assert.equal(readdirSync(join(dir, "restore")).filter((name) => name.startsWith("audit-")).length, 1);
     assert.equal(JSON.parse(readFileSync(own, "utf8")).timeline_start, 7);
   });
 
   it("is named when it cannot be had", async () => {
-    const { config } = await loadGood({ args: [`--audit-log=${folder}`] });
+    const { config } = await loadGood({ args: [`--audit-log=${dir}`] });
     const wrong = () => openAudit(config, new Metrics());
     assert.throws(
       wrong,

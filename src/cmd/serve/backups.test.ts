@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
 import { refusal } from "../../config/testing/load.ts";
-import { isInDataFolder, openBackups } from "./backups.ts";
+import { isInDataDir, openBackups } from "./backups.ts";
 
 describe("--backup-to", () => {
   it("is refused with what cannot be meant", async () => {
@@ -26,9 +26,9 @@ describe("--backup-to", () => {
       "s3://data/x": false,
     };
     for (const [backupTo, isInside] of Object.entries(places)) {
-      assert.equal(isInDataFolder({ backupTo, dataDir: "/data" }), isInside, backupTo);
+      assert.equal(isInDataDir({ backupTo, dataDir: "/data" }), isInside, backupTo);
     }
-    assert.equal(isInDataFolder({ backupTo: "n1.etcd/backups", dataDir: "./n1.etcd" }), true);
+    assert.equal(isInDataDir({ backupTo: "n1.etcd/backups", dataDir: "./n1.etcd" }), true);
   });
 
   it("ends the start for a place that is none", async () => {

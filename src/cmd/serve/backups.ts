@@ -18,7 +18,7 @@ import { randomU32 } from "../../runtime/random.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
 import { RecentEntries } from "../../wal/recent-entries.ts";
-import type { DataFolder } from "./open-data.ts";
+import type { DataDir } from "./open-data.ts";
 import type { PeerPort } from "./peer-port.ts";
 
 /** Where backups go, before there is a server. */
@@ -34,7 +34,7 @@ export interface Backups {
 
 interface BackedUp {
   readonly server: EtcdServer;
-  readonly data: Pick<DataFolder, "logDir">;
+  readonly data: Pick<DataDir, "logDir">;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly peerPort: Pick<PeerPort, "backupCheckpointOf"> | undefined;
@@ -58,7 +58,7 @@ export async function openBackups(config: Config): Promise<Backups> {
 }
 
 /** Whoever loses the data folder loses such backups with it. */
-export const isInDataFolder = ({ backupTo, dataDir }: Pick<Config, "backupTo" | "dataDir">): boolean =>
+export const isInDataDir = ({ backupTo, dataDir }: Pick<Config, "backupTo" | "dataDir">): boolean =>
   !backupTo.includes("://") && `${resolve(backupTo)}${sep}`.startsWith(`${resolve(dataDir)}${sep}`);
 
 async function peerCheckpoints(server: EtcdServer, peerPort: BackedUp["peerPort"]): Promise<string[]> {
@@ -77,7 +77,7 @@ async function startWriter(
   { server, data: { logDir }, logger, metrics, peerPort }: BackedUp,
 ): Promise<BackupWriter> {
   assert(logDir !== undefined, "--backup-to without a log");
-  if (isInDataFolder(config)) {
+  if (isInDataDir(config)) {
     logger
       .at("cmd/serve/backups.ts")
       .warn("the backups are in the data folder: who loses it loses them too", {

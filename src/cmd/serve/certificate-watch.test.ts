@@ -5,7 +5,7 @@ import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { TestAuthority } from "../../transport/testing/make-certificates.ts";
-import { TlsFolder } from "../../transport/tls/testing/tls-world.ts";
+import { TlsDir } from "../../transport/tls/testing/tls-world.ts";
 import { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 import { CertificateWatch } from "./certificate-watch.ts";
 
@@ -20,22 +20,22 @@ class ClockFromNow extends FakeClock {
   }
 }
 
-let folder: TlsFolder;
+let dir: TlsDir;
 before(async () => {
-  folder = await TlsFolder.make();
+  dir = await TlsDir.make();
 });
-after(() => folder.remove());
+after(() => dir.remove());
 
 it("tells each day of certificates that end within thirty, until there are others in their files", async () => {
   const authority = await TestAuthority.make("authority", { untilDays: 33.5 });
   const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
-  await folder.put("ca.crt", authority.cert);
-  await folder.putPair("server", await authority.issue({ commonName: "server", ...host, untilDays: 20.5 }));
-  await folder.putPair("caller", await authority.issue({ commonName: "caller", untilDays: 400.5 }));
+  await dir.put("ca.crt", authority.cert);
+  await dir.putPair("server", await authority.issue({ commonName: "server", ...host, untilDays: 20.5 }));
+  await dir.putPair("caller", await authority.issue({ commonName: "caller", untilDays: 400.5 }));
   const settings = {
-    ...folder.settings({ trustedCaFile: folder.path("ca.crt") }),
-    clientCertFile: folder.path("caller.crt"),
-    clientKeyFile: folder.path("caller.key"),
+    ...dir.settings({ trustedCaFile: dir.path("ca.crt") }),
+    clientCertFile: dir.path("caller.crt"),
+    clientKeyFile: dir.path("caller.key"),
   };
   const clock = new ClockFromNow();
   const logger = recordingLogger();
@@ -63,7 +63,7 @@ it("tells each day of certificates that end within thirty, until there are other
   await pass(3 * dayMs, () => told().length > 3);
   assert.deepEqual(told().slice(2).toSorted(), ["CN=authority 29", "CN=server 16"]);
 
-  await folder.putPair("server", await authority.issue({ commonName: "renewed", ...host, untilDays: 90.5 }));
+  await dir.putPair("server", await authority.issue({ commonName: "renewed", ...host, untilDays: 90.5 }));
   await pass(0, () => shown().includes("renewed 86"));
   await pass(dayMs, () => told().length > 4);
   assert.deepEqual(told().slice(4), ["CN=authority 28"]);
@@ -72,9 +72,9 @@ it("tells each day of certificates that end within thirty, until there are other
 
 it("takes certificates that name hosts and no subject", async () => {
   const authority = await TestAuthority.make();
-  await folder.putPair("server", await authority.issue({ dns: ["localhost"], untilDays: 20.5 }));
+  await dir.putPair("server", await authority.issue({ dns: ["localhost"], untilDays: 20.5 }));
   const logger = recordingLogger();
-  const identity = await TlsIdentity.open(folder.settings(), silentLogger);
+  const identity = await TlsIdentity.open(dir.settings(), silentLogger);
   const clock = new ClockFromNow();
   new CertificateWatch({ identities: [identity], clock, logger, metrics: new Metrics() }).stop();
   assert.deepEqual(

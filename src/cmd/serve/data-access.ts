@@ -5,7 +5,7 @@ import { nodeDisk } from "../../runtime/disk.ts";
 import { refusalWords } from "../../runtime/refusal.ts";
 
 /** Folders that only their owner may read, as etcd makes them. */
-export const folderMode = 0o700;
+export const dirMode = 0o700;
 
 /** Makes the folder if it is not there. Rejects with an error that says what cannot be done with which folder. */
 export async function makeAccessible(what: "data" | "member", dir: string, logger: Logger): Promise<void> {
@@ -27,7 +27,7 @@ export async function makeAccessible(what: "data" | "member", dir: string, logge
 /** Windows has no such permissions. */
 function warnOfOthers(dir: string, mode: number, logger: Logger): void {
   const permissions = mode & 0o777;
-  if (process.platform === "win32" || permissions === folderMode) return;
+  if (process.platform === "win32" || permissions === dirMode) return;
   logger.at("cmd/serve/data-access.ts").warn("check file permission", {
     error:
       `directory "${dir}" exist, but the permission is "${symbolic(permissions)}". ` +

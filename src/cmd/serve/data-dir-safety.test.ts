@@ -23,10 +23,10 @@ import { isLostData } from "../../server/members/auto/lost-data.ts";
 import { foundingMembers } from "../../server/members/founding-members.ts";
 import { databaseIn, isEtcdMember } from "../../utl/data-folder/etcd-notice.ts";
 import { makeLog } from "../../utl/data-folder/make-log.ts";
-import { etcdMetadata, makeEtcdFolder } from "../../utl/data-folder/testing/etcd-folder.ts";
+import { etcdMetadata, makeEtcdDir } from "../../utl/data-folder/testing/etcd-folder.ts";
 import { runUtl } from "../../utl/main.ts";
 import { verifyWal } from "../../wal/verify.ts";
-import { type DataFolder, openData } from "./open-data.ts";
+import { type DataDir, openData } from "./open-data.ts";
 
 const root = mkdtempSync(join(tmpdir(), "etclite-safety-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -34,7 +34,7 @@ const timeout = 120_000;
 
 const open = (dataDir: string, walDir = "") => openData(configFromObject({ dataDir, walDir }), silentLogger);
 
-async function close(data: DataFolder): Promise<void> {
+async function close(data: DataDir): Promise<void> {
   await data.stores.current.close();
   data.release();
 }
@@ -55,7 +55,7 @@ async function mustUtl(...args: string[]): Promise<void> {
 
 let etcdDir: Promise<string> | undefined;
 /** An etcd data directory at revision 3. */
-const etcd = (): Promise<string> => (etcdDir ??= makeEtcdFolder(join(root, "etcd")));
+const etcd = (): Promise<string> => (etcdDir ??= makeEtcdDir(join(root, "etcd")));
 const restoreArgs = async () => [
   "snapshot",
   "restore",

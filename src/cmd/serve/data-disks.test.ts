@@ -6,8 +6,8 @@ import { after, describe, it } from "node:test";
 import { takeBlocks } from "../../runtime/take-blocks.ts";
 import { dataDisksOf, reserveName } from "./data-disks.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-disks-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-disks-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 
 const MiB = 1024 * 1024;
 const running = { aborted: false };
@@ -18,7 +18,7 @@ const takenBytes = (path: string) =>
 describe("the disk of a data folder", () => {
   it("gets a reserve that takes room, which is given up in part or as a whole", async () => {
     // The log's folder is not there before the first start.
-    const disks = await dataDisksOf({ stores: folder, log: join(folder, "member", "log") });
+    const disks = await dataDisksOf({ stores: dir, log: join(dir, "member", "log") });
     assert.equal(disks.length, 1);
     const disk = disks[0]!;
     const space = await disk.space();
@@ -26,7 +26,7 @@ describe("the disk of a data folder", () => {
     assert.ok(disk.reserveBytes > 0 && disk.reserveBytes <= 64 * MiB);
     assert.equal(await disk.reservedBytes(), undefined);
     assert.equal(await disk.makeReserve(running), true);
-    const path = join(folder, reserveName);
+    const path = join(dir, reserveName);
     assert.ok(takenBytes(path) >= disk.reserveBytes, `${takenBytes(path)} bytes`);
     assert.equal(await disk.reservedBytes(), disk.reserveBytes);
     await disk.shrinkReserve(MiB);
@@ -39,8 +39,8 @@ describe("the disk of a data folder", () => {
   });
 
   it("has no reserve when a copy has made a hole of it", { timeout: 60_000 }, async () => {
-    const [disk] = await dataDisksOf({ stores: folder, log: folder });
-    const path = join(folder, reserveName);
+    const [disk] = await dataDisksOf({ stores: dir, log: dir });
+    const path = join(dir, reserveName);
     writeFileSync(path, "");
     truncateSync(path, disk!.reserveBytes);
     const isHole = takenBytes(path) === 0;
@@ -49,14 +49,14 @@ describe("the disk of a data folder", () => {
   });
 
   it("gets none from a server that stops meanwhile", async () => {
-    const [disk] = await dataDisksOf({ stores: folder, log: folder });
+    const [disk] = await dataDisksOf({ stores: dir, log: dir });
     await disk!.makeReserve({ aborted: true });
-    assert.deepEqual(readdirSync(folder), []);
+    assert.deepEqual(readdirSync(dir), []);
   });
 });
 
 it("a file that is to take room does so in any case", async () => {
-  const path = join(folder, "blocks");
+  const path = join(dir, "blocks");
   await takeBlocks(path, 3 * MiB + 5, running);
   assert.equal(statSync(path).size, 3 * MiB + 5);
   assert.ok(takenBytes(path) >= 3 * MiB);

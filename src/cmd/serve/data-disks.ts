@@ -2,7 +2,7 @@
 import { rename, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import { diskSpace } from "../../runtime/disk-space.ts";
-import { existingFolder } from "../../runtime/exists.ts";
+import { existingDir } from "../../runtime/exists.ts";
 import { takeBlocks } from "../../runtime/take-blocks.ts";
 import type { DataDisk } from "../../server/disk/disk-room.ts";
 import type { DataPlaces } from "../../utl/data-folder/places.ts";
@@ -16,7 +16,7 @@ const reservePart = 1 / 16;
 
 /** The stores' folder exists, the log's may not yet. */
 export async function dataDisksOf({ stores, log }: DataPlaces): Promise<DataDisk[]> {
-  const logDir = await existingFolder(log);
+  const logDir = await existingDir(log);
   const isOne = (await stat(stores)).dev === (await stat(logDir)).dev;
   return Promise.all((isOne ? [stores] : [stores, logDir]).map(openDisk));
 }

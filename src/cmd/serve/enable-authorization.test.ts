@@ -14,11 +14,11 @@ import { openAuthentication } from "./authentication.ts";
 import { enableAuthorization, givenPassword } from "./enable-authorization.ts";
 
 describe("the password of a root user that --enable-authorization makes", () => {
-  let folder = "";
+  let dir = "";
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-root-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-root-"));
   });
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  after(() => rmSync(dir, { recursive: true, force: true }));
 
   const start = () =>
     startTestServer({ authentication: fakeAuthentication(undefined, { startsEnabled: true }) });
@@ -37,7 +37,7 @@ describe("the password of a root user that --enable-authorization makes", () => 
 
   it("is in a file of its owner's, and not in what the process prints, where there is no terminal", async () => {
     const test = await start();
-    const file = join(folder, "made");
+    const file = join(dir, "made");
     const log = await enable(test, file);
     const password = readFileSync(file, "utf8").trim();
     assert.match(password, /^[\w-]{24}$/);
@@ -50,7 +50,7 @@ describe("the password of a root user that --enable-authorization makes", () => 
 
   it("is in no file when another member made root first", async () => {
     const test = await start();
-    const file = join(folder, "second");
+    const file = join(dir, "second");
     let isFirst = true;
     const server: EnablingServer = {
       auth: test.server.auth,
@@ -73,14 +73,14 @@ describe("the password of a root user that --enable-authorization makes", () => 
 });
 
 describe("--root-password-file", () => {
-  let folder = "";
+  let dir = "";
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-given-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-given-"));
   });
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  after(() => rmSync(dir, { recursive: true, force: true }));
 
   const given = async (text: string | undefined) => {
-    const file = join(folder, "password");
+    const file = join(dir, "password");
     rmSync(file, { force: true });
     if (text !== undefined) writeFileSync(file, text);
     const { config } = await loadGood({ args: ["--enable-authorization", `--root-password-file=${file}`] });
@@ -95,7 +95,7 @@ describe("--root-password-file", () => {
     });
     const lines: string[] = [];
     const logger = createLogger({ sink: { write: (line) => void lines.push(line) }, wallMs: () => 0 });
-    const file = join(folder, "none");
+    const file = join(dir, "none");
     const done = enableAuthorization(test.server, logger, { isTerminal: false, file, given: "chosen" });
     await test.run();
     await done;
@@ -149,8 +149,8 @@ describe("a root user without a password", () => {
   });
 
   it("can come in where certificates name users, and where tokens come from elsewhere", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "etclite-only-"));
-    const key = join(folder, "key");
+    const dir = mkdtempSync(join(tmpdir(), "etclite-only-"));
+    const key = join(dir, "key");
     writeFileSync(key, "a secret of sixteen letters or more".replaceAll(" ", "-"));
     const certificates = ["--client-cert-auth", "--trusted-ca-file=ca", "--cert-file=c", "--key-file=k"];
     const secure = [
@@ -170,6 +170,6 @@ describe("a root user without a password", () => {
       assert.equal(authentication.takesOnlyPasswords, expected, args.join(" "));
       authentication.close();
     }
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   });
 });

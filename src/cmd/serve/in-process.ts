@@ -2,7 +2,7 @@
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { AutoStart } from "../../server/members/auto/auto-bootstrap.ts";
-import { type DataFolder, openData } from "./open-data.ts";
+import { type DataDir, openData } from "./open-data.ts";
 import { type RunningServer, startServer } from "./start-server.ts";
 
 export interface InProcessOptions {
@@ -53,7 +53,7 @@ export async function openInProcess(options: InProcessOptions): Promise<InProces
 
 async function start(
   { config, logger, peers, onFatal }: InProcessOptions,
-  data: DataFolder,
+  data: DataDir,
   auto?: AutoStart,
 ): Promise<InProcessServer> {
   const ends = { onFatal, onRemoved: () => {} };

@@ -16,15 +16,15 @@ import { after, describe, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { DirInUseError } from "../../runtime/dir-lock.ts";
-import { makeEtcdFolder } from "../../utl/data-folder/testing/etcd-folder.ts";
-import { type DataFolder, openData } from "./open-data.ts";
+import { makeEtcdDir } from "../../utl/data-folder/testing/etcd-folder.ts";
+import { type DataDir, openData } from "./open-data.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "etclite-data-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-const open = (dataDir: string): Promise<DataFolder> => openData(configFromObject({ dataDir }), silentLogger);
+const open = (dataDir: string): Promise<DataDir> => openData(configFromObject({ dataDir }), silentLogger);
 
-async function close(data: DataFolder): Promise<void> {
+async function close(data: DataDir): Promise<void> {
   await data.stores.current.close();
   data.release();
 }
@@ -47,7 +47,7 @@ describe("a data folder", () => {
   });
 
   it("of an etcd is taken over by one of two servers that are started at once", async () => {
-    const dir = await makeEtcdFolder(join(folder, "two"));
+    const dir = await makeEtcdDir(join(folder, "two"));
     const both = await Promise.allSettled([open(dir), open(dir)]);
     const [opened] = both.filter((one) => one.status === "fulfilled");
     const [refused] = both.filter((one) => one.status === "rejected");
@@ -57,7 +57,7 @@ describe("a data folder", () => {
   });
 
   it("of an etcd is refused while its database is on a disk that is not there", async () => {
-    const dir = await makeEtcdFolder(join(folder, "unmounted"));
+    const dir = await makeEtcdDir(join(folder, "unmounted"));
     const [snap, disk] = [join(dir, "member", "snap"), join(folder, "away")];
     renameSync(snap, disk);
     mkdirSync(snap);

@@ -22,7 +22,7 @@ import { dataDisksOf } from "./data-disks.ts";
 import { storeCacheBytes } from "./settings.ts";
 import { openStoreSlots } from "./store-slots.ts";
 
-export interface DataFolder {
+export interface DataDir {
   readonly stores: StoreSlots;
   /** On the disks that all this is on. */
   readonly room: DiskRoom;
@@ -44,7 +44,7 @@ const passwordName = "root-password";
 /** SQLite's page cache of the writing connection: small, since it writes sorted batches. */
 const writerCacheBytes = 4 * 1024 * 1024;
 
-export async function openData(config: Config, logger: Logger): Promise<DataFolder> {
+export async function openData(config: Config, logger: Logger): Promise<DataDir> {
   if (config.storageBackend === "memory") {
     logger.warn("nothing is kept: with --storage-backend memory all data is gone when the server stops");
     const { MemoryBackend } = await import("../../backend/memory/memory-backend.ts");
@@ -150,11 +150,11 @@ async function bindOrWarn(paths: DataPlaces, user: string, logger: Logger): Prom
 async function adoptEtcdData(dir: string, walDir: string | undefined, logger: Logger): Promise<void> {
   const member = join(dir, "member");
   if (!(await isEtcdMember(member)) && !(await isBeingAdopted(member))) return;
-  const { adoptEtcdFolder } = await import("../../utl/data-folder/adopt-etcd.ts");
+  const { adoptEtcdFolder: adoptEtcdDir } = await import("../../utl/data-folder/adopt-etcd.ts");
   // Two copies of a data directory must not import into one WAL directory at the same time.
   const lock = walDir !== undefined && (await exists(walDir)) ? await lockWalDir(walDir, member) : undefined;
   try {
-    await adoptEtcdFolder(dir, walDir, logger.at("utl/data-folder/adopt-etcd.ts"));
+    await adoptEtcdDir(dir, walDir, logger.at("utl/data-folder/adopt-etcd.ts"));
   } finally {
     lock?.release();
   }

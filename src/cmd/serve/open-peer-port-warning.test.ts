@@ -3,13 +3,13 @@ import { after, before, describe, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { TestAuthority } from "../../transport/testing/make-certificates.ts";
-import { TlsFolder } from "../../transport/tls/testing/tls-world.ts";
+import { TlsDir } from "../../transport/tls/testing/tls-world.ts";
 import { openData } from "./open-data.ts";
 import { startServer } from "./start-server.ts";
 
-let files: TlsFolder;
+let files: TlsDir;
 before(async () => {
-  files = await TlsFolder.make();
+  files = await TlsDir.make();
   const authority = await TestAuthority.make();
   await files.put("ca.crt", authority.cert);
   await files.putPair("server", await authority.issue({ commonName: "server", dns: ["localhost"] }));

@@ -10,7 +10,7 @@ import { defaultPeerLimits } from "../../peers/limits.ts";
 import { PeerServer } from "../../peers/peer-server.ts";
 import { PeerTransport } from "../../peers/peer-transport.ts";
 import { createPeerRoutes } from "../../peers/routes.ts";
-import { SnapshotFolder } from "../../peers/snapshot/snapshot-folder.ts";
+import { SnapshotDir } from "../../peers/snapshot/snapshot-folder.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { lookupHost } from "../../runtime/lookup-host.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
@@ -50,18 +50,18 @@ export function finderOf(dialling: Dialling): ClusterFinder & AutoClient {
 /** Made before the server, for which it carries messages, and opened for it afterwards. */
 export class PeerPort {
   readonly #options: PeerPortOptions;
-  readonly #snapshots: SnapshotFolder;
+  readonly #snapshots: SnapshotDir;
   #transport: PeerTransport | undefined;
   #port: PeerServer | undefined;
 
-  private constructor(options: PeerPortOptions, snapshots: SnapshotFolder) {
+  private constructor(options: PeerPortOptions, snapshots: SnapshotDir) {
     this.#options = options;
     this.#snapshots = snapshots;
   }
 
   static async make(options: PeerPortOptions): Promise<PeerPort> {
     const { snapshotDir: dir, metrics } = options;
-    const snapshots = await SnapshotFolder.open({ disk: nodeDisk, dir, clock: systemClock, metrics });
+    const snapshots = await SnapshotDir.open({ disk: nodeDisk, dir, clock: systemClock, metrics });
     return new PeerPort(options, snapshots);
   }
 

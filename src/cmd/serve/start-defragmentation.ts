@@ -4,9 +4,9 @@ import type { Config } from "../../config/config.ts";
 import { isCorruption } from "../../errors/etcd-error.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { DataFolder } from "./open-data.ts";
+import type { DataDir } from "./open-data.ts";
 
-export async function defragmentIfWorthIt(config: Config, logger: Logger, data: DataFolder): Promise<void> {
+export async function defragmentIfWorthIt(config: Config, logger: Logger, data: DataDir): Promise<void> {
   const thresholdBytes = config.bootstrapDefragThresholdMegabytes * 1024 * 1024;
   if (thresholdBytes === 0) return;
   const backend = data.stores.current;

@@ -28,7 +28,7 @@ import { clusterTokenOf, initialClusterOf } from "./discover.ts";
 import { enableAuthorization, givenPassword } from "./enable-authorization.ts";
 import { openPorts, type Ports } from "./listen.ts";
 import { localAddressOf } from "./local-address.ts";
-import type { DataFolder } from "./open-data.ts";
+import type { DataDir } from "./open-data.ts";
 import { openPeerPortWarning } from "./open-peer-port-warning.ts";
 import type { PeerPort } from "./peer-port.ts";
 import { makeServed } from "./served.ts";
@@ -53,7 +53,7 @@ export interface Ends {
 export interface StartOptions {
   readonly config: Config;
   readonly logger: Logger;
-  readonly data: DataFolder;
+  readonly data: DataDir;
   readonly ends: Ends;
   /** Whether there are, or will be, other members: a port for them is opened. */
   readonly peers: boolean;
@@ -213,7 +213,7 @@ function fillInPorts(urls: string[], ports: readonly number[]): void {
 interface Surroundings {
   readonly config: Config;
   readonly logger: Logger;
-  readonly data: DataFolder;
+  readonly data: DataDir;
   readonly metrics: ServerMetrics;
   readonly ends: Ends;
   /** Undefined for a member that stays alone. */

@@ -15,8 +15,8 @@ before(async () => {
 });
 after(() => rm(dir, { recursive: true, force: true }));
 
-let folders = 0;
-const freshFolder = async () => join(await mkdtemp(join(dir, `${++folders}-`)));
+let dirs = 0;
+const freshDir = async () => join(await mkdtemp(join(dir, `${++dirs}-`)));
 const open = (storeDir: string, isFilling: boolean) =>
   openBackend({
     kind: "sqlite",
@@ -53,21 +53,21 @@ const slow = { timeout: 60_000 };
 
 describe("the stores of a data folder", () => {
   it("are one, and the same after a restart", slow, async () => {
-    const folder = await freshFolder();
-    const slots = await openStoreSlots(folder, open);
+    const dir = await freshDir();
+    const slots = await openStoreSlots(dir, open);
     assert.equal(slots.next, undefined);
     await fill(slots.current, 5);
     await slots.dropNext();
     await closeAll(slots);
-    assert.deepEqual(await readdir(folder), ["store"]);
-    const again = await openStoreSlots(folder, open);
+    assert.deepEqual(await readdir(dir), ["store"]);
+    const again = await openStoreSlots(dir, open);
     assert.equal(indexOf(again.current), 5);
     await closeAll(again);
   });
 
   it("are exchanged, over and over, and the old one is removed", slow, async () => {
-    const folder = await freshFolder();
-    let slots = await openStoreSlots(folder, open);
+    const dir = await freshDir();
+    let slots = await openStoreSlots(dir, open);
     await fill(slots.current, 5);
     for (const index of [20, 30, 40]) {
       const next = await slots.makeNext();
@@ -79,37 +79,37 @@ describe("the stores of a data folder", () => {
       assert.equal(slots.current, next);
       await old.close();
       await slots.removeOld();
-      assert.equal((await readdir(folder)).length, 1);
+      assert.equal((await readdir(dir)).length, 1);
       await closeAll(slots);
-      slots = await openStoreSlots(folder, open);
+      slots = await openStoreSlots(dir, open);
       assert.equal(indexOf(slots.current), index);
     }
     await closeAll(slots);
   });
 
   it("that were not filled to their end are gone after a crash", slow, async () => {
-    const folder = await freshFolder();
-    const slots = await openStoreSlots(folder, open);
+    const dir = await freshDir();
+    const slots = await openStoreSlots(dir, open);
     await fill(slots.current, 5);
     const next = await slots.makeNext();
     await fill(next, 20);
     await next.close();
     await slots.current.close();
-    const again = await openStoreSlots(folder, open);
+    const again = await openStoreSlots(dir, open);
     assert.equal(indexOf(again.current), 5);
     assert.equal(again.next, undefined);
-    assert.deepEqual(await readdir(folder), ["store"]);
+    assert.deepEqual(await readdir(dir), ["store"]);
     await closeAll(again);
   });
 
   it("that are both complete are told apart by how far they are", slow, async () => {
-    const folder = await freshFolder();
-    const slots = await openStoreSlots(folder, open);
+    const dir = await freshDir();
+    const slots = await openStoreSlots(dir, open);
     await fill(slots.current, 5);
     await fill(await slots.makeNext(), 20);
     await slots.completeNext();
     await closeAll(slots);
-    const again = await openStoreSlots(folder, open);
+    const again = await openStoreSlots(dir, open);
     assert.deepEqual([indexOf(again.current), indexOf(again.next)], [5, 20]);
     const old = again.useNext();
     await old.close();
@@ -118,50 +118,50 @@ describe("the stores of a data folder", () => {
     await fill(await again.makeNext(), 30);
     await again.completeNext();
     await closeAll(again);
-    const last = await openStoreSlots(folder, open);
+    const last = await openStoreSlots(dir, open);
     assert.deepEqual([indexOf(last.current), indexOf(last.next)], [20, 30]);
     await last.dropNext();
-    assert.deepEqual(await readdir(folder), ["store.2"]);
+    assert.deepEqual(await readdir(dir), ["store.2"]);
     await closeAll(last);
-    await closeAll(await openStoreSlots(folder, open));
-    assert.deepEqual(await readdir(folder), ["store"]);
+    await closeAll(await openStoreSlots(dir, open));
+    assert.deepEqual(await readdir(dir), ["store"]);
   });
 
   it("are left alone by what a server has under way when it ends", slow, async () => {
-    const folder = await freshFolder();
-    const ended = await openStoreSlots(folder, open);
+    const dir = await freshDir();
+    const ended = await openStoreSlots(dir, open);
     await fill(ended.current, 5);
     await fill(await ended.makeNext(), 20);
     await ended.completeNext();
     await ended.leave();
     await ended.current.close();
     // Another server in the same process has the folder now.
-    const slots = await openStoreSlots(folder, open);
+    const slots = await openStoreSlots(dir, open);
     assert.equal(indexOf(slots.next), 20);
     await fill(await slots.makeNext(), 40);
     await slots.completeNext();
-    const before = await readdir(folder);
+    const before = await readdir(dir);
     await ended.dropNext();
     await ended.removeOld();
     await assert.rejects(ended.makeNext(), BackendClosedError);
     await assert.rejects(ended.completeNext(), BackendClosedError);
-    assert.deepEqual(await readdir(folder), before);
+    assert.deepEqual(await readdir(dir), before);
     await closeAll(slots);
   });
 
   it("that were being removed are removed", slow, async () => {
-    const folder = await freshFolder();
-    const slots = await openStoreSlots(folder, open);
+    const dir = await freshDir();
+    const slots = await openStoreSlots(dir, open);
     await fill(slots.current, 5);
     await fill(await slots.makeNext(), 20);
     await slots.completeNext();
     await closeAll(slots);
     // A crash came when the mark was there and the files were going.
-    await writeFile(join(folder, "store.unfinished"), "");
-    await rm(join(folder, "store"), { recursive: true });
-    const again = await openStoreSlots(folder, open);
+    await writeFile(join(dir, "store.unfinished"), "");
+    await rm(join(dir, "store"), { recursive: true });
+    const again = await openStoreSlots(dir, open);
     assert.equal(indexOf(again.current), 20);
-    assert.deepEqual(await readdir(folder), ["store"]);
+    assert.deepEqual(await readdir(dir), ["store"]);
     await closeAll(again);
   });
 });

@@ -37,7 +37,7 @@ class KeysView implements View {
     "Delete",
   );
   /** Where the key lies that is shown: a new one may belong there as well. */
-  #folder = "";
+  #dir = "";
 
   constructor(permissions: readonly Permission[] | undefined) {
     this.#permissions = permissions;
@@ -64,7 +64,7 @@ class KeysView implements View {
     const key = path === "" ? undefined : fromUrl(path);
     this.element.classList.toggle("has-detail", key !== undefined);
     this.#tree.mark(key);
-    this.#folder = displayKey(key?.slice(0, key.lastIndexOf("/") + 1) ?? "");
+    this.#dir = displayKey(key?.slice(0, key.lastIndexOf("/") + 1) ?? "");
     if (key === undefined) {
       const text = "Choose a key to see its value, its history and its lease.";
       replace(this.#pane, h("p", { class: "placeholder" }, text));
@@ -97,7 +97,7 @@ class KeysView implements View {
     const reload = () => this.#load();
     replace(
       this.#tools,
-      h("button", { class: "primary", onclick: action(() => newKey(this.#folder, reload)) }, "New key"),
+      h("button", { class: "primary", onclick: action(() => newKey(this.#dir, reload)) }, "New key"),
       h("button", { onclick: () => this.#select() }, "Select"),
       h("button", { onclick: action(() => importKeys(reload)) }, "Import"),
       h("button", { onclick: reload }, "Reload"),

@@ -9,13 +9,13 @@ import { putIfUnchanged } from "../store.ts";
 const leasesMax = 100;
 const [none, another] = ["none", "a new one"];
 
-/** `folder` is where the name begins. */
-export async function newKey(folder: string, onDone: () => void): Promise<void> {
+/** `dir` is where the name begins. */
+export async function newKey(dir: string, onDone: () => void): Promise<void> {
   const leases = await existingLeases();
   await ask({
     title: "New key",
     fields: [
-      { name: "key", label: "Key", value: folder, required: true },
+      { name: "key", label: "Key", value: dir, required: true },
       { name: "value", label: "Value", type: "textarea" },
       {
         name: "lease",

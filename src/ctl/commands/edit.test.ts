@@ -19,16 +19,16 @@ const kv = { key: Buffer.from("k"), value: Buffer.from("old"), mod_revision: 7n 
 
 describe("edit", () => {
   if (process.platform === "win32") return; // has no /bin/sh
-  let folder = "";
+  let dir = "";
   const { TMPDIR } = process.env;
   before(() => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-edits-"));
-    process.env["TMPDIR"] = folder;
+    dir = mkdtempSync(join(tmpdir(), "etclite-edits-"));
+    process.env["TMPDIR"] = dir;
   });
   after(() => {
     if (TMPDIR === undefined) delete process.env["TMPDIR"];
     else process.env["TMPDIR"] = TMPDIR;
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   });
 
   /** Edits a value that is "old" with a shell's command in the place of an editor. */
@@ -68,7 +68,7 @@ describe("edit", () => {
       [failed.status, failed.err],
       [1, "Error: false ended with status 1; nothing is written\n"],
     );
-    assert.deepEqual(readdirSync(folder), []);
+    assert.deepEqual(readdirSync(dir), []);
   });
 
   it("keeps what was typed and not written, for its owner alone, and says where", async () => {

@@ -22,8 +22,8 @@ export async function edit(call: CtlCall): Promise<undefined> {
   const [old] = kvs;
   const before = old?.value ?? new Uint8Array(0);
   // The folder and the file are their owner's alone: a value may be a secret.
-  const folder = mkdtempSync(join(tmpdir(), "etclite-edit-"));
-  const path = join(folder, "value");
+  const dir = mkdtempSync(join(tmpdir(), "etclite-edit-"));
+  const path = join(dir, "value");
   let isKept = false;
   try {
     writeFileSync(path, before, { mode: 0o600 });
@@ -45,7 +45,7 @@ export async function edit(call: CtlCall): Promise<undefined> {
     if (isKept) io.err(`what you typed is in ${path}\n`);
     throw error;
   } finally {
-    if (!isKept) rmSync(folder, { recursive: true, force: true });
+    if (!isKept) rmSync(dir, { recursive: true, force: true });
   }
 }
 

@@ -17,8 +17,8 @@ after(() => app.stop());
 
 describe("the console", () => {
   it("is made from the sources as they are", () => {
-    const folder = fileURLToPath(new URL("../../console", import.meta.url));
-    assert.equal(sourcesHash, consoleSourcesHash(folder), "run `npm run console`");
+    const dir = fileURLToPath(new URL("../../console", import.meta.url));
+    assert.equal(sourcesHash, consoleSourcesHash(dir), "run `npm run console`");
   });
 
   it("is small", () => {

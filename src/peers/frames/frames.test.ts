@@ -87,7 +87,7 @@ function randomAppends(random: Prng, count: number): Message[] {
   return messages;
 }
 
-const octetsOf = (bytes: Uint8Array) => Array.from(bytes.keys());
+const bytesOf = (bytes: Uint8Array) => Array.from(bytes.keys());
 
 describe("msgappv2 frames", () => {
   it("have etcd's layout", () => {
@@ -121,10 +121,10 @@ describe("msgappv2 frames", () => {
       const random = new Prng(seed);
       const messages = randomAppends(random, 20);
       const bytes = encode(new AppendEncoder(), messages);
-      const cuts = octetsOf(bytes).filter(() => random.chance(0.002));
+      const cuts = bytesOf(bytes).filter(() => random.chance(0.002));
       assert.deepEqual(decode(new AppendDecoder(two, one, limits), bytes, cuts), messages, `seed ${seed}`);
       if (seed <= 2) {
-        const octets = decode(new AppendDecoder(two, one, limits), bytes, octetsOf(bytes));
+        const octets = decode(new AppendDecoder(two, one, limits), bytes, bytesOf(bytes));
         assert.deepEqual(octets, messages, `seed ${seed}, by octets`);
       }
     }
@@ -234,7 +234,7 @@ describe("message frames", () => {
   it("come back as they went, without the signs of life", () => {
     const bytes = encode(new MessageEncoder(), [linkHeartbeat, ...messages, linkHeartbeat]);
     assert.deepEqual(decode(new MessageDecoder(limits), bytes), messages);
-    assert.deepEqual(decode(new MessageDecoder(limits), bytes, octetsOf(bytes)), messages);
+    assert.deepEqual(decode(new MessageDecoder(limits), bytes, bytesOf(bytes)), messages);
   });
 
   it("refuse what is too large before it has come", () => {

@@ -71,11 +71,11 @@ describe("HTTP/1.1 parser", () => {
 
   it("does not care how the bytes are cut", () => {
     const whole = parseRequests(stream);
-    const octets = Array.from({ length: stream.length }, (_, i) => i);
-    assert.deepEqual(parseRequests(stream, octets), whole);
+    const bytes = Array.from({ length: stream.length }, (_, i) => i);
+    assert.deepEqual(parseRequests(stream, bytes), whole);
     for (let seed = 1; seed <= 300; seed++) {
       const random = new Prng(seed);
-      const cuts = octets.filter(() => random.chance(0.08));
+      const cuts = bytes.filter(() => random.chance(0.08));
       assert.deepEqual(parseRequests(stream, cuts), whole, `seed ${seed}`);
     }
   });
@@ -121,8 +121,8 @@ describe("HTTP/1.1 parser", () => {
   for (const [name, text] of bad) {
     it(`refuses ${name}`, () => {
       assert.throws(() => parseRequests(text), HttpError);
-      const octets = Array.from({ length: text.length }, (_, i) => i);
-      assert.throws(() => parseRequests(text, octets), HttpError);
+      const bytes = Array.from({ length: text.length }, (_, i) => i);
+      assert.throws(() => parseRequests(text, bytes), HttpError);
     });
   }
 

@@ -4,28 +4,28 @@ import type { RaftIndex } from "../../lib/ids.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { FaultDisk } from "../../lib/testing/fault-disk.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { SnapshotFolder } from "./snapshot-folder.ts";
+import { SnapshotDir } from "./snapshot-folder.ts";
 
 const dir = "/snap";
 const index = 0x2a as RaftIndex;
 const part = `${dir}/000000000000002a.0.part`;
 const whole = `${dir}/000000000000002a.snap.db`;
 
-const folderOn = (disk: FaultDisk, verify: (path: string) => Promise<void> = async () => {}) =>
-  SnapshotFolder.open({ disk, dir, clock: systemClock, metrics: new Metrics(), verify });
+const dirOn = (disk: FaultDisk, verify: (path: string) => Promise<void> = async () => {}) =>
+  SnapshotDir.open({ disk, dir, clock: systemClock, metrics: new Metrics(), verify });
 
 describe("snapshots as files", () => {
   it("have their name when they are whole", async () => {
     const disk = new FaultDisk();
     const verified: string[] = [];
-    const folder = await folderOn(disk, async (path) => void verified.push(path));
-    const file = await folder.create(index);
+    const dir = await dirOn(disk, async (path) => void verified.push(path));
+    const file = await dir.create(index);
     await file.write(new Uint8Array([1, 2]));
     await file.write(new Uint8Array([3]));
     assert.deepEqual(disk.paths(), [part]);
     await file.commit();
     assert.deepEqual(verified, [part]);
-    assert.equal(folder.pathOf(index), whole);
+    assert.equal(dir.pathOf(index), whole);
     assert.deepEqual(disk.paths(), [whole]);
     assert.deepEqual([...disk.contentOf(whole)], [1, 2, 3]);
     await file.remove();
@@ -37,8 +37,8 @@ describe("snapshots as files", () => {
       const disk = new FaultDisk();
       let left = operations;
       disk.hook = async () => (left-- <= 0 ? { code: "EIO" } : undefined);
-      const folder = await folderOn(disk).catch(() => undefined);
-      const file = await folder?.create(index).catch(() => undefined);
+      const dir = await dirOn(disk).catch(() => undefined);
+      const file = await dir?.create(index).catch(() => undefined);
       const outcome = await (async () => {
         await file!.write(new Uint8Array(3_000).fill(7));
         await file!.commit();
@@ -52,7 +52,7 @@ describe("snapshots as files", () => {
 
   it("that are no databases are refused", async () => {
     const disk = new FaultDisk();
-    const folder = await SnapshotFolder.open({ disk, dir, clock: systemClock, metrics: new Metrics() });
+    const folder = await SnapshotDir.open({ disk, dir, clock: systemClock, metrics: new Metrics() });
     const file = await folder.create(index);
     await file.write(new Uint8Array(100_000).fill(1));
     await assert.rejects(file.commit());
@@ -63,20 +63,20 @@ describe("snapshots as files", () => {
 
   it("leave what a crash leaves, which is removed later", async () => {
     const disk = new FaultDisk();
-    const folder = await folderOn(disk);
+    const folder = await dirOn(disk);
     await (await folder.create(index)).write(new Uint8Array([1]));
     disk.put(whole, new Uint8Array([9]));
     disk.put(`${dir}/other.part`, new Uint8Array([9]));
     const after = disk.afterKill();
-    await folderOn(after);
+    await dirOn(after);
     assert.deepEqual(after.paths(), [`${dir}/other.part`]);
   });
 
   it("may come twice", async () => {
     const disk = new FaultDisk();
-    const folder = await folderOn(disk);
-    const first = await folder.create(index);
-    const second = await folder.create(index);
+    const dir = await dirOn(disk);
+    const first = await dir.create(index);
+    const second = await dir.create(index);
     await first.write(new Uint8Array([1]));
     await second.write(new Uint8Array([2]));
     await second.commit();

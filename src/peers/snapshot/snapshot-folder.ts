@@ -11,7 +11,7 @@ import type { Disk, DiskFile } from "../../lib/disk.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import { exponentialBounds, type Histogram, type Metrics } from "../../lib/metrics.ts";
 
-export interface SnapshotFolderOptions {
+export interface SnapshotDirOptions {
   readonly disk: Disk;
   readonly dir: string;
   readonly clock: Clock;
@@ -20,12 +20,12 @@ export interface SnapshotFolderOptions {
   readonly verify?: (path: string) => Promise<void>;
 }
 
-export class SnapshotFolder {
-  readonly #options: SnapshotFolderOptions;
+export class SnapshotDir {
+  readonly #options: SnapshotDirOptions;
   readonly #savedSeconds: Histogram;
   #count = 0;
 
-  private constructor(options: SnapshotFolderOptions) {
+  private constructor(options: SnapshotDirOptions) {
     this.#options = options;
     const { metrics } = options;
     // This histogram stays empty, because the files are never synced.
@@ -42,12 +42,12 @@ export class SnapshotFolder {
   }
 
   /** Makes the folder if it is not there, and removes what a crash left in it: nobody makes anything of it any more. */
-  static async open(options: SnapshotFolderOptions): Promise<SnapshotFolder> {
+  static async open(options: SnapshotDirOptions): Promise<SnapshotDir> {
     const { disk, dir } = options;
     await disk.makeDir(dir);
     const names = (await disk.list(dir)).filter((name) => /^[0-9a-f]{16}\.(\d+\.part|snap\.db)$/.test(name));
     for (const name of names) await disk.remove(`${dir}/${name}`);
-    return new SnapshotFolder(options);
+    return new SnapshotDir(options);
   }
 
   /** Where the snapshot of this index is, once it has come. */

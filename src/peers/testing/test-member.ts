@@ -17,7 +17,7 @@ import type { LocalMember } from "../local-member.ts";
 import { PeerServer } from "../peer-server.ts";
 import { PeerTransport, type PeerTransportOptions } from "../peer-transport.ts";
 import { createPeerRoutes } from "../routes.ts";
-import { SnapshotFolder } from "../snapshot/snapshot-folder.ts";
+import { SnapshotDir } from "../snapshot/snapshot-folder.ts";
 import { quietMember } from "./quiet-member.ts";
 
 export const testCluster = 0xc1n as ClusterId;
@@ -69,7 +69,7 @@ export class TestMember {
   port = 0;
   url = "";
 
-  private constructor(options: TestMemberOptions, disk: FaultDisk, snapshots: SnapshotFolder) {
+  private constructor(options: TestMemberOptions, disk: FaultDisk, snapshots: SnapshotDir) {
     this.id = BigInt(options.id) as MemberId;
     this.disk = disk;
     const logger = recordingLogger(this.log);
@@ -113,7 +113,7 @@ export class TestMember {
 
   static async start(options: TestMemberOptions): Promise<TestMember> {
     const disk = new FaultDisk();
-    const snapshots = await SnapshotFolder.open({
+    const snapshots = await SnapshotDir.open({
       disk: options.snapshotDisk ?? disk,
       dir: "snapshots",
       clock: systemClock,

@@ -30,7 +30,7 @@ describe("a unary call", () => {
       client.unary(1, unaryPath, Buffer.alloc(0));
       assert.deepEqual(grpcMessages((await client.answer(1)).body), [Buffer.alloc(0)]);
       client.call(3, unaryPath);
-      for (const octet of grpcMessage(Buffer.from("slow"))) client.data(3, Buffer.of(octet), false);
+      for (const byte of grpcMessage(Buffer.from("slow"))) client.data(3, Buffer.of(byte), false);
       client.data(3, Buffer.alloc(0), true);
       assert.deepEqual(grpcMessages((await client.answer(3)).body), [Buffer.from("slow")]);
     }),

@@ -76,17 +76,17 @@ export class ResponseBlocks {
 }
 
 /** Characters of a grpc-message that stand for themselves: printable ASCII but `%`. */
-function isPlain(octet: number): boolean {
-  return octet >= 0x20 && octet <= 0x7e && octet !== 0x25;
+function isPlain(byte: number): boolean {
+  return byte >= 0x20 && byte <= 0x7e && byte !== 0x25;
 }
 
 /** Percent-encodes a status text (gRPC over HTTP/2, "Status-Message"). */
 export function encodeGrpcMessage(message: string): string {
   let encoded = "";
-  for (const octet of Buffer.from(message, "utf8")) {
-    encoded += isPlain(octet)
-      ? String.fromCharCode(octet)
-      : `%${octet.toString(16).toUpperCase().padStart(2, "0")}`;
+  for (const byte of Buffer.from(message, "utf8")) {
+    encoded += isPlain(byte)
+      ? String.fromCharCode(byte)
+      : `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
   }
   return encoded;
 }

@@ -130,7 +130,7 @@ describe("a streaming call", () => {
         for (const [index, message] of kept.entries()) {
           assert.equal(message.length, 50 + (index % 400));
           assert.ok(
-            message.every((octet) => octet === (index & 255)),
+            message.every((byte) => byte === (index & 255)),
             `message ${index}`,
           );
         }

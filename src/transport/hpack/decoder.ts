@@ -88,10 +88,10 @@ export class HpackDecoder {
     for (let shift = 0; ; shift += 7) {
       if (this.#at >= this.#end) throw new HpackError("integer past the end of the block");
       if (shift > 28) throw new HpackError("integer too long");
-      const octet = this.#block[this.#at++]!;
-      value += (octet & 0x7f) * 2 ** shift;
+      const byte = this.#block[this.#at++]!;
+      value += (byte & 0x7f) * 2 ** shift;
       if (value > maxInteger) throw new HpackError("integer too large");
-      if ((octet & 0x80) === 0) return value;
+      if ((byte & 0x80) === 0) return value;
     }
   }
 

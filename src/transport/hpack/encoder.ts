@@ -11,13 +11,13 @@ export type Field = readonly [name: string, value: string];
 const literalWithoutIndexing = 0x00;
 
 /** Appends an integer with a prefix of `prefixBits` bits (RFC 7541, 5.1). */
-export function pushInteger(out: number[], firstOctet: number, prefixBits: number, value: number): void {
+export function pushInteger(out: number[], firstByte: number, prefixBits: number, value: number): void {
   const limit = 2 ** prefixBits - 1;
   if (value < limit) {
-    out.push(firstOctet | value);
+    out.push(firstByte | value);
     return;
   }
-  out.push(firstOctet | limit);
+  out.push(firstByte | limit);
   let rest = value - limit;
   for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) out.push((rest % 0x80) | 0x80);
   out.push(rest);

@@ -106,17 +106,17 @@ let scratch = Buffer.allocUnsafeSlow(4096);
 
 /** Decodes `bytes[start, end)` into a string of one character an octet. Throws HpackError. */
 export function decodeHuffman(bytes: Uint8Array, start: number, end: number): string {
-  const octetsMax = ((end - start) * 8) / 5 + 1;
-  if (scratch.length < octetsMax) scratch = Buffer.allocUnsafeSlow(Math.ceil(octetsMax) * 2);
+  const bytesMax = ((end - start) * 8) / 5 + 1;
+  if (scratch.length < bytesMax) scratch = Buffer.allocUnsafeSlow(Math.ceil(bytesMax) * 2);
   const out = scratch;
   let length = 0;
   let entry = accepts;
   for (let at = start; at < end; at++) {
-    const octet = bytes[at]!;
-    entry = machine[(entry >> stateShift) * 16 + (octet >> 4)]!;
+    const byte = bytes[at]!;
+    entry = machine[(entry >> stateShift) * 16 + (byte >> 4)]!;
     if (entry & emits) out[length++] = entry & symbolMask;
     else if (entry & fails) throw new HpackError("end-of-string symbol in a Huffman string");
-    entry = machine[(entry >> stateShift) * 16 + (octet & 15)]!;
+    entry = machine[(entry >> stateShift) * 16 + (byte & 15)]!;
     if (entry & emits) out[length++] = entry & symbolMask;
     else if (entry & fails) throw new HpackError("end-of-string symbol in a Huffman string");
   }

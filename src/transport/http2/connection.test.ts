@@ -43,8 +43,8 @@ describe("HTTP/2 connection", () => {
       "may come an octet at a time",
       withClient({}, async (_client, server) => {
         const slow = await RawClient.plain(server.port);
-        for (const octet of clientPreface) {
-          slow.send(Buffer.of(octet));
+        for (const byte of clientPreface) {
+          slow.send(Buffer.of(byte));
           await new Promise((resolve) => setImmediate(resolve));
         }
         slow.settings([]);

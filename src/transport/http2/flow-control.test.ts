@@ -281,7 +281,7 @@ describe("sending", () => {
       const blob = await client.answer(1);
       assert.equal(blob.body.length, 5_000_005);
       assert.equal(blob.body.readUInt32BE(1), 5_000_000);
-      assert.ok(blob.body.subarray(5).every((octet) => octet === 0x62));
+      assert.ok(blob.body.subarray(5).every((byte) => byte === 0x62));
       const parts = await client.answer(3);
       assert.equal(parts.body.readUInt32BE(1), 3_000_000);
       assert.equal(parts.body.length, 3_000_005);

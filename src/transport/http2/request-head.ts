@@ -138,8 +138,8 @@ function checkName(streamId: number, name: string): void {
 /** No NUL, CR or LF anywhere (8.2.1). White space at the ends is let pass, as Go's server does: it does no harm. */
 function checkValue(streamId: number, name: string, value: string): void {
   for (let at = 0; at < value.length; at++) {
-    const octet = value.charCodeAt(at);
-    if (octet === 0 || octet === 10 || octet === 13) throw malformed(streamId, `bad value of ${name}`);
+    const byte = value.charCodeAt(at);
+    if (byte === 0 || byte === 10 || byte === 13) throw malformed(streamId, `bad value of ${name}`);
   }
 }
 

@@ -140,11 +140,11 @@ function elementsOf(der: Buffer | undefined): Element[] {
   const found: Element[] = [];
   for (let at = 0; der !== undefined && at < der.length; ) {
     const first = der[at + 1] ?? 0x80;
-    const lengthOctets = first < 0x80 ? 0 : first - 0x80;
-    const start = at + 2 + lengthOctets;
+    const lengthBytes = first < 0x80 ? 0 : first - 0x80;
+    const start = at + 2 + lengthBytes;
     // 0x80 alone would be a length that is told at the end, which DER does not have.
-    if (first === 0x80 || lengthOctets > 4 || start > der.length) throw malformed();
-    const length = lengthOctets === 0 ? first : der.readUIntBE(at + 2, lengthOctets);
+    if (first === 0x80 || lengthBytes > 4 || start > der.length) throw malformed();
+    const length = lengthBytes === 0 ? first : der.readUIntBE(at + 2, lengthBytes);
     const end = start + length;
     if (end > der.length) throw malformed();
     found.push({ tag: der[at]!, body: der.subarray(start, end), whole: der.subarray(at, end) });

@@ -43,18 +43,18 @@ export interface AlternativeNames {
 /** From the DER, because the text that runtimes make of it can be misread: a URI may hold "DNS:" and more. */
 export function alternativeNamesOf(certificate: X509Certificate): AlternativeNames {
   const names = fieldsOf(certificate).alternativeNames;
-  const octetsOf = (wanted: number) =>
-    names.filter(({ kind }) => kind === wanted).map(({ octets }) => octets);
+  const bytesOf = (wanted: number) =>
+    names.filter(({ kind }) => kind === wanted).map(({ octets: bytes }) => bytes);
   return {
-    dns: octetsOf(nameKind.dns).map((octets) => octets.toString("latin1")),
-    ips: octetsOf(nameKind.ip).map(addressIn),
+    dns: bytesOf(nameKind.dns).map((bytes) => bytes.toString("latin1")),
+    ips: bytesOf(nameKind.ip).map(addressIn),
   };
 }
 
-function addressIn(octets: Buffer): string {
-  if (octets.length === 4) return octets.join(".");
-  if (octets.length !== 16) throw new Error(`x509: cannot parse IP address of length ${octets.length}`);
-  const groups = octets.toString("hex").match(/.{4}/g)!;
+function addressIn(bytes: Buffer): string {
+  if (bytes.length === 4) return bytes.join(".");
+  if (bytes.length !== 16) throw new Error(`x509: cannot parse IP address of length ${bytes.length}`);
+  const groups = bytes.toString("hex").match(/.{4}/g)!;
   // A URL has the short form, which Go writes, too.
   return new URL(`http://[${groups.join(":")}]`).hostname.slice(1, -1);
 }

@@ -7,23 +7,23 @@ import { type CertificateSpec, type Issued, TestAuthority } from "../testing/mak
 import { connectVerified, verified } from "./connect-verified.ts";
 import { loadMaterial } from "./load-material.ts";
 import { certificatesIn } from "./read-pem.ts";
-import { TlsFolder, TlsPort } from "./testing/tls-world.ts";
+import { TlsDir, TlsPort } from "./testing/tls-world.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
 const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
 const expired = { fromDays: -9, untilDays: -1 };
 
-let folder: TlsFolder;
+let dir: TlsDir;
 let root: TestAuthority;
 let middle: TestAuthority;
 
 before(async () => {
-  folder = await TlsFolder.make();
+  dir = await TlsDir.make();
   root = await TestAuthority.make("root");
   middle = await TestAuthority.make("middle", { signer: root });
-  await folder.putPair("server", await root.issue({ commonName: "server", ...host }));
+  await dir.putPair("server", await root.issue({ commonName: "server", ...host }));
 });
-after(() => folder.remove());
+after(() => dir.remove());
 
 const withChain = (leaf: Issued, ...signers: readonly { readonly cert: string }[]): Issued => ({
   ...leaf,
@@ -37,8 +37,8 @@ describe("a port that asks for certificates", () => {
     shown: readonly Issued[],
     changes: Partial<TlsSettings> = {},
   ): Promise<(string | undefined)[]> {
-    const trustedCaFile = await folder.put("ca.crt", authorities.map(({ cert }) => cert).join("\n"));
-    const port = await TlsPort.open(folder.settings({ trustedCaFile, clientCertAuth: true, ...changes }));
+    const trustedCaFile = await dir.put("ca.crt", authorities.map(({ cert }) => cert).join("\n"));
+    const port = await TlsPort.open(dir.settings({ trustedCaFile, clientCertAuth: true, ...changes }));
     const found = [];
     for (const { cert, key } of shown) {
       for (const maxVersion of ["TLSv1.2", "TLSv1.3"] as const) {
@@ -74,7 +74,7 @@ describe("a port that asks for certificates", () => {
     const issue = (spec: CertificateSpec) => root.issue({ commonName: "any", usage: "any", ...spec });
     const revoked = await issue({});
     const plain = await root.issue({});
-    const crlFile = await folder.put("crl", await root.revoke([revoked.serialNumber, plain.serialNumber]));
+    const crlFile = await dir.put("crl", await root.revoke([revoked.serialNumber, plain.serialNumber]));
     const short = await TestAuthority.make("root", { keysOf: root, pathLength: 0 });
     const stranger = await TestAuthority.make("root");
     const below = withChain(await middle.issue({ commonName: "below", usage: "any" }), middle);
@@ -90,7 +90,7 @@ describe("a port that asks for certificates", () => {
 
   it("refuses those that a revoked authority signed", async () => {
     const [{ serialNumber }] = certificatesIn(middle.cert) as [X509Certificate];
-    const crlFile = await folder.put("crl", await root.revoke([serialNumber.toLowerCase()]));
+    const crlFile = await dir.put("crl", await root.revoke([serialNumber.toLowerCase()]));
     const any = withChain(await middle.issue({ usage: "any" }), middle);
     assert.deepEqual(await answers([root], [any], { crlFile }), twice(undefined));
     // Node 24 forgets what a client has sent beside a certificate that it takes itself (nodejs/node#65579).
@@ -103,7 +103,7 @@ describe("a port that asks for certificates", () => {
 
   it("lets the others in when a revoked certificate has the serial number of an authority", async () => {
     const [{ serialNumber }] = certificatesIn(middle.cert) as [X509Certificate];
-    const crlFile = await folder.put("crl", await middle.revoke([serialNumber.toLowerCase()]));
+    const crlFile = await dir.put("crl", await middle.revoke([serialNumber.toLowerCase()]));
     const alice = await middle.issue({ serialNumber });
     const bob = await middle.issue({ commonName: "bob" });
     assert.deepEqual(
@@ -122,8 +122,8 @@ describe("a port that asks for certificates", () => {
 
   it("goes on with no session, whose verdict may be of yesterday", async () => {
     const [alice, bob] = [await root.issue({ commonName: "alice" }), await root.issue({ commonName: "bob" })];
-    const trustedCaFile = await folder.put("ca.crt", root.cert);
-    const port = await TlsPort.open(folder.settings({ trustedCaFile, clientCertAuth: true }));
+    const trustedCaFile = await dir.put("ca.crt", root.cert);
+    const port = await TlsPort.open(dir.settings({ trustedCaFile, clientCertAuth: true }));
     for (const maxVersion of ["TLSv1.2", "TLSv1.3"] as const) {
       const options = { ca: root.cert, maxVersion };
       const first = await port.attempt({ ...options, cert: alice.cert, key: alice.key });
@@ -139,10 +139,10 @@ describe("a port that asks for certificates", () => {
   it("takes those whose key may not sign; on Bun nobody can even show them", async () => {
     const alice = await root.issue({ commonName: "alice", keyUsage: ["keyEncipherment"], ...host });
     if ("bun" in process.versions) {
-      await folder.putPair("alice", alice);
-      const [certFile, keyFile] = [folder.path("alice.crt"), folder.path("alice.key")];
+      await dir.putPair("alice", alice);
+      const [certFile, keyFile] = [dir.path("alice.crt"), dir.path("alice.key")];
       const reason = /lacks "digital signature", .* issue it again with keyUsage = .*alice\.crt/;
-      await assert.rejects(loadMaterial(folder.settings({ certFile, keyFile })), reason);
+      await assert.rejects(loadMaterial(dir.settings({ certFile, keyFile })), reason);
     } else assert.deepEqual(await answers([root], [alice]), twice("secure alice"));
   });
 });
@@ -150,9 +150,9 @@ describe("a port that asks for certificates", () => {
 describe("a connection to a server", () => {
   /** Undefined: it stands; else why not. */
   async function whyNot(shown: Issued, options: ConnectionOptions): Promise<string | undefined> {
-    await folder.putPair("shown", shown);
-    const files = { certFile: folder.path("shown.crt"), keyFile: folder.path("shown.key") };
-    const port = await TlsPort.open(folder.settings(files));
+    await dir.putPair("shown", shown);
+    const files = { certFile: dir.path("shown.crt"), keyFile: dir.path("shown.key") };
+    const port = await TlsPort.open(dir.settings(files));
     const socket = connectVerified({ port: port.port, host: "127.0.0.1", ...options });
     const outcome = await new Promise<string | undefined>((resolve) => {
       socket.on("error", ({ message }) => resolve(message));

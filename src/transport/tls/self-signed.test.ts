@@ -5,11 +5,11 @@ import { dirname } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { loadMaterial } from "./load-material.ts";
 import { selfSigned } from "./self-signed.ts";
-import { recordingLogger, TlsFolder, TlsPort } from "./testing/tls-world.ts";
+import { recordingLogger, TlsDir, TlsPort } from "./testing/tls-world.ts";
 
-let folder: TlsFolder;
+let folder: TlsDir;
 before(async () => {
-  folder = await TlsFolder.make();
+  folder = await TlsDir.make();
 });
 after(() => folder.remove());
 

@@ -5,29 +5,29 @@ import { connect, type TLSSocket } from "node:tls";
 import { type Issued, TestAuthority } from "../testing/make-certificates.ts";
 import { RawClient } from "../testing/raw-client.ts";
 import { waitFor } from "../testing/wait-for.ts";
-import { TlsFolder, TlsPort } from "./testing/tls-world.ts";
+import { TlsDir, TlsPort } from "./testing/tls-world.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
 const isDeno = "deno" in process.versions;
 const generic = "tls: failed to verify certificate: x509: certificate signed by unknown authority";
 const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
 
-let folder: TlsFolder;
+let dir: TlsDir;
 let authority: TestAuthority;
 let client: Issued;
 
 before(async () => {
-  folder = await TlsFolder.make();
+  dir = await TlsDir.make();
   authority = await TestAuthority.make();
   client = await authority.issue({ commonName: "alice", ...host });
-  await folder.put("ca.crt", authority.cert);
-  await folder.putPair("server", await authority.issue({ organization: "one", ...host }));
+  await dir.put("ca.crt", authority.cert);
+  await dir.putPair("server", await authority.issue({ organization: "one", ...host }));
 });
-after(() => folder.remove());
+after(() => dir.remove());
 
 const credentials = ({ cert, key }: Issued) => ({ ca: authority.cert, cert, key });
 const mutual = (changes: Partial<TlsSettings> = {}) =>
-  folder.settings({ trustedCaFile: folder.path("ca.crt"), clientCertAuth: true, ...changes });
+  dir.settings({ trustedCaFile: dir.path("ca.crt"), clientCertAuth: true, ...changes });
 
 async function withPort(settings: TlsSettings, run: (port: TlsPort) => Promise<void>): Promise<void> {
   const port = await TlsPort.open(settings);
@@ -47,7 +47,7 @@ async function rejection(port: TlsPort) {
 
 describe("a port with TLS", () => {
   it("takes clients without certificates if it does not ask for any", async () => {
-    await withPort(folder.settings(), async (port) => {
+    await withPort(dir.settings(), async (port) => {
       assert.equal((await port.attempt({ ca: authority.cert })).answer, "secure nobody");
       assert.equal((await port.attempt(credentials(client))).answer, "secure nobody");
     });
@@ -177,7 +177,7 @@ describe("a port with TLS", () => {
     const der = await authority.revoke([revoked.serialNumber]);
     const pem = `-----BEGIN X509 CRL-----\n${Buffer.from(der).toString("base64")}\n-----END X509 CRL-----\n`;
     for (const list of [der, pem]) {
-      await withPort(mutual({ crlFile: await folder.put("revoked.crl", list) }), async (port) => {
+      await withPort(mutual({ crlFile: await dir.put("revoked.crl", list) }), async (port) => {
         assert.equal((await port.attempt(credentials(client))).answer, "secure alice");
         assert.equal((await port.attempt(credentials(revoked))).answer, undefined);
         const { error } = await rejection(port);
@@ -188,17 +188,17 @@ describe("a port with TLS", () => {
 
   it("keeps to versions and cipher suites", async () => {
     const { cert } = authority;
-    await withPort(folder.settings({ minVersion: "TLSv1.3" }), async (port) => {
+    await withPort(dir.settings({ minVersion: "TLSv1.3" }), async (port) => {
       assert.equal((await port.attempt({ ca: cert })).protocol, "TLSv1.3");
       assert.equal((await port.attempt({ ca: cert, maxVersion: "TLSv1.2" })).answer, undefined);
     });
-    await withPort(folder.settings({ maxVersion: "TLSv1.2" }), async (port) => {
+    await withPort(dir.settings({ maxVersion: "TLSv1.2" }), async (port) => {
       assert.equal((await port.attempt({ ca: cert })).protocol, "TLSv1.2");
       assert.equal((await port.attempt({ ca: cert, minVersion: "TLSv1.3" })).answer, undefined);
     });
     if (isDeno) return; // refused at the start there: check-runtime.ts
     const cipherSuites = ["ECDHE-ECDSA-CHACHA20-POLY1305"];
-    await withPort(folder.settings({ cipherSuites }), async (port) => {
+    await withPort(dir.settings({ cipherSuites }), async (port) => {
       const old = { ca: cert, maxVersion: "TLSv1.2" as const };
       assert.equal((await port.attempt(old)).answer, "secure nobody");
       const other = await port.attempt({ ...old, ciphers: "ECDHE-ECDSA-AES128-GCM-SHA256" });
@@ -210,7 +210,7 @@ describe("a port with TLS", () => {
   });
 
   it("speaks TLS 1.2 with a key on P-521, as etcd makes them", async () => {
-    const etcds = await TlsFolder.make();
+    const etcds = await TlsDir.make();
     await etcds.putPair("server", await authority.issue({ organization: "etcd", keyType: "P-521", ...host }));
     const trustedCaFile = await etcds.put("ca.crt", authority.cert);
     await withPort(etcds.settings({ maxVersion: "TLSv1.2", trustedCaFile }), async (port) => {
@@ -221,7 +221,7 @@ describe("a port with TLS", () => {
   });
 
   it("answers HTTP/1.1 without TLS with what is wrong, and logs it", async () => {
-    await withPort(folder.settings(), async (port) => {
+    await withPort(dir.settings(), async (port) => {
       const socket = await port.plain();
       let text = "";
       socket.on("data", (piece) => {
@@ -239,7 +239,7 @@ describe("a port with TLS", () => {
 
 describe("files of certificates that change", () => {
   it("are used by the next handshake: certificates", async () => {
-    const changing = await TlsFolder.make();
+    const changing = await TlsDir.make();
     await changing.putPair("server", await authority.issue({ organization: "one", ...host }));
     await withPort(changing.settings(), async (port) => {
       const { ca } = credentials(client);
@@ -251,7 +251,7 @@ describe("files of certificates that change", () => {
   });
 
   it("are used by the next handshake: authorities and revocation lists", async () => {
-    const changing = await TlsFolder.make();
+    const changing = await TlsDir.make();
     const next = await TestAuthority.make("next");
     const fromNext = await next.issue({ commonName: "carol" });
     await changing.putPair("server", await authority.issue({ ...host }));
@@ -274,7 +274,7 @@ describe("files of certificates that change", () => {
   });
 
   it("count for sessions that go on, too", async () => {
-    const changing = await TlsFolder.make();
+    const changing = await TlsDir.make();
     const next = await TestAuthority.make("next");
     await changing.putPair("server", await authority.issue({ ...host }));
     const trustedCaFile = await changing.put("ca.crt", authority.cert);
@@ -299,7 +299,7 @@ describe("files of certificates that change", () => {
   });
 
   it("leave everything as it is when they are broken, and are logged once", async () => {
-    const changing = await TlsFolder.make();
+    const changing = await TlsDir.make();
     const one = await authority.issue({ organization: "one", ...host });
     const two = await authority.issue({ organization: "two", ...host });
     await changing.putPair("server", one);
@@ -329,13 +329,13 @@ describe("files of certificates that change", () => {
   });
 
   it("are read only when they have changed", async () => {
-    await withPort(folder.settings(), async ({ identity, lines }) => {
+    await withPort(dir.settings(), async ({ identity, lines }) => {
       const taken = () => lines.filter(({ msg }) => msg === "took over changed TLS files").length;
       const before = identity.serverOptions;
       await Promise.all([identity.refresh(), identity.refresh(), identity.refresh()]);
       assert.equal(identity.serverOptions, before);
-      const { atime, mtime } = await stat(folder.path("server.crt"));
-      await utimes(folder.path("server.crt"), atime, new Date(mtime.getTime() + 1_000));
+      const { atime, mtime } = await stat(dir.path("server.crt"));
+      await utimes(dir.path("server.crt"), atime, new Date(mtime.getTime() + 1_000));
       await Promise.all([identity.refresh(), identity.refresh(), identity.refresh()]);
       assert.equal(taken(), 1);
     });
@@ -344,7 +344,7 @@ describe("files of certificates that change", () => {
 
 describe("a port under attack", () => {
   it("GHSA-6vch-q96h-7gc3: ends handshakes that do not go on, and garbage", async () => {
-    const port = await TlsPort.open(folder.settings(), { timeoutMs: 200 });
+    const port = await TlsPort.open(dir.settings(), { timeoutMs: 200 });
     const slow = await RawClient.plain(port.port);
     slow.send(Buffer.from([0x16, 3, 1, 0, 200, 1]));
     const silent = await RawClient.plain(port.port);
@@ -357,7 +357,7 @@ describe("a port under attack", () => {
   });
 
   it("lets those in who mean it while others begin handshakes by the dozen", async () => {
-    const port = await TlsPort.open(folder.settings(), { undecidedMax: 4 });
+    const port = await TlsPort.open(dir.settings(), { undecidedMax: 4 });
     const slow: RawClient[] = [];
     for (let i = 0; i < 12; i++) {
       const one = await RawClient.plain(port.port);
@@ -371,7 +371,7 @@ describe("a port under attack", () => {
   });
 
   it("leaves those alone that are in", async () => {
-    const port = await TlsPort.open(folder.settings(), { undecidedMax: 2, hold: true });
+    const port = await TlsPort.open(dir.settings(), { undecidedMax: 2, hold: true });
     const inside = [];
     for (let i = 0; i < 6; i++) inside.push(await port.held({ ca: authority.cert }));
     const ended = inside.map(

@@ -29,17 +29,17 @@ import { openStopped } from "../data-folder/open-stopped.ts";
 import { type BackupRestoreOptions, type Restored, restoreBackup } from "./restore-backup.ts";
 import { BackedUpServer, type State, stateOf } from "./testing/backed-up-server.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-restore-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-restore-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 
-let folders = 0;
+let dirs = 0;
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 async function restore(
   target: BackupTarget,
   options: Partial<BackupRestoreOptions> = {},
 ): Promise<Restored & { readonly dataDir: string; readonly state: State }> {
-  const dataDir = join(folder, `data-${folders++}`);
+  const dataDir = join(dir, `data-${dirs++}`);
   const restored = await restoreBackup(
     {
       target,

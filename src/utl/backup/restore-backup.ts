@@ -29,7 +29,7 @@ import { makeStore, syncFiles } from "../data-folder/make-store.ts";
 import {
   clusterRows,
   type FilledStore,
-  makeMemberFolder,
+  makeMemberDir,
   type NewCluster,
   type NewMemberOptions,
 } from "../data-folder/new-member.ts";
@@ -56,7 +56,7 @@ export interface Restored extends Reached {
 export async function restoreBackup(options: BackupRestoreOptions, logger: Logger): Promise<Restored> {
   const { target, goal } = options;
   let restored: Restored | undefined;
-  await makeMemberFolder(options, logger, async (dir, makeCluster) => {
+  await makeMemberDir(options, logger, async (dir, makeCluster) => {
     const catalog = await readCatalog(target, { skipSizes: true });
     const plan = planRestore(candidateHistories(catalog, options), goal);
     const path = `${dir}.db`;

@@ -71,9 +71,9 @@ describe("etclite utl restore", () => {
   const from = join(folder, "backups");
   before(() => makeBackups(from));
 
-  let folders = 0;
+  let dirs = 0;
   const restore = async (...words: string[]) => {
-    const dir = join(folder, `data-${folders++}`);
+    const dir = join(folder, `data-${dirs++}`);
     return { dir, ...(await utl("restore", "--from", from, "--data-dir", dir, ...words)) };
   };
 

@@ -24,7 +24,7 @@ import { openWal } from "../../wal/open.ts";
 import { adoptEtcdFolder } from "./adopt-etcd.ts";
 import { isEtcdMember } from "./etcd-notice.ts";
 import { placesIn } from "./places.ts";
-import { etcdMetadata, makeEtcdFolder } from "./testing/etcd-folder.ts";
+import { etcdMetadata, makeEtcdDir } from "./testing/etcd-folder.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "etclite-adopt-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
@@ -35,7 +35,7 @@ const timeout = 60_000;
 /** Says where the database of such a folder ends. */
 const raftSnapshot = "0000000000000002-0000000000000005.snap";
 
-const etcdFolder = (name: string): Promise<string> => makeEtcdFolder(join(folder, name));
+const etcdDir = (name: string): Promise<string> => makeEtcdDir(join(folder, name));
 
 /** The folder is ours, with all that etcd had, and turns every etcd away. */
 async function assertOurs(dir: string, walDir?: string): Promise<void> {
@@ -66,7 +66,7 @@ function filesIn(dir: string): Map<string, string> {
 
 describe("a data folder of etcd", () => {
   it("is taken over in its place, and what etcd had stays beside", { timeout }, async () => {
-    const dir = await etcdFolder("plain");
+    const dir = await etcdDir("plain");
     const before = filesIn(dir);
     await adoptEtcdFolder(dir, undefined, logger);
     assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["log", "snap", "store", "wal"]);
@@ -81,7 +81,7 @@ describe("a data folder of etcd", () => {
   });
 
   it("keeps its log in the folder that it was given", { timeout }, async () => {
-    const dir = await etcdFolder("apart");
+    const dir = await etcdDir("apart");
     const walDir = join(folder, "apart-wal");
     renameSync(join(dir, "member", "wal"), walDir);
     const before = filesIn(walDir);
@@ -93,7 +93,7 @@ describe("a data folder of etcd", () => {
   });
 
   it("keeps each part on its disk when that is behind a link", { timeout }, async () => {
-    const dir = await etcdFolder("linked");
+    const dir = await etcdDir("linked");
     const disk = join(folder, "disk");
     for (const [name, to] of [
       ["member/wal", "log"],
@@ -113,7 +113,7 @@ describe("a data folder of etcd", () => {
   });
 
   it("is etcd's or ours, and whole, wherever a takeover stops", { timeout: 2 * timeout }, async () => {
-    const made = await etcdFolder("stopped");
+    const made = await etcdDir("stopped");
     const before = filesIn(made);
     const ends = new Set<string>();
     for (let changes = 0, done = false; !done; changes++) {
@@ -140,7 +140,7 @@ describe("a data folder of etcd", () => {
   });
 
   it("loses what a takeover has left before the mark of that", { timeout }, async () => {
-    const dir = await etcdFolder("left");
+    const dir = await etcdDir("left");
     const member = join(dir, "member");
     for (const name of ["store", "log"]) mkdirSync(join(member, name));
     writeFileSync(`${databaseOf(dir)}.importing`, "");
@@ -166,7 +166,7 @@ describe("a data folder of etcd", () => {
   });
 
   it("is taken over once more beside what is left of an earlier time", { timeout }, async () => {
-    const dir = await etcdFolder("twice");
+    const dir = await etcdDir("twice");
     writeFileSync(`${databaseOf(dir)}.etcd`, "earlier");
     await adoptEtcdFolder(dir, undefined, logger);
     await assertOurs(dir);
@@ -175,7 +175,7 @@ describe("a data folder of etcd", () => {
   });
 
   it("is refused with a damaged log, and left as it was", { timeout }, async () => {
-    const dir = await etcdFolder("damaged");
+    const dir = await etcdDir("damaged");
     const [name] = readdirSync(join(dir, "member", "wal"));
     writeFileSync(join(dir, "member", "wal", name!), new Uint8Array(100).fill(9));
     const before = filesIn(dir);
@@ -184,7 +184,7 @@ describe("a data folder of etcd", () => {
   });
 
   it("is refused without its log, and left as it was", async () => {
-    const dir = await etcdFolder("elsewhere");
+    const dir = await etcdDir("elsewhere");
     renameSync(join(dir, "member", "wal"), join(dir, "..", "elsewhere-wal"));
     const before = filesIn(dir);
     await assert.rejects(adoptEtcdFolder(dir, undefined, logger), /no log of the etcd in .*wal: .*--wal-dir/);
@@ -217,7 +217,7 @@ describe("a data folder of etcd", () => {
   });
 
   it("does not take the place of data of ours", { timeout }, async () => {
-    const dir = await etcdFolder("mixed");
+    const dir = await etcdDir("mixed");
     const member = join(dir, "member");
     mkdirSync(join(member, "store"));
     await assert.rejects(adoptEtcdFolder(dir, undefined, logger), /holds data of etclite .* and of an etcd/);

@@ -12,12 +12,12 @@ import { exportToEtcd } from "./export-etcd.ts";
 import { makeLog } from "./make-log.ts";
 import { etcdMetadata } from "./testing/etcd-folder.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-export-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-export-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 
 describe("a data folder for etcd", () => {
   it("has all of it or nothing", async () => {
-    const dataDir = join(folder, "ours");
+    const dataDir = join(dir, "ours");
     const backend = await openBackend({ kind: "sqlite", dir: join(dataDir, "member", "store") });
     const history = new HistoryMaker().put("a", "1").meta("meta", "confState", '{"voters":[42]}');
     await backend.write({ ...history.generation(), appliedIndex: 5 as RaftIndex, appliedTerm: 2 as Term });
@@ -26,7 +26,7 @@ describe("a data folder for etcd", () => {
     const snapshot = { index: 5 as RaftIndex, term: 2 as Term, confState: emptyConfState };
     const contents = { metadata: etcdMetadata, snapshot, entries: [], hardState: undefined };
     await makeLog(join(dataDir, "member", "log"), contents);
-    const to = join(folder, "etcds");
+    const to = join(dir, "etcds");
     const exporting = exportToEtcd({ dataDir, walDir: undefined, to }, silentLogger);
     await assert.rejects(exporting, /does not say what is committed/);
     // etcd fails on this file, and would start empty without it.

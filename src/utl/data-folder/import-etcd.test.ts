@@ -21,8 +21,8 @@ import { encodeNumber, encodeRevisionKey } from "../../server/snapshot/revision-
 import { openWal } from "../../wal/open.ts";
 import { importEtcd } from "./import-etcd.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-import-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-import-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 
 /** Each import waits for the disk several times. */
 const timeout = 60_000;
@@ -53,7 +53,7 @@ interface OldEtcd {
 
 /** A folder of an etcd with one key, whose database has only the rows that are given. */
 async function oldEtcd(name: string, { rows, entries }: OldEtcd) {
-  const member = join(folder, name, "member");
+  const member = join(dir, name, "member");
   const snap = join(member, "snap");
   mkdirSync(snap, { recursive: true });
   const buckets = Object.entries(rows).map(([bucket, values]) => ({
@@ -87,7 +87,7 @@ async function oldEtcd(name: string, { rows, entries }: OldEtcd) {
 
 /** What becomes of it. */
 async function imported(name: string, from: { readonly member: string; readonly wal: string }) {
-  const to = { store: join(folder, name, "store"), log: join(folder, name, "log") };
+  const to = { store: join(dir, name, "store"), log: join(dir, name, "log") };
   await importEtcd(from, to, silentLogger);
   const backend = await openBackend({ kind: "sqlite", dir: to.store });
   const { appliedIndex, appliedTerm, revision } = backend.position;

@@ -26,7 +26,7 @@ export interface FolderPlaces extends DataPlaces {
   readonly store: string;
 }
 
-export interface FolderReport {
+export interface DirReport {
   /** What is wrong, with file and place; empty if all is well. */
   readonly problems: readonly string[];
   /** What a person may want to know, and is nothing to repair. */
@@ -55,10 +55,10 @@ export interface FolderReport {
     | undefined;
 }
 
-export async function inspectFolder(
+export async function inspectDir(
   { store, stores, log }: FolderPlaces,
   onProgress?: OnCheckProgress,
-): Promise<FolderReport> {
+): Promise<DirReport> {
   const problems: string[] = [];
   const notes: string[] = [];
   await verifyWalBinding({ stores, log }).catch((error: Error) => problems.push(error.message));
@@ -179,7 +179,7 @@ function inspectParts(
   }
 }
 
-function summaryOfLog(dir: string, { segments, state, firstIndex }: WalReport): FolderReport["log"] {
+function summaryOfLog(dir: string, { segments, state, firstIndex }: WalReport): DirReport["log"] {
   const entries = segments.reduce((sum, segment) => sum + segment.entries, 0);
   const { lastIndex, lastTerm, hardState } = state;
   return {
@@ -193,7 +193,7 @@ function summaryOfLog(dir: string, { segments, state, firstIndex }: WalReport): 
   };
 }
 
-function summaryOfStore(file: string, { state, keys, versions }: StoreReport): FolderReport["store"] {
+function summaryOfStore(file: string, { state, keys, versions }: StoreReport): DirReport["store"] {
   if (state === undefined) return undefined;
   const { revision, compact_revision: compactRevision, applied_index: appliedIndex } = state;
   return { file, keys, versions, revision, compactRevision, appliedIndex };

@@ -42,7 +42,7 @@ export type MakeCluster = (data?: string) => NewCluster;
  * `fillStore` creates the database, with the new cluster's members, in the directory that it is given. All slow work belongs
  * in it, because only then is the data directory marked as incomplete (staging.ts). Returns the local member.
  */
-export function makeMemberFolder(
+export function makeMemberDir(
   options: NewMemberOptions,
   logger: Logger,
   fillStore: (storeDir: string, makeCluster: MakeCluster) => Promise<FilledStore>,

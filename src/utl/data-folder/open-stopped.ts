@@ -9,7 +9,7 @@ import { type DataPlaces, placesIn } from "./places.ts";
 import { rejectIncomplete } from "./staging.ts";
 import { lockWalDir } from "./wal-binding.ts";
 
-export interface StoppedFolder {
+export interface StoppedDir {
   readonly backend: Backend;
   close(): Promise<void>;
 }
@@ -18,7 +18,7 @@ const pollIntervalMs = 50;
 
 /** Rejects with an Error that says what is wrong with the folder, or that a server still uses it after `timeoutMs` (0:
  * waits for as long as it does). */
-export async function openStopped(dataDir: string, timeoutMs: number): Promise<StoppedFolder> {
+export async function openStopped(dataDir: string, timeoutMs: number): Promise<StoppedDir> {
   const member = join(dataDir, "member");
   const dir = await storeOf(dataDir);
   const lock = await whenUnlocked(() => lockDir(member), timeoutMs);

@@ -8,7 +8,7 @@ import { DatabaseFile } from "../../bbolt/database-file.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { makeStore } from "./make-store.ts";
 import { refuseWithoutRoom, storeBytes } from "./room.ts";
-import { makeEtcdFolder } from "./testing/etcd-folder.ts";
+import { makeEtcdDir } from "./testing/etcd-folder.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "etclite-room-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
@@ -25,7 +25,7 @@ const shapes = [
 async function databaseOf({ count, key, value }: (typeof shapes)[number]): Promise<string> {
   const history = new HistoryMaker();
   for (let i = 0; i < count; i++) history.put(String(i).padStart(key, "k"), "v".repeat(value));
-  const dir = await makeEtcdFolder(join(folder, `${key}-${value}`), history);
+  const dir = await makeEtcdDir(join(folder, `${key}-${value}`), history);
   return join(dir, "member", "snap", "db");
 }
 
@@ -46,7 +46,7 @@ describe("room for a copy of etcd's data", () => {
   });
 
   it("is asked for on the disk that has too little", async () => {
-    const database = join(await makeEtcdFolder(join(folder, "small")), "member", "snap", "db");
+    const database = join(await makeEtcdDir(join(folder, "small")), "member", "snap", "db");
     const [store, log] = [join(folder, "small", "store"), join(folder, "logs", "log")];
     const where = join(folder, "small");
     const wanted = { database, store, log };

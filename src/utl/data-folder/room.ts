@@ -8,7 +8,7 @@ import { decodeKeyValue } from "../../codec/key-value.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { diskSpace } from "../../runtime/disk-space.ts";
-import { existingFolder } from "../../runtime/exists.ts";
+import { existingDir } from "../../runtime/exists.ts";
 import { keyBucket } from "../../server/snapshot/etcd-buckets.ts";
 
 /** On each disk, for the log's first entries and for a server to run: who has less is about to stop anyway. */
@@ -40,7 +40,7 @@ export async function refuseWithoutRoom(
         `${humanBytes(free)} are free there. Nothing was changed: etcd can go on with its data`,
     );
   };
-  const [store, log] = [await existingFolder(wanted.store), await existingFolder(wanted.log)];
+  const [store, log] = [await existingDir(wanted.store), await existingDir(wanted.log)];
   await refuse(log, spareBytes);
   const file = await DatabaseFile.open(nodeDisk, wanted.database);
   try {

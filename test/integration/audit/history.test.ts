@@ -19,9 +19,9 @@ import { systemClock } from "../../../src/runtime/system-clock.ts";
 import { AuditLog } from "../../../src/server/audit/audit-log.ts";
 import { SecuredServer } from "../auth/secured-server.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-history-"));
-const path = join(folder, "audit.log");
-const older = join(folder, "audit-2026-01-31T12-00-00.000.log");
+const dir = mkdtempSync(join(tmpdir(), "etclite-history-"));
+const path = join(dir, "audit.log");
+const older = join(dir, "audit-2026-01-31T12-00-00.000.log");
 
 /** Passwords take their time on a machine that does other things. */
 const slow = { timeout: 120_000 };
@@ -48,7 +48,7 @@ describe("the history of a key", () => {
   });
   after(async () => {
     await server?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   });
 
   const as = (name: string, ...words: string[]) =>
@@ -115,7 +115,7 @@ describe("the history of a key", () => {
   });
 
   it("says when there is no such log", slow, async () => {
-    const { status, err } = await as("root", "history", "a1", "--audit-log", join(folder, "none.log"));
+    const { status, err } = await as("root", "history", "a1", "--audit-log", join(dir, "none.log"));
     assert.equal(status, 1);
     assert.match(err, /none\.log: no such file/);
   });

@@ -59,17 +59,17 @@ it("history names the current author after a disk rollback", { timeout: 120_000 
   const log = join(dir, "audit.log");
   const options = { folder: dir, flags: [`--audit-log=${log}`] };
   let server = await startFromSource(options);
-  const { peerPort, dataFolder } = server;
+  const { peerPort, dataFolder: dataDir } = server;
   try {
     await server.stop();
-    cpSync(dataFolder, join(dir, "copy"), { recursive: true });
+    cpSync(dataDir, join(dir, "copy"), { recursive: true });
     server = await startFromSource({ ...options, peerPort });
     await write(server.url, "put");
     // Makes the log long enough for a binary search.
     await Promise.all(Array.from({ length: 100 }, () => write(server.url, "put", "x".repeat(1_000))));
     await server.stop();
-    rmSync(dataFolder, { recursive: true });
-    renameSync(join(dir, "copy"), dataFolder);
+    rmSync(dataDir, { recursive: true });
+    renameSync(join(dir, "copy"), dataDir);
     server = await startFromSource({ ...options, peerPort });
     await write(server.url, "txn");
     await waitFor("the record", () => readFileSync(log, "utf8").includes("KV/Txn"));

@@ -12,12 +12,12 @@ import { eventually } from "../../support/report.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
 import { startFromSource } from "../../support/source-server.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-backup-to-"));
-const place = join(folder, "backup");
+const dir = mkdtempSync(join(tmpdir(), "etclite-backup-to-"));
+const place = join(dir, "backup");
 let server: ServerProcess | undefined;
 after(async () => {
   await server?.stop();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(dir, { recursive: true, force: true });
 });
 
 /** What a command prints for people, beside its result. */
@@ -42,7 +42,7 @@ const flags = [`--backup-to=${place}`, "--backup-delay=500ms"];
 
 it("a server keeps its backup up to date, over restarts", { timeout: 120_000 }, async () => {
   for (const key of ["a", "b", "c"]) {
-    server = await startFromSource({ folder, flags });
+    server = await startFromSource({ folder: dir, flags });
     await ctl(true, "put", key, "x");
     await eventually("the backup has it", async () =>
       (await ctl(true, "endpoint", "status")).includes("The backup has everything."),

@@ -116,16 +116,16 @@ function wordFor({ flag, kind, default: byDefault }: Option): string {
 }
 
 describe("a server with one flag", () => {
-  let folder = "";
+  let dir = "";
   before(async () => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-each-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-each-"));
     const authority = await TestAuthority.make();
     const { cert, key } = await authority.issue({ organization: "server", ips: ["127.0.0.1"] });
     const files = { "server.crt": cert, "server.key": key, "ca.crt": authority.cert, password: "secret" };
-    for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
-    writeFileSync(join(folder, "revoked.crl"), await authority.revoke([]));
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text);
+    writeFileSync(join(dir, "revoked.crl"), await authority.revoke([]));
   });
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  after(() => rmSync(dir, { recursive: true, force: true }));
 
   for (const [field, option] of entries) {
     const { flag, status } = option;
@@ -141,7 +141,7 @@ describe("a server with one flag", () => {
       const args = Object.entries(own)
         .filter(([name]) => name !== flag)
         .map(([name, value]) => `--${name}=${value}`);
-      const all = [...args, ...given].map((word) => word.replaceAll("@", folder));
+      const all = [...args, ...given].map((word) => word.replaceAll("@", dir));
       const { config, notices } = await loadGood({ args: all });
       assert.ok(config.explicit.includes(flag));
       const passedOver = warnings(notices).some((line) => line.startsWith(`--${flag} has no effect`));

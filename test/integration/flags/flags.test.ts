@@ -52,17 +52,17 @@ const values: Readonly<Record<string, string>> = {
 const slow = { timeout: 120_000 };
 
 describe("a server with many flags", () => {
-  let folder = "";
+  let dir = "";
   let server: ServerProcess;
   let metricsPort = 0;
-  const logFile = () => join(folder, "etcd.log");
+  const logFile = () => join(dir, "etcd.log");
 
   // A test and not a hook, because not every runtime lets a hook take long.
   it("starts", slow, async () => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-flags-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-flags-"));
     metricsPort = await freePort();
     server = await startFromSource({
-      folder,
+      folder: dir,
       flags: [
         ...Object.entries(values).map(([name, value]) => `--${name}=${value}`),
         `--listen-metrics-urls=http://127.0.0.1:${metricsPort}`,
@@ -72,7 +72,7 @@ describe("a server with many flags", () => {
   });
   after(async () => {
     await server?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   });
 
   const lines = () =>

@@ -50,22 +50,22 @@ const onlyAfter = new Set(["etcd_server_learner_promote_failures"]);
 const slow = { timeout: 120_000 };
 
 describe("/metrics", () => {
-  let folder = "";
+  let dir = "";
   let server: ServerProcess;
   let text = "";
 
   // A test and not a hook, because not every runtime lets a hook take long.
   it("starts", slow, async () => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-metrics-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-metrics-"));
     const flags = [
       "--metrics=extensive",
-      `--audit-log=${join(folder, "audit.log")}`,
-      `--backup-to=${join(folder, "backup")}`,
+      `--audit-log=${join(dir, "audit.log")}`,
+      `--backup-to=${join(dir, "backup")}`,
       // For the metrics of certificates.
       "--auto-tls",
       "--listen-metrics-urls=https://127.0.0.1:0",
     ];
-    server = await startFromSource({ folder, flags });
+    server = await startFromSource({ folder: dir, flags });
     await postJson(server.clientPort, "/v3/kv/put", { key: "YQ==", value: "Yg==" });
     await postJson(server.clientPort, "/v3/kv/range", { key: "YQ==" });
     await postJson(server.clientPort, "/v3/kv/txn", {
@@ -79,7 +79,7 @@ describe("/metrics", () => {
   });
   after(async () => {
     await server?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   });
 
   /** A member that is alone shows none of these. */

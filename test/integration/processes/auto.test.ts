@@ -9,18 +9,18 @@ import type { ClusterId } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { encodeJoinRequest } from "../../../src/peers/join-messages.ts";
 import { tokenDigest } from "../../../src/server/members/auto/protocol.ts";
-import { restoreDataFolder } from "../../../src/utl/restore-data-folder.ts";
+import { restoreDataDir } from "../../../src/utl/restore-data-folder.ts";
 import { freePort } from "../../support/ports.ts";
 import { flagsOf, leaderOf, MemberProcess, until } from "./member-process.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-auto-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-auto-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 
 async function threeMembers(into: string): Promise<[MemberProcess, MemberProcess, MemberProcess]> {
   const make = async (name: string) =>
     new MemberProcess({
       name,
-      folder: join(folder, into),
+      folder: join(dir, into),
       clientPort: await freePort(),
       peerPort: await freePort(),
     });
@@ -105,7 +105,7 @@ it("a member without data is told which leader cannot take it in, and what helps
   const members = await threeMembers("leader");
   const [one, two] = members;
   const ports = { clientPort: await freePort(), peerPort: await freePort() };
-  const plain = new MemberProcess({ name: "plain", folder: join(folder, "leader"), ...ports });
+  const plain = new MemberProcess({ name: "plain", folder: join(dir, "leader"), ...ports });
   const flags = flagsOf(members, auto);
   try {
     for (const member of members) member.start(flags);
@@ -169,9 +169,9 @@ it("one snapshot restored on two hosts without member flags gives one cluster, a
 }, async () => {
   const [one, two] = await threeMembers("restore");
   const members = [one, two];
-  const auditLog = join(folder, "restore", "audit.log");
+  const auditLog = join(dir, "restore", "audit.log");
   try {
-    const snapshotPath = join(folder, "restore", "snapshot.db");
+    const snapshotPath = join(dir, "restore", "snapshot.db");
     writeFileSync(
       snapshotPath,
       gunzipSync(readFileSync(new URL("../../fixtures/0.1.0/backup.db.gz", import.meta.url))),
@@ -182,7 +182,7 @@ it("one snapshot restored on two hosts without member flags gives one cluster, a
       initialClusterToken: "etcd-cluster",
     };
     for (const { dataDir } of members) {
-      await restoreDataFolder(
+      await restoreDataDir(
         { ...identity, snapshotPath, dataDir, walDir: undefined, skipHashCheck: false, bumpRevision: 0 },
         silentLogger,
       );

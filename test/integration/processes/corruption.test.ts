@@ -43,18 +43,18 @@ const compactHashes = [...quick, "--feature-gates=CompactHashCheck=true", "--com
 const slow = { timeout: 120_000 };
 
 describe("a member with altered data", () => {
-  let folder = "";
+  let dir = "";
   let members: MemberProcess[] = [];
   let altered: MemberProcess;
   let alteredId = "";
   after(async () => {
     await Promise.all(members.map((member) => member.stop("SIGKILL")));
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   });
 
   it("begins in a cluster of three", slow, async () => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-corruption-"));
-    members = await startCluster({ folder, size: 3, flags: compactHashes });
+    dir = mkdtempSync(join(tmpdir(), "etclite-corruption-"));
+    members = await startCluster({ folder: dir, size: 3, flags: compactHashes });
     for (let i = 0; i < 10; i++) await members[0]!.put(`key${i}`, "value");
     const leader = await leaderOf(members);
     altered = members.find((member) => member !== leader)!;

@@ -10,12 +10,12 @@ import { MemberProcess, startCluster } from "./member-process.ts";
 const slow = { timeout: 120_000 };
 
 describe("three members and a discovery service", () => {
-  const folder = mkdtempSync(join(tmpdir(), "etclite-discovery-"));
+  const dir = mkdtempSync(join(tmpdir(), "etclite-discovery-"));
   const members: MemberProcess[] = [];
   let service: MemberProcess;
   after(async () => {
     await Promise.all([service, ...members].map((member) => member?.stop("SIGKILL")));
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   });
 
   const flags = () => [
@@ -24,10 +24,10 @@ describe("three members and a discovery service", () => {
     "--discovery-dial-timeout=30s",
   ];
   const another = async (name: string) =>
-    new MemberProcess({ name, folder, clientPort: await freePort(), peerPort: await freePort() });
+    new MemberProcess({ name, folder: dir, clientPort: await freePort(), peerPort: await freePort() });
 
   it("become a cluster", slow, async () => {
-    [service] = (await startCluster({ folder: join(folder, "service"), size: 1 })) as [MemberProcess];
+    [service] = (await startCluster({ folder: join(dir, "service"), size: 1 })) as [MemberProcess];
     await service.put("/_etcd/registry/token/_config/size", "3");
     for (const name of ["one", "two", "three"]) members.push(await another(name));
     for (const member of members) member.start(flags());

@@ -7,14 +7,14 @@ import { after, describe, it } from "node:test";
 import { freePort } from "../../support/ports.ts";
 import { flagsOf, MemberProcess, startCluster } from "./member-process.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-first-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-first-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 const timeout = 120_000;
 
 describe("a member", () => {
   it("is not healthy before authentication is on that it begins with", { timeout }, async () => {
     const flags = ["--enable-authorization"];
-    const [member] = await startCluster({ folder: join(folder, "auth"), size: 1, flags });
+    const [member] = await startCluster({ folder: join(dir, "auth"), size: 1, flags });
     try {
       await assert.rejects(member!.put("a", "1"), /^Error: etcdserver: user name is empty$/);
     } finally {
@@ -23,9 +23,9 @@ describe("a member", () => {
   });
 
   it("that joins answers nobody before it has what the others have", { timeout }, async () => {
-    const [first] = await startCluster({ folder: join(folder, "join"), size: 1 });
+    const [first] = await startCluster({ folder: join(dir, "join"), size: 1 });
     const ports = { clientPort: await freePort(), peerPort: await freePort() };
-    const second = new MemberProcess({ name: "second", folder: join(folder, "join"), ...ports });
+    const second = new MemberProcess({ name: "second", folder: join(dir, "join"), ...ports });
     try {
       await first!.put("a", "1");
       await first!.call("cluster/member/add", { peerURLs: [second.peerUrl] });

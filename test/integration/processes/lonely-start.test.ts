@@ -8,8 +8,8 @@ import { freePort } from "../../support/ports.ts";
 import { flagsOf, MemberProcess, until } from "./member-process.ts";
 
 describe("a member that nobody joins", () => {
-  const folder = mkdtempSync(join(tmpdir(), "etclite-lonely-"));
-  after(() => rmSync(folder, { recursive: true, force: true }));
+  const dir = mkdtempSync(join(tmpdir(), "etclite-lonely-"));
+  after(() => rmSync(dir, { recursive: true, force: true }));
 
   it("says what it runs with, never that it is ready, and ends when it is told to", {
     timeout: 120_000,
@@ -17,7 +17,7 @@ describe("a member that nobody joins", () => {
     const members: MemberProcess[] = [];
     for (const name of ["here", "elsewhere"]) {
       const ports = { clientPort: await freePort(), peerPort: await freePort() };
-      members.push(new MemberProcess({ name, folder, ...ports }));
+      members.push(new MemberProcess({ name, folder: dir, ...ports }));
     }
     const [member] = members as [MemberProcess, MemberProcess];
     member.start(flagsOf(members, ["--snapshot-catchup-entries=1000"]));

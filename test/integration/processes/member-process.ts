@@ -34,14 +34,14 @@ export class MemberProcess {
   #child: ChildProcess | undefined;
   #ended: Promise<number | null> = Promise.resolve(null);
 
-  constructor({ name, folder, program, clientPort, peerPort }: MemberOptions) {
+  constructor({ name, folder: dir, program, clientPort, peerPort }: MemberOptions) {
     this.name = name;
     this.#program = program;
     this.url = `http://127.0.0.1:${clientPort}`;
     this.peerUrl = `http://127.0.0.1:${peerPort}`;
-    this.dataDir = join(folder, name);
-    this.#logFile = join(folder, `${name}.log`);
-    mkdirSync(folder, { recursive: true });
+    this.dataDir = join(dir, name);
+    this.#logFile = join(dir, `${name}.log`);
+    mkdirSync(dir, { recursive: true });
   }
 
   start(flags: readonly string[]): void {
@@ -134,12 +134,16 @@ export interface ClusterOptions {
 }
 
 /** Starts a cluster and waits until all its members serve. */
-export async function startCluster({ folder, size, flags = [] }: ClusterOptions): Promise<MemberProcess[]> {
+export async function startCluster({
+  folder: dir,
+  size,
+  flags = [],
+}: ClusterOptions): Promise<MemberProcess[]> {
   const members: MemberProcess[] = [];
   for (let i = 0; i < size; i++) {
     const name = `m${i}`;
     members.push(
-      new MemberProcess({ name, folder, clientPort: await freePort(), peerPort: await freePort() }),
+      new MemberProcess({ name, folder: dir, clientPort: await freePort(), peerPort: await freePort() }),
     );
   }
   const all = flagsOf(members, flags);

@@ -21,16 +21,16 @@ const quota = 512 * 1024;
 const slow = { timeout: 120_000 };
 
 describe("a member whose store is full", () => {
-  let folder = "";
+  let dir = "";
   let member: MemberProcess;
   after(async () => {
     await member.stop("SIGKILL");
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   });
 
   it("begins empty", slow, async () => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-quota-"));
-    [member] = (await startCluster({ folder, size: 1, flags: [`--quota-backend-bytes=${quota}`] })) as [
+    dir = mkdtempSync(join(tmpdir(), "etclite-quota-"));
+    [member] = (await startCluster({ folder: dir, size: 1, flags: [`--quota-backend-bytes=${quota}`] })) as [
       MemberProcess,
     ];
   });
@@ -69,9 +69,9 @@ describe("a member whose store is full", () => {
 });
 
 it("a member that may forget history for room takes writes of one key without an end", slow, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "etclite-quota-"));
+  const dir = mkdtempSync(join(tmpdir(), "etclite-quota-"));
   const flags = [`--quota-backend-bytes=${quota}`, "--auto-compaction-near-quota"];
-  const [member] = (await startCluster({ folder, size: 1, flags })) as [MemberProcess];
+  const [member] = (await startCluster({ folder: dir, size: 1, flags })) as [MemberProcess];
   try {
     // Twice the quota, and quicker than anybody could forget: so the alarm comes, and ends by itself.
     for (let i = 0; i < 2 * 64; i++) {
@@ -85,6 +85,6 @@ it("a member that may forget history for room takes writes of one key without an
     assert.match(member.log(), /forgetting history, for there is little room/);
   } finally {
     await member.stop("SIGKILL");
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   }
 });

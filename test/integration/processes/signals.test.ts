@@ -8,14 +8,14 @@ import { harmlessSignals } from "../../../src/runtime/harmless-signals.ts";
 import { freePort } from "../../support/ports.ts";
 import { flagsOf, MemberProcess } from "./member-process.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-signals-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), "etclite-signals-"));
+after(() => rmSync(dir, { recursive: true, force: true }));
 
 it("a server goes on after signals that mean nothing to it", { timeout: 120_000 }, async () => {
   if (process.platform === "win32") return;
   const member = new MemberProcess({
     name: "m",
-    folder,
+    folder: dir,
     clientPort: await freePort(),
     peerPort: await freePort(),
   });

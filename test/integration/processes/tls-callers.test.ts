@@ -42,7 +42,7 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const slow = { timeout: 120_000 };
 
 describe("a server with TLS and authentication", () => {
-  let folder = "";
+  let dir = "";
   let authority: TestAuthority;
   let server: ServerProcess;
   let httpPort = 0;
@@ -51,13 +51,13 @@ describe("a server with TLS and authentication", () => {
   const silent: Socket[] = [];
 
   const write = (name: string, contents: string | Uint8Array): string => {
-    writeFileSync(join(folder, name), contents);
-    return join(folder, name);
+    writeFileSync(join(dir, name), contents);
+    return join(dir, name);
   };
 
   // A test and not a hook, because not every runtime lets a hook take long.
   it("starts", slow, async () => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-callers-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-callers-"));
     authority = await TestAuthority.make();
     for (const commonName of ["root", "alice", "mallory"]) {
       people[commonName] = await authority.issue({ commonName, usage: "client" });
@@ -72,7 +72,7 @@ describe("a server with TLS and authentication", () => {
     const url = `https://127.0.0.1:${clientPort}`;
     server = await ServerProcess.start({
       ...sourceProgram(),
-      folder,
+      folder: dir,
       clientPort,
       flags: [
         `--listen-client-urls=${url}`,
@@ -93,7 +93,7 @@ describe("a server with TLS and authentication", () => {
     for (const client of clients) client.close();
     for (const socket of silent) socket.destroy();
     await server?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   });
 
   const tlsOf = (name: string) => ({

@@ -14,15 +14,15 @@ import { proxyFlagsFrom } from "./with-proxy.ts";
 const { authority, server1, client } = testCertificates;
 
 describe("the gRPC proxy with TLS", () => {
-  let folder = "";
+  let dir = "";
   let etcd: Etcd;
-  const file = (name: string): string => join(folder, name);
+  const file = (name: string): string => join(dir, name);
   const start = (...words: string[]) =>
     startProxy(proxyFlagsFrom([`--endpoints=${etcd.endpoint}`, ...words]), silentLogger);
 
   // A test and not a hook, because not every runtime lets a hook take long.
   it("has servers behind it", async () => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-proxy-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-proxy-"));
     const contents = { "ca.crt": authority, "server.crt": server1.cert, "server.key": server1.key };
     for (const [name, pem] of Object.entries(contents)) writeFileSync(file(name), pem);
     writeFileSync(file("root.crt"), client.cert);
@@ -37,7 +37,7 @@ describe("the gRPC proxy with TLS", () => {
 
   after(async () => {
     await etcd?.close();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   });
 
   it("serves with its certificate and checks the servers'", async () => {

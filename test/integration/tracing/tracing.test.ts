@@ -21,17 +21,17 @@ const calls = 8;
 const slow = { timeout: 120_000 };
 
 describe("distributed tracing", () => {
-  let folder = "";
+  let dir = "";
   let collector: Collector;
   let server: ServerProcess;
   let spans: readonly ReceivedSpan[] = [];
 
   // A test and not a hook, because not every runtime lets a hook take long.
   it("starts, and tells of calls soon", slow, async () => {
-    folder = mkdtempSync(join(tmpdir(), "etclite-tracing-"));
+    dir = mkdtempSync(join(tmpdir(), "etclite-tracing-"));
     collector = await Collector.start();
     server = await startFromSource({
-      folder,
+      folder: dir,
       // OpenTelemetry's own variable: the test need not wait for the usual five seconds.
       env: { ...cleanEnvironment(), OTEL_BSP_SCHEDULE_DELAY: "50" },
       flags: [
@@ -71,7 +71,7 @@ describe("distributed tracing", () => {
   after(async () => {
     await server?.stop();
     await collector?.stop();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   });
 
   const named = (name: string): ReceivedSpan[] => spans.filter((span) => span.name === name);

@@ -69,14 +69,14 @@ export const accidents: Readonly<Record<string, Accident>> = {
   },
 
   "a certificate ends, and is replaced later": async ({ machines, certificates }, random) => {
-    const { folder } = random.pick(machines);
-    await certificates.issue(folder, -0.001);
+    const { folder: dir } = random.pick(machines);
+    await certificates.issue(dir, -0.001);
     await pause(longMs);
-    await certificates.issue(folder);
+    await certificates.issue(dir);
   },
 
   "all certificates are replaced": ({ machines, certificates }) =>
-    Promise.all(machines.map(({ folder }) => certificates.issue(folder))),
+    Promise.all(machines.map(({ folder: dir }) => certificates.issue(dir))),
 
   "all machines get other addresses": (world) => world.moveAll(),
 

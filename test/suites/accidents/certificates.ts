@@ -19,18 +19,18 @@ export class Certificates {
   }
 
   /** Puts a new certificate in the place of a machine's last one. Days from now; negative for one that has ended. */
-  async issue(folder: string, untilDays = 365, commonName = "machine"): Promise<void> {
+  async issue(dir: string, untilDays = 365, commonName = "machine"): Promise<void> {
     const ips = ["127.0.0.1", ...this.#addresses];
     const spec = { commonName, ips, fromDays: Math.min(-1, untilDays - 1), untilDays };
     const { cert, key } = await this.authority.issue(spec);
-    mkdirSync(folder, { recursive: true });
+    mkdirSync(dir, { recursive: true });
     for (const [name, text] of [
       ["key.pem", key],
       ["cert.pem", cert],
       ["ca.pem", this.authority.cert],
     ] as const) {
-      writeFileSync(join(folder, `${name}.new`), text, { mode: 0o600 });
-      renameSync(join(folder, `${name}.new`), join(folder, name));
+      writeFileSync(join(dir, `${name}.new`), text, { mode: 0o600 });
+      renameSync(join(dir, `${name}.new`), join(dir, name));
     }
   }
 
@@ -41,15 +41,15 @@ export class Certificates {
   }
 
   /** Both ports use the same files. */
-  static settingsOf(folder: string): Settings {
+  static settingsOf(dir: string): Settings {
     const files = {
-      "cert-file": join(folder, "cert.pem"),
-      "key-file": join(folder, "key.pem"),
-      "trusted-ca-file": authorityFile(folder),
+      "cert-file": join(dir, "cert.pem"),
+      "key-file": join(dir, "key.pem"),
+      "trusted-ca-file": authorityFile(dir),
       "client-cert-auth": true,
     };
     return { "client-transport-security": files, "peer-transport-security": files };
   }
 }
 
-export const authorityFile = (folder: string): string => join(folder, "ca.pem");
+export const authorityFile = (dir: string): string => join(dir, "ca.pem");

@@ -17,23 +17,23 @@ const patienceMs = 120_000;
 export class Kubernetes {
   readonly #cluster: World;
   readonly #kube: KubeWorld;
-  readonly #folder: string;
+  readonly #dir: string;
   #api: ApiServer | undefined;
   /** Controllers and scheduler. They end when they cannot renew their leases for ten seconds, and are started again. */
   #others: { readonly start: () => Promise<Daemon>; daemon: Daemon }[] = [];
   #made = 0;
 
-  private constructor(cluster: World, kube: KubeWorld, folder: string) {
+  private constructor(cluster: World, kube: KubeWorld, dir: string) {
     this.#cluster = cluster;
     this.#kube = kube;
-    this.#folder = folder;
+    this.#dir = dir;
   }
 
   /** The cluster has to serve. Builds Kubernetes if need be, which takes long the first time. */
-  static async start(cluster: World, program: string, folder: string): Promise<Kubernetes> {
-    const kube = await KubeWorld.make(folder, program, await kubePrograms());
-    const kubernetes = new Kubernetes(cluster, kube, folder);
-    await cluster.certificates.issue(folder, 365, user);
+  static async start(cluster: World, program: string, dir: string): Promise<Kubernetes> {
+    const kube = await KubeWorld.make(dir, program, await kubePrograms());
+    const kubernetes = new Kubernetes(cluster, kube, dir);
+    await cluster.certificates.issue(dir, 365, user);
     await kubernetes.#addUser();
     await kubernetes.#startAll();
     return kubernetes;
@@ -54,9 +54,9 @@ export class Kubernetes {
   }
 
   async #startAll(): Promise<void> {
-    const file = (name: string) => join(this.#folder, name);
+    const file = (name: string) => join(this.#dir, name);
     this.#api = await this.#kube.startApi(this.#cluster.machines, [
-      `--etcd-cafile=${authorityFile(this.#folder)}`,
+      `--etcd-cafile=${authorityFile(this.#dir)}`,
       `--etcd-certfile=${file("cert.pem")}`,
       `--etcd-keyfile=${file("key.pem")}`,
     ]);

@@ -18,14 +18,20 @@ export interface LostKeys {
   readonly writers: Writers;
 }
 
-export async function restoreKeys({ world, program, revision, folder, writers }: LostKeys): Promise<void> {
-  const dataDir = `${folder}/data`;
+export async function restoreKeys({
+  world,
+  program,
+  revision,
+  folder: dir,
+  writers,
+}: LostKeys): Promise<void> {
+  const dataDir = `${dir}/data`;
   const from = ["--from", world.backups, "--to-revision", String(revision), "--data-dir", dataDir];
   await eventually("the backup has that revision", () => succeeds(program, ["utl", "restore", ...from]), {
     timeoutMs: 60_000,
     everyMs: 1_000,
   });
-  const restored = await ServerProcess.ready({ program, folder });
+  const restored = await ServerProcess.ready({ program, folder: dir });
   const [machine] = world.machines;
   const words = [
     "--endpoints",
@@ -53,13 +59,13 @@ export async function restoreKeys({ world, program, revision, folder, writers }:
   }
 }
 
-const certificateFlags = (folder: string): string[] => [
+const certificateFlags = (dir: string): string[] => [
   "--dest-cacert",
-  authorityFile(folder),
+  authorityFile(dir),
   "--dest-cert",
-  join(folder, "cert.pem"),
+  join(dir, "cert.pem"),
   "--dest-key",
-  join(folder, "key.pem"),
+  join(dir, "key.pem"),
 ];
 
 const succeeds = (program: string, words: readonly string[]): Promise<boolean> =>

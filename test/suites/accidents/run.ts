@@ -5,7 +5,7 @@
 import { join } from "node:path";
 import { Random, seedFrom } from "../../support/random.ts";
 import { eventually, Report } from "../../support/report.ts";
-import { keepScratchFolders } from "../../support/scratch.ts";
+import { keepScratchDirs } from "../../support/scratch.ts";
 import { beginSuite } from "../../support/suite.ts";
 import { printTable } from "../../support/table.ts";
 import { accidents } from "./accidents.ts";
@@ -15,7 +15,11 @@ import { restoreKeys } from "./restore-keys.ts";
 import { World } from "./world.ts";
 import { Writers } from "./writers.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "accidents",
   {
     accidents: { type: "string", default: "20" },
@@ -45,7 +49,7 @@ const names = Object.keys(accidents).filter(
 );
 console.log(`seed ${seed}`);
 
-const world = await World.make(program, folder, diskBytes);
+const world = await World.make(program, dir, diskBytes);
 const writers = new Writers(() => world.connect());
 const rows: string[][] = [];
 let kubernetes: Kubernetes | undefined;
@@ -53,7 +57,7 @@ try {
   await report.check("three members begin a cluster", begin, wholeMs);
   if (options.kubernetes) {
     const start = async () => {
-      kubernetes = await Kubernetes.start(world, program, join(folder, "kubernetes"));
+      kubernetes = await Kubernetes.start(world, program, join(dir, "kubernetes"));
       await kubernetes.works();
     };
     await report.check("Kubernetes begins on it", start, 3_600_000);
@@ -79,7 +83,7 @@ try {
 printTable(["accident", "no write for", "whole again after"], rows);
 console.log(`${writers.writes} acknowledged writes`);
 report.finish();
-if (report.failures.length > 0) keepScratchFolders();
+if (report.failures.length > 0) keepScratchDirs();
 process.exit();
 
 async function begin(): Promise<void> {
@@ -121,5 +125,5 @@ async function checkWrites(): Promise<void> {
 async function deleteAndRestore(): Promise<void> {
   await writers.stop();
   const revision = await writers.deleteAll();
-  await restoreKeys({ world, program, revision, folder: join(folder, "restored"), writers });
+  await restoreKeys({ world, program, revision, folder: join(dir, "restored"), writers });
 }

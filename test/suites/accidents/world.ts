@@ -23,14 +23,14 @@ export class World {
   #tls: Awaited<ReturnType<Certificates["ofClient"]>> | undefined;
   #moves = 0;
 
-  private constructor(folder: string, bridge: string, certificates: Certificates) {
-    this.backups = join(folder, "backups");
-    this.passwordFile = join(folder, "password");
+  private constructor(dir: string, bridge: string, certificates: Certificates) {
+    this.backups = join(dir, "backups");
+    this.passwordFile = join(dir, "password");
     this.#bridge = bridge;
     this.certificates = certificates;
   }
 
-  static async make(program: string, folder: string, diskBytes: number): Promise<World> {
+  static async make(program: string, dir: string, diskBytes: number): Promise<World> {
     const bridge = `acc${process.pid % 10_000}`;
     await ip("link", "add", bridge, "type", "bridge");
     await ip("link", "set", bridge, "up");
@@ -38,11 +38,11 @@ export class World {
     const certificates = await Certificates.make(
       Array.from({ length: 60 }, (_, at) => `${network}.${at + 10}`),
     );
-    const world = new World(folder, bridge, certificates);
+    const world = new World(dir, bridge, certificates);
     writeFileSync(world.passwordFile, password, { mode: 0o600 });
     for (let number = 1; number <= size; number++) {
       const name = `n${number}`;
-      const options = { name, program, folder: join(folder, name), bridge, diskBytes };
+      const options = { name, program, folder: join(dir, name), bridge, diskBytes };
       world.machines.push(await Machine.make({ ...options, address: world.#addressOf(number) }));
     }
     for (const { folder: place } of world.machines) await certificates.issue(place);
@@ -58,10 +58,10 @@ export class World {
   /** The same for each start of each member. */
   #configure(): void {
     for (const machine of this.machines) {
-      const { name, clientUrl, peerUrl, dataFolder, folder } = machine;
+      const { name, clientUrl, peerUrl, dataFolder: dataDir, folder: dir } = machine;
       const settings: Settings = {
         name,
-        "data-dir": dataFolder,
+        "data-dir": dataDir,
         "listen-client-urls": clientUrl,
         "advertise-client-urls": clientUrl,
         "listen-peer-urls": peerUrl,
@@ -74,7 +74,7 @@ export class World {
         "backup-delay": "1s",
         // Kubernetes may not do it: that takes the role root.
         "auto-compaction-retention": "5m",
-        ...Certificates.settingsOf(folder),
+        ...Certificates.settingsOf(dir),
       };
       machine.configure(settings);
     }

@@ -24,12 +24,12 @@ export const placeKinds = {
 
 export type PlaceKind = keyof typeof placeKinds;
 
-export const openPlace = (kind: PlaceKind, folder: string): Promise<Place> =>
-  ({ folder: openFolder, disk: openDisk, s3: openBucket })[kind](folder);
+export const openPlace = (kind: PlaceKind, dir: string): Promise<Place> =>
+  ({ folder: openDir, disk: openDisk, s3: openBucket })[kind](dir);
 
 /** As when a disk is not mounted. */
-async function openFolder(folder: string): Promise<Place> {
-  const [mount, away] = [join(folder, "mount"), join(folder, "away")];
+async function openDir(dir: string): Promise<Place> {
+  const [mount, away] = [join(dir, "mount"), join(dir, "away")];
   mkdirSync(mount, { recursive: true });
   return {
     name: join(mount, "backups"),
@@ -47,10 +47,10 @@ async function openFolder(folder: string): Promise<Place> {
 
 const diskBytes = 256 * 1024 * 1024;
 
-async function openDisk(folder: string): Promise<Place> {
-  const disk = await SmallDisk.mount(folder, diskBytes);
+async function openDisk(dir: string): Promise<Place> {
+  const disk = await SmallDisk.mount(dir, diskBytes);
   return {
-    name: join(folder, "backups"),
+    name: join(dir, "backups"),
     fail: () => disk.fill(0),
     mend: () => disk.free(),
     close: () => disk.unmount(),
@@ -60,8 +60,8 @@ async function openDisk(folder: string): Promise<Place> {
 const bucket = "backups";
 
 /** SeaweedFS, which is killed and started again. Members and this process find it by the environment. */
-async function openBucket(folder: string): Promise<Place> {
-  const server = await Seaweed.start(folder);
+async function openBucket(dir: string): Promise<Place> {
+  const server = await Seaweed.start(dir);
   return {
     name: await createBucket(server.s3Port),
     fail: () => server.kill(),

@@ -12,7 +12,7 @@ import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { mustExec } from "../../support/exec.ts";
 import { Random, seedFrom } from "../../support/random.ts";
 import { eventually, Report, skip } from "../../support/report.ts";
-import { keepScratchFolders } from "../../support/scratch.ts";
+import { keepScratchDirs } from "../../support/scratch.ts";
 import { beginSuite } from "../../support/suite.ts";
 import { History } from "./history.ts";
 import { openPlace, type Place, type PlaceKind, placeKinds } from "./places.ts";
@@ -22,7 +22,11 @@ import { checkScale } from "./scale.ts";
 import { Trouble } from "./trouble.ts";
 import { Writers } from "./writers.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "backup",
   {
     members: { type: "string", default: "3" },
@@ -53,13 +57,13 @@ const delayMs = 2_000;
 const report = new Report();
 console.log(`seed ${seed}`);
 const selected = options.only.split(",");
-if (selected.includes("localstack")) await checkLocalStack(report, program, join(folder, "localstack"));
-if (selected.includes("s3-settings")) await checkClientSettings(report, program, join(folder, "s3-settings"));
+if (selected.includes("localstack")) await checkLocalStack(report, program, join(dir, "localstack"));
+if (selected.includes("s3-settings")) await checkClientSettings(report, program, join(dir, "s3-settings"));
 if (selected.includes("scale")) {
   const size = { files: Number(options.files), timelineFiles: Number(options["timeline-files"]) };
   const check = () =>
     process.platform === "linux"
-      ? checkScale({ program, dir: join(folder, "scale"), ...size })
+      ? checkScale({ program, dir: join(dir, "scale"), ...size })
       : skip("needs Linux");
   await report.check(`uploads, retention and restore work beside ${size.files} files`, check, 7_200_000);
 }
@@ -71,15 +75,15 @@ for (const kind of selected.filter(
     await report.check(name, () => skip("only root can mount a disk"));
     continue;
   }
-  const place = await openPlace(kind, join(folder, kind));
-  if (kind === "s3") await checkServer(report, "SeaweedFS", program, join(folder, "seaweedfs"), place.name);
+  const place = await openPlace(kind, join(dir, kind));
+  if (kind === "s3") await checkServer(report, "SeaweedFS", program, join(dir, "seaweedfs"), place.name);
   await report.check(name, () => tryPlace(kind, place), 300_000 + restores * 20_000);
   await place.close();
 }
 report.finish();
 if (report.failures.length > 0) {
   console.log(`repeat with --seed ${seed}`);
-  keepScratchFolders();
+  keepScratchDirs();
 }
 process.exit();
 
@@ -93,7 +97,7 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
   };
   const cluster = await ProcessCluster.start({
     program,
-    folder: join(folder, `${kind}-members`),
+    folder: join(dir, `${kind}-members`),
     size: Number(options.members),
     settings,
   });
@@ -107,7 +111,14 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
   await eventually("there is a backup", hasEntries, { everyMs: 500 });
 
   const trouble = new Trouble(cluster, place, random.fork(), log);
-  const run = new Restores({ program, folder, place: place.name, history, writers, random: random.fork() });
+  const run = new Restores({
+    program,
+    folder: dir,
+    place: place.name,
+    history,
+    writers,
+    random: random.fork(),
+  });
   for (let i = 1; i <= restores; i++) {
     await delay(random.between(0, 2_000));
     await trouble.withPlace(() => run.one());
@@ -157,17 +168,10 @@ async function loseEverything(cluster: ProcessCluster, place: Place, random: Ran
 
 /** What the page on backups says for a cluster: the same restore on each machine, and a start. */
 async function comeBack(cluster: ProcessCluster, place: Place): Promise<void> {
-  for (const { name, peerUrl, dataFolder } of cluster.members) {
-    rmSync(dataFolder, { recursive: true });
+  for (const { name, peerUrl, dataFolder: dataDir } of cluster.members) {
+    rmSync(dataDir, { recursive: true });
     const who = ["--name", name, "--initial-advertise-peer-urls", peerUrl];
-    const words = [
-      "--from",
-      place.name,
-      "--data-dir",
-      dataFolder,
-      "--initial-cluster",
-      cluster.initialCluster,
-    ];
+    const words = ["--from", place.name, "--data-dir", dataDir, "--initial-cluster", cluster.initialCluster];
     await mustExec(program, ["utl", "restore", ...words, ...who]);
   }
   // Before the start: the restored cluster adds its own revisions to the backup.

@@ -13,22 +13,22 @@ export const s3Keys = { accessKey: "suite", secretKey: "secret-of-the-suite" };
 export class Seaweed {
   readonly s3Port: number;
   readonly #program: string;
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #arguments: readonly string[];
   #child: ChildProcess | undefined;
 
-  private constructor(program: string, folder: string, ports: readonly number[]) {
+  private constructor(program: string, dir: string, ports: readonly number[]) {
     const [s3Port, master, volume, filer] = ports as [number, number, number, number];
     this.s3Port = s3Port;
     this.#program = program;
-    this.#folder = folder;
-    mkdirSync(join(folder, "data"), { recursive: true });
-    const config = join(folder, "s3.json");
+    this.#dir = dir;
+    mkdirSync(join(dir, "data"), { recursive: true });
+    const config = join(dir, "s3.json");
     const identity = { name: "suite", credentials: [s3Keys], actions: ["Admin", "Read", "Write", "List"] };
     writeFileSync(config, JSON.stringify({ identities: [identity] }));
     this.#arguments = [
       "server",
-      `-dir=${join(folder, "data")}`,
+      `-dir=${join(dir, "data")}`,
       "-ip=127.0.0.1",
       "-ip.bind=127.0.0.1",
       `-master.port=${master}`,
@@ -40,16 +40,16 @@ export class Seaweed {
     ];
   }
 
-  static async start(folder: string): Promise<Seaweed> {
+  static async start(dir: string): Promise<Seaweed> {
     const ports = [await freePort(), await freePort(), await freePort(), await freePort()];
-    const server = new Seaweed(await weed(), folder, ports);
+    const server = new Seaweed(await weed(), dir, ports);
     await server.start();
     return server;
   }
 
   async start(): Promise<void> {
-    const log = openSync(join(this.#folder, "log"), "a");
-    const child = spawn(this.#program, this.#arguments, { cwd: this.#folder, stdio: ["ignore", log, log] });
+    const log = openSync(join(this.#dir, "log"), "a");
+    const child = spawn(this.#program, this.#arguments, { cwd: this.#dir, stdio: ["ignore", log, log] });
     closeSync(log);
     tie(child);
     this.#child = child;

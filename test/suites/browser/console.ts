@@ -25,11 +25,11 @@ import { tryValues } from "./values.ts";
 
 export async function tryConsole(suite: ConsoleSuite): Promise<void> {
   mkdirSync(suite.pictures, { recursive: true });
-  const { program, folder, report } = suite;
+  const { program, folder: dir, report } = suite;
   const server = await ServerProcess.ready({
     program,
-    folder: join(folder, "console"),
-    flags: [`--audit-log=${join(folder, "audit.log")}`],
+    folder: join(dir, "console"),
+    flags: [`--audit-log=${join(dir, "audit.log")}`],
   });
   await writeSampleData(server.clientPort);
   for (const screen of screens) {

@@ -124,8 +124,8 @@ export async function makeRoot(port: number): Promise<void> {
   await postJson(port, "/v3/auth/user/grant", { user: "root", role: "root" });
 }
 
-async function startPlain({ program, folder }: BrowserSuite) {
-  const server = await ServerProcess.ready({ program, folder: join(folder, "plain") });
+async function startPlain({ program, folder: dir }: BrowserSuite) {
+  const server = await ServerProcess.ready({ program, folder: join(dir, "plain") });
   return {
     baseUrl: server.url,
     port: server.clientPort,
@@ -135,11 +135,11 @@ async function startPlain({ program, folder }: BrowserSuite) {
 }
 
 /** With a certificate that the server makes for itself, which the browser is told to take. */
-async function startSecure({ program, folder }: BrowserSuite) {
+async function startSecure({ program, folder: dir }: BrowserSuite) {
   const clientPort = await freePort();
   const baseUrl = `https://127.0.0.1:${clientPort}`;
   const flags = ["--auto-tls", `--listen-client-urls=${baseUrl}`, `--advertise-client-urls=${baseUrl}`];
-  const server = await ServerProcess.start({ program, folder: join(folder, "secure"), clientPort, flags });
+  const server = await ServerProcess.start({ program, folder: join(dir, "secure"), clientPort, flags });
   await eventually("the server is ready", () => server.log().includes("ready to serve client requests"), {
     timeoutMs: 60_000,
   });
@@ -147,8 +147,8 @@ async function startSecure({ program, folder }: BrowserSuite) {
 }
 
 /** A page of an origin of its own, with the script in it. */
-async function openPage({ browser, folder }: BrowserSuite) {
-  const script = join(folder, "page.js");
+async function openPage({ browser, folder: dir }: BrowserSuite) {
+  const script = join(dir, "page.js");
   const source = join(repository, "test", "suites", "browser", "page.ts");
   await mustExec(process.execPath, ["build", "--target=browser", "--outfile", script, source]);
   const server = createServer((_request, response) => response.end("<!doctype html><title>page</title>"));

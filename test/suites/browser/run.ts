@@ -1,14 +1,18 @@
 /** `npm run suite -- browser`: a real Chromium against the server, with no proxy between them. */
 import { join } from "node:path";
 import { Report } from "../../support/report.ts";
-import { keepScratchFolders } from "../../support/scratch.ts";
+import { keepScratchDirs } from "../../support/scratch.ts";
 import { beginSuite } from "../../support/suite.ts";
 import { launchChromium } from "./chromium.ts";
 import { tryConsole } from "./console.ts";
 import { tryProtocols } from "./protocols.ts";
 import { tryWithoutQuorum } from "./without-quorum.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "browser",
   { only: { type: "string" }, pictures: { type: "string" } },
   `  --only REGEX    run the checks whose names match
@@ -17,11 +21,11 @@ const { options, program, folder } = beginSuite(
 
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
 const browser = await launchChromium();
-const suite = { browser, program, folder, report };
+const suite = { browser, program, folder: dir, report };
 await tryProtocols(suite);
-const pictures = options.pictures ?? join(folder, "pictures");
+const pictures = options.pictures ?? join(dir, "pictures");
 await tryConsole({ ...suite, pictures });
 await tryWithoutQuorum({ ...suite, pictures });
 await browser.close();
-if (report.failures.length > 0) keepScratchFolders();
+if (report.failures.length > 0) keepScratchDirs();
 report.finish();

@@ -27,12 +27,12 @@ const longestCallMs = (page: Page): Promise<number> =>
   page.evaluate(`Math.max(...performance.getEntriesByType("resource").map(({ duration }) => duration))`);
 
 export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
-  const { program, folder, report } = suite;
-  const backups = join(folder, "backups");
+  const { program, folder: dir, report } = suite;
+  const backups = join(dir, "backups");
   mkdirSync(backups);
   // Names that no browser can look up.
   const settings = { "advertise-client-urls": "http://member.invalid:2379", "backup-to": backups };
-  const cluster = await ProcessCluster.start({ program, folder: join(folder, "quorum"), size: 3, settings });
+  const cluster = await ProcessCluster.start({ program, folder: join(dir, "quorum"), size: 3, settings });
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
   await writeSampleData(first.address.clientPort);
   const tunnel = await openTunnel(first.address.clientPort);

@@ -24,8 +24,8 @@ export const bind = (from: string, destination: string, access: "ro" | "rw" = "r
   options: ["rbind", access],
 });
 
-export function imageOfProgram(program: string, folder: string): Image {
-  const rootfs = join(folder, "rootfs");
+export function imageOfProgram(program: string, dir: string): Image {
+  const rootfs = join(dir, "rootfs");
   mkdirSync(rootfs, { recursive: true });
   const system = ["/lib", "/lib64", "/usr/lib"].filter((path) => existsSync(path));
   return {
@@ -39,9 +39,9 @@ export function imageOfProgram(program: string, folder: string): Image {
 }
 
 /** `archive` is the image of a release for this processor. */
-export async function imageOfRelease(archive: string, folder: string): Promise<Image> {
-  const layout = join(folder, "image");
-  const bundle = join(folder, "unpacked");
+export async function imageOfRelease(archive: string, dir: string): Promise<Image> {
+  const layout = join(dir, "image");
+  const bundle = join(dir, "unpacked");
   await mustExec("skopeo", ["copy", `oci-archive:${archive}`, `oci:${layout}:latest`]);
   await mustExec("umoci", ["unpack", "--image", `${layout}:latest`, bundle]);
   const config = JSON.parse(readFileSync(join(bundle, "config.json"), "utf8"));

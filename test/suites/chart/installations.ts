@@ -46,9 +46,9 @@ interface Context {
 const slow = { timeoutMs: 60_000, everyMs: 200 };
 
 export async function installationChecks(suite: InstallationSuite): Promise<void> {
-  const { helm, program, folder, report } = suite;
+  const { helm, program, folder: dir, report } = suite;
   const { programs, definitions } = suite.kubernetes;
-  const world = await World.make(join(folder, "kubernetes"), program, programs);
+  const world = await World.make(join(dir, "kubernetes"), program, programs);
   const members = await world.startStore();
   const api = await world.startApi(members);
   const controllers = await startControllers(world, api);

@@ -45,13 +45,13 @@ export class Node {
   readonly names = new Map<string, string[]>();
   #made = 1;
 
-  private constructor(folder: string, image: Image) {
-    this.folder = folder;
+  private constructor(dir: string, image: Image) {
+    this.folder = dir;
     this.image = image;
   }
 
-  static async start(folder: string, image: Image): Promise<Node> {
-    const node = new Node(folder, image);
+  static async start(dir: string, image: Image): Promise<Node> {
+    const node = new Node(dir, image);
     await mustExec("mount", ["-t", "tmpfs", "tmpfs", "/run"]); // `ip netns` and runc put names there
     await ip("link add pods type bridge");
     await ip(`address add ${gateway}/24 dev pods`);
@@ -158,23 +158,23 @@ export class Pod {
   #volume({ secrets }: PodSource, set: KubeObject, name: string, bundle: string): string {
     const { volumes, securityContext } = set["spec"].template.spec;
     const volume = (volumes ?? []).find((one: KubeObject) => one["name"] === name);
-    const folder = volume ? join(bundle, "volumes", name) : join(this.#node.folder, `${name}-${this.name}`);
-    mkdirSync(folder, { recursive: true });
-    chownSync(folder, 0, securityContext.fsGroup);
-    chmodSync(folder, 0o2775);
-    if (!volume?.secret) return folder;
+    const dir = volume ? join(bundle, "volumes", name) : join(this.#node.folder, `${name}-${this.name}`);
+    mkdirSync(dir, { recursive: true });
+    chownSync(dir, 0, securityContext.fsGroup);
+    chmodSync(dir, 0o2775);
+    if (!volume?.secret) return dir;
     const { secretName, items, defaultMode } = volume.secret;
     const secret = secrets[secretName];
     assert.ok(secret, `there is no Secret ${secretName}`);
     for (const { key, path } of items ?? Object.keys(secret).map((key) => ({ key, path: key }))) {
-      const file = join(folder, path);
+      const file = join(dir, path);
       const temporary = `${file}.new`;
       writeFileSync(temporary, secret[key]!);
       chownSync(temporary, 0, securityContext.fsGroup);
       chmodSync(temporary, defaultMode ?? 0o644);
       renameSync(temporary, file);
     }
-    return folder;
+    return dir;
   }
 
   /** As the kubelet asks: anything but 2xx and 3xx is a no. */

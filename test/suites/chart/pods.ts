@@ -23,10 +23,10 @@ export interface PodSuite {
 const readme = "docs/deploy/helm/README.md";
 const minutes = 60_000;
 
-export async function podChecks({ helm, image, folder, report }: PodSuite): Promise<void> {
-  const nodeFolder = join(folder, "node");
-  mkdirSync(nodeFolder);
-  const node = await Node.start(nodeFolder, image);
+export async function podChecks({ helm, image, folder: dir, report }: PodSuite): Promise<void> {
+  const nodeDir = join(dir, "node");
+  mkdirSync(nodeDir);
+  const node = await Node.start(nodeDir, image);
   const install = (name: string, secrets?: Secrets): Promise<Release> =>
     Release.install({ helm, node, values: valueSets[name]!.values, ...(secrets && { secrets }) });
 
@@ -41,7 +41,7 @@ export async function podChecks({ helm, image, folder, report }: PodSuite): Prom
   await secureChecks(report, () => install("TLS and a password", secrets));
   await backupChecks({
     node,
-    directory: folder,
+    directory: dir,
     report,
     install: (secrets) => install("backups to S3", secrets),
   });

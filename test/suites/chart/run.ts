@@ -17,7 +17,11 @@ import { renderingChecks } from "./rendering.ts";
 import { valueChecks } from "./values.ts";
 
 const parts = ["values", "pods", "kubernetes"];
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "chart",
   {
     only: { type: "string", default: "values,pods" },
@@ -41,22 +45,20 @@ if (missing === undefined && only.includes("pods")) await weed();
 if (missing === undefined && process.env[insideVariable] === undefined) process.exit(await again());
 
 if (missing === undefined) await mustExec("ip", ["link", "set", "lo", "up"]);
-const helm = new Helm(helmProgram, join(folder, "helm"));
+const helm = new Helm(helmProgram, join(dir, "helm"));
 const reports = parts.map((prefix) => new Report({ prefix, filter }));
 const [values, pods, installations] = reports as [Report, Report, Report];
 if (only.includes("values")) {
   await valueChecks(helm, values);
-  await renderingChecks(helm, folder, values);
+  await renderingChecks(helm, dir, values);
 }
 if (only.includes("pods")) {
   if (missing === undefined) {
-    const image = options.image
-      ? await imageOfRelease(options.image, folder)
-      : imageOfProgram(program, folder);
-    await podChecks({ helm, image, folder, report: pods });
+    const image = options.image ? await imageOfRelease(options.image, dir) : imageOfProgram(program, dir);
+    await podChecks({ helm, image, folder: dir, report: pods });
   } else pods.skipped("members", missing);
 }
-if (kubernetes) await installationChecks({ helm, program, folder, kubernetes, report: installations });
+if (kubernetes) await installationChecks({ helm, program, folder: dir, kubernetes, report: installations });
 const total = new Report();
 total.addAll(reports);
 total.finish();

@@ -5,7 +5,7 @@ import { basename, join } from "node:path";
 import type { Report } from "../../support/report.ts";
 import { commandsOf, ScriptRun } from "../../support/script-run.ts";
 import { ServerProcess } from "../../support/server-process.ts";
-import { etcdFolder } from "../../support/tools.ts";
+import { etcdDir } from "../../support/tools.ts";
 
 export interface DocumentSuite {
   readonly program: string;
@@ -24,18 +24,18 @@ const expected: Readonly<Record<string, readonly RegExp[]>> = {
   ],
 };
 
-export async function documentChecks({ program, folder, report }: DocumentSuite): Promise<void> {
-  const bin = join(folder, "bin");
+export async function documentChecks({ program, folder: dir, report }: DocumentSuite): Promise<void> {
+  const bin = join(dir, "bin");
   mkdirSync(bin, { recursive: true });
   const isEtcd = basename(program) === "etcd";
   for (const name of ["etcdctl", "etcdutl"]) {
-    symlinkSync(isEtcd ? join(await etcdFolder(), name) : program, join(bin, name));
+    symlinkSync(isEtcd ? join(await etcdDir(), name) : program, join(bin, name));
   }
-  const server = await ServerProcess.ready({ program, folder: join(folder, "server") });
+  const server = await ServerProcess.ready({ program, folder: join(dir, "server") });
   const env = { PATH: `${bin}:${process.env["PATH"]}`, ETCDCTL_ENDPOINTS: `127.0.0.1:${server.clientPort}` };
   for (const [path, patterns] of Object.entries(expected)) {
     await report.check(`the commands of ${path}`, async () => {
-      const cwd = join(folder, basename(path));
+      const cwd = join(dir, basename(path));
       mkdirSync(cwd);
       const run = new ScriptRun(commandsOf(path, "run"), cwd, env);
       try {

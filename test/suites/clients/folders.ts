@@ -13,31 +13,31 @@ import { Ctl } from "./etcdctl/ctl.ts";
 import type { MoveSuite } from "./moves.ts";
 import { fill, stateOf } from "./store-state.ts";
 
-export async function folderChecks({ program, folder, report }: MoveSuite): Promise<void> {
+export async function dirChecks({ program, folder: dir, report }: MoveSuite): Promise<void> {
   const [etcd, etcdctl, etcdutl] = [await tool("etcd"), await tool("etcdctl"), await tool("etcdutl")];
   const etcds = [etcd, await tool("etcd-3.5")];
   const ports = { clientPort: await freePort(), peerPort: await freePort() };
   const start = (by: string, name: string, flags: readonly string[] = []): Promise<ServerProcess> =>
-    ServerProcess.start({ program: by, folder: join(folder, name), flags, ...ports });
+    ServerProcess.start({ program: by, folder: join(dir, name), flags, ...ports });
   const ready = async (by: string, name: string, flags?: readonly string[]): Promise<ServerProcess> => {
     const server = await start(by, name, flags);
     await server.ready();
     return server;
   };
   const state = (server: ServerProcess) => stateOf(new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`));
-  const data = (name: string): string => join(folder, name, "data");
+  const data = (name: string): string => join(dir, name, "data");
 
   /** Every etcd that is started on the folder ends, and ours goes on as if nothing had happened. */
   const turnsEtcdAway = async (name: string, flags: readonly string[] = []): Promise<void> => {
     const server = await ready(program, name, flags);
     const expected = await state(server);
     await server.stop();
-    const before = filesIn(join(folder, name));
-    for (const more of [[], ["--force-new-cluster"], [`--wal-dir=${join(folder, name, "other-wal")}`]]) {
+    const before = filesIn(join(dir, name));
+    for (const more of [[], ["--force-new-cluster"], [`--wal-dir=${join(dir, name, "other-wal")}`]]) {
       for (const by of etcds) {
         const exit = await (await start(by, name, [...flags, ...more])).exited;
         assert.notEqual(exit.status, 0, `${by} ${more} ended with status 0`);
-        assert.deepEqual(filesIn(join(folder, name)), before);
+        assert.deepEqual(filesIn(join(dir, name)), before);
       }
     }
     const again = await ready(program, name, flags);
@@ -79,7 +79,7 @@ export async function folderChecks({ program, folder, report }: MoveSuite): Prom
     const theirs = await ready(etcd, "linked");
     await fill(theirs, 3);
     await theirs.stop();
-    const disk = join(folder, "linked", "disk");
+    const disk = join(dir, "linked", "disk");
     mkdirSync(disk);
     for (const name of ["snap", "wal"]) {
       const path = join(data("linked"), "member", name);
@@ -97,7 +97,7 @@ export async function folderChecks({ program, folder, report }: MoveSuite): Prom
   });
 
   await report.check("a log in a folder of its own stays there", async () => {
-    const walDir = join(folder, "own", "wal");
+    const walDir = join(dir, "own", "wal");
     const flags = [`--wal-dir=${walDir}`];
     const theirs = await ready(etcd, "own", flags);
     await fill(theirs, 4);

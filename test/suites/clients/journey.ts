@@ -21,7 +21,7 @@ const everyMs = 5;
  */
 const snapshotCount = 100;
 
-export async function journeyChecks({ program, folder, report }: MoveSuite): Promise<void> {
+export async function journeyChecks({ program, folder: dir, report }: MoveSuite): Promise<void> {
   await report.check(
     "a cluster of etcd 3.4 comes by way of 3.5 and 3.6, and moves on to 3.7, with all that it acknowledged",
     async () => {
@@ -29,7 +29,7 @@ export async function journeyChecks({ program, folder, report }: MoveSuite): Pro
         (["etcd-3.4", "etcd-3.5", "etcd-3.6"] as const).map((name) => tool(name)),
       );
       const flags = () => [`--snapshot-count=${snapshotCount}`];
-      const members = await ThreeMembers.start(old[0]!, folder, flags);
+      const members = await ThreeMembers.start(old[0]!, dir, flags);
       const journey = new Journey(members);
       for (const by of [...old.slice(1), program]) await journey.moveTo(by);
       // etcd 3.7 has a log and a database of its own again.

@@ -20,19 +20,19 @@ interface LoginSuite {
   readonly report: Report;
 }
 
-export async function loginChecks({ program, folder, report }: LoginSuite): Promise<void> {
+export async function loginChecks({ program, folder: dir, report }: LoginSuite): Promise<void> {
   if (basename(program) === "etcd") {
     report.skipped("all", "it is about a flag of ours");
     return;
   }
   await report.check(
     "a login outlives restarts and changes of others, and ends with its password",
-    async () => outlives(program, await startMembers(program, join(folder, "outlives"))),
+    async () => outlives(program, await startMembers(program, join(dir, "outlives"))),
     120_000,
   );
   await report.check(
     "members and an etcd with the same key know each other's logins",
-    async () => besideEtcd(program, await startMembers(await tool("etcd"), join(folder, "beside"))),
+    async () => besideEtcd(program, await startMembers(await tool("etcd"), join(dir, "beside"))),
     120_000,
   );
 }
@@ -44,11 +44,11 @@ interface Secured {
 }
 
 /** Three members with users and roles: `alice` may do everything with the keys under `login/`. */
-async function startMembers(program: string, folder: string): Promise<Secured> {
-  mkdirSync(folder, { recursive: true });
-  const key = join(folder, "token.key");
+async function startMembers(program: string, dir: string): Promise<Secured> {
+  mkdirSync(dir, { recursive: true });
+  const key = join(dir, "token.key");
   writeFileSync(key, randomBytes(32), { mode: 0o600 });
-  const members = await ThreeMembers.start(program, folder, (by) => [
+  const members = await ThreeMembers.start(program, dir, (by) => [
     `--auth-token=jwt,sign-method=HS256,priv-key=${key}`,
     "--bcrypt-cost=4",
     ...(basename(by) === "etcd" ? [] : ["--auth-token-persistent"]),

@@ -27,12 +27,12 @@ interface Place {
   readonly flags?: readonly string[];
 }
 
-export async function moveChecks({ program, folder, report }: MoveSuite): Promise<void> {
+export async function moveChecks({ program, folder: dir, report }: MoveSuite): Promise<void> {
   const etcd = await tool("etcd");
   const etcdctl = await tool("etcdctl");
   const ctl = (server: ServerProcess) => new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
   const place: Place = {
-    folder: join(folder, "one"),
+    folder: join(dir, "one"),
     clientPort: await freePort(),
     peerPort: await freePort(),
   };
@@ -46,12 +46,12 @@ export async function moveChecks({ program, folder, report }: MoveSuite): Promis
       "utl",
       "import",
       `--from-etcd=${theirs.dataFolder}`,
-      `--data-dir=${folder}/no`,
+      `--data-dir=${dir}/no`,
     ]);
     assert.equal(ours.status, 1);
     assert.match(ours.stderr, /is in use: stop the etcd that runs on it first/);
     await theirs.kill();
-    cpSync(join(place.folder, "data"), join(folder, "copy"), { recursive: true });
+    cpSync(join(place.folder, "data"), join(dir, "copy"), { recursive: true });
     const server = await ServerProcess.ready({ program, ...place });
     assert.match(server.log(), /imported the data of an etcd/);
     assert.deepEqual(await stateOf(ctl(server)), state);
@@ -62,22 +62,22 @@ export async function moveChecks({ program, folder, report }: MoveSuite): Promis
   });
 
   await report.check("etcd starts on what is exported", async () => {
-    const to = join(folder, "exported", "data");
+    const to = join(dir, "exported", "data");
     await mustExec(program, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${place.folder}/data`], {});
-    const theirs = await ServerProcess.ready({ program: etcd, ...place, folder: join(folder, "exported") });
+    const theirs = await ServerProcess.ready({ program: etcd, ...place, folder: join(dir, "exported") });
     assert.deepEqual(await stateOf(ctl(theirs)), state);
     await fill(theirs, 3);
     await theirs.stop();
-    const again = await ServerProcess.ready({ program: etcd, ...place, folder: join(folder, "exported") });
+    const again = await ServerProcess.ready({ program: etcd, ...place, folder: join(dir, "exported") });
     await again.stop();
   });
 
   await report.check("utl import leaves etcd's folder as it is", async () => {
-    const to = join(folder, "imported", "data");
-    const arguments_ = ["utl", "import", `--from-etcd=${folder}/copy`, `--data-dir=${to}`];
+    const to = join(dir, "imported", "data");
+    const arguments_ = ["utl", "import", `--from-etcd=${dir}/copy`, `--data-dir=${to}`];
     await mustExec(program, arguments_, {});
-    assert.ok(existsSync(join(folder, "copy/member/snap/db")));
-    const server = await ServerProcess.ready({ program, ...place, folder: join(folder, "imported") });
+    assert.ok(existsSync(join(dir, "copy/member/snap/db")));
+    const server = await ServerProcess.ready({ program, ...place, folder: join(dir, "imported") });
     await server.stop();
     const second = await exec(program, arguments_);
     assert.equal(second.status, 1);
@@ -86,7 +86,7 @@ export async function moveChecks({ program, folder, report }: MoveSuite): Promis
 
   await report.check(
     "a cluster of three moves member by member, and back, while it serves",
-    () => moveCluster({ program, etcd, folder: join(folder, "three"), ctl }),
+    () => moveCluster({ program, etcd, folder: join(dir, "three"), ctl }),
     180_000,
   );
 }
@@ -98,14 +98,14 @@ interface ClusterMove {
   readonly ctl: (server: ServerProcess) => Ctl;
 }
 
-async function moveCluster({ program, etcd, folder, ctl }: ClusterMove): Promise<void> {
+async function moveCluster({ program, etcd, folder: dir, ctl }: ClusterMove): Promise<void> {
   const ports = await Promise.all(Array.from({ length: 6 }, () => freePort()));
   const peer = (at: number) => `http://127.0.0.1:${ports[at + 3]}`;
   const initial = [0, 1, 2].map((at) => `m${at}=${peer(at)}`).join(",");
   const places = [0, 1, 2].map((at): Place => {
-    mkdirSync(join(folder, `m${at}`), { recursive: true });
+    mkdirSync(join(dir, `m${at}`), { recursive: true });
     const flags = [`--name=m${at}`, `--initial-cluster=${initial}`];
-    return { folder: join(folder, `m${at}`), clientPort: ports[at]!, peerPort: ports[at + 3]!, flags };
+    return { folder: join(dir, `m${at}`), clientPort: ports[at]!, peerPort: ports[at + 3]!, flags };
   });
   const servers = await Promise.all(places.map((place) => ServerProcess.start({ program: etcd, ...place })));
   await Promise.all(servers.map((server) => server.ready()));

@@ -17,7 +17,7 @@ import { ThreeMembers } from "./three-members.ts";
 /** More than a leader keeps for those who lag behind. */
 const manyWrites = 60;
 
-export async function neighbourChecks({ program, folder, report }: MoveSuite): Promise<void> {
+export async function neighbourChecks({ program, folder: dir, report }: MoveSuite): Promise<void> {
   const olds = [
     ["etcd-3.5", "--experimental-snapshot-catchup-entries=5"],
     ["etcd-3.6", "--snapshot-catchup-entries=5"],
@@ -25,20 +25,20 @@ export async function neighbourChecks({ program, folder, report }: MoveSuite): P
   for (const [name, keepFew] of olds) {
     await report.check(
       `ours and an ${name} give each other snapshots, and ours goes back to it`,
-      () => exchange({ program, folder: join(folder, name), name, keepFew }),
+      () => exchange({ program, folder: join(dir, name), name, keepFew }),
       120_000,
     );
     await report.check(
       `a token of ours is good at an ${name}, and the other way round`,
-      () => shareTokens(program, name, join(folder, `${name}-tokens`)),
+      () => shareTokens(program, name, join(dir, `${name}-tokens`)),
       60_000,
     );
   }
 }
 
 /** Each member remembers the tokens that any of them gave out: a client has one, and uses it with all. */
-async function shareTokens(program: string, old: ToolName, folder: string): Promise<void> {
-  const members = await ThreeMembers.start(await tool(old), folder, () => []);
+async function shareTokens(program: string, old: ToolName, dir: string): Promise<void> {
+  const members = await ThreeMembers.start(await tool(old), dir, () => []);
   const { servers } = members;
   await members.restart(2, program);
   const ctl = new Ctl(await tool("etcdctl"), `127.0.0.1:${servers[2]!.clientPort}`);
@@ -67,9 +67,9 @@ interface Exchange {
   readonly keepFew: string;
 }
 
-async function exchange({ program, folder, name, keepFew }: Exchange): Promise<void> {
+async function exchange({ program, folder: dir, name, keepFew }: Exchange): Promise<void> {
   const [old, etcdctl] = await Promise.all([tool(name), tool("etcdctl")]);
-  const members = await ThreeMembers.start(old, folder, (by) => [
+  const members = await ThreeMembers.start(old, dir, (by) => [
     "--snapshot-count=10",
     by === old ? keepFew : "--snapshot-catchup-entries=5",
   ]);

@@ -10,7 +10,7 @@ import { tie } from "../../support/exec.ts";
 import { httpGet, httpPost } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually, type Report } from "../../support/report.ts";
-import { scratchFolder } from "../../support/scratch.ts";
+import { scratchDir } from "../../support/scratch.ts";
 import { patroniPrograms } from "./programs.ts";
 import { ThreeMembers } from "./three-members.ts";
 
@@ -26,7 +26,7 @@ const isRoot = process.getuid?.() === 0;
 /** For how long a leader that says nothing stays one. The least that Patroni allows. */
 const leaderTtlSeconds = 20;
 
-export async function patroniChecks({ program, folder, report }: PatroniSuite): Promise<void> {
+export async function patroniChecks({ program, folder: dir, report }: PatroniSuite): Promise<void> {
   const programs = await patroniPrograms();
   if (programs === undefined) {
     report.skipped("all", "micromamba, which fetches PostgreSQL, is not installed");
@@ -35,8 +35,8 @@ export async function patroniChecks({ program, folder, report }: PatroniSuite): 
   await report.check(
     "PostgreSQL keeps its leader over restarts of members, and gets another when it dies",
     async () => {
-      const members = await startMembers(program, folder);
-      const home = scratchFolder("patroni");
+      const members = await startMembers(program, dir);
+      const home = scratchDir("patroni");
       chmodSync(home, 0o755);
       const hosts = members.servers.map(({ clientPort }) => `127.0.0.1:${clientPort}`);
       const start = (name: string) => Postgres.start({ programs, home, name, hosts });
@@ -69,9 +69,9 @@ async function leads(
 }
 
 /** Three members, and a user `patroni` who may use the keys below `/service/`. */
-async function startMembers(program: string, folder: string): Promise<ThreeMembers> {
-  mkdirSync(folder, { recursive: true });
-  const members = await ThreeMembers.start(program, folder, () => ["--bcrypt-cost=4"]);
+async function startMembers(program: string, dir: string): Promise<ThreeMembers> {
+  mkdirSync(dir, { recursive: true });
+  const members = await ThreeMembers.start(program, dir, () => ["--bcrypt-cost=4"]);
   await members.secure({ name: "patroni", password: "its", role: "patroni", prefix: "/service/" });
   return members;
 }
@@ -89,12 +89,12 @@ interface PostgresOptions {
 /** A PostgreSQL and the Patroni that starts, watches and stops it. */
 class Postgres {
   readonly restPort: number;
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #child: ChildProcess;
 
-  private constructor(restPort: number, folder: string, child: ChildProcess) {
+  private constructor(restPort: number, dir: string, child: ChildProcess) {
     this.restPort = restPort;
-    this.#folder = folder;
+    this.#dir = dir;
     this.#child = child;
     // PostgreSQL outlives a Patroni that was killed.
     process.once("exit", () => this.kill());
@@ -102,24 +102,24 @@ class Postgres {
 
   static async start(options: PostgresOptions): Promise<Postgres> {
     const { programs, home, name } = options;
-    const folder = join(home, name);
-    mkdirSync(folder);
-    if (isRoot) chownSync(folder, nobody, nobody);
+    const dir = join(home, name);
+    mkdirSync(dir);
+    if (isRoot) chownSync(dir, nobody, nobody);
     const restPort = await freePort();
     const config = join(home, `${name}.yml`);
-    const settings = settingsOf({ ...options, folder, restPort, postgresPort: await freePort() });
+    const settings = settingsOf({ ...options, folder: dir, restPort, postgresPort: await freePort() });
     writeFileSync(config, JSON.stringify(settings)); // all JSON is YAML
     const command = [join(programs, "bin", "python"), "-m", "patroni", config];
     if (isRoot) command.unshift("setpriv", `--reuid=${nobody}`, `--regid=${nobody}`, "--clear-groups");
     const log = openSync(join(home, `${name}.log`), "a");
     const child = spawn(command[0]!, command.slice(1), {
-      cwd: folder,
-      env: { PATH: process.env["PATH"], HOME: folder },
+      cwd: dir,
+      env: { PATH: process.env["PATH"], HOME: dir },
       stdio: ["ignore", log, log],
     });
     closeSync(log);
     tie(child);
-    return new Postgres(restPort, folder, child);
+    return new Postgres(restPort, dir, child);
   }
 
   /**
@@ -136,7 +136,7 @@ class Postgres {
     try {
       await eventually("", same, { timeoutMs: 90_000, everyMs: 200 });
     } catch {
-      const log = readFileSync(`${this.#folder}.log`, "utf8").trimEnd().split("\n").slice(-20).join("\n");
+      const log = readFileSync(`${this.#dir}.log`, "utf8").trimEnd().split("\n").slice(-20).join("\n");
       assert.fail(`${JSON.stringify(seen)} instead of ${JSON.stringify(expected)}\n${log}`);
     }
   }
@@ -148,7 +148,7 @@ class Postgres {
   kill(): void {
     this.#child.kill("SIGKILL");
     try {
-      const pidFile = readFileSync(join(this.#folder, "data", "postmaster.pid"), "utf8");
+      const pidFile = readFileSync(join(this.#dir, "data", "postmaster.pid"), "utf8");
       process.kill(Number(pidFile.split("\n")[0]), "SIGKILL");
     } catch {
       // It has ended.
@@ -169,7 +169,7 @@ interface Place extends PostgresOptions {
   readonly postgresPort: number;
 }
 
-function settingsOf({ programs, name, hosts, folder, restPort, postgresPort }: Place): object {
+function settingsOf({ programs, name, hosts, folder: dir, restPort, postgresPort }: Place): object {
   const rest = `127.0.0.1:${restPort}`;
   const postgres = `127.0.0.1:${postgresPort}`;
   return {
@@ -184,7 +184,7 @@ function settingsOf({ programs, name, hosts, folder, restPort, postgresPort }: P
     postgresql: {
       listen: postgres,
       connect_address: postgres,
-      data_dir: join(folder, "data"),
+      data_dir: join(dir, "data"),
       bin_dir: join(programs, "bin"),
       pg_hba: [
         "local all all trust",
@@ -195,7 +195,7 @@ function settingsOf({ programs, name, hosts, folder, restPort, postgresPort }: P
         superuser: { username: "postgres", password: "secret" },
         replication: { username: "replicator", password: "secret" },
       },
-      parameters: { unix_socket_directories: folder, shared_buffers: "16MB" },
+      parameters: { unix_socket_directories: dir, shared_buffers: "16MB" },
     },
   };
 }

@@ -2,7 +2,7 @@
 import { existsSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { exec, mustExec } from "../../support/exec.ts";
-import { repository, toolsFolder } from "../../support/paths.ts";
+import { repository, toolsDir } from "../../support/paths.ts";
 import { goProgram, hashOf, prepareOnce, pythonEnvironment } from "../../support/tools.ts";
 
 export interface ClientProgram {
@@ -24,30 +24,30 @@ export async function pythonClient(): Promise<ClientProgram> {
 
 /** A folder with Patroni, PostgreSQL and a Python in `bin`; nothing if there is no `micromamba` to fetch them. */
 export async function patroniPrograms(): Promise<string | undefined> {
-  const folder = join(toolsFolder, "patroni-4.1.5");
+  const dir = join(toolsDir, "patroni-4.1.5");
   const installed = await exec("micromamba", ["--version"]).catch(() => undefined);
   if (installed === undefined) return undefined;
-  await prepareOnce("Patroni and PostgreSQL", folder, async () => {
+  await prepareOnce("Patroni and PostgreSQL", dir, async () => {
     const packages = ["postgresql=17", "python=3.13", "pip"];
-    const create = ["create", "--yes", "--quiet", "--prefix", folder, "--channel", "conda-forge"];
+    const create = ["create", "--yes", "--quiet", "--prefix", dir, "--channel", "conda-forge"];
     await mustExec("micromamba", [...create, ...packages], { timeoutMs: 600_000 });
     const install = ["-m", "pip", "install", "--quiet", "patroni[etcd3]==4.1.5", "psycopg[binary]==3.3.10"];
-    await mustExec(join(folder, "bin", "python"), install, { timeoutMs: 300_000 });
+    await mustExec(join(dir, "bin", "python"), install, { timeoutMs: 300_000 });
   });
-  return folder;
+  return dir;
 }
 
 /** A jar of our checks and a folder with jetcd and all that it needs. */
 export async function javaClient(): Promise<ClientProgram> {
   const source = join(repository, "test", "suites", "clients", "java");
-  const folder = join(toolsFolder, `clients-java-${hashOf(source)}`);
-  if (!existsSync(folder)) {
+  const dir = join(toolsDir, `clients-java-${hashOf(source)}`);
+  if (!existsSync(dir)) {
     console.error("building the jetcd checks");
-    const part = `${folder}.${process.pid}`;
+    const part = `${dir}.${process.pid}`;
     const args = ["-q", "-B", "-f", join(source, "pom.xml"), `-DbuildDirectory=${part}`, "package"];
     await mustExec("mvn", args, { timeoutMs: 600_000 });
-    renameSync(part, folder);
+    renameSync(part, dir);
   }
-  const classPath = [join(folder, "classes"), join(folder, "lib", "*")].join(":");
+  const classPath = [join(dir, "classes"), join(dir, "lib", "*")].join(":");
   return { program: "java", args: ["-cp", classPath, "etclite.Checks"] };
 }

@@ -13,19 +13,19 @@ import { tool } from "../../support/tools.ts";
 import { Ctl } from "./etcdctl/ctl.ts";
 import type { MoveSuite } from "./moves.ts";
 
-export async function promotedChecks({ program, folder, report }: MoveSuite): Promise<void> {
+export async function promotedChecks({ program, folder: dir, report }: MoveSuite): Promise<void> {
   await report.check(
     "a member that etcd 3.5 promoted votes and serves after the move, and after the next",
-    () => movePromoted(program, folder),
+    () => movePromoted(program, dir),
   );
 }
 
-async function movePromoted(program: string, folder: string): Promise<void> {
+async function movePromoted(program: string, dir: string): Promise<void> {
   const [old, etcd, etcdctl] = await Promise.all([tool("etcd-3.5"), tool("etcd"), tool("etcdctl")]);
   const places = await Promise.all(
     ["first", "second"].map(async (name) => {
       const [clientPort, peerPort] = [await freePort(), await freePort()];
-      return { name, clientPort, peerPort, folder: join(folder, name) };
+      return { name, clientPort, peerPort, folder: join(dir, name) };
     }),
   );
   const ctls = places.map(({ clientPort }) => new Ctl(etcdctl, `127.0.0.1:${clientPort}`));
@@ -50,7 +50,7 @@ async function movePromoted(program: string, folder: string): Promise<void> {
   await Promise.all([first.stop(), second.stop()]);
 
   for (const by of [program, etcd]) {
-    if (by === etcd) await exportAll(program, folder);
+    if (by === etcd) await exportAll(program, dir);
     const servers = await Promise.all([start(by, 0), start(by, 1)]);
     await Promise.all(servers.map((server) => server.ready()));
     for (const ctl of ctls) {
@@ -66,9 +66,9 @@ async function movePromoted(program: string, folder: string): Promise<void> {
 }
 
 /** Puts folders for etcd in the places of ours. */
-async function exportAll(program: string, folder: string): Promise<void> {
+async function exportAll(program: string, dir: string): Promise<void> {
   for (const name of ["first", "second"]) {
-    const data = join(folder, name, "data");
+    const data = join(dir, name, "data");
     await mustExec(program, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
     renameSync(data, `${data}.ours`);
     renameSync(`${data}.back`, data);

@@ -32,12 +32,12 @@ export async function proxyChecks(suite: ProxySuite): Promise<void> {
 
 async function checksBefore(name: string, serverProgram: string, suite: ProxySuite): Promise<void> {
   const { program, newReport } = suite;
-  const folder = join(suite.folder, name);
+  const dir = join(suite.folder, name);
   const flags = ["--watch-progress-notify-interval=500ms"];
-  const server = await ServerProcess.ready({ program: serverProgram, folder, flags });
+  const server = await ServerProcess.ready({ program: serverProgram, folder: dir, flags });
   // What is too large is for the server to refuse.
-  const proxy = await ProxyProcess.start(program, folder, server, ["--max-send-bytes=4194304"]);
-  const inside = await ProxyProcess.start(program, folder, server, ["--namespace=inside/"]);
+  const proxy = await ProxyProcess.start(program, dir, server, ["--max-send-bytes=4194304"]);
+  const inside = await ProxyProcess.start(program, dir, server, ["--namespace=inside/"]);
   try {
     const report = newReport(`proxy before ${name}:`);
     const etcdctl = await tool("etcdctl");
@@ -190,14 +190,14 @@ class ProxyProcess {
   /** Resolves when it is healthy. Rejects with what it said. */
   static async start(
     program: string,
-    folder: string,
+    dir: string,
     server: ServerProcess,
     flags: readonly string[],
   ): Promise<ProxyProcess> {
     const port = await freePort();
     const address = `127.0.0.1:${port}`;
-    mkdirSync(folder, { recursive: true });
-    const logFile = join(folder, `proxy-${port}.log`);
+    mkdirSync(dir, { recursive: true });
+    const logFile = join(dir, `proxy-${port}.log`);
     const log = openSync(logFile, "a");
     const own = [`--endpoints=127.0.0.1:${server.clientPort}`, `--listen-addr=${address}`];
     const words = ["grpc-proxy", "start", ...own, `--advertise-client-url=${address}`, ...flags];

@@ -18,7 +18,7 @@ import { maintenanceChecks } from "./etcdctl/maintenance.ts";
 import { makeTls, tlsChecks } from "./etcdctl/tls.ts";
 import { txnChecks } from "./etcdctl/txn.ts";
 import { watchChecks } from "./etcdctl/watch.ts";
-import { folderChecks } from "./folders.ts";
+import { dirChecks } from "./folders.ts";
 import { httpChecks } from "./http.ts";
 import { journeyChecks } from "./journey.ts";
 import { later } from "./later.ts";
@@ -50,7 +50,11 @@ const clients = [
   "proxy",
   ...suites,
 ];
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "clients",
   {
     only: { type: "string", default: clients.join() },
@@ -81,7 +85,7 @@ if (only.includes("etcdctl")) {
 if (only.includes("etcdctl-tls")) {
   const report = newReport("etcdctl-tls");
   const clientPort = await freePort();
-  const tls = await makeTls(join(folder, "certificates"), clientPort);
+  const tls = await makeTls(join(dir, "certificates"), clientPort);
   const from = { clientPort, flags: tls.server };
   await withServer(
     "etcdctl-tls",
@@ -94,37 +98,37 @@ if (only.includes("etcdctl-tls")) {
   );
 }
 if (only.includes("snapshots")) {
-  await snapshotChecks({ program, folder: join(folder, "snapshots"), report: newReport("snapshots") });
+  await snapshotChecks({ program, folder: join(dir, "snapshots"), report: newReport("snapshots") });
 }
 if (only.includes("utl")) {
   if (basename(program) === "etcd")
     newReport("utl").skipped("all", "it is about the program that has utl in it");
-  else await utlChecks({ program, folder: join(folder, "utl"), report: newReport("utl") });
+  else await utlChecks({ program, folder: join(dir, "utl"), report: newReport("utl") });
 }
 if (only.includes("moves")) {
   const report = newReport("moves");
   // Built here, because a check has less time than that takes.
   for (const name of ["etcd", "etcdctl", "etcd-3.4", "etcd-3.5", "etcd-3.6"] as const) await tool(name);
-  await moveChecks({ program, folder: join(folder, "moves"), report });
-  await promotedChecks({ program, folder: join(folder, "promoted"), report });
-  await folderChecks({ program, folder: join(folder, "folders"), report });
-  await neighbourChecks({ program, folder: join(folder, "neighbours"), report });
-  await journeyChecks({ program, folder: join(folder, "journey"), report });
+  await moveChecks({ program, folder: join(dir, "moves"), report });
+  await promotedChecks({ program, folder: join(dir, "promoted"), report });
+  await dirChecks({ program, folder: join(dir, "folders"), report });
+  await neighbourChecks({ program, folder: join(dir, "neighbours"), report });
+  await journeyChecks({ program, folder: join(dir, "journey"), report });
 }
 if (only.includes("logins")) {
-  await loginChecks({ program, folder: join(folder, "logins"), report: newReport("logins") });
+  await loginChecks({ program, folder: join(dir, "logins"), report: newReport("logins") });
 }
 if (only.includes("docs")) {
-  await documentChecks({ program, folder: join(folder, "docs"), report: newReport("docs") });
+  await documentChecks({ program, folder: join(dir, "docs"), report: newReport("docs") });
 }
 if (only.includes("go")) await runProgram("go", goClient);
 if (only.includes("python")) await runProgram("python", pythonClient);
 if (only.includes("java")) await runProgram("java", javaClient);
 if (only.includes("patroni")) {
-  await patroniChecks({ program, folder: join(folder, "patroni"), report: newReport("patroni") });
+  await patroniChecks({ program, folder: join(dir, "patroni"), report: newReport("patroni") });
 }
 if (only.includes("proxy")) {
-  await proxyChecks({ program, folder: join(folder, "proxy"), newReport, run: options.run });
+  await proxyChecks({ program, folder: join(dir, "proxy"), newReport, run: options.run });
 }
 
 for (const name of suites) if (only.includes(name)) await runSuite(name);
@@ -151,7 +155,7 @@ async function withServer(
   from: { readonly clientPort?: number; readonly flags?: readonly string[] } = {},
 ): Promise<void> {
   const flags = ["--watch-progress-notify-interval=500ms", ...(from.flags ?? [])];
-  const server = await ServerProcess.ready({ ...from, program, folder: join(folder, name), flags });
+  const server = await ServerProcess.ready({ ...from, program, folder: join(dir, name), flags });
   await body(server);
   const stopped = server.stop(5_000);
   await newReport(name).check("the server ends in time when asked", () => stopped, 10_000);

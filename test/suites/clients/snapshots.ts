@@ -51,9 +51,9 @@ class Crossing {
   }
 
   async run(): Promise<void> {
-    const { program, folder, report } = this.#suite;
+    const { program, folder: dir, report } = this.#suite;
     const { etcd, etcdutl, ours } = this.#programs;
-    const server = await ServerProcess.ready({ program, folder: join(folder, "source") });
+    const server = await ServerProcess.ready({ program, folder: join(dir, "source") });
     await fill(server, 1);
     const first = this.#newFile();
     await report.check("etcdctl snapshot save", () => this.#save(server, first));
@@ -168,7 +168,7 @@ class Crossing {
     flags: readonly string[],
     use: (server: ServerProcess) => Promise<T>,
   ): Promise<T> {
-    const folder = join(this.#suite.folder, `restored-${this.#files++}`);
+    const dir = join(this.#suite.folder, `restored-${this.#files++}`);
     const peerPort = await freePort();
     const peer = `http://127.0.0.1:${peerPort}`;
     const cluster = [
@@ -176,15 +176,8 @@ class Crossing {
       `--initial-cluster=suite=${peer}`,
       `--initial-advertise-peer-urls=${peer}`,
     ];
-    await output(utl, [
-      "snapshot",
-      "restore",
-      path,
-      `--data-dir=${join(folder, "data")}`,
-      ...cluster,
-      ...flags,
-    ]);
-    const server = await ServerProcess.ready({ program, folder, peerPort });
+    await output(utl, ["snapshot", "restore", path, `--data-dir=${join(dir, "data")}`, ...cluster, ...flags]);
+    const server = await ServerProcess.ready({ program, folder: dir, peerPort });
     try {
       return await use(server);
     } finally {
@@ -224,9 +217,9 @@ class Crossing {
     bytes[bytes.length >> 1]! ^= 1;
     const damaged = this.#newFile();
     writeFileSync(damaged, bytes);
-    const folder = join(this.#suite.folder, "never");
+    const dir = join(this.#suite.folder, "never");
     const [program, ...words] = this.#programs.ours as [string, ...string[]];
-    const result = await exec(program, [...words, "snapshot", "restore", damaged, `--data-dir=${folder}`]);
+    const result = await exec(program, [...words, "snapshot", "restore", damaged, `--data-dir=${dir}`]);
     assert.equal(result.status, 1);
     assert.match(result.stderr, /Error: expected sha256 \[\d/);
   }

@@ -28,13 +28,13 @@ export class ThreeMembers {
   /** `flagsFor` gives what else a program is started with. Resolves when all are healthy. */
   static async start(
     program: string,
-    folder: string,
+    dir: string,
     flagsFor: (program: string) => readonly string[],
   ): Promise<ThreeMembers> {
     const places = await Promise.all(
       ["a", "b", "c"].map(async (name) => {
         const place = {
-          folder: join(folder, name),
+          folder: join(dir, name),
           clientPort: await freePort(),
           peerPort: await freePort(),
         };

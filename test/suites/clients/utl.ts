@@ -18,8 +18,8 @@ export interface UtlSuite {
   readonly report: Report;
 }
 
-export async function utlChecks({ program, folder, report }: UtlSuite): Promise<void> {
-  mkdirSync(folder, { recursive: true });
+export async function utlChecks({ program, folder: dir, report }: UtlSuite): Promise<void> {
+  mkdirSync(dir, { recursive: true });
   const etcdutl = await tool("etcdutl");
   const etcdctl = await tool("etcdctl");
   const ours = (...args: string[]) => exec(program, ["utl", ...args], { timeoutMs: 60_000 });
@@ -28,7 +28,7 @@ export async function utlChecks({ program, folder, report }: UtlSuite): Promise<
     const [mine, real] = [await ours(...args), await theirs(...args)];
     assert.deepEqual(shown(mine), shown(real), args.join(" "));
   };
-  const saved = await snapshots({ etcd: await tool("etcd"), program }, etcdctl, folder);
+  const saved = await snapshots({ etcd: await tool("etcd"), program }, etcdctl, dir);
 
   await report.check(
     "hashkv says of snapshots what etcdutl says",
@@ -54,8 +54,8 @@ export async function utlChecks({ program, folder, report }: UtlSuite): Promise<
     const before = readFileSync(path);
     await ours("hashkv", path);
     assert.ok(readFileSync(path).equals(before));
-    writeFileSync(join(folder, "garbage"), Buffer.alloc(20_000, 7));
-    const { status, stderr } = await ours("hashkv", join(folder, "garbage"));
+    writeFileSync(join(dir, "garbage"), Buffer.alloc(20_000, 7));
+    const { status, stderr } = await ours("hashkv", join(dir, "garbage"));
     assert.deepEqual([status, stderr.startsWith("Error: ")], [1, true], stderr);
   });
   await report.check("what is refused is refused in etcdutl's words", async () => {
@@ -76,7 +76,7 @@ export async function utlChecks({ program, folder, report }: UtlSuite): Promise<
       await same(...words.split(" "));
     }
   });
-  await folderChecks({ program, folder: join(folder, "server"), report }, ours, etcdctl);
+  await dirChecks({ program, folder: join(dir, "server"), report }, ours, etcdctl);
 }
 
 /** Errors end in usages, which both have. */
@@ -92,14 +92,14 @@ interface Saved {
 async function snapshots(
   programs: Readonly<Record<string, string>>,
   etcdctl: string,
-  folder: string,
+  dir: string,
 ): Promise<Saved[]> {
   const saved: Saved[] = [];
   for (const [name, program] of Object.entries(programs)) {
-    const server = await ServerProcess.ready({ program, folder: join(folder, name) });
+    const server = await ServerProcess.ready({ program, folder: join(dir, name) });
     const ctl = new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
     const save = async (): Promise<void> => {
-      const path = join(folder, `${name}-${saved.length}.db`);
+      const path = join(dir, `${name}-${saved.length}.db`);
       await ctl.ok(["snapshot", "save", path]);
       const { hash_revision, compact_revision } = await hashKv(ctl);
       saved.push({ path, revision: hash_revision, compactRevision: compact_revision });
@@ -121,12 +121,12 @@ async function snapshots(
   return saved;
 }
 
-async function folderChecks(
-  { program, folder, report }: UtlSuite,
+async function dirChecks(
+  { program, folder: dir, report }: UtlSuite,
   ours: (...args: string[]) => Promise<ExecResult>,
   etcdctl: string,
 ): Promise<void> {
-  const server = await ServerProcess.ready({ program, folder });
+  const server = await ServerProcess.ready({ program, folder: dir });
   const ctl = new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
   for (const seed of [21, 22, 23]) await fill(server, seed);
   const { hash } = await hashKv(ctl);
@@ -152,7 +152,7 @@ async function folderChecks(
     assert.match(stdout, /no problems found\n$/);
   });
   await report.check("hashkv of a folder is what the server said, and defrag keeps it", async () => {
-    const again = await ServerProcess.ready({ program, folder });
+    const again = await ServerProcess.ready({ program, folder: dir });
     const before = await hashKv(new Ctl(etcdctl, `127.0.0.1:${again.clientPort}`));
     assert.notEqual(before.hash, hash, "two revisions were written since");
     await again.stop();
@@ -163,7 +163,7 @@ async function folderChecks(
     assert.equal((await ours("hashkv", server.dataFolder)).stdout, wanted);
     const { status: checked, stdout } = await ours("check", ...dataDir);
     assert.equal(checked, 0, stdout);
-    const last = await ServerProcess.ready({ program, folder });
+    const last = await ServerProcess.ready({ program, folder: dir });
     assert.deepEqual(await hashKv(new Ctl(etcdctl, `127.0.0.1:${last.clientPort}`)), before);
     await last.stop();
   });

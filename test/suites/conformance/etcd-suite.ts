@@ -89,7 +89,7 @@ async function prepare(options: Options, fixtures: string): Promise<Place> {
   const bin = join(root, "bin");
   const cwd = join(root, "tests", options.suite);
   const temporary = join(root, "tmp");
-  for (const folder of [bin, cwd, temporary]) mkdirSync(folder, { recursive: true });
+  for (const dir of [bin, cwd, temporary]) mkdirSync(dir, { recursive: true });
   const copy = join(root, "tests", "fixtures");
   cpSync(fixtures, copy, { recursive: true });
   await mustExec("chmod", ["-R", "u+w", copy]);

@@ -7,7 +7,11 @@ import { beginSuite } from "../../support/suite.ts";
 import { runEtcdSuite } from "./etcd-suite.ts";
 import { runH2spec } from "./h2spec.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "conformance",
   {
     h2spec: { type: "boolean", default: false },
@@ -42,13 +46,13 @@ const suites = [
 if (options.h2spec || suites.length === 0) {
   const lines = options.allow === undefined ? [] : readFileSync(options.allow, "utf8").split("\n");
   const allowed = new Set(lines.filter((line) => line !== "" && !line.startsWith("#")));
-  await runH2spec({ program, folder, report, allowed, strict: options.strict });
+  await runH2spec({ program, folder: dir, report, allowed, strict: options.strict });
 }
 for (const { suite, expected } of suites) {
   await runEtcdSuite({
     suite,
     program,
-    folder,
+    folder: dir,
     report,
     expectedFile: join(repository, "test", "suites", "conformance", expected),
     run: new RegExp(options.run),

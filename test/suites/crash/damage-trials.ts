@@ -109,7 +109,7 @@ function unnamed(log: string, { file }: Damage): string | undefined {
 }
 
 /** After so many copies of a folder another one is made. */
-const trialsOfAFolder = 20;
+const trialsOfADir = 20;
 
 export async function damageTrials(options: Options): Promise<void> {
   const rows: (string | number)[][] = [];
@@ -119,7 +119,7 @@ export async function damageTrials(options: Options): Promise<void> {
     const counts = newCounts();
     const objections: string[] = [];
     for (let i = 0; i < options.trials; i++) {
-      if (i > 0 && i % trialsOfAFolder === 0) {
+      if (i > 0 && i % trialsOfADir === 0) {
         rmSync(prepared.folder, { recursive: true, force: true });
         prepared = await kind.prepare(options);
       }
@@ -253,20 +253,20 @@ async function killAtFirstWrite(server: ServerProcess, segment: string, random: 
 
 /** Load, a quiet moment, more load, and a kill in it. The model is what a start finds there. */
 async function prepareKilled(options: Options, name: string, kill: Killing): Promise<Prepared> {
-  const { trial, folder } = await loaded(options, name);
+  const { trial, folder: dir } = await loaded(options, name);
   const running = trial.server as ServerProcess;
   const quietRevision = trial.model.revision;
-  const segment = newestSegment(folder);
+  const segment = newestSegment(dir);
   const quietBytes = endOfData(segment);
   const journal = await trial.load(0, (server) => kill(server, segment, options.random));
-  if (newestSegment(folder) !== segment) return prepareKilled(options, `${name}+`, kill);
+  if (newestSegment(dir) !== segment) return prepareKilled(options, `${name}+`, kill);
   // The undamaged folder is checked on a copy, so that the start does not tidy up the original.
-  const pristine = `${folder}-pristine`;
+  const pristine = `${dir}-pristine`;
   cpSync(running.dataFolder, join(pristine, "data"), { recursive: true });
   await trial.start(false);
   await trial.check(journal);
   await trial.server?.kill();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(dir, { recursive: true, force: true });
   const lateAcknowledged = journal.acknowledged.length;
   if (kill === killAtFirstWrite && endOfData(newestSegment(pristine)) === quietBytes) {
     return prepareKilled(options, `${name}+`, kill); // killed before anything was written: nothing could be torn
@@ -276,49 +276,48 @@ async function prepareKilled(options: Options, name: string, kill: Killing): Pro
 
 async function prepareStopped(options: Options): Promise<Prepared> {
   const name = "stopped";
-  const { trial, folder } = await loaded(options, name);
+  const { trial, folder: dir } = await loaded(options, name);
   await trial.server?.stop();
   return {
     name,
-    folder,
+    folder: dir,
     model: trial.model,
     quietRevision: trial.model.revision,
-    quietBytes: endOfData(newestSegment(folder)),
+    quietBytes: endOfData(newestSegment(dir)),
     lateAcknowledged: 0,
   };
 }
 
 /** A server on a folder of its own, after some load and a restart, with everything checked. */
 async function loaded(options: Options, name: string): Promise<{ trial: Trial; folder: string }> {
-  const folder = join(options.folder, name);
-  const trial = new Trial({ ...options, folder, kills: 0 });
+  const dir = join(options.folder, name);
+  const trial = new Trial({ ...options, folder: dir, kills: 0 });
   await trial.start(false);
   const first = await trial.load(1_500, (server) => server.kill());
   await trial.start(false);
   await trial.check(first);
   const second = await trial.load(1_500);
   await trial.checkWithoutRestart(second);
-  return { trial, folder };
+  return { trial, folder: dir };
 }
 
 /** Those with data: neither SQLite's index of its journal nor the text for an etcd. */
-const filesWithData = (folder: string): string[] =>
-  filesIn(folder).filter((file) => file.endsWith(".wal") || /store\.db(-wal)?$/.test(file));
+const filesWithData = (dir: string): string[] =>
+  filesIn(dir).filter((file) => file.endsWith(".wal") || /store\.db(-wal)?$/.test(file));
 
-const filesOfStore = (folder: string): string[] =>
-  filesWithData(folder).filter((file) => !file.endsWith(".wal"));
+const filesOfStore = (dir: string): string[] => filesWithData(dir).filter((file) => !file.endsWith(".wal"));
 
-function filesIn(folder: string): string[] {
-  return readdirSync(folder, { recursive: true, withFileTypes: true })
+function filesIn(dir: string): string[] {
+  return readdirSync(dir, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => join(entry.parentPath, entry.name))
     .filter((file) => statSync(file).size > 0);
 }
 
-export function newestSegment(folder: string): string {
-  const data = existsSync(join(folder, "data")) ? join(folder, "data") : folder;
+export function newestSegment(dir: string): string {
+  const data = existsSync(join(dir, "data")) ? join(dir, "data") : dir;
   const segments = filesIn(data).filter((file) => file.endsWith(".wal"));
   const newest = segments.toSorted((a, b) => (basename(a) < basename(b) ? -1 : 1)).at(-1);
-  if (!newest) throw new Error(`no log segment in ${folder}`);
+  if (!newest) throw new Error(`no log segment in ${dir}`);
   return newest;
 }

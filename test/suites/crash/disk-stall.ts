@@ -16,8 +16,8 @@ export function whyNoStalls(): string | undefined {
 /** Which files of a data folder. */
 export type Part = "log" | "store";
 
-export function filesOf(dataFolder: string, parts: readonly Part[]): string[] {
-  const entries = readdirSync(dataFolder, { recursive: true, encoding: "utf8", withFileTypes: true });
+export function filesOf(dataDir: string, parts: readonly Part[]): string[] {
+  const entries = readdirSync(dataDir, { recursive: true, encoding: "utf8", withFileTypes: true });
   const files = entries
     .filter((entry) => entry.isFile())
     .map(({ parentPath, name }) => join(parentPath, name));

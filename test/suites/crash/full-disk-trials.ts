@@ -41,7 +41,7 @@ export async function fullDiskTrials(report: Report, place: Place): Promise<void
 }
 
 async function onDisks(
-  { program, folder }: Place,
+  { program, folder: dir }: Place,
   names: readonly string[],
   run: (placed: readonly Placed[]) => Promise<void>,
 ): Promise<void> {
@@ -49,7 +49,7 @@ async function onDisks(
   try {
     for (const name of names) {
       const ports = { clientPort: await freePort(), peerPort: await freePort() };
-      const member = new MemberProcess({ name, folder: join(folder, "full"), program, ...ports });
+      const member = new MemberProcess({ name, folder: join(dir, "full"), program, ...ports });
       placed.push({ member, disk: await SmallDisk.mount(member.dataDir, 128 * MiB) });
     }
     await run(placed);

@@ -15,8 +15,8 @@ export async function leaderStalls(
   options: Pick<KillOptions, "program" | "folder">,
   ms: number,
 ): Promise<void> {
-  const folder = join(options.folder, "three");
-  const cluster = await ProcessCluster.start({ program: options.program, folder, size: 3 });
+  const dir = join(options.folder, "three");
+  const cluster = await ProcessCluster.start({ program: options.program, folder: dir, size: 3 });
   try {
     const leader = await cluster.aLeader();
     const others = cluster.members.filter((member) => member !== leader);
@@ -24,14 +24,14 @@ export async function leaderStalls(
     const one = apis[0] as Api;
     await one.grant(leaseId, ttlSeconds);
     await one.change([{ key: "leased", value: "yes", lease: leaseId }]);
-    const { pid, dataFolder } = leader.server!;
+    const { pid, dataFolder: dataDir } = leader.server!;
     const stopping = { now: false };
     const written = new Map<string, string>();
     const load = [renewals(one, stopping), ...Array.from({ length: writers }, (_, i) => write(i))];
     const all = Promise.all(load);
     all.catch(() => undefined); // awaited below
     const traceFile = join(options.folder, "strace");
-    const stall = await DiskStall.begin({ pid, files: filesOf(dataFolder, ["log"]), traceFile });
+    const stall = await DiskStall.begin({ pid, files: filesOf(dataDir, ["log"]), traceFile });
     await sleep(ms);
     const now = await cluster.leader();
     await stall.end();

@@ -20,12 +20,12 @@ interface Place {
   readonly folder: string;
 }
 
-export async function readOnlyTrials(report: Report, { program, folder }: Place): Promise<void> {
+export async function readOnlyTrials(report: Report, { program, folder: dir }: Place): Promise<void> {
   await report.check(
     "a disk that becomes read-only ends the server, which says why, and loses nothing that was acknowledged",
     async () => {
       const ports = { clientPort: await freePort(), peerPort: await freePort() };
-      const member = new MemberProcess({ name: "m", folder: join(folder, "read-only"), program, ...ports });
+      const member = new MemberProcess({ name: "m", folder: join(dir, "read-only"), program, ...ports });
       const image = `${member.dataDir}.image`;
       writeFileSync(image, "");
       truncateSync(image, diskBytes);

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { Random, seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
-import { keepScratchFolders } from "../../support/scratch.ts";
+import { keepScratchDirs } from "../../support/scratch.ts";
 import { beginSuite } from "../../support/suite.ts";
 import { damageTrials } from "./damage-trials.ts";
 import { fullDiskTrials } from "./full-disk-trials.ts";
@@ -11,7 +11,11 @@ import { readOnlyTrials } from "./read-only-trials.ts";
 import { stallTrials } from "./stall-trials.ts";
 import { sweepStore } from "./sweep.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "crash",
   {
     only: { type: "string", default: "kill,damage,sweep" },
@@ -40,7 +44,7 @@ const parts = options.only.split(",");
 const leaseRestart = options["lease-restart"] === "full" ? "full" : "bounded";
 const common = {
   program,
-  folder,
+  folder: dir,
   workers: Number(options.workers),
   leaseRestart,
   flags: options.flag,
@@ -80,13 +84,13 @@ if (parts.includes("sweep")) {
   const step = Number(options["sweep-step"]);
   await report.check(
     `damage to each ${step}th byte of a store is reported, and never served`,
-    () => sweepStore(join(folder, "sweep"), { seed, step }),
+    () => sweepStore(join(dir, "sweep"), { seed, step }),
     3_600_000,
   );
 }
 report.finish();
 if (report.failures.length > 0) {
   console.log(`repeat with --seed ${seed}`);
-  keepScratchFolders();
+  keepScratchDirs();
 }
 process.exit();

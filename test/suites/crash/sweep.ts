@@ -6,17 +6,17 @@ import { Prng } from "../../../src/lib/prng.ts";
 import { printTable } from "../../support/table.ts";
 
 export async function sweepStore(
-  folder: string,
+  dir: string,
   { seed, step }: { readonly seed: number; readonly step: number },
 ): Promise<void> {
   const random = new Prng(seed);
-  const source = join(folder, "store");
+  const source = join(dir, "store");
   mkdirSync(source, { recursive: true });
   const store = await storeToSweep(source, seed);
   const objections: string[] = [];
   const counts = new Map<string, number>();
   for (let offset = random.below(step); offset < store.bytes.length; offset += step) {
-    const trial = await tryByte(join(folder, "copy"), store, offset, someChange(random));
+    const trial = await tryByte(join(dir, "copy"), store, offset, someChange(random));
     const objection = objectionTo(trial);
     if (objection) objections.push(objection);
     const outcome = typeof trial.read === "object" ? "wrong" : trial.read;

@@ -13,7 +13,11 @@ import { tool } from "../../support/tools.ts";
 import { Normalizer } from "./normalize.ts";
 import { type Scenario, type Step, scenarios } from "./scenarios.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "ctl",
   { ctl: { type: "string" }, etcdctl: { type: "string" }, run: { type: "string", default: "." } },
   `  --ctl PATH      our etcdctl (default: the server program by the name etcdctl)
@@ -46,7 +50,7 @@ report.finish();
 
 /** The program by a name: only then it says what etcdctl says. */
 function linkedAs(name: string): string {
-  const link = join(folder, name);
+  const link = join(dir, name);
   symlinkSync(resolve(program), link);
   return link;
 }
@@ -58,7 +62,7 @@ function lineOf(step: Step): string {
 type Side = typeof theirs;
 
 async function play(scenario: Scenario, side: Side, label: string): Promise<Answer[]> {
-  const place = join(folder, `${scenario.name.replaceAll(/\W+/g, "-")}-${label}`);
+  const place = join(dir, `${scenario.name.replaceAll(/\W+/g, "-")}-${label}`);
   const process = await ServerProcess.ready({
     program,
     folder: place,

@@ -11,12 +11,12 @@ import { beginReleaseSuite, processor } from "../../support/release-suite.ts";
 import { eventually, Report } from "../../support/report.ts";
 import { checkRunbook } from "./runbook.ts";
 
-const { file, folder } = beginReleaseSuite("deb", {
+const { file, folder: dir } = beginReleaseSuite("deb", {
   endings: [`_${processor}.deb`],
   programs: ["debootstrap"],
 });
 const report = new Report({ prefix: "deb" });
-const debian = await Debian.make(join(folder, "root"));
+const debian = await Debian.make(join(dir, "root"));
 const inside = (path: string): string => join(debian.root, path);
 const settings = inside("etc/etclite/etclite.yml");
 const [clientPort, peerPort] = [await freePort(), await freePort()];

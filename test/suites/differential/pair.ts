@@ -46,10 +46,10 @@ export class Pair {
   /** Ends both and starts them again on their data. */
   async restart(): Promise<void> {
     await this.stop();
-    const { etcd, ours, folder } = this.#options;
+    const { etcd, ours, folder: dir } = this.#options;
     this.#servers = [
-      await startOne(etcd, join(folder, "etcd"), this.#servers[0]),
-      await startOne(ours, join(folder, "ours"), this.#servers[1]),
+      await startOne(etcd, join(dir, "etcd"), this.#servers[0]),
+      await startOne(ours, join(dir, "ours"), this.#servers[1]),
     ];
     this.clients = connect(this.#servers);
   }
@@ -78,12 +78,12 @@ export class Pair {
   }
 }
 
-async function startOne(program: string, folder: string, before?: ServerProcess): Promise<ServerProcess> {
+async function startOne(program: string, dir: string, before?: ServerProcess): Promise<ServerProcess> {
   const [clientPort, peerPort] =
     before === undefined ? [await freePort(), await freePort()] : [before.clientPort, before.peerPort];
   return ServerProcess.ready({
     program,
-    folder,
+    folder: dir,
     clientPort,
     peerPort,
     env: cleanEnvironment(),

@@ -9,7 +9,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { fromBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Random, seedFrom } from "../../support/random.ts";
-import { keepScratchFolders } from "../../support/scratch.ts";
+import { keepScratchDirs } from "../../support/scratch.ts";
 import { beginSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
 import { RandomAuth } from "./auth.ts";
@@ -19,7 +19,11 @@ import { type Outcome, Pair, type Two } from "./pair.ts";
 import { type Call, call, electionLease, numbered, RandomRequests } from "./requests.ts";
 import { RandomWatches } from "./watches.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "differential",
   {
     etcd: { type: "string" },
@@ -99,7 +103,7 @@ function same(sent: Call, etcd: Outcome, actual: Outcome): Outcome {
 
 async function oneSeed(seed: number, count: number): Promise<void> {
   const random = new Random(seed);
-  const pair = await Pair.start({ ...programs, folder: join(folder, String(seed)) });
+  const pair = await Pair.start({ ...programs, folder: join(dir, String(seed)) });
   const requests = new RandomRequests(random);
   const watches = new RandomWatches(random, requests, pair);
   let at = 0;
@@ -109,7 +113,7 @@ async function oneSeed(seed: number, count: number): Promise<void> {
       const sent = requests.next();
       const answer = await compare(pair, sent);
       appendFileSync(
-        join(folder, String(seed), "calls"),
+        join(dir, String(seed), "calls"),
         `${at} ${sent.text}\n${comparable(sent.path, answer)}\n`,
       );
       learn(requests, sent, answer);
@@ -123,7 +127,7 @@ async function oneSeed(seed: number, count: number): Promise<void> {
     );
     await large.run(requests.standing.revision);
     at = await withAuth(pair, random, requests, (sent, answer) => {
-      appendFileSync(join(folder, String(seed), "calls"), `${sent.text}\n${comparable(sent.path, answer)}\n`);
+      appendFileSync(join(dir, String(seed), "calls"), `${sent.text}\n${comparable(sent.path, answer)}\n`);
       learn(requests, sent, answer);
     });
     for (const sent of disarms()) await compare(pair, sent);
@@ -175,7 +179,7 @@ do {
     await oneSeed(seed, Number(options.calls));
   } catch (error) {
     failures++;
-    keepScratchFolders();
+    keepScratchDirs();
     console.log(`FAIL ${(error as Error).message}`);
   }
   seed = (seed + 1) >>> 0;

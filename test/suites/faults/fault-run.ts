@@ -73,12 +73,12 @@ export class FaultRun {
   }
 
   async run(): Promise<FaultRunReport> {
-    const { program, folder, snapshotCount = snapshotCountByDefault } = this.#options;
+    const { program, folder: dir, snapshotCount = snapshotCountByDefault } = this.#options;
     const { settings, hasNetwork = true } = this.#options;
     const network = new PeerNetwork();
     const cluster = await ProcessCluster.start({
       program,
-      folder: join(folder, "members"),
+      folder: join(dir, "members"),
       size: 3,
       ...(hasNetwork && { network }),
       settings: {

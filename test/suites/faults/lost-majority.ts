@@ -12,8 +12,8 @@ import { Broken } from "./revisions.ts";
 
 const keys = 300;
 
-export async function lostMajority(program: string, folder: string): Promise<void> {
-  const cluster = await ProcessCluster.start({ program, folder, size: 3 });
+export async function lostMajority(program: string, dir: string): Promise<void> {
+  const cluster = await ProcessCluster.start({ program, folder: dir, size: 3 });
   try {
     for (let i = 0; i < keys; i++) await put(cluster.urls[i % 3]!, `k${i}`, `${i}`);
     const survivor = cluster.members[2]!;
@@ -23,7 +23,7 @@ export async function lostMajority(program: string, folder: string): Promise<voi
     const hasAll = async () => (await status(survivor.url)).revision > keys + 1;
     await eventually("the survivor has everything", hasAll);
     await Promise.all(cluster.members.map((member) => member.kill()));
-    for (const { name } of cluster.members.splice(0, 2)) rmSync(join(folder, name), { recursive: true });
+    for (const { name } of cluster.members.splice(0, 2)) rmSync(join(dir, name), { recursive: true });
 
     await cluster.startMember(survivor, "new", { "force-new-cluster": true });
     await cluster.ready();

@@ -3,7 +3,7 @@ import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
-import { keepScratchFolders } from "../../support/scratch.ts";
+import { keepScratchDirs } from "../../support/scratch.ts";
 import { beginSuite } from "../../support/suite.ts";
 import { FaultRun } from "./fault-run.ts";
 import { Faults, type Stage } from "./faults.ts";
@@ -12,7 +12,11 @@ import { judgeByPorcupine } from "./porcupine.ts";
 import { printReport } from "./print-report.ts";
 import type { OnHistory } from "./register-keys.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "faults",
   {
     minutes: { type: "string", default: "10" },
@@ -37,16 +41,17 @@ console.log(`seed ${seed}`);
 
 if (parts.includes("lost-majority")) {
   const name = "one of three members goes on alone after two are lost, and grows again";
-  await report.check(name, () => lostMajority(program, join(folder, "lost-majority")), 180_000);
+  await report.check(name, () => lostMajority(program, join(dir, "lost-majority")), 180_000);
 }
 if (parts.includes("faults")) {
   const minutes = Number(options.minutes);
   const trouble = (stage: Stage) => new Faults(stage, minutes);
-  const histories = join(folder, "histories.jsonl");
+  const histories = join(dir, "histories.jsonl");
   const onHistory: OnHistory = (calls) => appendFileSync(histories, `${JSON.stringify(calls)}\n`);
   await report.check(
     `${minutes} minutes of faults break no promise`,
-    async () => printReport(await new FaultRun({ program, folder, seed, trouble, onHistory, log }).run()),
+    async () =>
+      printReport(await new FaultRun({ program, folder: dir, seed, trouble, onHistory, log }).run()),
     minutes * 60_000 + 600_000,
   );
   await report.check("porcupine agrees", () => judgeByPorcupine(histories), 3_600_000);
@@ -54,6 +59,6 @@ if (parts.includes("faults")) {
 report.finish();
 if (report.failures.length > 0) {
   console.log(`repeat with --seed ${seed}`);
-  keepScratchFolders();
+  keepScratchDirs();
 }
 process.exit();

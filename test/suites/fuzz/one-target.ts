@@ -37,7 +37,7 @@ const { values } = parseArgs({
 /** Ours, and the package that reads configuration files for us. */
 const covered = [`${repository}/src/`, `${repository}/node_modules/yaml/`];
 const coverage = await BlockCoverage.start(
-  (url) => covered.some((folder) => url.includes(folder)) && !url.includes("/testing/"),
+  (url) => covered.some((dir) => url.includes(dir)) && !url.includes("/testing/"),
 );
 const random = new Random(Number(values.seed));
 const target = await openTarget(values.target, random.fork());
@@ -51,8 +51,8 @@ if (values.replay !== undefined) {
   process.exit(0);
 }
 
-const corpusFolder = join(values.folder, "corpus", values.target);
-mkdirSync(corpusFolder, { recursive: true });
+const corpusDir = join(values.folder, "corpus", values.target);
+mkdirSync(corpusDir, { recursive: true });
 const lastInput = openSync(join(values.folder, `${values.target}.last`), "w");
 const length = new Uint32Array(1);
 const fuzzer = new Fuzzer({
@@ -60,9 +60,9 @@ const fuzzer = new Fuzzer({
   coverage,
   random,
   memoryBytesMax: 2 ** 30,
-  corpus: readdirSync(corpusFolder).map((name) => inputIn(join(corpusFolder, name))),
+  corpus: readdirSync(corpusDir).map((name) => inputIn(join(corpusDir, name))),
   onNew(input) {
-    writeFileSync(join(corpusFolder, createHash("sha1").update(input).digest("hex")), input);
+    writeFileSync(join(corpusDir, createHash("sha1").update(input).digest("hex")), input);
   },
   onInput(input) {
     length[0] = input.length;

@@ -60,8 +60,8 @@ if (unknown.length > 0 || !(seconds >= 0) || !(quietSeconds >= 0) || !(jobs >= 1
 }
 
 const seed = seedFrom(values.seed);
-const folder = join(repository, ".scratch", "fuzz");
-mkdirSync(folder, { recursive: true });
+const dir = join(repository, ".scratch", "fuzz");
+mkdirSync(dir, { recursive: true });
 const program = fileURLToPath(new URL("./one-target.ts", import.meta.url));
 const report = new Report({ prefix: "fuzz" });
 
@@ -110,7 +110,7 @@ async function fuzz(target: string): Promise<void> {
     report.pass(target, `as docs/reliability.md says, on ${proof.date}`);
     return;
   }
-  const file = join(folder, `${target}.json`);
+  const file = join(dir, `${target}.json`);
   const code = codeOf(target);
   const before = earlier(file, code);
   if (before && isOver(before, goal)) {
@@ -120,7 +120,7 @@ async function fuzz(target: string): Promise<void> {
   const options = {
     target,
     seed: String(seed),
-    folder,
+    folder: dir,
     goal: JSON.stringify(goal),
     ...(before && { earlier: JSON.stringify(before) }),
   };
@@ -183,11 +183,11 @@ function describe(progress: Progress): string {
 
 /** The input that ran when the process ended. */
 function keepLastInput(target: string): string {
-  const written = join(folder, `${target}.last`);
+  const written = join(dir, `${target}.last`);
   if (!existsSync(written)) return "before its first input";
   const bytes = readFileSync(written);
   if (bytes.length < 4) return "before its first input";
-  const file = join(folder, `${target}-last.input`);
+  const file = join(dir, `${target}-last.input`);
   writeFileSync(file, bytes.subarray(4, 4 + bytes.readUInt32LE(0)));
   return `its last input is in ${file}`;
 }

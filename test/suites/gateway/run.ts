@@ -11,7 +11,11 @@ import { tool } from "../../support/tools.ts";
 import { type Case, cases, laterCases } from "./cases.ts";
 import { randomCases } from "./random-cases.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "gateway",
   { etcd: { type: "string" }, seed: { type: "string" }, random: { type: "string", default: "2000" } },
   `  --etcd PATH     the etcd to compare with (default: built from test/tools/etcd)
@@ -64,12 +68,12 @@ export function normalized({ status, type, body }: Answer, server: ServerProcess
 
 const seed = seedFrom(options.seed);
 const ours = await ServerProcess.ready({
-  program: program,
-  folder: join(folder, "ours"),
+  program,
+  folder: join(dir, "ours"),
 });
 const theirs = await ServerProcess.ready({
   program: options.etcd ?? (await tool("etcd")),
-  folder: join(folder, "theirs"),
+  folder: join(dir, "theirs"),
 });
 let different = 0;
 let asked = 0;

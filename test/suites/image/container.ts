@@ -26,19 +26,19 @@ interface RuntimeConfig {
 
 /** An unpacked image, from which one container at a time is started. */
 export class Bundle {
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #original: string;
   #started = 0;
 
-  private constructor(folder: string) {
-    this.#folder = folder;
-    this.#original = readFileSync(join(folder, "config.json"), "utf8");
+  private constructor(dir: string) {
+    this.#dir = dir;
+    this.#original = readFileSync(join(dir, "config.json"), "utf8");
   }
 
   /** `image` is a folder in OCI's layout and a tag in it: `FOLDER:TAG`. */
-  static async unpack(image: string, folder: string): Promise<Bundle> {
-    await mustExec("umoci", ["unpack", "--image", image, folder]);
-    return new Bundle(folder);
+  static async unpack(image: string, dir: string): Promise<Bundle> {
+    await mustExec("umoci", ["unpack", "--image", image, dir]);
+    return new Bundle(dir);
   }
 
   /** Starts a container whose root cannot be written to. */
@@ -51,15 +51,15 @@ export class Bundle {
       config.process.env.push(`${name}=${value}`);
     if (options.user !== undefined) config.process.user = { uid: options.user, gid: options.user };
     for (const destination of options.mounts) {
-      const source = join(this.#folder, "volumes", destination);
+      const source = join(this.#dir, "volumes", destination);
       mkdirSync(source, { recursive: true });
       // Engines give a new volume the mode that the folder has in the image.
       chmodSync(source, 0o1777);
       config.mounts.push({ destination, type: "bind", source, options: ["rbind", "rw"] });
     }
-    writeFileSync(join(this.#folder, "config.json"), JSON.stringify(config));
+    writeFileSync(join(this.#dir, "config.json"), JSON.stringify(config));
     const id = `etclite-${process.pid}-${++this.#started}`;
-    return new Container(id, exec("runc", ["run", "--bundle", this.#folder, id], { timeoutMs: 300_000 }));
+    return new Container(id, exec("runc", ["run", "--bundle", this.#dir, id], { timeoutMs: 300_000 }));
   }
 }
 

@@ -8,14 +8,14 @@ import { freePort } from "../../support/ports.ts";
 import { eventually } from "../../support/report.ts";
 
 /** Starts one that ends with this process. Resolves to its `host:port`. */
-export async function startRegistry(folder: string): Promise<string> {
+export async function startRegistry(dir: string): Promise<string> {
   const port = await freePort();
   const settings = {
     version: "0.1",
-    storage: { filesystem: { rootdirectory: join(folder, "registry") } },
+    storage: { filesystem: { rootdirectory: join(dir, "registry") } },
     http: { addr: `127.0.0.1:${port}` },
   };
-  const file = join(folder, "registry.yml");
+  const file = join(dir, "registry.yml");
   writeFileSync(file, JSON.stringify(settings)); // JSON is YAML
   tie(spawn("docker-registry", ["serve", file], { stdio: "ignore" }));
   const isUp = () =>

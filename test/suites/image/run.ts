@@ -10,19 +10,19 @@ import { Report } from "../../support/report.ts";
 import { Bundle, type Container, type ContainerOptions } from "./container.ts";
 import { startRegistry } from "./registry.ts";
 
-const { file, folder } = beginReleaseSuite("image", {
+const { file, folder: dir } = beginReleaseSuite("image", {
   endings: ["-image.tar", `-image-linux-${processor}.tar`],
   programs: ["runc", "umoci", "skopeo", "docker-registry"],
 });
 const report = new Report({ prefix: "image" });
-const registry = await startRegistry(folder);
-const pulled = join(folder, "pulled");
+const registry = await startRegistry(dir);
+const pulled = join(dir, "pulled");
 const etcdctl = "/usr/local/bin/etcdctl";
 let healthCheck: string[] = [];
 
 await report.check("is pushed to a registry and pulled by its digest", async () => {
   const name = `docker://${registry}/etclite`;
-  const digestFile = join(folder, "digest");
+  const digestFile = join(dir, "digest");
   const push = ["copy", "--all", "--dest-tls-verify=false", "--digestfile", digestFile];
   await mustExec("skopeo", [...push, `oci-archive:${file}`, `${name}:latest`]);
   const digest = (await mustExec("cat", [digestFile])).stdout.trim();
@@ -34,7 +34,7 @@ await report.check("names a health check", async () => {
   assert.equal(kind, "CMD");
   healthCheck = words;
 });
-const bundle = await Bundle.unpack(`${pulled}:latest`, join(folder, "bundle"));
+const bundle = await Bundle.unpack(`${pulled}:latest`, join(dir, "bundle"));
 
 /** Runs a container until `body` is done with it, then ends it as engines do. */
 async function inContainer(options: ContainerOptions, body: (container: Container) => Promise<void>) {

@@ -33,7 +33,11 @@ const scenarios: Readonly<Record<string, Scenario>> = {
   "etcd-follower": { leases: 200, streams: 20, etcdMember: "n2", restarts: false },
 };
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "leases",
   {
     only: { type: "string", default: Object.keys(scenarios).join() },
@@ -72,7 +76,7 @@ async function run(name: string, scenario: Scenario): Promise<void> {
   const network = new PeerNetwork(25);
   const cluster = await ProcessCluster.start({
     program,
-    folder: join(folder, name),
+    folder: join(dir, name),
     size: 3,
     network,
     otherPrograms,

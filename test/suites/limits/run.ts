@@ -16,7 +16,11 @@ import { Fixture, methods } from "./fixture.ts";
 import type { Sample } from "./probe.ts";
 import { type Protocol, protocols } from "./protocols.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "limits",
   {
     only: { type: "string" },
@@ -39,8 +43,8 @@ await report.check("every method has a case", () => {
   assert.deepEqual(new Set(cases.map(methodOf)), new Set(methods.keys()));
 });
 
-const flags = ["--bcrypt-cost=4", "--auth-token-ttl=86400", `--audit-log=${join(folder, "audit.log")}`];
-const server = await ServerProcess.ready({ program, folder, flags });
+const flags = ["--bcrypt-cost=4", "--auth-token-ttl=86400", `--audit-log=${join(dir, "audit.log")}`];
+const server = await ServerProcess.ready({ program, folder: dir, flags });
 const fixture = new Fixture(server.url);
 await fixture.populate();
 console.log(`populated after ${Math.round(performance.now() - server.startedAt)} ms`);

@@ -51,7 +51,7 @@ export class Comings implements Trouble {
   #take(step: Step, member: ClusterMember): Promise<void> {
     switch (step) {
       case "lost":
-        return this.#loseFolder(member);
+        return this.#loseDir(member);
       case "damaged":
         return this.#damage(member);
       case "joins":
@@ -61,7 +61,7 @@ export class Comings implements Trouble {
     }
   }
 
-  async #loseFolder(member: ClusterMember): Promise<void> {
+  async #loseDir(member: ClusterMember): Promise<void> {
     const { cluster, log } = this.#stage;
     log(`${member.name} loses its data`);
     await member.kill();

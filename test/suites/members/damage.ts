@@ -4,11 +4,11 @@ import { join } from "node:path";
 import type { Random } from "../../support/random.ts";
 
 /** Overwrites up to 64 bytes of a file in log or store, and says where. */
-export function damage(dataFolder: string, random: Random): string {
-  const member = join(dataFolder, "member");
-  const folders = readdirSync(member).filter((name) => name === "log" || name.startsWith("store"));
-  const files = folders
-    .flatMap((folder) => readdirSync(join(member, folder)).map((name) => join(member, folder, name)))
+export function damage(dataDir: string, random: Random): string {
+  const member = join(dataDir, "member");
+  const dirs = readdirSync(member).filter((name) => name === "log" || name.startsWith("store"));
+  const files = dirs
+    .flatMap((dir) => readdirSync(join(member, dir)).map((name) => join(member, dir, name)))
     .filter((path) => !path.endsWith("-shm") && statSync(path).isFile() && statSync(path).size > 0);
   const path = random.pick(files);
   const at = random.below(statSync(path).size);

@@ -5,14 +5,18 @@
 import { join } from "node:path";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
-import { keepScratchFolders } from "../../support/scratch.ts";
+import { keepScratchDirs } from "../../support/scratch.ts";
 import { beginSuite } from "../../support/suite.ts";
 import { FaultRun } from "../faults/fault-run.ts";
 import type { Stage } from "../faults/faults.ts";
 import { printReport } from "../faults/print-report.ts";
 import { Comings, type Step, steps } from "./comings.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "members",
   {
     only: { type: "string", default: steps.join() },
@@ -40,7 +44,7 @@ await report.check(
   async () => {
     const trouble = (stage: Stage) => new Comings(stage, chosen, rounds);
     const settings = { "initial-cluster-state": "auto" };
-    const run = { program, folder: join(folder, "cluster"), seed, trouble, settings, hasNetwork: false, log };
+    const run = { program, folder: join(dir, "cluster"), seed, trouble, settings, hasNetwork: false, log };
     printReport(await new FaultRun(run).run());
   },
   rounds * 120_000 + 300_000,
@@ -48,6 +52,6 @@ await report.check(
 report.finish();
 if (report.failures.length > 0) {
   console.log(`repeat with --seed ${seed}`);
-  keepScratchFolders();
+  keepScratchDirs();
 }
 process.exit();

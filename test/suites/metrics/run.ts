@@ -15,7 +15,11 @@ import { tool } from "../../support/tools.ts";
 import { type Call, calls, services } from "./calls.ts";
 import { isCompared, nameOf } from "./compared.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "metrics",
   { etcd: { type: "string" } },
   "  --etcd PATH     the etcd to compare with (default: built from test/tools/etcd)",
@@ -78,7 +82,7 @@ class Server {
 
 async function start(name: string, binary: string): Promise<Server> {
   const flags = ["--metrics=extensive", "--bcrypt-cost=4", "--strict-reconfig-check=false"];
-  const process = await ServerProcess.ready({ program: binary, folder: join(folder, name), flags });
+  const process = await ServerProcess.ready({ program: binary, folder: join(dir, name), flags });
   while ((await httpGet(process.clientPort, "/version")).body.match(/not_decided|unknown/)) await delay(50);
   return new Server(process);
 }

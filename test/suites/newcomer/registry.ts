@@ -10,14 +10,14 @@ import { eventually } from "../../support/report.ts";
 import { fetchProgram, node, verdaccio } from "../../support/runtimes.ts";
 
 /** Starts one that ends with this process, and publishes the package there. Resolves to its URL. */
-export async function startRegistry(folder: string): Promise<string> {
+export async function startRegistry(dir: string): Promise<string> {
   const port = await freePort();
   const settings = {
-    storage: join(folder, "registry"),
+    storage: join(dir, "registry"),
     packages: { etclite: { access: "$all", publish: "$all" } },
     log: { type: "stdout", level: "error" },
   };
-  const file = join(folder, "registry.yml");
+  const file = join(dir, "registry.yml");
   writeFileSync(file, JSON.stringify(settings)); // JSON is YAML
   const program = [await fetchProgram(verdaccio), "--config", file, "--listen", `127.0.0.1:${port}`];
   tie(spawn(await fetchProgram(node), program, { stdio: "ignore" }));

@@ -15,7 +15,7 @@ import { Report } from "../../support/report.ts";
 import { fetchProgram, node } from "../../support/runtimes.ts";
 import { startRegistry } from "./registry.ts";
 
-const { file: archive, folder } = beginReleaseSuite("newcomer", {
+const { file: archive, folder: dir } = beginReleaseSuite("newcomer", {
   endings: [`-linux-${processor}.tar.gz`],
   programs: ["debootstrap"],
 });
@@ -27,7 +27,7 @@ const home = "root";
 const certificates = process.env["NODE_EXTRA_CA_CERTS"];
 
 async function machine(name: string): Promise<Debian> {
-  const debian = await Debian.make(join(folder, name));
+  const debian = await Debian.make(join(dir, name));
   copyFileSync("/etc/resolv.conf", join(debian.root, "etc/resolv.conf"));
   if (certificates && existsSync(certificates))
     copyFileSync(certificates, join(debian.root, "etc/certificates.pem"));
@@ -105,7 +105,7 @@ await way("with the archive alone", async () => {
 
 await way("with Node and npm, by npx from a registry", async () => {
   const debian = await machineWithNode("npx");
-  const registry = await startRegistry(folder);
+  const registry = await startRegistry(dir);
   const commands = sessionOf("docs/library.md", "Command line");
   return seconds(await firstPut(debian, `/${home}`, commands, registry));
 });

@@ -10,25 +10,25 @@ import { exec, mustExec, tie } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
 import { Report } from "../../support/report.ts";
 import { deno, fetchProgram, node } from "../../support/runtimes.ts";
-import { scratchFolder } from "../../support/scratch.ts";
+import { scratchDir } from "../../support/scratch.ts";
 import { program, typed } from "./library.ts";
 
-const folder = scratchFolder("package");
-const modules = join(folder, "node_modules");
+const dir = scratchDir("package");
+const modules = join(dir, "node_modules");
 const report = new Report();
 
-const packed = await mustExec("npm", ["pack", "--pack-destination", folder], {
+const packed = await mustExec("npm", ["pack", "--pack-destination", dir], {
   cwd: repository,
   timeoutMs: 300_000,
 });
 const archive = packed.stdout.trim().split("\n").at(-1) ?? "";
-writeFileSync(join(folder, "package.json"), '{ "type": "module", "private": true }\n');
-writeFileSync(join(folder, "use.js"), program);
-writeFileSync(join(folder, "typed.ts"), typed);
+writeFileSync(join(dir, "package.json"), '{ "type": "module", "private": true }\n');
+writeFileSync(join(dir, "use.js"), program);
+writeFileSync(join(dir, "typed.ts"), typed);
 
 await report.check("is one package, which installs without a registry and runs no script", async () => {
-  const args = ["install", "--offline", "--no-audit", "--no-fund", "--loglevel=error", join(folder, archive)];
-  await mustExec("npm", args, { cwd: folder });
+  const args = ["install", "--offline", "--no-audit", "--no-fund", "--loglevel=error", join(dir, archive)];
+  await mustExec("npm", args, { cwd: dir });
   assert.deepEqual(
     readdirSync(modules).filter((name) => !name.startsWith(".")),
     ["etclite"],
@@ -63,7 +63,7 @@ runtimes.push({ name: `Deno ${deno.version}`, module: denoRuns, etclite: [...den
 for (const { name, module, etclite, path } of runtimes) {
   const env = { ...process.env, PATH: [path ?? [], process.env["PATH"]].flat().join(delimiter) };
   const run = ([command = "", ...words]: readonly string[], ...args: string[]) =>
-    exec(command, [...words, ...args], { cwd: folder, env });
+    exec(command, [...words, ...args], { cwd: dir, env });
   await report.check(`the library on ${name}`, async () => {
     const { stdout, stderr } = await run(module, "use.js");
     assert.match(stdout, /^ok/, stderr);
@@ -85,7 +85,7 @@ for (const { name, module, etclite, path } of runtimes) {
 await report.check("`etclite dev` says where it is, and ends with SIGINT", async () => {
   // Not by npx, which keeps a signal to itself when there is no terminal.
   const words = [join(modules, "etclite", "src/cmd/npm/etclite.cjs"), "dev"];
-  const child = spawn(await fetchProgram(node), words, { cwd: folder, stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(await fetchProgram(node), words, { cwd: dir, stdio: ["ignore", "pipe", "inherit"] });
   tie(child);
   let said = "";
   for await (const chunk of child.stdout) {
@@ -102,13 +102,13 @@ await report.check("`etclite dev` says where it is, and ends with SIGINT", async
 await report.check("an older Node is told what is needed, in one line", async () => {
   const old = await fetchProgram({ name: "node", version: "20.19.5" });
   const { status, stdout, stderr } = await exec(old, [join(modules, "etclite", "src/cmd/npm/etclite.cjs")], {
-    cwd: folder,
+    cwd: dir,
   });
   assert.equal(status, 1);
   assert.equal(stdout, "");
   const words = "etclite needs Node 22.18 or newer, and this is Node 20.19.5.";
   assert.equal(stderr, `${words}\n`);
-  const library = await exec(old, ["use.js"], { cwd: folder });
+  const library = await exec(old, ["use.js"], { cwd: dir });
   assert.ok(library.stderr.includes(`\nError: ${words}\n`) && library.stderr.length < 2_000, library.stderr);
 });
 
@@ -121,7 +121,7 @@ await report.check("the types", async () => {
   const flags =
     "--ignoreConfig --noEmit --strict --target ES2022 --lib ES2024,ESNext.Disposable --types node";
   const args = [...flags.split(" "), "--module", "nodenext", "typed.ts"];
-  const { status, stdout } = await exec(tsc, args, { cwd: folder, timeoutMs: 300_000 });
+  const { status, stdout } = await exec(tsc, args, { cwd: dir, timeoutMs: 300_000 });
   assert.equal(status, 0, stdout);
 });
 

@@ -19,7 +19,7 @@ import type { LocalMember } from "../../../src/peers/local-member.ts";
 import { PeerServer } from "../../../src/peers/peer-server.ts";
 import { PeerTransport } from "../../../src/peers/peer-transport.ts";
 import { createPeerRoutes } from "../../../src/peers/routes.ts";
-import { SnapshotFolder } from "../../../src/peers/snapshot/snapshot-folder.ts";
+import { SnapshotDir } from "../../../src/peers/snapshot/snapshot-folder.ts";
 import { quietMember } from "../../../src/peers/testing/quiet-member.ts";
 import { ConfChangeType } from "../../../src/raft/confchange/types.ts";
 import { decodeConfChange, decodeConfChangeV2 } from "../../../src/raft/confchange/wire.ts";
@@ -68,7 +68,7 @@ export class BareMember {
   private constructor(
     options: JoinOptions,
     cluster: { readonly id: ClusterId; readonly members: readonly Member[] },
-    snapshots: SnapshotFolder,
+    snapshots: SnapshotDir,
     metrics: Metrics,
   ) {
     this.#options = options;
@@ -100,7 +100,7 @@ export class BareMember {
     this.server = new PeerServer({ routes, clock: systemClock, logger });
   }
 
-  #localMember(snapshots: SnapshotFolder): LocalMember {
+  #localMember(snapshots: SnapshotDir): LocalMember {
     return quietMember({
       cluster: {
         members: () => [...this.members.values()].sort((a, b) => (a.id < b.id ? -1 : 1)),
@@ -134,7 +134,7 @@ export class BareMember {
     const finder = clusterFinder({ clock: systemClock, logger, names, dialTimeoutMs: 1_000 });
     const cluster = await finder.cluster(options.others, 5_000);
     const metrics = new Metrics();
-    const snapshots = await SnapshotFolder.open({ disk: nodeDisk, dir, clock: systemClock, metrics });
+    const snapshots = await SnapshotDir.open({ disk: nodeDisk, dir, clock: systemClock, metrics });
     const member = new BareMember(options, cluster, snapshots, metrics);
     for (const other of cluster.members.filter(({ id }) => id !== member.id)) {
       const versions = await finder.versions(other, 5_000).catch(() => undefined);

@@ -12,7 +12,7 @@ import { formatId } from "../../../src/membership/member.ts";
 import { exec, mustExec } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually, Report, skip } from "../../support/report.ts";
-import { scratchFolder } from "../../support/scratch.ts";
+import { scratchDir } from "../../support/scratch.ts";
 import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
 import { tool } from "../../support/tools.ts";
 import { BareMember, pretendedTtlSeconds } from "./bare-member.ts";
@@ -41,10 +41,10 @@ class EtcdMember {
   readonly folder: string;
   process!: ServerProcess;
 
-  constructor(name: string, ports: readonly [number, number], folder: string) {
+  constructor(name: string, ports: readonly [number, number], dir: string) {
     this.name = name;
     [this.clientPort, this.peerPort] = ports;
-    this.folder = folder;
+    this.folder = dir;
   }
 
   get clientUrl(): string {
@@ -55,7 +55,7 @@ class EtcdMember {
   }
 
   async start(initialCluster: string, state: "new" | "existing"): Promise<void> {
-    const { clientPort, peerPort, folder } = this;
+    const { clientPort, peerPort, folder: dir } = this;
     const flags = [
       `--name=${this.name}`,
       `--initial-cluster=${initialCluster}`,
@@ -64,7 +64,7 @@ class EtcdMember {
     ];
     this.process = await ServerProcess.start({
       program: await tool("etcd"),
-      folder,
+      folder: dir,
       clientPort,
       peerPort,
       flags,
@@ -77,11 +77,11 @@ class EtcdMember {
 }
 
 const report = new Report();
-const folder = scratchFolder("peers", options);
+const dir = scratchDir("peers", options);
 const etcdctl = await tool("etcdctl");
 const ports = async (): Promise<[number, number]> => [await freePort(), await freePort()];
-const a = new EtcdMember("a", await ports(), join(folder, "a"));
-const b = new EtcdMember("b", await ports(), join(folder, "b"));
+const a = new EtcdMember("a", await ports(), join(dir, "a"));
+const b = new EtcdMember("b", await ports(), join(dir, "b"));
 const ourUrl = `http://127.0.0.1:${await freePort()}`;
 const warnings: string[] = [];
 let ours!: BareMember;
@@ -146,7 +146,7 @@ async function putSoon(member: EtcdMember, key: string, value: string): Promise<
 async function databaseAt(index: RaftIndex): Promise<Uint8Array> {
   const status = await statusOf(a);
   assert.equal(status.appliedIndex, index, "etcd has applied something else");
-  const file = join(folder, "saved.db");
+  const file = join(dir, "saved.db");
   rmSync(file, { force: true });
   await ctl(a, "snapshot", "save", file);
   const bytes = readFileSync(file);
@@ -190,7 +190,7 @@ await step("etcd sends a member of ours its snapshot", async () => {
   ours = await BareMember.join({
     url: ourUrl,
     others: [a.peerUrl, b.peerUrl],
-    folder: join(folder, "ours"),
+    folder: join(dir, "ours"),
     logger: loggerOf(),
     database: databaseAt,
   });

@@ -14,7 +14,7 @@ export async function checkData(trial: Trial, journal: Journal): Promise<void> {
 }
 
 /** Throws unless `utl check` finds no damage in a data folder, or refuses to look at it for a reason that is `allowed`. */
-export async function checkFolder(program: string, dataDir: string, allowed?: RegExp): Promise<void> {
+export async function checkDir(program: string, dataDir: string, allowed?: RegExp): Promise<void> {
   const { status, stdout, stderr } = await exec(program, ["utl", "check", "--data-dir", dataDir]);
   if (status !== 0 && !allowed?.test(stderr))
     throw new WrongData(`utl check of ${dataDir}: ${stdout}${stderr}`);

@@ -5,7 +5,7 @@ import { freePort } from "../../support/ports.ts";
 import { type ServerOptions, ServerProcess } from "../../support/server-process.ts";
 import { Api } from "../crash/api.ts";
 import { WrongData } from "../crash/model.ts";
-import { checkFolder } from "./checks.ts";
+import { checkDir } from "./checks.ts";
 import { newTook, PowerDisk, tookText } from "./power-disk.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
@@ -17,13 +17,13 @@ export interface FirstStarts {
 }
 
 export async function firstStarts(options: TrialOptions, { from, check }: FirstStarts = {}): Promise<string> {
-  const { folder, losses, random } = options;
+  const { folder: dir, losses, random } = options;
   const took = newTook();
   const totals = { losses: 0, folders: 0, interrupted: 0 };
   // How many changes to the disk a start makes is known when one has ended.
   let changes = 0;
   while (totals.losses < losses) {
-    const own = join(folder, `${++totals.folders}`);
+    const own = join(dir, `${++totals.folders}`);
     mkdirSync(own, { recursive: true });
     const disk = new PowerDisk({ ...options, folder: own, from, took });
     const first = new FirstStart(disk, await serverOptions(options.program, own, random.chance(0.5)));
@@ -54,11 +54,11 @@ export async function firstStarts(options: TrialOptions, { from, check }: FirstS
 /** `withCertificates`: for other members, and the first start makes them. */
 async function serverOptions(
   program: string,
-  folder: string,
+  dir: string,
   withCertificates: boolean,
 ): Promise<ServerOptions> {
   const [clientPort, peerPort] = [await freePort(), await freePort()];
-  if (!withCertificates) return { program, folder, clientPort, peerPort };
+  if (!withCertificates) return { program, folder: dir, clientPort, peerPort };
   const peerUrl = `https://127.0.0.1:${peerPort}`;
   const flags = [
     "--peer-auto-tls",
@@ -66,7 +66,7 @@ async function serverOptions(
     `--initial-advertise-peer-urls=${peerUrl}`,
     `--initial-cluster=suite=${peerUrl}`,
   ];
-  return { program, folder, clientPort, peerPort, flags };
+  return { program, folder: dir, clientPort, peerPort, flags };
 }
 
 class FirstStart {
@@ -112,7 +112,7 @@ class FirstStart {
       await api.change([{ key: "new", value, lease: 0n }]);
     });
     const made = await this.#disk.lose(server, { changes: 0, ms: 0 });
-    await checkFolder(this.#options.program, this.#disk.left);
+    await checkDir(this.#options.program, this.#disk.left);
     await (await this.#start()).ready();
     const found = await this.#ask((api) => api.get("new"));
     if (found?.value !== value) throw new WrongData(`the first write is ${found?.value}`);

@@ -65,7 +65,7 @@ export class PowerDisk {
   /** Turns the power on, with what is left, unless it is on. */
   async on(): Promise<void> {
     if (this.#process !== undefined) return;
-    const { folder, ignoreSyncs } = this.#options;
+    const { folder: dir, ignoreSyncs } = this.#options;
     const program = await goProgram("test/suites/power/disk");
     const args = [
       ...(this.#left === undefined ? [] : ["--from", this.#left]),
@@ -75,7 +75,7 @@ export class PowerDisk {
     this.#process = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
     this.#answers = createInterface({ input: this.#process.stdout! })[Symbol.asyncIterator]();
     const mountPoint = await this.#answer(/^on (.+)$/);
-    const link = join(folder, "data");
+    const link = join(dir, "data");
     rmSync(link, { force: true });
     symlinkSync(mountPoint[1]!, link);
   }
@@ -93,13 +93,13 @@ export class PowerDisk {
 
   /** Takes the power away under a server, which does not live on. Gives the changes to the disk since it was turned on. */
   async lose(server: ServerProcess, { changes, ms }: Moment): Promise<number> {
-    const { folder, random, from, took } = this.#options;
+    const { folder: dir, random, from, took } = this.#options;
     const [, made] = await this.#ask(`cut ${changes} ${ms}`, /^off (\d+)$/);
     // It waits for its disk, and must not see that the disk is gone.
     server.signal("SIGKILL");
     await this.#ask("break", /^broken$/);
     await server.exited;
-    const left = join(folder, `left-${++this.#losses}`);
+    const left = join(dir, `left-${++this.#losses}`);
     const [, files, names] = await this.#ask(`leave ${random.next()} ${left}`, /^left (\d+) (\d+)$/);
     if (Number(files) > 0) took.files++;
     if (Number(names) > 0) took.names++;

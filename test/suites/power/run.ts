@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { Random, seedFrom } from "../../support/random.ts";
 import { Report, skip } from "../../support/report.ts";
-import { keepScratchFolders } from "../../support/scratch.ts";
+import { keepScratchDirs } from "../../support/scratch.ts";
 import { beginSuite } from "../../support/suite.ts";
 import { WrongData } from "../crash/model.ts";
 import { firstStarts } from "./first-starts.ts";
@@ -41,7 +41,11 @@ const lies = [
 ];
 const lossesUntilFound = 20;
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "power",
   {
     only: { type: "string", default: [...Object.keys(parts), "lies"].join() },
@@ -65,7 +69,7 @@ const report = new Report();
 const why = whyNoPowerDisk();
 const optionsFor = (name: string, losses: number): TrialOptions => ({
   program,
-  folder: join(folder, name),
+  folder: join(dir, name),
   random: random.fork(),
   workers: Number(options.workers),
   losses,
@@ -113,6 +117,6 @@ if (survived > 0) console.log(`${survived} losses of power took nothing that was
 report.finish();
 if (report.failures.length > 0) {
   console.log(`repeat with --seed ${seed}`);
-  keepScratchFolders();
+  keepScratchDirs();
 }
 process.exit();

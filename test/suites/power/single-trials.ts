@@ -2,7 +2,7 @@
 import { mkdirSync } from "node:fs";
 import { ServerProcess } from "../../support/server-process.ts";
 import { Trial } from "../crash/kill-trials.ts";
-import { checkData, checkFolder } from "./checks.ts";
+import { checkData, checkDir } from "./checks.ts";
 import { fillOn, fillSegment } from "./fill-log.ts";
 import { newTook, PowerDisk, tookText } from "./power-disk.ts";
 import type { TrialOptions } from "./trial-options.ts";
@@ -17,8 +17,8 @@ export interface SingleOptions extends TrialOptions {
 
 /** Throws at the first thing that is wrong. Gives a line with what happened. */
 export async function singleTrials(options: SingleOptions): Promise<string> {
-  const { program, folder, random, flags, loadMs, fillsLog = false } = options;
-  mkdirSync(folder, { recursive: true });
+  const { program, folder: dir, random, flags, loadMs, fillsLog = false } = options;
+  mkdirSync(dir, { recursive: true });
   const took = newTook();
   const disk = new PowerDisk({ ...options, took });
   const trial = new Trial({ ...options, kills: 0, leaseRestart: "full" });
@@ -33,14 +33,14 @@ export async function singleTrials(options: SingleOptions): Promise<string> {
         const moment = { changes: random.below(100), ms: 300 };
         return random.chance(0.25) ? disk.outlive(server, moment) : disk.lose(server, moment);
       });
-      if (!disk.isOn) await checkFolder(program, disk.left);
+      if (!disk.isOn) await checkDir(program, disk.left);
       while (random.chance(0.25)) {
         await disk.on();
         const { clientPort, peerPort } = trial.server!;
-        const early = await ServerProcess.start({ program, folder, flags, clientPort, peerPort });
+        const early = await ServerProcess.start({ program, folder: dir, flags, clientPort, peerPort });
         await disk.lose(early, { changes: random.below(60), ms: 2_000 });
         whileStarting++;
-        await checkFolder(program, disk.left);
+        await checkDir(program, disk.left);
       }
       await disk.on();
       await trial.start(false);

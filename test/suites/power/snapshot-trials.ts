@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { freePort } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { Trial } from "../crash/kill-trials.ts";
-import { checkData, checkFolder } from "./checks.ts";
+import { checkData, checkDir } from "./checks.ts";
 import { type Moment, newTook, PowerDisk, tookText } from "./power-disk.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
@@ -83,7 +83,7 @@ class Member {
   /** What is left of one that was not behind is checked at once. */
   async lose(moment: Moment, { isBehind } = { isBehind: false }): Promise<void> {
     await this.disk.lose(this.server!, moment);
-    if (!isBehind) await checkFolder(this.#options.program, this.disk.left, /snapshot is being installed/);
+    if (!isBehind) await checkDir(this.#options.program, this.disk.left, /snapshot is being installed/);
   }
 
   /** How many it got from others. */
@@ -106,10 +106,10 @@ async function newMembers(
   }
   const cluster = places.map(({ name, peerPort }) => `${name}=http://127.0.0.1:${peerPort}`).join();
   return places.map(({ name, clientPort, peerPort }) => {
-    const folder = join(options.folder, name);
-    mkdirSync(folder, { recursive: true });
+    const dir = join(options.folder, name);
+    mkdirSync(dir, { recursive: true });
     const flags = [`--name=${name}`, `--initial-cluster=${cluster}`, ...logFlags];
-    const disk = new PowerDisk({ ...options, folder });
-    return new Member({ program: options.program, folder, clientPort, peerPort, flags }, disk);
+    const disk = new PowerDisk({ ...options, folder: dir });
+    return new Member({ program: options.program, folder: dir, clientPort, peerPort, flags }, disk);
   });
 }

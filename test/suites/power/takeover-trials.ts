@@ -9,9 +9,9 @@ import { firstStarts } from "./first-starts.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
 export async function takeoverTrials(options: TrialOptions): Promise<string> {
-  const { dataFolder, model } = await killedEtcd(options);
+  const { dataFolder: dataDir, model } = await killedEtcd(options);
   return firstStarts(options, {
-    from: dataFolder,
+    from: dataDir,
     check: async (api) => {
       const outcome = await compare(api, model);
       if (outcome.kind !== "right") throw new WrongData(`the server has ${JSON.stringify(outcome)}`);
@@ -20,8 +20,8 @@ export async function takeoverTrials(options: TrialOptions): Promise<string> {
 }
 
 /** What an etcd leaves that was killed after some load. */
-async function killedEtcd({ folder, random, workers }: TrialOptions) {
-  const own = join(folder, "etcd");
+async function killedEtcd({ folder: dir, random, workers }: TrialOptions) {
+  const own = join(dir, "etcd");
   mkdirSync(own, { recursive: true });
   const program = await tool("etcd");
   const flags = ["--snapshot-count=500"];

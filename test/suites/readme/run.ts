@@ -14,7 +14,7 @@ import { repository } from "../../support/paths.ts";
 import { freePortNames, type PortNames, withPorts } from "../../support/port-names.ts";
 import { Report } from "../../support/report.ts";
 import { fetchProgram, node as newNode } from "../../support/runtimes.ts";
-import { commonOptions, scratchFolder } from "../../support/scratch.ts";
+import { commonOptions, scratchDir } from "../../support/scratch.ts";
 import { ScriptRun } from "../../support/script-run.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { type Document, documents } from "./documents.ts";
@@ -37,10 +37,10 @@ if (options.help) {
 
 /** Most of the time is spent in `npm test` and in downloads from npm and PyPI. */
 const minutesMax = 20;
-const scratch = scratchFolder("readme", options);
+const scratch = scratchDir("readme", options);
 const clone = join(scratch, "etclite");
 /** The README makes the program in the copy; without the README it is the one that is there. */
-const programFolder = join(options.only === undefined ? clone : repository, "dist");
+const programDir = join(options.only === undefined ? clone : repository, "dist");
 const reports: Report[] = [];
 
 await copyRepository(clone);
@@ -54,12 +54,12 @@ async function tryDocument(document: Document): Promise<void> {
   const report = new Report({ prefix: document.path });
   reports.push(report);
   const ports = await freePortNames();
-  const folder = document.begins === "in a clone" ? clone : join(scratch, basename(document.path, ".md"));
-  mkdirSync(folder, { recursive: true });
+  const dir = document.begins === "in a clone" ? clone : join(scratch, basename(document.path, ".md"));
+  mkdirSync(dir, { recursive: true });
   const server = document.hasServer && (await startServer(ports));
   const node = document.needsNewNode && dirname(await fetchProgram(newNode));
-  const path = [node, programFolder, process.env["PATH"]].filter(Boolean).join(":");
-  const run = new ScriptRun(scriptOf(document, ports), folder, {
+  const path = [node, programDir, process.env["PATH"]].filter(Boolean).join(":");
+  const run = new ScriptRun(scriptOf(document, ports), dir, {
     PATH: path,
     HOME: process.env["HOME"],
     ETCDCTL_ENDPOINTS: `127.0.0.1:${ports.client}`,
@@ -111,9 +111,9 @@ async function copyRepository(target: string): Promise<void> {
 }
 
 function startServer({ client, peer }: PortNames): Promise<ServerProcess> {
-  const folder = join(scratch, `server-${client}`);
+  const dir = join(scratch, `server-${client}`);
   const [clientPort, peerPort] = [Number(client), Number(peer)];
-  return ServerProcess.ready({ program: join(programFolder, "etclite"), folder, clientPort, peerPort });
+  return ServerProcess.ready({ program: join(programDir, "etclite"), folder: dir, clientPort, peerPort });
 }
 
 async function refusesStrangers({ client }: PortNames): Promise<void> {
@@ -121,7 +121,7 @@ async function refusesStrangers({ client }: PortNames): Promise<void> {
   const plain = await httpGet(Number(port), "/version").catch(() => undefined);
   assert.notEqual(plain?.status, 200, "an answer without TLS");
   const env = { ETCDCTL_CACERT: "ca.crt", ETCDCTL_ENDPOINTS: `https://127.0.0.1:${port}` };
-  const { status, stderr } = await exec(join(programFolder, "etclite"), ["ctl", "get", "app/greeting"], {
+  const { status, stderr } = await exec(join(programDir, "etclite"), ["ctl", "get", "app/greeting"], {
     cwd: join(scratch, "try-etclite", "secure"),
     env,
   });

@@ -5,7 +5,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { exec } from "../../support/exec.ts";
-import { repository, toolsFolder } from "../../support/paths.ts";
+import { repository, toolsDir } from "../../support/paths.ts";
 import { deno, fetchProgram, type NpmProgram, node } from "../../support/runtimes.ts";
 
 interface Counts {
@@ -73,10 +73,8 @@ if (options.help) {
 }
 
 const files = ["src", "test"]
-  .flatMap((folder) =>
-    readdirSync(join(repository, folder), { recursive: true, encoding: "utf8" }).map(
-      (name) => `${folder}/${name}`,
-    ),
+  .flatMap((dir) =>
+    readdirSync(join(repository, dir), { recursive: true, encoding: "utf8" }).map((name) => `${dir}/${name}`),
   )
   .map((name) => name.replaceAll("\\", "/"))
   .filter((name) => name.endsWith(".test.ts"))
@@ -98,9 +96,9 @@ async function run(runtime: Tested, program: string): Promise<Counts> {
     timeoutMs: runMsMax,
     env: {
       ...process.env,
-      DENO_DIR: join(toolsFolder, "deno-cache"),
+      DENO_DIR: join(toolsDir, "deno-cache"),
       // Node runs each file in a process of its own, and would read and compile the same modules in each.
-      NODE_COMPILE_CACHE: join(toolsFolder, "node-compile-cache"),
+      NODE_COMPILE_CACHE: join(toolsDir, "node-compile-cache"),
       NO_COLOR: "1",
     },
   });

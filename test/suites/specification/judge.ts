@@ -23,20 +23,20 @@ const wrongInvariant = "MoreUpToDateCorrectInv";
 const timeoutMs = 1_800_000;
 
 export class Judge {
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #jar: string;
 
-  private constructor(folder: string, jar: string) {
-    this.#folder = folder;
+  private constructor(dir: string, jar: string) {
+    this.#dir = dir;
     this.#jar = jar;
   }
 
-  /** Fetches the specification and its checker, and puts what they need into `folder`. */
-  static async prepare(folder: string): Promise<Judge> {
+  /** Fetches the specification and its checker, and puts what they need into `dir`. */
+  static async prepare(dir: string): Promise<Judge> {
     const jar = await mavenJar(checker.artifact, checker.sha256);
     const specification = join(await goModule("etcd", "go.etcd.io/raft/v3"), "tla");
-    mkdirSync(folder, { recursive: true });
-    const put = (name: string, text: string) => writeFileSync(join(folder, name), text);
+    mkdirSync(dir, { recursive: true });
+    const put = (name: string, text: string) => writeFileSync(join(dir, name), text);
     const read = (name: string) => readFileSync(join(specification, name), "utf8");
     put("etcdraft.tla", read("etcdraft.tla"));
     put("Traceetcdraft.tla", forManyTraces(read("Traceetcdraft.tla")));
@@ -44,8 +44,8 @@ export class Judge {
     put("Judge.tla", judgeModule(invariants));
     put("Judge.cfg", `${settings}INVARIANTS Reached ${invariants.map(keptName).join(" ")}\n`);
     const own = join(import.meta.dirname, "tla");
-    for (const name of readdirSync(own)) copyFileSync(join(own, name), join(folder, name));
-    return new Judge(folder, jar);
+    for (const name of readdirSync(own)) copyFileSync(join(own, name), join(dir, name));
+    return new Judge(dir, jar);
   }
 
   /** Several traces at once take much less time than one after the other. */
@@ -75,14 +75,14 @@ export class Judge {
   }
 
   async #check(traces: readonly (readonly TraceEvent[])[]): Promise<string> {
-    writeFileSync(join(this.#folder, "Json.tla"), traceModule(traces));
+    writeFileSync(join(this.#dir, "Json.tla"), traceModule(traces));
     // TLC unpacks its own modules into the temporary folder, and another TLC must not remove them there.
-    const java = [`-Djava.io.tmpdir=${this.#folder}`, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+    const java = [`-Djava.io.tmpdir=${this.#dir}`, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
     const memory = ["-Xmx1g", "-Xss64m"];
     const tlc = ["-cp", this.#jar, "tlc2.TLC", "-nowarning", "-workers", "1"];
-    const files = ["-metadir", join(this.#folder, "states"), "-config", "Judge.cfg", "Judge.tla"];
+    const files = ["-metadir", join(this.#dir, "states"), "-config", "Judge.cfg", "Judge.tla"];
     const args = ["-n", "15", "java", ...java, ...memory, ...tlc, ...files];
-    const { stdout, timedOut } = await exec("nice", args, { cwd: this.#folder, timeoutMs });
+    const { stdout, timedOut } = await exec("nice", args, { cwd: this.#dir, timeoutMs });
     if (timedOut) throw new Error(`TLC did not end within ${timeoutMs} ms`);
     return stdout;
   }

@@ -10,7 +10,7 @@ import type { PlantedBug } from "../../sim/planted-bug.ts";
 import { countKinds, type TraceEvent } from "../../sim/trace/trace-event.ts";
 import { TracedRun, type TracedRunOptions } from "../../sim/trace/traced-run.ts";
 import { Report } from "../../support/report.ts";
-import { keepScratchFolders, scratchFolder } from "../../support/scratch.ts";
+import { keepScratchDirs, scratchDir } from "../../support/scratch.ts";
 import { printTable } from "../../support/table.ts";
 import { Judge, type Verdict } from "./judge.ts";
 import { type SeenBug, seenBugs, unseenBugs } from "./planted.ts";
@@ -46,9 +46,9 @@ const batchMax = 20;
 /** Long enough for an election or two, and short enough to be judged in seconds. */
 const linesMax = options.auto ? 400 : 200;
 
-const folder = scratchFolder("specification", { keep: options.keep });
+const dir = scratchDir("specification", { keep: options.keep });
 const judges: Judge[] = [];
-for (let i = 0; i < jobs; i++) judges.push(await Judge.prepare(join(folder, `judge-${i + 1}`)));
+for (let i = 0; i < jobs; i++) judges.push(await Judge.prepare(join(dir, `judge-${i + 1}`)));
 const startedMs = performance.now();
 const report = new Report();
 const kinds = new Map<string, number>();
@@ -131,8 +131,8 @@ function describe(
   verdict: Verdict & { isAllowed: false },
   events: readonly TraceEvent[],
 ): string {
-  keepScratchFolders();
-  const file = join(folder, `seed-${seed}.ndjson`);
+  keepScratchDirs();
+  const file = join(dir, `seed-${seed}.ndjson`);
   writeFileSync(file, events.map((event) => `${JSON.stringify({ tag: "trace", event })}\n`).join(""));
   return `${verdict.why}
 line ${verdict.line} of ${file}: ${JSON.stringify(events[verdict.line - 1])}

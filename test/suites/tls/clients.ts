@@ -182,8 +182,8 @@ async function autoTls(world: World): Promise<void> {
     `--initial-advertise-peer-urls=https://${peer}`,
     `--initial-cluster=suite=https://${peer}`,
   ];
-  const folder = world.path("auto");
-  const server = await world.start(flags, { folder });
+  const dir = world.path("auto");
+  const server = await world.start(flags, { folder: dir });
   const file = join(server.dataFolder, "fixtures", "client", "cert.pem");
   const before = readFileSync(file, "utf8");
   assert.ok(existsSync(join(server.dataFolder, "fixtures", "peer", "key.pem")));
@@ -242,8 +242,8 @@ async function unixSockets(world: World): Promise<void> {
     `--listen-client-urls=unix://${plain},unixs://${secure}`,
     `--advertise-client-urls=unix://${plain}`,
   ];
-  const folder = world.path("unix");
-  const server = await world.start(flags, { folder });
+  const dir = world.path("unix");
+  const server = await world.start(flags, { folder: dir });
   assert.equal((await world.ctl(`unix://${plain}`, "put", "a", "1")).stdout, "OK\n");
   // etcdctl would look for the name of the file in the certificate.
   const named = await world.ctl(`unixs://${secure}`, "--insecure-skip-tls-verify", "get", "a");
@@ -251,7 +251,7 @@ async function unixSockets(world: World): Promise<void> {
   // Its socket files stay behind, and are in nobody's way.
   await server.kill();
   assert.ok(existsSync(plain));
-  const again = await world.start(flags, { folder, like: server });
+  const again = await world.start(flags, { folder: dir, like: server });
   await eventually(
     "an answer",
     async () => (await world.ctl(`unix://${plain}`, "get", "a")).stdout === "a\n1\n",

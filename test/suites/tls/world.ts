@@ -16,15 +16,15 @@ export class World {
   readonly #etcdctl: string;
   #servers = 0;
 
-  private constructor(folder: string, program: string, authority: TestAuthority, etcdctl: string) {
-    this.folder = folder;
+  private constructor(dir: string, program: string, authority: TestAuthority, etcdctl: string) {
+    this.folder = dir;
     this.program = program;
     this.authority = authority;
     this.#etcdctl = etcdctl;
   }
 
-  static async make(folder: string, program: string): Promise<World> {
-    const world = new World(folder, program, await TestAuthority.make(), await tool("etcdctl"));
+  static async make(dir: string, program: string): Promise<World> {
+    const world = new World(dir, program, await TestAuthority.make(), await tool("etcdctl"));
     world.put("ca.crt", world.authority.cert);
     world.putPair("server", await world.authority.issue({ organization: "server", ...host }));
     world.putPair("client", await world.authority.issue({ commonName: "client", usage: "client" }));
@@ -63,11 +63,11 @@ export class World {
     const { freePort } = await import("../../support/ports.ts");
     const clientPort = options.like?.clientPort ?? (await freePort());
     const peerPort = options.like?.peerPort ?? (await freePort());
-    const folder = options.folder ?? join(this.folder, `server-${++this.#servers}`);
-    mkdirSync(folder, { recursive: true });
+    const dir = options.folder ?? join(this.folder, `server-${++this.#servers}`);
+    mkdirSync(dir, { recursive: true });
     return ServerProcess.start({
       program: options.program ?? this.program,
-      folder,
+      folder: dir,
       clientPort,
       peerPort,
       flags: flags({ client: `127.0.0.1:${clientPort}`, peer: `127.0.0.1:${peerPort}` }),

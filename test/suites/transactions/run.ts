@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { Random, seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
-import { keepScratchFolders } from "../../support/scratch.ts";
+import { keepScratchDirs } from "../../support/scratch.ts";
 import { beginSuite } from "../../support/suite.ts";
 import { adya, tool } from "../../support/tools.ts";
 import { History } from "./history.ts";
@@ -12,7 +12,11 @@ import { judge, writeHistory } from "./judge.ts";
 import { withLostAppend, withStaleRead } from "./planted.ts";
 import { type TransactionRunResult, transactionRun } from "./transaction-run.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "transactions",
   {
     minutes: { type: "string", default: "4" },
@@ -71,14 +75,14 @@ console.log(`${judged} transactions were judged in ${runs} runs; ${refused} plan
 report.finish();
 if (report.failures.length > 0) {
   console.log(`repeat with --seed ${seed}`);
-  keepScratchFolders();
+  keepScratchDirs();
 }
 process.exit();
 
 async function check(run: number, { members, hasEtcd }: Kind): Promise<void> {
   const who =
     members === 1 ? "one member" : hasEtcd ? "three members, one of them a real etcd" : "three members";
-  const runFolder = join(folder, `${run + 1}`);
+  const runDir = join(dir, `${run + 1}`);
   const runRandom = random.fork();
   const history = new History();
   await report.check(
@@ -88,7 +92,7 @@ async function check(run: number, { members, hasEtcd }: Kind): Promise<void> {
         program,
         etcd: hasEtcd ? etcd : undefined,
         members,
-        folder: join(runFolder, "members"),
+        folder: join(runDir, "members"),
         minutes: minutes / runs,
         seed: runRandom.next(),
         disksFill: whyNoDisks === undefined,
@@ -96,11 +100,11 @@ async function check(run: number, { members, hasEtcd }: Kind): Promise<void> {
         log,
       });
       const result = await running.catch(async (error: unknown) => {
-        await writeHistory(join(runFolder, "history.jsonl"), history.operations); // for whoever looks into it
+        await writeHistory(join(runDir, "history.jsonl"), history.operations); // for whoever looks into it
         throw error;
       });
       printResult(history, result);
-      await judgeAll(history, runFolder, runRandom);
+      await judgeAll(history, runDir, runRandom);
       judged += history.count("ok");
     },
     minutes * 60_000 + 1_200_000,
@@ -130,7 +134,7 @@ async function judgeAll(history: History, into: string, random: Random): Promise
 
 /** Why this process cannot mount a disk; undefined if it can. */
 async function mountFails(): Promise<string | undefined> {
-  const place = join(folder, "disk");
+  const place = join(dir, "disk");
   mkdirSync(place);
   try {
     await (await SmallDisk.mount(place, 4096)).unmount();

@@ -40,12 +40,12 @@ const calmMs = 90_000;
 const keysInOneRead = 100;
 
 export async function transactionRun(options: TransactionRunOptions): Promise<TransactionRunResult> {
-  const { program, etcd, folder, members, disksFill } = options;
+  const { program, etcd, folder: dir, members, disksFill } = options;
   const network = new PeerNetwork();
   const random = new Random(options.seed);
   const cluster = await ProcessCluster.start({
     program,
-    folder,
+    folder: dir,
     size: members,
     network,
     settings: { "snapshot-count": snapshotCount, "snapshot-catchup-entries": snapshotCount / 4 },

@@ -9,7 +9,7 @@ import { repository } from "../../support/paths.ts";
 import { seedFrom } from "../../support/random.ts";
 import { releasedProgram, releasedVersions } from "../../support/released.ts";
 import { Report } from "../../support/report.ts";
-import { keepScratchFolders } from "../../support/scratch.ts";
+import { keepScratchDirs } from "../../support/scratch.ts";
 import { beginSuite } from "../../support/suite.ts";
 import { goProgram } from "../../support/tools.ts";
 import { FaultRun } from "../faults/fault-run.ts";
@@ -17,7 +17,11 @@ import type { Stage } from "../faults/faults.ts";
 import { printReport } from "../faults/print-report.ts";
 import { Roll, snapshotCount } from "./roll.ts";
 
-const { options, program, folder } = beginSuite(
+const {
+  options,
+  program,
+  folder: dir,
+} = beginSuite(
   "upgrade",
   { seed: { type: "string" }, verbose: { type: "boolean", short: "v", default: false } },
   `  --seed S        repeats what clients do, though not its timing
@@ -51,7 +55,7 @@ for (const version of releasedVersions) {
   await report.check(
     `three members go from ${version} to today's program and back, and lose nothing`,
     async () => {
-      const paths = { program: released, folder: join(folder, version) };
+      const paths = { program: released, folder: join(dir, version) };
       printReport(await new FaultRun({ ...paths, seed, trouble, snapshotCount, log }).run());
     },
     900_000,
@@ -60,6 +64,6 @@ for (const version of releasedVersions) {
 report.finish();
 if (report.failures.length > 0) {
   console.log(`repeat with --seed ${seed}`);
-  keepScratchFolders();
+  keepScratchDirs();
 }
 process.exit();

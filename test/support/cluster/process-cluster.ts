@@ -38,15 +38,15 @@ export class ClusterMember {
   address: MemberAddress;
   /** What the next start runs. */
   program: string;
-  readonly #folder: string;
+  readonly #dir: string;
   server: ServerProcess | undefined;
   isPaused = false;
   /** If its data have one of their own. */
   readonly disk: SmallDisk | undefined;
 
-  constructor(program: string, folder: string, address: MemberAddress, disk?: SmallDisk) {
+  constructor(program: string, dir: string, address: MemberAddress, disk?: SmallDisk) {
     this.program = program;
-    this.#folder = folder;
+    this.#dir = dir;
     this.address = address;
     this.disk = disk;
   }
@@ -65,7 +65,7 @@ export class ClusterMember {
 
   /** Its `--data-dir`. */
   get dataFolder(): string {
-    return join(this.#folder, "data");
+    return join(this.#dir, "data");
   }
 
   get isUp(): boolean {
@@ -78,8 +78,8 @@ export class ClusterMember {
 
   /** Starts the process. `initialCluster` is used on the first start only, as always. */
   async start(initialCluster: string, state: "new" | "existing", settings: Settings = {}): Promise<void> {
-    mkdirSync(this.#folder, { recursive: true });
-    const configFile = join(this.#folder, "etcd.yml");
+    mkdirSync(this.#dir, { recursive: true });
+    const configFile = join(this.#dir, "etcd.yml");
     const values = {
       name: this.name,
       "data-dir": this.dataFolder,
@@ -95,7 +95,7 @@ export class ClusterMember {
     const lines = Object.entries(values).map(([key, value]) => `${key}: ${JSON.stringify(value)}\n`);
     writeFileSync(configFile, lines.join(""));
     const { clientPort, peerPort } = this.address;
-    const options = { program: this.program, folder: this.#folder, clientPort, peerPort, configFile };
+    const options = { program: this.program, folder: this.#dir, clientPort, peerPort, configFile };
     this.isPaused = false;
     this.server = await ServerProcess.start(options);
   }
@@ -138,7 +138,7 @@ export class ProcessCluster {
 
   /** Another member, not started and not known to the cluster. */
   async newMember(): Promise<ClusterMember> {
-    const { folder, network, diskBytes } = this.#options;
+    const { folder: dir, network, diskBytes } = this.#options;
     const name = `n${++this.#made}`;
     const other = this.#options.otherPrograms?.get(name);
     const [clientPort, peerPort] = [await freePort(), await freePort()];
@@ -148,8 +148,8 @@ export class ProcessCluster {
     const disk =
       diskBytes === undefined || other !== undefined
         ? undefined
-        : await SmallDisk.mount(join(folder, name, "data"), diskBytes);
-    return new ClusterMember(other ?? this.#options.program, join(folder, name), address, disk);
+        : await SmallDisk.mount(join(dir, name, "data"), diskBytes);
+    return new ClusterMember(other ?? this.#options.program, join(dir, name), address, disk);
   }
 
   get initialCluster(): string {

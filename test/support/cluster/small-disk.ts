@@ -10,25 +10,25 @@ const ballastName = "ballast";
 const chunk = Buffer.alloc(1024 * 1024);
 
 export class SmallDisk {
-  readonly #folder: string;
-  readonly #onExit = () => spawnSync("umount", ["--lazy", this.#folder]);
+  readonly #dir: string;
+  readonly #onExit = () => spawnSync("umount", ["--lazy", this.#dir]);
 
-  private constructor(folder: string) {
-    this.#folder = folder;
+  private constructor(dir: string) {
+    this.#dir = dir;
     // Before the folder that this lies in is removed.
     process.prependOnceListener("exit", this.#onExit);
   }
 
   /** Rejects, with what `mount` said, where that is not allowed. */
-  static async mount(folder: string, sizeBytes: number): Promise<SmallDisk> {
-    mkdirSync(folder, { recursive: true });
-    await mustExec("mount", ["-t", "tmpfs", "-o", `size=${sizeBytes},mode=0700`, "tmpfs", folder]);
-    return new SmallDisk(folder);
+  static async mount(dir: string, sizeBytes: number): Promise<SmallDisk> {
+    mkdirSync(dir, { recursive: true });
+    await mustExec("mount", ["-t", "tmpfs", "-o", `size=${sizeBytes},mode=0700`, "tmpfs", dir]);
+    return new SmallDisk(dir);
   }
 
   /** Leaves room for so many bytes, about: a file system counts pages. */
   async fill(leftBytes: number): Promise<void> {
-    const ballast = join(this.#folder, ballastName);
+    const ballast = join(this.#dir, ballastName);
     const file = await open(ballast, "w");
     let writtenBytes = 0;
     try {
@@ -46,18 +46,18 @@ export class SmallDisk {
   }
 
   async free(): Promise<void> {
-    await rm(join(this.#folder, ballastName), { force: true });
+    await rm(join(this.#dir, ballastName), { force: true });
   }
 
   /** What is on it lies in the folder afterwards. Nobody may use it any more. */
   async unmount(): Promise<void> {
     await this.free();
-    const copy = `${this.#folder}.copy`;
-    cpSync(this.#folder, copy, { recursive: true });
-    await mustExec("umount", [this.#folder]);
+    const copy = `${this.#dir}.copy`;
+    cpSync(this.#dir, copy, { recursive: true });
+    await mustExec("umount", [this.#dir]);
     process.removeListener("exit", this.#onExit);
-    rmSync(this.#folder, { recursive: true });
-    renameSync(copy, this.#folder);
+    rmSync(this.#dir, { recursive: true });
+    renameSync(copy, this.#dir);
   }
 }
 

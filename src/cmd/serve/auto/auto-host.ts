@@ -19,7 +19,7 @@ import { requestTimeoutMs } from "../../../server/server-parts.ts";
 import { walExists } from "../../../wal/open.ts";
 import { initialClusterOf } from "../discover.ts";
 import { localAddressOf } from "../local-address.ts";
-import { type DataFolder, openData } from "../open-data.ts";
+import { type DataDir, openData } from "../open-data.ts";
 import { finderOf } from "../peer-port.ts";
 import { settingsOf } from "../settings.ts";
 import { openPeerTls } from "../tls.ts";
@@ -32,7 +32,7 @@ export interface AutoOptions<T> {
   readonly logger: Logger;
   readonly isStopped: () => boolean;
   /** Starts a server, which must release `data` unless this rejects. */
-  readonly start: (data: DataFolder, auto: AutoStart) => Promise<T>;
+  readonly start: (data: DataDir, auto: AutoStart) => Promise<T>;
 }
 
 /**
@@ -42,7 +42,7 @@ export interface AutoOptions<T> {
 export function startAuto<T>({ config, logger, isStopped, start }: AutoOptions<T>): Promise<T | undefined> {
   const log = logger.at("server/members/auto/auto-bootstrap.ts");
   const makeNonce = () => randomBytes(16).toString("hex");
-  return runAutoBootstrap<DataFolder, T>({
+  return runAutoBootstrap<DataDir, T>({
     flags: {
       name: config.name,
       peerUrls: config.initialAdvertisePeerUrls.map(({ href }) => href),
@@ -117,7 +117,7 @@ export interface ServeAutoOptions {
   readonly logger: Logger;
   readonly stop: Stop;
   /** Runs one server until `stop`, and resolves with the exit status. */
-  readonly run: (data: DataFolder, stop: Stop, auto: AutoStart) => Promise<number>;
+  readonly run: (data: DataDir, stop: Stop, auto: AutoStart) => Promise<number>;
 }
 
 /** Serves until the process is stopped, and resolves with its exit status. A server that loses its data is replaced by a new one. */
@@ -126,7 +126,7 @@ export async function serveAuto({ config, logger, stop, run }: ServeAutoOptions)
   void stop.asked.then(() => {
     isStopped = true;
   });
-  const start = async (data: DataFolder, auto: AutoStart) => {
+  const start = async (data: DataDir, auto: AutoStart) => {
     const replace = Promise.withResolvers<number>();
     let lost: Error | undefined;
     const fatal = (error: Error) => {

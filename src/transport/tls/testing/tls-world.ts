@@ -27,15 +27,15 @@ export function recordingLogger() {
   return { lines, logger };
 }
 
-export class TlsFolder {
+export class TlsDir {
   readonly dir: string;
 
   private constructor(dir: string) {
     this.dir = dir;
   }
 
-  static async make(): Promise<TlsFolder> {
-    return new TlsFolder(await mkdtemp(join(tmpdir(), "tls-")));
+  static async make(): Promise<TlsDir> {
+    return new TlsDir(await mkdtemp(join(tmpdir(), "tls-")));
   }
 
   path(name: string): string {

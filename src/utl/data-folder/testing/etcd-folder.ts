@@ -15,7 +15,7 @@ export const etcdMetadata = Uint8Array.of(8, 0x2a, 16, 7);
 const twoKeys = (): HistoryMaker => new HistoryMaker().put("a", "1").put("b", "2");
 
 /** Makes `dir`, applied up to entry 5, with one more entry in the log. Gives `dir`. */
-export async function makeEtcdFolder(dir: string, history = twoKeys()): Promise<string> {
+export async function makeEtcdDir(dir: string, history = twoKeys()): Promise<string> {
   const ours = `${dir}-ours`;
   const member = join(ours, "member");
   const term = 2 as Term;

@@ -20,12 +20,12 @@ export interface Tls {
   readonly stranger: readonly string[];
 }
 
-export async function makeTls(folder: string, clientPort: number): Promise<Tls> {
-  mkdirSync(folder, { recursive: true });
+export async function makeTls(dir: string, clientPort: number): Promise<Tls> {
+  mkdirSync(dir, { recursive: true });
   const [authority, other] = [await TestAuthority.make(), await TestAuthority.make("another authority")];
   const put = (name: string, contents: string): string => {
-    writeFileSync(join(folder, name), contents);
-    return join(folder, name);
+    writeFileSync(join(dir, name), contents);
+    return join(dir, name);
   };
   const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
   const server = await authority.issue({ commonName: "server", ...host });

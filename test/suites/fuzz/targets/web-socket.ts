@@ -9,7 +9,7 @@ const mask = [1, 2, 3, 4];
 
 /** A short frame, masked as a client has to. */
 function frame(first: number, text: string): number[] {
-  const payload = [...Buffer.from(text)].map((octet, at) => octet ^ mask[at & 3]!);
+  const payload = [...Buffer.from(text)].map((byte, at) => byte ^ mask[at & 3]!);
   return [first, 0x80 | payload.length, ...mask, ...payload];
 }
 
