@@ -1,21 +1,22 @@
-/** Does something with very many things without holding the event loop. */
+/** Helpers that process many items without blocking the event loop. */
 import type { Clock } from "./clock.ts";
 import { isPause, type Pause } from "./steps.ts";
 
-/** What portions need of a clock. */
 export type PortionClock = Pick<Clock, "monotonicMs" | "nextTurn" | "turnBudget">;
 
-/** Things between two looks at the clock. */
+/** Number of items processed between two checks of the time budget. */
 const perLook = 32;
 
-/** Things that something is done with, one after the other: the first of them at once, and what is too much for a turn in
- * the next ones. What is added later comes later. */
+/**
+ * FIFO queue that runs a callback for each item. Processing starts synchronously in `add` and yields to the
+ * event loop whenever the time budget of the current iteration is used up.
+ */
 export class Portions<T> {
   readonly #clock: PortionClock;
   readonly #run: (item: T) => void;
   #items: T[] = [];
   #next = 0;
-  /** A portion is being done, or will be in another turn. */
+  /** True while a batch is running or scheduled. */
   #isUnderWay = false;
 
   constructor(clock: PortionClock, run: (item: T) => void) {
@@ -23,6 +24,7 @@ export class Portions<T> {
     this.#run = run;
   }
 
+  /** True if no item is waiting. */
   get isEmpty(): boolean {
     return this.#next === this.#items.length;
   }
@@ -35,7 +37,7 @@ export class Portions<T> {
     this.#portion();
   }
 
-  /** Takes out what nothing was done with yet. */
+  /** Removes and returns the unprocessed items. */
   takeRest(): T[] {
     const rest = this.#items.slice(this.#next);
     this.#items = [];
@@ -54,21 +56,21 @@ export class Portions<T> {
       }
       this.takeRest();
     } finally {
-      // What one throws is for whoever called; the others are done all the same.
+      // An exception propagates to the caller, and the remaining items are still processed.
       if (this.isEmpty) this.#isUnderWay = false;
       else clock.nextTurn(() => this.#portion());
     }
   }
 }
 
-/** Runs `run` with each of `items`, in order: some at once, and what is too much for a turn in the next ones. */
+/** Calls `run` for each item in order, starting synchronously and yielding to the event loop as needed. */
 export function inPortions<T>(items: readonly T[], clock: PortionClock, run: (item: T) => void): void {
   new Portions(clock, run).add(items);
 }
 
 /**
- * What comes of `steps`, as fast as it is asked for: but whoever asks and never has to wait would hold the event loop to the
- * end, so there is a turn for others in between, also where the steps make a pause.
+ * Adapts `steps` to an async generator. It yields to the event loop after each `Pause` and whenever the time
+ * budget is used up, so a consumer that never waits cannot block the loop.
  */
 export async function* overTurns<T extends object>(
   steps: Iterable<T | Pause>,
