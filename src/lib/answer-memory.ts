@@ -5,7 +5,7 @@
  */
 import { AnswerRoom, type Reading, type RoomOwner } from "./answer-room.ts";
 import type { Clock } from "./clock.ts";
-import { inPortions, type PortionClock } from "./portions.ts";
+import { forEachYielding, type YieldClock } from "./yielding-queue.ts";
 
 const MiB = 1024 * 1024;
 
@@ -30,7 +30,7 @@ export const defaultAnswerLimits: AnswerLimits = {
 /** The part of its waiting answers that a client has to read in `patienceMs`. */
 const leastTaken = 1 / 8;
 
-type AnswerClock = PortionClock & Pick<Clock, "after">;
+type AnswerClock = YieldClock & Pick<Clock, "after">;
 
 export class AnswerMemory implements RoomOwner {
   readonly limits: AnswerLimits;
@@ -176,7 +176,7 @@ export class AnswerMemory implements RoomOwner {
       excessBytes -= pendingBytes;
       if (excessBytes <= 0) break;
     }
-    inPortions(unread, this.#clock, (room) => room.shed());
+    forEachYielding(unread, this.#clock, (room) => room.shed());
     this.#serveLater(this.#waiting);
   }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Portions } from "./portions.ts";
 import { FakeClock } from "./testing/fake-clock.ts";
+import { YieldingQueue } from "./yielding-queue.ts";
 
 describe("the budget of a turn", () => {
   it("begins with the first question, and anew in the next turn", () => {
@@ -20,7 +20,7 @@ describe("the budget of a turn", () => {
     const clock = new FakeClock();
     const done = [0, 0, 0];
     const all = done.map((_, index) => {
-      return new Portions<number>(clock, (ms) => {
+      return new YieldingQueue<number>(clock, (ms) => {
         done[index]!++;
         clock.pause(ms);
       });

@@ -2,7 +2,7 @@ import type { Socket } from "node:net";
 import type { TlsOptions } from "node:tls";
 import { errors } from "../errors/table.ts";
 import { type AnswerLimits, AnswerMemory } from "../lib/answer-memory.ts";
-import { inPortions, type PortionClock } from "../lib/portions.ts";
+import { forEachYielding, type YieldClock } from "../lib/yielding-queue.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { defaultFetchLimits, type FetchLimits } from "./fetch/fetch-limits.ts";
 import { Http1Server } from "./fetch/http1-server.ts";
@@ -78,7 +78,7 @@ export interface RpcServerOptions {
   readonly admission?: Admission | undefined;
   /** Time, if it is not the machine's. */
   readonly timers?: CoarseTimers | undefined;
-  readonly clock?: PortionClock | undefined;
+  readonly clock?: YieldClock | undefined;
 }
 
 export interface ListenSettings {
@@ -240,7 +240,7 @@ export class RpcServer implements AdmittingServer {
     if (underWay.size > 0) {
       for (const connection of this.#connections) if (!hasFetches(connection)) connection.destroy();
       const stopped = errors.stopped();
-      inPortions([...underWay], this.#environment.clock, (controller) => controller.abort(stopped));
+      forEachYielding([...underWay], this.#environment.clock, (controller) => controller.abort(stopped));
       await this.#untilIdle(lastWordMs);
     }
     for (const connection of this.#connections) connection.destroy();

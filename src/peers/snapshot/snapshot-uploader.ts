@@ -8,7 +8,7 @@ import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { overTurns } from "../../lib/portions.ts";
+import { iterateYielding } from "../../lib/yielding-queue.ts";
 import { formatId } from "../../membership/member.ts";
 import type { OutgoingSnapshot } from "../../server/peers.ts";
 import { identityHeaders, type LocalIdentity } from "../cluster-headers.ts";
@@ -103,7 +103,7 @@ export class SnapshotUploader {
       const head = new Uint8Array(encoder.add(message));
       encoder.write(head, 0);
       yield head;
-      for await (const chunk of overTurns(chunks, clock)) {
+      for await (const chunk of iterateYielding(chunks, clock)) {
         hash.update(chunk);
         series.sentBytes.inc(chunk.length);
         yield chunk;

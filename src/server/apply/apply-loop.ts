@@ -5,9 +5,9 @@
 
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { Portions } from "../../lib/portions.ts";
 import type { Entry } from "../../lib/raft-entry.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
+import { YieldingQueue } from "../../lib/yielding-queue.ts";
 import type { Applier } from "./applier.ts";
 import type { ApplyTimer } from "./apply-timer.ts";
 
@@ -42,12 +42,12 @@ export class ApplyLoop {
   /** In order of index. */
   #waiters: { index: RaftIndex; run: () => void }[] = [];
   /** Those whose index is applied. There may be a hundred thousand. */
-  readonly #due: Portions<() => void>;
+  readonly #due: YieldingQueue<() => void>;
 
   constructor(applied: RaftIndex, options: ApplyLoopOptions) {
     this.#applied = applied;
     this.#options = options;
-    this.#due = new Portions(options.clock, (run) => run());
+    this.#due = new YieldingQueue(options.clock, (run) => run());
   }
 
   /** The last entry whose effects are all in. */

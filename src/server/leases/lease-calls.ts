@@ -2,8 +2,8 @@
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { LeaseId } from "../../lib/ids.ts";
-import { inPortions } from "../../lib/portions.ts";
 import type { Steps } from "../../lib/steps.ts";
+import { forEachYielding } from "../../lib/yielding-queue.ts";
 import type { Member } from "../../membership/member.ts";
 import type { MvccStore } from "../../mvcc/store.ts";
 import type { LeaderCalls } from "../consensus/leader-calls.ts";
@@ -110,7 +110,7 @@ export class LeaseCalls {
       leader.id === cluster.localId ? this.renewHere(ids) : peers.renewLeases(leader, ids, signal);
     const complete = (error: EtcdError | undefined, ttls: readonly number[]) => {
       if (--this.#batchesInFlight === 0) this.#send(this.#batch);
-      inPortions([...ids.entries()], clock, ([index, id]) => {
+      forEachYielding([...ids.entries()], clock, ([index, id]) => {
         for (const done of batch.get(id)!) done(error, ttls[index] ?? 0);
       });
     };

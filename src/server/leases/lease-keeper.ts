@@ -10,8 +10,8 @@ import type { Lessor } from "../../lease/lessor.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { inPortions } from "../../lib/portions.ts";
 import type { Steps } from "../../lib/steps.ts";
+import { forEachYielding } from "../../lib/yielding-queue.ts";
 import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";
 import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
@@ -97,7 +97,7 @@ export class LeaseKeeper {
     const { lessor, clock, forwardRenewal } = this.#options;
     if (!lessor.isPrimary) return;
     lessor.demote();
-    inPortions(this.#takeWaiters(), clock, ({ id, done }) => forwardRenewal(id, done));
+    forEachYielding(this.#takeWaiters(), clock, ({ id, done }) => forwardRenewal(id, done));
   }
 
   /** Call once per Raft tick. */

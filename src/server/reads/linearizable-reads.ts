@@ -8,7 +8,7 @@ import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import { Portions } from "../../lib/portions.ts";
+import { YieldingQueue } from "../../lib/yielding-queue.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { ApplyLoop } from "../apply/apply-loop.ts";
 import type { RaftLoop } from "../consensus/raft-loop.ts";
@@ -49,8 +49,8 @@ export class LinearizableReads {
   /** Reads whose read index is confirmed, and not applied here yet: while a disk stalls, that may take long. */
   readonly #confirmed = new Set<{ reads: Read[] }>();
   /** Reads that may begin, and reads that are refused: there may be very many at once. */
-  readonly #ready: Portions<Read>;
-  readonly #refused: Portions<{ readonly read: Read; readonly error: EtcdError }>;
+  readonly #ready: YieldingQueue<Read>;
+  readonly #refused: YieldingQueue<{ readonly read: Read; readonly error: EtcdError }>;
   /**
    * The id of the read index that was asked for last. Ids begin with a random one: so an answer that was meant for
    * another member, or for this one before it was restarted, is not taken for an answer to this request.
@@ -61,8 +61,8 @@ export class LinearizableReads {
   constructor(options: LinearizableReadsOptions) {
     this.#options = options;
     this.#request = options.random64();
-    this.#ready = new Portions(options.clock, (read) => read.ready());
-    this.#refused = new Portions(options.clock, ({ read, error }) => read.failed(error));
+    this.#ready = new YieldingQueue(options.clock, (read) => read.ready());
+    this.#refused = new YieldingQueue(options.clock, ({ read, error }) => read.failed(error));
   }
 
   /** Calls `ready`, perhaps at once, or `failed`. Without `needsState` it waits for the quorum alone, and not for what is to be applied. */
@@ -127,7 +127,7 @@ export class LinearizableReads {
   }
 
   failAll(error: EtcdError): void {
-    const reads = [...this.#ready.takeRest(), ...this.#asked, ...this.#waiting];
+    const reads = [...this.#ready.takeRemaining(), ...this.#asked, ...this.#waiting];
     for (const round of this.#confirmed) for (const read of round.reads.splice(0)) reads.push(read);
     this.#asked = [];
     this.#waiting = [];

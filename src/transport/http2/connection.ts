@@ -1,6 +1,6 @@
 import type { Socket } from "node:net";
 import type { AnswerRoom } from "../../lib/answer-room.ts";
-import { inPortions } from "../../lib/portions.ts";
+import { forEachYielding } from "../../lib/yielding-queue.ts";
 import { HpackDecoder } from "../hpack/decoder.ts";
 import type { RequestAccount } from "../request-budget.ts";
 import { BlockCache } from "./block-cache.ts";
@@ -416,6 +416,6 @@ export class Http2Connection {
       if (stream.outgoing !== undefined) this.#dropOutput(stream.outgoing);
     }
     // The connection is over, but there may be very many streams to tell.
-    inPortions(open, this.environment.clock, (stream) => stream.onAborted(ErrorCode.cancel));
+    forEachYielding(open, this.environment.clock, (stream) => stream.onAborted(ErrorCode.cancel));
   }
 }

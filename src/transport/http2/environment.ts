@@ -1,4 +1,4 @@
-import type { PortionClock } from "../../lib/portions.ts";
+import type { YieldClock } from "../../lib/yielding-queue.ts";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
 import type { Http2Connection } from "./connection.ts";
 import type { KeepaliveLimits } from "./keepalive.ts";
@@ -23,7 +23,7 @@ export interface Http2Environment {
   readonly application: Http2Application;
   readonly timers: CoarseTimers;
   /** For work that is done in portions. */
-  readonly clock: PortionClock;
+  readonly clock: YieldClock;
   readonly pool: BufferPool;
   readonly flushQueue: FlushQueue;
   /** Counters for metrics. */

@@ -6,7 +6,7 @@
  * connections, so an idle connection holds none.
  */
 import type { Duplex } from "node:stream";
-import type { PortionClock } from "../../lib/portions.ts";
+import type { YieldClock } from "../../lib/yielding-queue.ts";
 
 /** Size of the pooled buffers: the largest single write, and room for a frame of the default largest size. */
 export const outputBufferBytes = 64 * 1024;
@@ -41,7 +41,7 @@ export class FlushQueue {
   #news: Flushable[] = [];
   #dirty: Flushable[] = [];
   #isScheduled = false;
-  readonly #clock: PortionClock;
+  readonly #clock: YieldClock;
   readonly #drain = (): void => {
     const batch = this.#news.length === 0 ? this.#dirty : this.#news.concat(this.#dirty);
     this.#news = [];
@@ -56,7 +56,7 @@ export class FlushQueue {
     }
   };
 
-  constructor(clock: PortionClock) {
+  constructor(clock: YieldClock) {
     this.#clock = clock;
   }
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { inPortions, overTurns, Portions } from "./portions.ts";
 import { FakeClock } from "./testing/fake-clock.ts";
+import { forEachYielding, iterateYielding, YieldingQueue } from "./yielding-queue.ts";
 
 const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i);
 
@@ -16,7 +16,7 @@ describe("portions", () => {
   it("are one when there is little to do", () => {
     const clock = slowClock();
     const done: number[] = [];
-    inPortions(numbers(0, 32), clock, (n) => done.push(n));
+    forEachYielding(numbers(0, 32), clock, (n) => done.push(n));
     assert.deepEqual(done, numbers(0, 32));
     assert.equal(clock.pendingTurns, 0);
   });
@@ -24,7 +24,7 @@ describe("portions", () => {
   it("give the loop back, keep the order, and do nothing twice", () => {
     const clock = slowClock();
     const done: number[] = [];
-    const portions = new Portions<number>(clock, (n) => done.push(n));
+    const portions = new YieldingQueue<number>(clock, (n) => done.push(n));
     portions.add(numbers(0, 5000));
     assert.ok(done.length > 0 && done.length < 2000, `${done.length} at once`);
     portions.add(numbers(5000, 6000));
@@ -43,9 +43,9 @@ describe("portions", () => {
   it("can be taken back", () => {
     const clock = slowClock();
     const done: number[] = [];
-    const portions = new Portions<number>(clock, (n) => done.push(n));
+    const portions = new YieldingQueue<number>(clock, (n) => done.push(n));
     portions.add(numbers(0, 5000));
-    const rest = portions.takeRest();
+    const rest = portions.takeRemaining();
     while (clock.pendingTurns > 0) clock.turn();
     assert.deepEqual([...done, ...rest], numbers(0, 5000));
     portions.add([7]);
@@ -55,7 +55,7 @@ describe("portions", () => {
   it("go on after one that throws, and what is done in one may add to them", () => {
     const clock = slowClock();
     const done: number[] = [];
-    const portions: Portions<number> = new Portions<number>(clock, (n) => {
+    const portions: YieldingQueue<number> = new YieldingQueue<number>(clock, (n) => {
       if (n === 1) throw new Error("one");
       if (n === 2) portions.add([9]);
       done.push(n);
@@ -73,7 +73,7 @@ describe("steps over turns", () => {
     const seen: number[] = [];
     let isOver = false;
     const all = (async () => {
-      for await (const { n } of overTurns(steps, clock)) seen.push(n);
+      for await (const { n } of iterateYielding(steps, clock)) seen.push(n);
       isOver = true;
     })();
     let turns = 0;
