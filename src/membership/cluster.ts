@@ -1,6 +1,6 @@
 /**
- * Who is in the cluster: changed only by applied entries, the same on all members. Says what has to be kept durably for
- * each change and leaves the keeping to whoever applies.
+ * Cluster membership. Only applied entries change it, so it is identical on all members. Each change returns
+ * the rows to store; the caller persists them.
  */
 import type { MetaChange } from "../backend/backend.ts";
 import { errors } from "../errors/table.ts";
@@ -21,15 +21,15 @@ import { findRowFaults, memberInRaft, type RowFault, roleInRaft } from "./raft-m
 /** raftpb.ConfChangeType. */
 export const ConfChangeType = { addNode: 0, removeNode: 1, updateNode: 2, addLearnerNode: 3 } as const;
 
-/** One change of the membership, as it stands in an entry: raftpb.ConfChange with its context read. */
+/** A membership change from a log entry: raftpb.ConfChange with its context decoded. */
 export interface MemberChange {
   readonly type: number;
   readonly nodeId: MemberId;
-  /** The member's JSON: all of it for an added one, its peer URLs for an updated one. */
+  /** The member as JSON: complete for an addition, only the peer URLs for an update. */
   readonly context: string;
 }
 
-/** The names of etcd's buckets and keys for membership. */
+/** etcd's bucket and key names for membership. */
 export const membershipBuckets = {
   members: "members",
   removed: "members_removed",
@@ -50,7 +50,7 @@ export class Cluster {
   readonly #members = new Map<MemberId, Member>();
   readonly #removed = new Set<MemberId>();
   #rowFaults: readonly RowFault[] = [];
-  /** Members whose rows are written anew with the next change. */
+  /** Members whose stored rows are wrong. The next change rewrites them. */
   readonly #misrecorded = new Set<MemberId>();
   #version: string | undefined;
   #downgrade: DowngradeInfo = { enabled: false, targetVersion: "" };
@@ -61,7 +61,7 @@ export class Cluster {
     this.#maxLearners = maxLearners;
   }
 
-  /** Takes over what was stored: the rows of the three buckets, as far as Raft's configuration bears them out. */
+  /** Loads the rows of the three buckets. Where they disagree with `confState`, Raft's configuration wins. */
   load(
     members: Map<string, Uint8Array>,
     removed: Map<string, Uint8Array>,
@@ -71,7 +71,8 @@ export class Cluster {
     this.#removed.clear();
     for (const key of removed.keys()) {
       const id = BigInt(`0x${key}`) as MemberId;
-      // With rows of removed members, etcd 3.7 makes voters of them again. Then they have to be removed again.
+      // etcd 3.7 turns stale rows of removed members back into voters. It must be possible to remove those
+      // again.
       if (confState === undefined || roleInRaft(id, confState) === undefined) this.#removed.add(id);
     }
     this.#loadMembers(members, confState);
@@ -96,17 +97,18 @@ export class Cluster {
     for (const row of recorded) {
       const member = memberInRaft(row, confState);
       if (member) this.#members.set(row.id, member);
-      // The row of one that takes no part stays until somebody removes the member, for nobody could bring it back.
+      // The row of a member that Raft does not know is kept until the member is removed, because it could not
+      // be recovered.
       if (member ? member !== row : this.#removed.has(row.id)) this.#misrecorded.add(row.id);
     }
   }
 
-  /** What was wrong with the rows when they were loaded. */
+  /** The inconsistencies between the rows and Raft's configuration that `load` found. */
   get rowFaults(): readonly RowFault[] {
     return this.#rowFaults;
   }
 
-  /** All members in order of id. */
+  /** All members, sorted by ID. */
   members(): Member[] {
     return [...this.#members.values()].sort((a, b) => compareIds(a.id, b.id));
   }
@@ -123,12 +125,12 @@ export class Cluster {
     return this.#removed.has(id);
   }
 
-  /** Whether this member is one that does not vote. */
+  /** Whether the local member is a learner. */
   get isLearner(): boolean {
     return this.#members.get(this.localId)?.isLearner ?? false;
   }
 
-  /** The version that the whole cluster speaks ("3.7.0"), undefined until the first leader decided. */
+  /** The cluster version ("3.7.0"); undefined until the first leader has set it. */
   get version(): string | undefined {
     return this.#version;
   }
@@ -137,7 +139,7 @@ export class Cluster {
     return this.#downgrade;
   }
 
-  /** Throws etcd's error if `change` does not fit the members there are. */
+  /** @throws EtcdError if `change` is invalid for the current membership. */
   validate(change: MemberChange): void {
     const { nodeId } = change;
     if (this.#removed.has(nodeId)) throw errors.memberNotFound();
@@ -147,10 +149,11 @@ export class Cluster {
         this.#validateAdd(change);
         return;
       case ConfChangeType.removeNode:
-        // Also one that only Raft has, or only a row, can be got rid of.
+        // A member that exists only in Raft, or only as a row, can also be removed.
         if (!this.#members.has(nodeId) && !this.#rowFaults.some(({ id }) => id === nodeId))
           throw errors.memberNotFound();
-        // Without voters nothing is ever committed again. (An etcd without --strict-reconfig-check ends here.)
+        // Without voters nothing can be committed again. (etcd exits here when run without
+        // --strict-reconfig-check.)
         if (this.#isLastVoter(nodeId)) throw errors.memberNotEnoughStarted();
         return;
       case ConfChangeType.updateNode: {
@@ -191,7 +194,7 @@ export class Cluster {
     }
   }
 
-  /** Carries out a change that `validate` accepts and returns what must be stored for it. */
+  /** Applies a change that passed `validate` and returns the rows to store. */
   apply(change: MemberChange): MetaChange[] {
     const { nodeId } = change;
     switch (change.type) {
@@ -218,7 +221,7 @@ export class Cluster {
     }
   }
 
-  /** A member tells its name and client URLs. One that is gone or unknown is ignored, as in etcd. */
+  /** Sets a member's name and client URLs. A removed or unknown member is ignored, as in etcd. */
   applyAttributes(id: MemberId, name: string, clientUrls: readonly string[]): MetaChange[] {
     const member = this.#members.get(id);
     return member ? this.#save({ ...member, name, clientUrls }) : [];
@@ -242,7 +245,7 @@ export class Cluster {
     return this.#rowsWith(member.id);
   }
 
-  /** A member's row as it is to be now, and the rows of those that were recorded wrongly. */
+  /** Returns the current row of `changed`, plus corrections for all stale rows. */
   #rowsWith(changed: MemberId): MetaChange[] {
     const ids = new Set([changed, ...this.#misrecorded]);
     this.#misrecorded.clear();

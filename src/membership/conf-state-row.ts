@@ -1,6 +1,6 @@
 /**
- * The ConfState beside the data, as etcd keeps it: JSON in the bucket "meta". A backup carries it along, and a start
- * reads from it who votes.
+ * The ConfState in the backend, stored as etcd stores it: JSON in the "meta" bucket. Backups include it, and
+ * startup reads the voters from it.
  */
 import type { Backend, MetaChange } from "../backend/backend.ts";
 import type { MemberId } from "../lib/ids.ts";
@@ -14,14 +14,14 @@ export function confStateRow(state: ConfState): MetaChange {
   return { bucket: metaBucket, key: confStateKey, value: utf8(confStateToJson(state)) };
 }
 
-/** What a store says; undefined if nothing was ever applied to it. */
+/** Reads the stored ConfState; undefined if no entry was ever applied to the backend. */
 export function storedConfState(backend: Pick<Backend, "meta">): ConfState | undefined {
-  // "meta" has a handful of rows.
+  // The "meta" bucket has only a few rows.
   const row = backend.meta(metaBucket, undefined, 1000).find(({ key }) => key === confStateKey);
   return row && confStateFromJson(row.value);
 }
 
-/** By hand, because ids are numbers of 64 bits. */
+/** Encoded by hand because IDs are 64-bit integers. */
 export function confStateToJson(state: ConfState): string {
   const lists = [
     ["voters", state.voters],
@@ -36,7 +36,7 @@ export function confStateToJson(state: ConfState): string {
 }
 
 export function confStateFromJson(bytes: Uint8Array): ConfState {
-  // Ids become strings first: as numbers they would lose bits.
+  // Quote the IDs first: parsing them as numbers would lose precision.
   const quoted = fromUtf8(bytes).replaceAll(/\d+/g, '"$&"');
   const fields = JSON.parse(quoted) as Record<string, unknown>;
   const ids = (name: string): MemberId[] => {

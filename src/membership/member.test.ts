@@ -7,7 +7,7 @@ import { computeClusterId, computeMemberId, formatId, memberFromJson, memberToJs
 const sha1 = (bytes: Uint8Array) => createHash("sha1").update(bytes).digest();
 
 describe("member", () => {
-  // The literals are what etcd 3.7.4 logs and answers when it is started with these flags.
+  // The expected values come from etcd 3.7.4 started with the same flags.
   it("has etcd's ids", () => {
     const id = computeMemberId(sha1, ["http://127.0.0.1:30080"], "etcd-cluster");
     assert.equal(formatId(id), "f746a601ce1efeed");

@@ -1,6 +1,6 @@
 /**
- * A member of the cluster, its id and its JSON. Ids and JSON are etcd's to the byte, because members of both kinds may
- * share a cluster, and a backup of one is restored by the other.
+ * A cluster member, its ID and its JSON encoding. IDs and JSON match etcd's byte for byte, because etcd and
+ * etclite members can share a cluster and restore each other's backups.
  */
 import type { ClusterId, MemberId } from "../lib/ids.ts";
 
@@ -8,17 +8,17 @@ export interface Member {
   readonly id: MemberId;
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
-  /** Empty until the member has started for the first time and published itself. */
+  /** Empty until the member has started and published its attributes. */
   readonly name: string;
   readonly clientUrls: readonly string[];
 }
 
-/** SHA-1 of some bytes, 20 of them. Handed in, because this folder knows no library. */
+/** Returns the 20-byte SHA-1 digest. Injected because this directory imports no libraries. */
 export type Sha1 = (bytes: Uint8Array) => Uint8Array;
 
 /**
- * A member's id: the first 8 bytes of the SHA-1 of its sorted peer URLs, then the cluster's token, then (only for a
- * member added to a running cluster) the seconds since 1970.
+ * Computes a member ID: the first 8 bytes of the SHA-1 of the sorted peer URLs, the cluster token and (only
+ * for a member added to a running cluster) the Unix time in seconds.
  */
 export function computeMemberId(
   sha1: Sha1,
@@ -30,7 +30,10 @@ export function computeMemberId(
   return bigEndian64(sha1(utf8(text))) as MemberId;
 }
 
-/** A cluster's id: the first 8 bytes of the SHA-1 of its first members' ids, ascending, 8 bytes each. */
+/**
+ * Computes a cluster ID: the first 8 bytes of the SHA-1 of the initial member IDs, in ascending order, 8
+ * bytes each.
+ */
 export function computeClusterId(sha1: Sha1, members: readonly MemberId[]): ClusterId {
   const ids = [...members].sort(compareIds);
   const bytes = new Uint8Array(8 * ids.length);
@@ -43,12 +46,12 @@ export function compareIds(a: bigint, b: bigint): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/** An id as etcd writes it: hexadecimal, without leading zeros. */
+/** Formats an ID as etcd does: hexadecimal, without leading zeros. */
 export function formatId(id: bigint): string {
   return id.toString(16);
 }
 
-/** The JSON that etcd stores for a member. Written by hand because the id is a number of 64 bits. */
+/** The JSON that etcd stores for a member. Encoded by hand because the ID is a 64-bit integer. */
 export function memberToJson(member: Member, isPromote?: boolean): string {
   const fields = [`"id":${member.id}`, `"peerURLs":${JSON.stringify(member.peerUrls)}`];
   if (member.isLearner) fields.push(`"isLearner":true`);
@@ -58,7 +61,10 @@ export function memberToJson(member: Member, isPromote?: boolean): string {
   return `{${fields.join(",")}}`;
 }
 
-/** Reads what `memberToJson` and etcd write. The id comes from beside the JSON, where it has all its bits. */
+/**
+ * Parses the output of `memberToJson` or etcd. The ID is passed separately because JSON.parse would lose
+ * precision.
+ */
 export function memberFromJson(id: MemberId, json: string): Member & { isPromote: boolean } {
   const parsed: unknown = JSON.parse(json);
   if (typeof parsed !== "object" || parsed === null)
@@ -74,7 +80,7 @@ export function memberFromJson(id: MemberId, json: string): Member & { isPromote
   };
 }
 
-/** Reads a row of etcd's bucket "members". */
+/** Parses a row of etcd's "members" bucket. */
 export function memberFromRow(key: string, value: Uint8Array): Member {
   return memberFromJson(BigInt(`0x${key}`) as MemberId, fromUtf8(value));
 }
@@ -87,7 +93,7 @@ function bigEndian64(bytes: Uint8Array): bigint {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getBigUint64(0);
 }
 
-/** UTF-8 without TextEncoder, which the language itself does not have. */
+/** Encodes UTF-8 without TextEncoder, which is not part of ECMAScript. */
 export function utf8(text: string): Uint8Array {
   const escaped = encodeURIComponent(text);
   const bytes: number[] = [];

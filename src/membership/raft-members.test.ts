@@ -75,7 +75,7 @@ describe("members whose rows say otherwise than Raft", () => {
   });
 
   it("count as what they are when a change is judged", () => {
-    // Two were promoted: another learner is the only one, and the first member is not the last voter.
+    // Two members were promoted, so a new learner is the only learner, and member 1 is not the last voter.
     const cluster = load([row(1n), row(2n, true), row(3n, true)], raft([1n, 2n, 3n]));
     cluster.validate(add(row(4n, true)));
     cluster.validate(remove(1n));
@@ -86,7 +86,7 @@ describe("members whose rows say otherwise than Raft", () => {
     assert.deepEqual(listOf(cluster), [[1, false]]);
     assert.deepEqual(faultsOf(cluster), [[2, rowFaults.absent]]);
     cluster.validate(add({ ...row(5n), peerUrls: ["http://m2:2380"] }));
-    // What is left of it stays until then.
+    // The row is kept until the member is removed.
     assert.deepEqual(Object.keys(textOf(cluster.applyAttributes(me, "one", []))), ["members 1"]);
     cluster.validate(remove(2n));
     assert.deepEqual(textOf(cluster.apply(remove(2n))), {

@@ -1,19 +1,20 @@
 /**
- * Members' rows beside Raft's configuration. One entry changes both, and who takes part and who votes is Raft's to say. In
- * data of etcd the rows may have stayed behind: 3.5.1 to 3.5.19 did not record that a learner was promoted, and rows of
- * removed members have outlived restores. Whoever believed such rows would refuse a voter's clients, and would judge the next
- * change of the membership otherwise than the members that have it right.
+ * Reconciles stored member rows with Raft's configuration. The same entry changes both, and Raft is
+ * authoritative for membership and voting. In data written by etcd the rows can be stale: 3.5.1 to 3.5.19 did
+ * not record learner promotions, and rows of removed members have survived restores. A member that trusted
+ * such rows would reject clients although it is a voter, and would validate the next membership change
+ * differently from its peers.
  */
 import type { MemberId } from "../lib/ids.ts";
 import type { ConfState } from "../lib/raft-entry.ts";
 import type { Member } from "./member.ts";
 
-/** What may be wrong with the row of a member: it … */
+/** The ways in which a member's row can disagree with Raft. Each text completes the phrase "the member …". */
 export const rowFaults = {
   notPromoted: "votes, but is recorded as a learner",
-  /** Before 3.5.31 etcd forgot that a member was a learner when its peer URLs were changed. */
+  /** Before 3.5.31, etcd dropped the learner flag when a member's peer URLs were updated. */
   notLearner: "does not vote, but is recorded as if it did",
-  /** It was removed, and its row outlived that. */
+  /** The member was removed, but its row remained. */
   absent: "is recorded, but takes no part in Raft",
   missing: "takes part in Raft, but is not recorded",
 } as const;
@@ -21,18 +22,20 @@ export const rowFaults = {
 export interface RowFault {
   readonly id: MemberId;
   readonly fault: (typeof rowFaults)[keyof typeof rowFaults];
-  /** The row as it is; undefined where there is none. */
+  /** The stored row; undefined if there is none. */
   readonly row: Member | undefined;
 }
 
-/** The part that a member has in Raft; undefined if it has none. */
+/** The member's role in Raft's configuration; undefined if it is not in it. */
 export function roleInRaft(id: MemberId, state: ConfState): "voter" | "learner" | undefined {
   if (state.voters.includes(id) || state.votersOutgoing.includes(id)) return "voter";
   return state.learners.includes(id) || state.learnersNext.includes(id) ? "learner" : undefined;
 }
 
-/** The member as Raft has it: `recorded` itself if that is right, undefined for one that takes no part. Without a state, or
- * with one in which nobody votes, there is nothing to go by, and the row counts. */
+/**
+ * Corrects `recorded` to match Raft's configuration. Returns `recorded` itself if it already matches, and
+ * undefined if Raft does not know the member. If `state` is missing or has no voters, the row is trusted.
+ */
 export function memberInRaft(recorded: Member, state: ConfState | undefined): Member | undefined {
   if (state === undefined || state.voters.length === 0) return recorded;
   const role = roleInRaft(recorded.id, state);
@@ -41,7 +44,7 @@ export function memberInRaft(recorded: Member, state: ConfState | undefined): Me
   return recorded.isLearner === isLearner ? recorded : { ...recorded, isLearner };
 }
 
-/** What is wrong with the rows of members. */
+/** Finds all disagreements between the member rows and Raft's configuration. */
 export function findRowFaults(recorded: readonly Member[], state: ConfState | undefined): RowFault[] {
   const faults = recorded.flatMap((row): RowFault[] => {
     const member = memberInRaft(row, state);

@@ -1,9 +1,9 @@
 /**
- * The members as keys of etcd's second API. Up to etcd 3.5 this is what counts, and the rows of the database lag behind:
- * it keeps there what a member was when it was added. Every etcd writes these keys as the data of Raft's snapshots, in files
- * and to other members, and up to 3.6 none takes a snapshot without them.
+ * Membership as keys of etcd's v2 store. Up to etcd 3.5 the v2 store is authoritative and the backend rows
+ * are stale: they describe each member as it was when added. Every etcd version writes these keys as the data
+ * of Raft snapshots, both to files and to peers, and versions up to 3.6 reject a snapshot without them.
  *
- *     /0/version                         3.5.0
+ * /0/version                         3.5.0
  *     /0/members/<id>/raftAttributes     {"peerURLs":[...],"isLearner":true}
  *     /0/members/<id>/attributes         {"name":"...","clientURLs":[...]}     once it has started
  *     /0/removed_members/<id>
@@ -19,7 +19,7 @@ export interface V2Members {
   readonly version: string | undefined;
 }
 
-/** The member whose name and client URLs a key holds, if it holds some. */
+/** Returns the member ID in an `attributes` key; undefined for any other key. */
 export function memberOfAttributes(key: string): MemberId | undefined {
   const [, id] = /^\/0\/members\/([0-9a-f]{1,16})\/attributes$/.exec(key) ?? [];
   return id === undefined ? undefined : idOf(id);
@@ -27,14 +27,17 @@ export function memberOfAttributes(key: string): MemberId | undefined {
 
 const idOf = (name: string): MemberId => BigInt(`0x${name}`) as MemberId;
 
-/** A key or, with children, a folder of keys. The rest of what etcd writes is for watchers that nobody has. */
+/** A key or, if it has children, a directory. etcd's other fields serve only v2 watchers and are ignored. */
 interface Node {
   readonly Path: string;
   readonly Value?: string;
   readonly Children?: Readonly<Record<string, Node>> | null;
 }
 
-/** Reads the data of a snapshot. Throws a SyntaxError or a TypeError if it is something else. */
+/**
+ * Parses the data of a Raft snapshot.
+ * @throws SyntaxError or TypeError if `json` is not a v2 store.
+ */
 export function membersFromV2Store(json: string): V2Members {
   const { Root: root } = JSON.parse(json) as { Root: Node };
   const cluster = root.Children?.["0"]?.Children ?? {};

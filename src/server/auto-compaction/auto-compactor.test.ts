@@ -11,7 +11,7 @@ function setUp() {
   const clock = new FakeClock();
   const compacted: number[] = [];
   const state = { revision: 1, isLeader: true, failure: undefined as Error | undefined };
-  /** What was there before the start: the revision at each time. */
+  /** History from before startup: the revision at each point in time. */
   const earlier: { timeMs: number; revision: number }[] = [];
   const options = {
     clock,
@@ -42,7 +42,7 @@ describe("periodic compaction", () => {
     }
     assert.equal(compacted.length, 4);
     for (const [hour, revision] of compacted.entries()) {
-      // Ten revisions a minute, and what is recorded is up to six minutes old.
+      // Ten revisions per minute, and a sample is up to six minutes old.
       const exact = 1 + hour * 600;
       assert.ok(
         Math.abs(revision - exact) <= 70 * (hour + 1),

@@ -1,6 +1,6 @@
 /**
- * Compaction that nobody has to ask for: `--auto-compaction-mode` and `--auto-compaction-retention`. Only the leader
- * acts; the others keep recording, so that a new leader knows at once what is old enough.
+ * Automatic compaction: `--auto-compaction-mode` and `--auto-compaction-retention`. Only the leader compacts.
+ * Followers keep sampling revisions, so that a new leader immediately knows which are old enough.
  */
 
 import { EtcdError } from "../../errors/etcd-error.ts";
@@ -12,14 +12,14 @@ import type { LogFields, Logger } from "../../lib/logger.ts";
 export interface AutoCompactorOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The newest revision. */
+  /** The current revision. */
   readonly revision: () => number;
   readonly isLeader: () => boolean;
-  /** Compacts through the log. */
+  /** Proposes a compaction. */
   readonly compact: (revision: number) => Promise<void>;
   /**
-   * The newest revision that surely was there at a time, in milliseconds since 1970; undefined if that is not known, or if
-   * it is compacted.
+   * The latest revision known to exist at `timeMs` (Unix milliseconds); undefined if it is unknown or
+   * compacted.
    */
   readonly revisionAt: (timeMs: number) => number | undefined;
 }
@@ -29,16 +29,16 @@ export interface AutoCompactor {
 }
 
 const hourMs = 3_600_000;
-/** Revisions are recorded, and failures tried again, this many times in a compaction interval. */
+/** How many times per compaction interval the revision is sampled and a failed compaction is retried. */
 const recordsPerInterval = 10;
 const revisionIntervalMs = 5 * 60_000;
 
 /**
- * Keeps what is younger than `retentionMs`. Compacts at most once an hour.
+ * Retains the history of the last `retentionMs`. Compacts at most once an hour.
  *
- * etcd counts from each start, so a machine that is switched off every night never forgets a day's history. Here the store
- * tells how old the revisions are that were there at the start. Their age follows from what the wall clock showed then: a clock
- * that is set later makes nothing older.
+ * etcd measures age from process start, so a host that is shut down every night never compacts with a one-day
+ * retention. etclite asks the store for the age of the revisions that existed at startup. Their age is based
+ * on the wall clock at startup, so moving the clock forward later does not age them.
  */
 export function startPeriodicCompactor(options: AutoCompactorOptions, retentionMs: number): AutoCompactor {
   const { clock, logger } = options;
@@ -75,7 +75,7 @@ export function startPeriodicCompactor(options: AutoCompactorOptions, retentionM
   return rounds;
 }
 
-/** Keeps the newest `retention` revisions. Looks every five minutes. */
+/** Retains the latest `retention` revisions. Checks every five minutes. */
 export function startRevisionCompactor(options: AutoCompactorOptions, retention: number): AutoCompactor {
   const rounds = new Rounds(options.clock, revisionIntervalMs);
   let lastRevision = 0;
@@ -92,7 +92,7 @@ export function startRevisionCompactor(options: AutoCompactorOptions, retention:
   return rounds;
 }
 
-/** True when `revision` is compacted, by this call or an earlier one. */
+/** Returns true if `revision` is compacted, by this call or an earlier one. */
 async function tryCompact(
   { logger, clock, compact }: AutoCompactorOptions,
   mode: string,
@@ -117,7 +117,7 @@ async function tryCompact(
   return true;
 }
 
-/** Calls a function again and again, with the same pause after the end of each call. */
+/** Runs a task repeatedly, with a fixed delay after each run completes. */
 class Rounds implements AutoCompactor {
   readonly #clock: Clock;
   readonly #delayMs: number;

@@ -4,7 +4,7 @@ import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { watchQuota } from "./near-quota.ts";
 
-/** A store in which each revision takes a byte until it is compacted, and living data the rest. */
+/** A fake store that uses `liveBytes`, plus one byte per uncompacted revision. */
 function storeWith(state: { living: number; revision: number; alarm?: boolean }, compacts = true) {
   const clock = new FakeClock();
   const logger = recordingLogger();

@@ -1,10 +1,11 @@
 /**
- * What happens before the store reaches its quota. Whatever the flags, the log says that it is near. With
- * `--auto-compaction-near-quota` the leader forgets the older half of the history, again and again until the store is well below
- * the quota or nothing is left to forget, and ends the alarm NOSPACE when there is room. Where its disk has less room than the quota,
- * that room is the limit.
+ * Monitors the store as it approaches its quota, and always logs a warning. With
+ * `--auto-compaction-near-quota` the leader also compacts the older half of the history, repeating until the
+ * store is well below the quota or has no history left, and disarms the NOSPACE alarm once there is space. If
+ * the disk would fill before the quota is reached, the disk is the limit.
  *
- * A watcher that is up to date needs no history, and one that comes back after a short while only the newest: so the halves.
+ * History is compacted by halves because a synced watcher needs none, and one that reconnects quickly needs
+ * only the most recent part.
  */
 import { EtcdError } from "../../errors/etcd-error.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
@@ -15,30 +16,35 @@ import type { AutoCompactor } from "./auto-compactor.ts";
 export interface NearQuotaOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Whether history may be forgotten for room. */
+  /** Whether history may be compacted to free space. */
   readonly compacts: boolean;
-  /** Negative: none. */
+  /** A negative value disables the quota. */
   readonly quotaBytes: number;
   readonly usedBytes: () => number;
-  /** What the store could still take until its disk is full; infinite where nobody knows. */
+  /** How much the store can grow before the disk is full; Infinity if unknown. */
   readonly spareBytes: () => number;
   readonly isLeader: () => boolean;
   readonly revision: () => number;
   readonly compactRevision: () => number;
-  /** Compacts through the log; resolves when the room is free. */
+  /** Proposes a compaction and resolves when the space has been freed. */
   readonly compact: (revision: number) => Promise<void>;
-  /** Whether NOSPACE stops writes. */
+  /** Whether a NOSPACE alarm is blocking writes. */
   readonly hasAlarm: () => boolean;
-  /** Ends NOSPACE, whoever raised it. */
+  /** Disarms NOSPACE, regardless of which member raised it. */
   readonly endAlarm: () => Promise<void>;
 }
 
 const lookMs = 1_000;
 const dayMs = 24 * 3_600_000;
-/** Parts of the quota: from here on it is near, and below here there is room again. */
+/**
+ * Fractions of the quota: compaction starts at `nearQuotaRatio`, and NOSPACE is disarmed below `disarmRatio`.
+ */
 const nearPart = 0.8;
 const roomPart = 0.9;
-/** When forgetting everything was not enough, so much has to be added before it is tried again. */
+/**
+ * If compacting all history was not enough, the store must grow by this fraction of the limit before the next
+ * attempt.
+ */
 const worthwhilePart = 0.02;
 
 export function watchQuota(options: NearQuotaOptions): AutoCompactor | undefined {
@@ -50,7 +56,7 @@ class QuotaWatch implements AutoCompactor {
   #timer: Timer | undefined;
   #isStopped = false;
   #warnedMs: number | undefined;
-  /** What was in use when there was no more history. */
+  /** Bytes in use after the last compaction that removed all history. */
   #withoutHistoryBytes = 0;
 
   constructor(options: NearQuotaOptions) {
@@ -90,7 +96,7 @@ class QuotaWatch implements AutoCompactor {
     const { usedBytes, revision, compactRevision, compact, hasAlarm, logger } = this.#options;
     const newest = revision();
     const oldest = Math.max(0, compactRevision());
-    // While nothing can be added, what was deleted is all that can make room.
+    // While the alarm blocks growth, only compacting deleted keys can free space.
     const isWorthwhile = hasAlarm() || used >= this.#withoutHistoryBytes + worthwhilePart * limit;
     if (newest <= oldest || !isWorthwhile) return;
     const target = hasAlarm() ? newest : oldest + Math.ceil((newest - oldest) / 2);

@@ -1,4 +1,4 @@
-/** Starts the kind of automatic compaction that the configuration asks for. */
+/** Starts the configured auto-compaction mode, if any. */
 
 import type { AutoCompaction } from "../../config/config.ts";
 import {

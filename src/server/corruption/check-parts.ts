@@ -1,4 +1,4 @@
-/** What the checks for differing members need of the server. */
+/** What the cross-member corruption checks need from the server. */
 
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -9,15 +9,15 @@ import type { PeerAnswer } from "./peer-hashes.ts";
 export interface CheckParts {
   readonly localId: MemberId;
   readonly logger: Logger;
-  /** How long a question to a member may take. */
+  /** Timeout of a request to a peer. */
   readonly timeoutMs: number;
-  /** The hash of this member's data at its newest revision. */
+  /** Hashes the local data at the current revision. */
   readonly hashNow: () => Promise<RevisionHash>;
-  /** Of this member's last compactions, newest first. */
+  /** Hashes of the most recent local compactions, latest first. */
   readonly compactionHashes: () => readonly CompactionHash[];
   readonly askPeers: (revision: number) => Promise<readonly PeerAnswer[]>;
-  /** Resolves when this member has applied all that was committed when it was called. */
+  /** Resolves when this member has applied everything that was committed at the time of the call. */
   readonly linearize: () => Promise<void>;
-  /** Raises CORRUPT for a member, through the log; for `noMember` when it cannot be told which. */
+  /** Proposes a CORRUPT alarm for a member, or for `noMember` if the corrupt member cannot be identified. */
   readonly raiseAlarm: (id: MemberId) => void;
 }

@@ -34,7 +34,7 @@ const answered = (id: number, hash: PeerHash): PeerAnswer => ({
 });
 const failed = (id: number, error: Error): PeerAnswer => ({ member: memberOf(id), hash: undefined, error });
 
-/** What the checks see: this member's hashes, and the others' answers. */
+/** The inputs and outputs of the checks: local hashes, peer responses and alarms. */
 const world = {
   now: [] as RevisionHash[],
   compactions: [] as CompactionHash[],
@@ -202,7 +202,7 @@ describe("the check of compactions", () => {
     await check.run();
     assert.deepEqual(world.alarms, [0n]);
     world.alarms = [];
-    // Of four, two that could not be asked: one against one is no majority.
+    // Two of four members are unreachable, and the other two disagree.
     world.answers = [answered(2, hashOf(2)), failed(3, errors.timeout()), failed(4, errors.timeout())];
     await check.run();
     assert.deepEqual(world.alarms, [0n]);

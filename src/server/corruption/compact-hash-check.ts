@@ -1,6 +1,7 @@
 /**
- * The leader compares the hashes that the members have kept of a compaction (CompactHashCheck). With a majority of one
- * hash the others are corrupt; without, nobody can tell who is, and the alarm names nobody.
+ * The leader compares the compaction hashes stored by the members (CompactHashCheck). If a majority has the
+ * same hash, the other members are corrupt. Without a majority the corrupt member cannot be identified, and
+ * the alarm has member ID 0.
  */
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Revision } from "../../lib/ids.ts";
@@ -12,14 +13,14 @@ import type { PeerAnswer } from "./peer-hashes.ts";
 
 export class CompactHashCheck {
   readonly #parts: CheckParts;
-  /** The newest revision at which all members were found to agree. */
+  /** The latest revision at which all members were found to agree. */
   #checked = 0 as Revision;
 
   constructor(parts: CheckParts) {
     this.#parts = parts;
   }
 
-  /** Goes back from the newest compaction to the newest one that all members have a hash of. */
+  /** Checks compactions from the latest backwards, until it finds one for which all members have a hash. */
   async run(): Promise<void> {
     const { logger, localId, timeoutMs } = this.#parts;
     const ids = { "local-member-id": formatId(localId), timeout: formatGoDuration(timeoutMs) };
@@ -34,7 +35,7 @@ export class CompactHashCheck {
     logger.info("finished compaction hash check", { "number-of-hashes-checked": count });
   }
 
-  /** Whether older hashes need no look: all members were compared, or an alarm was raised. */
+  /** Returns true if older hashes need no check: all members were compared, or an alarm was raised. */
   #settle(hash: CompactionHash, answers: readonly PeerAnswer[]): boolean {
     const compared = answers.filter((answer) => this.#isComparable(hash, answer, answers.length));
     const found = compareHashes(this.#parts.localId, hash, answers);

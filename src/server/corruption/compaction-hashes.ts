@@ -1,7 +1,8 @@
 /**
- * The hashes of compactions: for each, what all versions up to its revision hash to, counted as if the compaction before
- * it had been the last, and taken before any version goes. Members compact at the same revisions, so these can be compared
- * at leisure, while hashes of now would have to be taken by everybody at the same revision.
+ * Compaction hashes. Each covers all key versions up to the compaction's revision, with the previous
+ * compaction as the compact revision, and is computed before any version is deleted. All members compact at
+ * the same revisions, so these hashes can be compared at any later time. Hashes of the current state would
+ * have to be computed by all members at the same revision.
  */
 import { isCorruption } from "../../errors/etcd-error.ts";
 import type { Revision } from "../../lib/ids.ts";
@@ -9,10 +10,10 @@ import type { Logger } from "../../lib/logger.ts";
 import type { DiskSteps } from "../../lib/steps.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
 
-/** The newest ones are kept, as in etcd. */
+/** Only the latest hashes are kept, as in etcd. */
 const hashesMax = 10;
 
-/** One compaction that has been applied, and whose versions are still there. */
+/** A compaction that has been applied but has not deleted any versions yet. */
 interface Scheduled {
   readonly revision: Revision;
   readonly previous: Revision;
@@ -22,30 +23,29 @@ export type CompactionHash = Omit<RevisionHash, "revision">;
 
 export interface CompactionHashesOptions {
   readonly logger: Logger;
-  /** The hash at a revision, as if `previous` were the compact revision. */
+  /** Computes the hash at `revision`, treating `previous` as the compact revision. */
   readonly hash: (revision: Revision, previous: Revision) => DiskSteps<RevisionHash>;
-  /** Runs steps between everything else; rejects with what they throw. */
+  /** Runs steps interleaved with other work; rejects with any error they throw. */
   readonly run: <T>(steps: DiskSteps<T>) => Promise<T>;
 }
 
 export class CompactionHashes {
   readonly #options: CompactionHashesOptions;
   #scheduled: Scheduled[] = [];
-  /** In order of revision. */
+  /** Sorted by revision. */
   #hashes: CompactionHash[] = [];
 
   constructor(options: CompactionHashesOptions) {
     this.#options = options;
   }
 
-  /** A compaction was applied. It is hashed before its physical part begins. */
+  /** Records an applied compaction, to be hashed before physical compaction starts. */
   scheduled(revision: Revision, previous: Revision): void {
     this.#scheduled.push({ revision, previous });
-    // Older ones than will be kept need not be made.
+    // Skip hashes that would be evicted immediately.
     if (this.#scheduled.length > hashesMax) this.#scheduled.shift();
   }
 
-  /** Newest first. */
   newestFirst(): readonly CompactionHash[] {
     return [...this.#hashes].reverse();
   }
@@ -55,8 +55,8 @@ export class CompactionHashes {
   }
 
   /**
-   * Hashes all compactions up to `revision`; nothing may be removed meanwhile. One that was scheduled before a restart is
-   * left out, for nobody knows which one came before it.
+   * Hashes all compactions up to `revision`; no version may be deleted meanwhile. A compaction scheduled
+   * before a restart is skipped, because its predecessor is unknown.
    */
   async make(revision: Revision, signal: { readonly aborted: boolean }): Promise<void> {
     const due = this.#scheduled.filter((compaction) => compaction.revision <= revision);

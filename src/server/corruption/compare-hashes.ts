@@ -1,15 +1,15 @@
-/** Tells from the hashes of the members' data whose data are wrong. */
+/** Identifies corrupt members by comparing their hashes. */
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
 import type { PeerAnswer } from "./peer-hashes.ts";
 
 export interface ComparedHashes {
-  /** Those whose hashes can be compared: after another compaction, the same data have another hash. */
+  /** Only members with the same compact revision: with a different one, the same data hashes differently. */
   readonly membersByHash: ReadonlyMap<number, readonly MemberId[]>;
-  /** The hash that most of all members have. Undefined if there is none. */
+  /** The hash shared by a majority of all members; undefined if there is none. */
   readonly majority: number | undefined;
-  /** Who has other data than most members; `noMember` if members differ and nobody can tell who is right. */
+  /** Members that differ from the majority; `[noMember]` if hashes differ and there is no majority. */
   readonly wrong: readonly MemberId[];
 }
 

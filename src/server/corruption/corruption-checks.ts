@@ -1,4 +1,4 @@
-/** When a leader compares the members' data, and what follows when one differs. */
+/** Schedules the corruption checks and acts on their results. */
 
 import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Timer } from "../../lib/clock.ts";
@@ -19,17 +19,17 @@ import { askPeerHashes } from "./peer-hashes.ts";
 import { periodicCheck } from "./periodic-check.ts";
 
 export interface CorruptionSettings {
-  /** `--corrupt-check-time`; 0: never. */
+  /** `--corrupt-check-time`; 0 disables the check. */
   readonly checkMs: number;
-  /** `--compact-hash-check-time`; 0 without the feature gate CompactHashCheck. */
+  /** `--compact-hash-check-time`; 0 unless the CompactHashCheck feature gate is enabled. */
   readonly compactHashCheckMs: number;
 }
 
-/** A day. */
+/** One day. */
 const readAllEveryMs = 86_400_000;
-/** After each start: some machines are switched off every night, and would never run for a day. */
+/** Delay of the first scrub after startup. A host that is shut down every night never runs for a full day. */
 const readAllFirstMs = 3_600_000;
-/** Between two looks at the others' data while an alarm stops all writes. */
+/** Interval between hash comparisons while a CORRUPT alarm blocks all writes. */
 const healEveryMs = 2_000;
 
 export interface CorruptionChecksOptions {
@@ -39,7 +39,7 @@ export interface CorruptionChecksOptions {
   readonly run: <T>(steps: DiskSteps<T>) => Promise<T>;
   readonly compactionHashes: () => readonly CompactionHash[];
   readonly linearize: () => Promise<void>;
-  /** Puts a request through the log; nobody waits for it. */
+  /** Proposes a request without waiting for the result. */
   readonly propose: (request: ProposedRequest) => void;
 }
 
@@ -65,8 +65,10 @@ export class CorruptionChecks {
     };
   }
 
-  /** To be called before anything is served. Rejects with a BootstrapError; with a LostDataError if a copy of the others' data
-   * will do. */
+  /**
+   * Must be called before serving clients.
+   * @throws LostDataError if a copy of the peers' data would fix the mismatch, otherwise BootstrapError.
+   */
   async initial(): Promise<void> {
     try {
       await initialCheck(this.#check);
@@ -79,7 +81,9 @@ export class CorruptionChecks {
     return this.#options.parts.settings.auto?.replacesDamagedData === true;
   }
 
-  /** Members that look after themselves are compared once a day, if nobody has said how often. */
+  /**
+   * With `--initial-cluster-state auto`, members are compared once a day unless an interval is configured.
+   */
   get #pauses(): CorruptionSettings {
     const { corruption, auto } = this.#options.parts.settings;
     const { checkMs = 0, compactHashCheckMs = 0 } = corruption ?? {};
@@ -110,7 +114,10 @@ export class CorruptionChecks {
     this.#timers.clear();
   }
 
-  /** Finds damage that nobody has come upon, while the other members are well: two damaged members of three are too many. */
+  /**
+   * Finds latent corruption while the peers are still healthy: a cluster of three cannot recover from two
+   * corrupt members.
+   */
   #readAllNowAndThen(): void {
     this.#every(readAllEveryMs, this.#check.hashNow, { isDue: () => true, firstMs: readAllFirstMs });
   }
@@ -130,8 +137,9 @@ export class CorruptionChecks {
   }
 
   /**
-   * Runs `check` again and again, with a pause of `ms` after each end: a check of much data may take longer than the
-   * pause. `isDue` is asked before each. `firstMs` is the pause before the first.
+   * Runs `check` repeatedly. The delay `ms` starts when a run completes, because a check of a large store can
+   * take longer than `ms`. A run is skipped unless `isDue` returns true. `firstMs` is the delay before the
+   * first run.
    */
   #every(
     ms: number,

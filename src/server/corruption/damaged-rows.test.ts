@@ -24,7 +24,7 @@ describe("members that look after themselves", () => {
     });
     const hourMs = 3_600_000;
     const timesAfter = async (ms: number) => {
-      // Only the last moments matter: the server need not live through the others.
+      // Skip ahead and simulate only the last second.
       test.clock.pause(ms - 1000);
       await test.pass(1000);
       return times;

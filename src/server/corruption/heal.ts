@@ -1,6 +1,7 @@
 /**
- * What members that look after themselves do when their data differs (`--replace-damaged-data`). One that a majority agrees against
- * gets a copy of the majority's data. When all agree again, the leader ends the alarm CORRUPT, which stops all writes.
+ * Self-healing when members' data differs (`--replace-damaged-data`). A member that disagrees with the
+ * majority replaces its data with a copy of theirs. Once all members agree, the leader disarms the CORRUPT
+ * alarm, which blocks all writes.
  */
 import { LostDataError } from "../../lib/lost-data-error.ts";
 import type { CheckParts } from "./check-parts.ts";
@@ -9,20 +10,23 @@ import { compareHashes } from "./compare-hashes.ts";
 export interface HealingParts {
   readonly check: Pick<CheckParts, "localId" | "hashNow" | "askPeers">;
   readonly isLeader: () => boolean;
-  /** Ends the alarm, through the log. */
+  /** Proposes to disarm the alarm. */
   readonly endAlarm: () => void;
-  /** This member's data is wrong. */
+  /** Called if the local data differs from the majority's. */
   readonly replaceData: (error: LostDataError) => void;
 }
 
-/** One look at all members' data, to be repeated while there is an alarm. Rejects when this member's own data cannot be read. */
+/**
+ * Compares all members' hashes once. Call it repeatedly while the alarm is active. Rejects if the local data
+ * cannot be read.
+ */
 export async function heal({ check, isLeader, endAlarm, replaceData }: HealingParts): Promise<void> {
   const { outvoted, isUnanimous } = await compare(check);
   if (outvoted) replaceData(outvoted);
   else if (isUnanimous && isLeader()) endAlarm();
 }
 
-/** Gives an error if most of the members have the same data, and this one has other data. */
+/** Returns an error if a majority agrees on a hash that differs from the local one. */
 export async function outvotedOf(check: HealingParts["check"]): Promise<LostDataError | undefined> {
   return (await compare(check)).outvoted;
 }

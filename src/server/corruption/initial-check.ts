@@ -1,4 +1,4 @@
-/** Before a member that was stopped serves anybody: its data is compared with the others', at the revision it is at. */
+/** Before a restarted member serves clients, it compares its hash with its peers' at its current revision. */
 import { isCorruption } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
@@ -9,7 +9,7 @@ import type { RevisionHash } from "../../mvcc/types.ts";
 import type { CheckParts } from "./check-parts.ts";
 import type { PeerAnswer } from "./peer-hashes.ts";
 
-/** etcd's words for why a member could not be compared with. */
+/** etcd's log messages for peers that could not be compared, by error text. */
 const skipped: Readonly<Record<string, string>> = {
   [errors.futureRev.text]: "cannot fetch hash from slow remote peer",
   [errors.compacted.text]: "cannot fetch hash from remote peer; local member is behind",
@@ -17,8 +17,8 @@ const skipped: Readonly<Record<string, string>> = {
 };
 
 /**
- * Rejects with a BootstrapError if another member has other data at the same revision and compact revision. Members that
- * cannot be compared with are passed over: a whole cluster must be able to start.
+ * Skips peers that cannot be compared, so that a cluster can start after all its members were down.
+ * @throws BootstrapError if a peer has a different hash at the same revision and compact revision.
  */
 export async function initialCheck(parts: CheckParts): Promise<void> {
   const { localId, logger, timeoutMs } = parts;

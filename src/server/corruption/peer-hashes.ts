@@ -1,4 +1,4 @@
-/** Asks all other members for the hash of their data at a revision. */
+/** Fetches the hash at a revision from all peers. */
 import type { Logger } from "../../lib/logger.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import { formatId, type Member } from "../../membership/member.ts";
@@ -6,7 +6,7 @@ import type { PeerHash, Peers } from "../peers.ts";
 
 export interface PeerAnswer {
   readonly member: Member;
-  /** Undefined if the member could not be asked, or refused; `error` then says why. */
+  /** Undefined if the peer was unreachable or rejected the request; `error` then has the reason. */
   readonly hash: PeerHash | undefined;
   readonly error: Error | undefined;
 }
@@ -17,7 +17,7 @@ export interface PeerHashesOptions {
   readonly logger: Logger;
 }
 
-/** Never rejects. `revision` 0 is each member's newest. */
+/** Never rejects. `revision` 0 means each peer's current revision. */
 export function askPeerHashes(options: PeerHashesOptions, revision: number): Promise<PeerAnswer[]> {
   const { cluster } = options;
   const others = cluster

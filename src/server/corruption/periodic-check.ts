@@ -1,4 +1,4 @@
-/** The leader compares all data of the members as they are now (`--corrupt-check-time`). */
+/** The leader compares the hashes of all members' current data (`--corrupt-check-time`). */
 import type { MemberId } from "../../lib/ids.ts";
 import { formatId } from "../../membership/member.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
@@ -6,12 +6,12 @@ import type { CheckParts } from "./check-parts.ts";
 import { compareHashes } from "./compare-hashes.ts";
 import type { PeerAnswer } from "./peer-hashes.ts";
 
-/** Rejects when this member's own data cannot be read, or it does not hear from a quorum. At most one alarm is raised. */
+/** Raises at most one alarm. Rejects if the local data cannot be read or no quorum responds. */
 export async function periodicCheck(parts: CheckParts): Promise<void> {
   const { logger } = parts;
   const before = await parts.hashNow();
   const answers = await parts.askPeers(before.hashRevision);
-  // What followers have, this member has too from here on, if it is a prefix of one and the same log.
+  // After this, the leader has applied everything that the followers had, provided that they share one log.
   await parts.linearize();
   const after = await parts.hashNow();
   let alarmed = false;
@@ -34,13 +34,14 @@ export async function periodicCheck(parts: CheckParts): Promise<void> {
   }
   const answered = answers.filter(({ hash }) => hash !== undefined);
   for (const answer of answered) if (isAhead(parts, answer, after)) alarm(answer.member.id);
-  // etcd's leader takes its own data for right. Whoever replaces the member that it names may lose the last good copy.
+  // etcd's leader assumes that its own data is correct. An operator who replaces the member it blames could
+  // lose the last intact copy.
   for (const id of compareHashes(parts.localId, before, answers).wrong) alarm(id);
   for (const answer of answered) warnIfOther(parts, answer, before, after);
   logger.info("finished peer corruption check", { "number-of-peers-checked": answered.length });
 }
 
-/** A follower cannot be further than the log. */
+/** A follower cannot be ahead of the committed log. */
 function isAhead({ logger }: CheckParts, { member, hash: remote }: PeerAnswer, after: RevisionHash): boolean {
   if (remote === undefined) return false;
   const follower = { "follower-peer-id": formatId(member.id) };

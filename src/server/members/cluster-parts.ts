@@ -1,4 +1,7 @@
-/** What a server has because it is one of several: made together here, for all of it needs the same few things. */
+/**
+ * Constructs the components that a server needs as a member of a cluster. They share the same few
+ * dependencies.
+ */
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { downgradeInfoSet } from "../../requests/cluster/downgrade-info-set.ts";
 import { clusterVersionSet } from "../../requests/cluster/version-set.ts";
@@ -18,16 +21,16 @@ import { StalledLog } from "./stalled-log.ts";
 export interface ClusterPartsOptions {
   readonly parts: EtcdServerParts;
   readonly proposals: Proposals;
-  /** Calls back once everything committed until now is applied. */
+  /** Calls `run` once everything committed so far is applied. */
   readonly whenCaughtUp: (run: () => void) => void;
-  /** Has Raft's loop look for what there is to do. */
+  /** Makes the Raft loop process pending work. */
   readonly process: () => void;
-  /** Tells Raft to hand leadership over. */
+  /** Starts a leadership transfer in Raft. */
   readonly transfer: (target: MemberId) => void;
   readonly isLeader: () => boolean;
-  /** Resolves when a quorum agrees who leads, and everything committed until then is applied. */
+  /** Resolves when a quorum has confirmed the leader and everything committed until then is applied. */
   readonly linearize: () => Promise<void>;
-  /** Puts a request through the log; nobody waits for it. */
+  /** Proposes a request without waiting for the result. */
   readonly propose: (request: ProposedRequest) => void;
 }
 
@@ -39,9 +42,9 @@ export interface ClusterParts {
   readonly peerSet: PeerSet;
   readonly versions: ClusterVersions;
   readonly stalledLog: StalledLog;
-  /** With `--initial-cluster-state auto`. */
+  /** Set only with `--initial-cluster-state auto`. */
   readonly auto: { readonly admission: Admission; readonly reconciler: MembershipReconciler } | undefined;
-  /** This member leads now, and has applied what came before. */
+  /** Called when this member has become the leader and applied all earlier entries. */
   readonly begin: () => void;
 }
 

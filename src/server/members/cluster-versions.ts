@@ -1,6 +1,6 @@
 /**
- * The version that the whole cluster speaks: that of its oldest member, decided by the leader, written through the log, and
- * lowered only by a downgrade. Until all members could be asked it is the oldest that can be in a cluster at all.
+ * The cluster version is the lowest server version of any member. The leader determines and proposes it, and
+ * only a downgrade lowers it. Until all members have responded, it is the minimum supported cluster version.
  */
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -10,7 +10,7 @@ import type { Cluster } from "../../membership/cluster.ts";
 import { formatId, type Member } from "../../membership/member.ts";
 import type { Peers } from "../peers.ts";
 
-/** Between two looks at what the cluster's version should be. */
+/** Interval between checks of the cluster version. */
 const roundMs = 4_000;
 const defaultDowngradeCheckMs = 5_000;
 
@@ -20,11 +20,11 @@ export interface ClusterVersionsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly isLeader: () => boolean;
-  /** Puts the version through the log. */
+  /** Proposes a cluster version. */
   readonly propose: (version: string) => void;
-  /** Between two looks at whether a downgrade is done; 0 is never. */
+  /** Interval between checks for a completed downgrade; 0 disables them. */
   readonly downgradeCheckMs?: number | undefined;
-  /** Tells the cluster, through the log, that its downgrade is over. */
+  /** Proposes to end the downgrade. */
   readonly endDowngrade: () => void;
 }
 
@@ -38,7 +38,7 @@ export class ClusterVersions {
     this.#options = options;
   }
 
-  /** This member leads now, and has applied what came before. */
+  /** Called when this member has become the leader and applied all earlier entries. */
   begin(): void {
     const nowMs = this.#options.clock.monotonicMs();
     this.#nextRoundMs = nowMs + roundMs;
@@ -46,7 +46,7 @@ export class ClusterVersions {
     this.#decide((versions) => this.#propose(versions));
   }
 
-  /** To be called in each tick. */
+  /** Must be called on every Raft tick. */
   tick(nowMs: number): void {
     const { isLeader, cluster } = this.#options;
     const { version, downgrade } = cluster;
@@ -65,7 +65,7 @@ export class ClusterVersions {
     return downgradeCheckMs > 0 ? downgradeCheckMs : Number.POSITIVE_INFINITY;
   }
 
-  /** Finds the members' versions out; one question serves all who want to know meanwhile. */
+  /** Fetches the members' versions. Concurrent callers share one round of requests. */
   #decide(then: (versions: readonly (string | undefined)[]) => void): void {
     const { cluster } = this.#options;
     const others = cluster.members().filter(({ id }) => id !== cluster.localId);
@@ -113,8 +113,8 @@ export class ClusterVersions {
 }
 
 /**
- * What the cluster's version should become; undefined if it should stay. `servers` are the members' own versions, `target`
- * that of a downgrade.
+ * Returns the new cluster version, or undefined to keep the current one. `servers` are the members' server
+ * versions; `target` is the downgrade target, if any.
  */
 export function decideClusterVersion(
   current: string | undefined,

@@ -7,10 +7,10 @@ import type { Cluster } from "../../membership/cluster.ts";
 import type { Member } from "../../membership/member.ts";
 import { Departure } from "./departure.ts";
 
-/** Of each other member that answers, what it has applied; undefined for an etcd. */
+/** The applied index of each peer that responds; undefined for an etcd member. */
 type Applied = Map<string, bigint | undefined>;
 
-/** A member that is removed by entry 20. The others are m2, m3 and a learner. */
+/** A member that is removed by entry 20. Its peers are m2, m3 and a learner. */
 function leaving(applied: Applied, isCareful = true, moreVoters: readonly string[] = []) {
   const members = ["m2", "m3", "m4", ...moreVoters].map((name, at) => ({
     id: BigInt(at + 2) as MemberId,
@@ -22,7 +22,7 @@ function leaving(applied: Applied, isCareful = true, moreVoters: readonly string
     cluster: { localId: 1n, members: () => members } as unknown as Cluster,
     peers: {
       report: async ({ name }: Member) => {
-        // It hangs, with its connections open.
+        // The peer hangs with its connections open.
         if (!applied.has(name)) return new Promise(() => {});
         const raftAppliedIndex = applied.get(name);
         return { problem: "", status: raftAppliedIndex === undefined ? {} : { raftAppliedIndex } };
@@ -105,7 +105,7 @@ describe("a member that leaves", () => {
     assert.equal(isOver, false);
     applied.set("m3", 20n);
     await clock.advance(1_500);
-    // One that was killed in that second may have forgotten it.
+    // A peer that was killed within that second may have lost the removal.
     applied.set("m2", 19n);
     await clock.advance(1_000);
     assert.equal(isOver, false);

@@ -1,8 +1,9 @@
 /**
- * How a member leaves its cluster.
+ * Graceful exit of a removed member.
  *
- * It stays until the others know. Each member counts by the members that it knows: one that has not heard of the removal misses the
- * removed one's vote. Were a second member lost in that moment, the rest would have no majority, and would never hear of it.
+ * The member keeps running until its peers have applied the removal. Each member computes the quorum from the
+ * membership it knows, so a peer that has missed the removal still needs the removed member's vote. If a
+ * second member failed at that point, the rest would have no quorum and could never learn of the removal.
  */
 import { errors } from "../../errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -14,13 +15,18 @@ import type { MemberReport } from "./member-report.ts";
 
 const answerMsMax = 1000;
 const askAgainMs = 100;
-/** A member that is away may stay away. Whoever asked for the removal gives up after five seconds. */
+/**
+ * A peer that is down may stay down, and the client that requested the removal times out after five seconds.
+ */
 const knownMsMax = 2000;
-/** A client that removed this member through itself gets its answer in that time, and what others have applied is on their disks. */
+/**
+ * Time for a client that removed this member through this member to get its response, and for peers to
+ * persist what they have applied.
+ */
 const partingMs = 1000;
 /** Time for a removed leader to transfer leadership, and for the response to MemberRemove to be sent. */
 const handOverMs = 500;
-/** If nobody answers, nobody will. */
+/** Upper bound on the wait if no peer responds. */
 const staysMsMax = 60_000;
 
 export interface DepartureOptions {
@@ -28,7 +34,7 @@ export interface DepartureOptions {
   readonly peers: Pick<Peers, "report">;
   readonly clock: Clock;
   readonly commitIndex: () => RaftIndex;
-  /** False without `auto`: then a member is removed as in etcd, without a look at the others. */
+  /** False without `auto`: the member is then removed as in etcd, without checking its peers. */
   readonly isCareful: boolean;
 }
 
@@ -41,7 +47,10 @@ export class Departure {
     this.#options = options;
   }
 
-  /** Rejects with ErrUnhealthy if the others have no majority by themselves. One that hangs still has its connections. */
+  /**
+   * Queries the peers, because a hung peer still has open connections.
+   * @throws EtcdError `unhealthy` if the peers have no quorum without this member.
+   */
   async check(): Promise<void> {
     if (!this.#options.isCareful) return;
     const others = this.#others();
@@ -50,17 +59,17 @@ export class Departure {
       throw errors.unhealthy();
   }
 
-  /** This member is removed: that is applied here, or another one has said so. */
+  /** Signals that this member was removed: it has applied the removal, or a peer has reported it. */
   begin(): void {
     this.#begun.resolve();
   }
 
-  /** Resolves with `begin`. */
+  /** Resolves when `markRemoved` is called. */
   get begun(): Promise<void> {
     return this.#begun.promise;
   }
 
-  /** Resolves when all voters have applied this member's removal, as it has itself, or when that takes too long. Never rejects. */
+  /** Resolves when all voters have applied this member's removal, or after a timeout. Never rejects. */
   known(): Promise<void> {
     this.#known ??= this.#options.isCareful
       ? Promise.race([this.#waitForAll(), this.#pass(knownMsMax)])
@@ -69,8 +78,9 @@ export class Departure {
   }
 
   /**
-   * Resolves when the member's process may end: when most of the others say twice that they have applied the removal. If the last one that is
-   * left were killed before it knew, it would need this member's vote, and without that there would never be a leader again.
+   * Resolves when the process may exit: a majority of peers has reported twice in a row that it applied the
+   * removal. If the last remaining peer were killed before it knew, it would need this member's vote and
+   * could never elect a leader.
    */
   async over(): Promise<void> {
     const { clock, commitIndex } = this.#options;
@@ -105,7 +115,10 @@ export class Departure {
     }
   }
 
-  /** Those who have applied everything up to `index`. An etcd does not say, and is taken at its best. */
+  /**
+   * The members that have applied everything up to `index`. An etcd member does not report this, and is
+   * assumed to have.
+   */
   async #knowing(members: readonly Member[], index: bigint): Promise<Member[]> {
     const reports = await Promise.all(members.map((member) => this.#reportOf(member)));
     const applied = reports.map((report) => report && (report.status?.raftAppliedIndex ?? index));

@@ -6,7 +6,7 @@ import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { Cluster } from "../../membership/cluster.ts";
 import { ClusterVersions } from "./cluster-versions.ts";
 
-/** When a leader alone in a cluster that goes down to its own version calls the downgrade done, in milliseconds. */
+/** Milliseconds until a single-member leader that already runs the target version ends the downgrade. */
 async function endsAfter(downgradeCheckMs: number | undefined, waitMs: number): Promise<number | undefined> {
   const clock = new FakeClock();
   const cluster = new Cluster(1n as ClusterId, 1n as MemberId, 1);

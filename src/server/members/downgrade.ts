@@ -1,7 +1,7 @@
 /**
- * Downgrades: a cluster is told that it is about to be taken down a minor version. Then its version and that of its data go
- * down, the leader seeing to it (cluster-versions.ts), and members of the older version may take the place of these. The
- * older members call it off when they are among themselves.
+ * Downgrades to the previous minor version. Once a downgrade is enabled, the leader lowers the cluster
+ * version and the storage version (cluster-versions.ts), and members can be replaced with the older release.
+ * The older members end the downgrade when no newer member is left.
  */
 import { errors } from "../../errors/table.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -14,9 +14,9 @@ import type { ProposedRequest } from "../../requests/request-kind.ts";
 export interface DowngradesOptions {
   readonly cluster: Cluster;
   readonly logger: Logger;
-  /** Resolves when this member has applied all that was committed when it was called. */
+  /** Resolves when this member has applied everything that was committed at the time of the call. */
   readonly linearize: () => Promise<void>;
-  /** Puts a request through the log. */
+  /** Proposes a request and waits for the result. */
   readonly propose: (request: ProposedRequest) => Promise<void>;
 }
 
@@ -27,12 +27,14 @@ export class Downgrades {
     this.#options = options;
   }
 
-  /** Whether the cluster could go down to `version` ("3.6" or "3.6.0"). Rejects with etcd's errors. */
+  /**
+   * Checks that the cluster can be downgraded to `version` ("3.6" or "3.6.0"). Rejects with etcd's errors.
+   */
   async validate(version: string): Promise<void> {
     await this.#validated(version);
   }
 
-  /** Begins a downgrade. Rejects with etcd's errors. */
+  /** Starts a downgrade. Rejects with etcd's errors. */
   async enable(version: string): Promise<void> {
     try {
       const target = await this.#validated(version);
@@ -43,7 +45,7 @@ export class Downgrades {
     }
   }
 
-  /** Calls it off. As in etcd it is no error for the client when there is none, or it could not be called off. */
+  /** Cancels the downgrade. As in etcd, the client gets no error if there is none or if cancelling fails. */
   async cancel(): Promise<void> {
     const { cluster, logger, linearize } = this.#options;
     try {

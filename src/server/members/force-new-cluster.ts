@@ -1,10 +1,11 @@
 /**
- * `--force-new-cluster`: makes a member the only one of its cluster, with all the data it has. Behind the last entry of its log,
- * entries that remove all other members are written as if a leader had. So are those that give leases their full time again: since
- * the cluster was lost, nobody could renew them.
+ * `--force-new-cluster`: turns a member into a single-member cluster, keeping all its data. Entries that
+ * remove all other members are appended to its log as if a leader had written them. So are entries that reset
+ * leases to their full TTL, because clients could not renew them while the cluster was down.
  *
- * How far the log is committed reaches the disk some seconds late, so writes that were acknowledged last may lie beyond. All
- * entries count as committed therefore. One that was not is a write that had no answer, and may have been done.
+ * The commit index is persisted a few seconds late, so the last acknowledged writes may be beyond it. All
+ * entries are therefore treated as committed. An entry that was not committed belongs to a write that got no
+ * response, which is allowed to take effect.
  */
 import { encodeLeaseCheckpointRequest } from "../../codec/lease.ts";
 import { decodeRaftRequest, encodeRaftRequest } from "../../codec/raft-internal.ts";
@@ -20,16 +21,16 @@ import { firstTerm } from "./founding-members.ts";
 export interface ForcedStart {
   readonly localId: MemberId;
   readonly applied: RaftIndex;
-  /** At `applied`. */
+  /** As of `applied`. */
   readonly confState: ConfState;
   readonly hardState: HardState | undefined;
-  /** After `applied`. */
+  /** The entries after `applied`. */
   readonly entries: readonly Entry[];
-  /** Those of which less than their full time is left, at `applied`. */
+  /** Leases whose remaining TTL, as of `applied`, is less than their granted TTL. */
   readonly agedLeases: readonly LeaseId[];
 }
 
-/** What the log must hold after `applied`, with its hard state. `added` has to be written. */
+/** Returns the entries after `applied` and the new hard state. The caller must write `added` to the WAL. */
 export function forceNewCluster(start: ForcedStart): {
   readonly entries: Entry[];
   readonly added: Entry[];
@@ -64,7 +65,7 @@ export function forceNewCluster(start: ForcedStart): {
   };
 }
 
-/** As many as etcd has in one entry. */
+/** etcd's limit of lease checkpoints per entry. */
 const leasesPerEntry = 1000;
 
 function renewals(leases: readonly LeaseId[]): Pick<Entry, "type" | "data">[] {
@@ -86,7 +87,7 @@ function leasesAgedBy(entries: readonly Entry[]): LeaseId[] {
   });
 }
 
-/** Who is a member once the entries are applied, as far as can be told without applying them. */
+/** The membership after `entries`, as far as it can be determined without applying them. */
 function membersAfter(confState: ConfState, entries: readonly Entry[]) {
   const voters = new Set([...confState.voters, ...confState.votersOutgoing]);
   const learners = new Set([...confState.learners, ...confState.learnersNext]);

@@ -1,4 +1,4 @@
-/** The members of a new cluster: their ids, and the entries that every member's log begins with. */
+/** The initial members of a new cluster: their IDs, and the entries that start every member's log. */
 import { createHash } from "node:crypto";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { type Entry, EntryType } from "../../lib/raft-entry.ts";
@@ -15,10 +15,10 @@ import { encodeConfChange } from "../../raft/confchange/wire.ts";
 
 export const sha1 = (bytes: Uint8Array): Uint8Array => createHash("sha1").update(bytes).digest();
 
-/** The term of the first entries, which no leader wrote. */
+/** The term of the bootstrap entries, which no leader wrote. */
 export const firstTerm = 1 as Term;
 
-/** `urlsByName` as in `--initial-cluster`; each list sorted. In order of id. */
+/** Returns the members sorted by ID. `urlsByName` is `--initial-cluster`, with each URL list sorted. */
 export function foundingMembers(urlsByName: ReadonlyMap<string, readonly string[]>, token: string): Member[] {
   const members = [...urlsByName].map(([name, peerUrls]): Member => {
     const id = computeMemberId(sha1, peerUrls, token);
@@ -31,7 +31,10 @@ export function foundingMembers(urlsByName: ReadonlyMap<string, readonly string[
   return members;
 }
 
-/** The same on every founding member, for nobody sends them to anybody. Byte for byte etcd's. */
+/**
+ * These entries are never replicated, so every initial member must generate the same ones. They match etcd's
+ * byte for byte.
+ */
 export function foundingEntries(members: readonly Member[]): Entry[] {
   return members.map((member, i) => ({
     type: EntryType.confChange,

@@ -1,12 +1,12 @@
-/** Who a member is, and what it may begin with. */
+/** A member's IDs and the membership that it starts with. */
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
 
 export interface Identity {
   readonly localId: MemberId;
   readonly clusterId: ClusterId;
-  /** The members of a new cluster; none for one that joins. */
+  /** The initial members of a new cluster; empty when joining an existing one. */
   readonly founders: readonly Member[];
-  /** Members that one that joins was told of. */
+  /** The members that the existing cluster reported to a joining member. */
   readonly remotes: readonly Member[];
 }

@@ -1,4 +1,4 @@
-/** A member that joins a cluster asks it who is in it, and finds itself there by its peer URLs. */
+/** A joining member fetches the cluster's member list and finds itself in it by its peer URLs. */
 
 import { errors } from "../../errors/table.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
@@ -10,17 +10,21 @@ import { isBefore, parseVersion } from "../../lib/minor-version.ts";
 import { clusterVersion, type MemberVersions, minClusterVersion, oldestPeer } from "../../lib/versions.ts";
 import { compareIds, formatId, type Member } from "../../membership/member.ts";
 
-/** What a starting member asks others, before it is one of them. */
+/** The requests that a starting member makes before it has joined. */
 export interface ClusterFinder {
-  /** The cluster, as the first of these members tells it that answers. Rejects when none does; the message says so in etcd's
-   * words. */
+  /**
+   * Fetches the cluster from the first of `peerUrls` that responds. Rejects with etcd's message if none does.
+   */
   cluster(
     peerUrls: readonly string[],
     timeoutMs: number,
   ): Promise<{ readonly id: ClusterId; readonly members: readonly Member[] }>;
-  /** Rejects when the member cannot be asked. */
+  /** Rejects if the member is unreachable. */
   versions(member: Member, timeoutMs: number): Promise<MemberVersions>;
-  /** Undefined if two lists of peer URLs mean the same addresses; else why not. Waits for names that DNS does not know yet. */
+  /**
+   * Undefined if both lists of peer URLs resolve to the same addresses, otherwise the reason. Waits for names
+   * that are not in DNS yet.
+   */
   difference(a: readonly string[], b: readonly string[]): Promise<string | undefined>;
 }
 
@@ -37,14 +41,14 @@ export interface JoinOptions {
 export interface JoinedCluster {
   readonly id: ClusterId;
   readonly localId: MemberId;
-  /** As the cluster tells them, with names and client URLs. */
+  /** As reported by the cluster, with names and client URLs. */
   readonly members: readonly Member[];
 }
 
-/** How long each member may take to answer, as in etcd. */
+/** Timeout per member, as in etcd. */
 const fetchTimeoutMs = 10_000;
 
-/** Rejects with a BootstrapError in etcd's words. */
+/** @throws BootstrapError with etcd's message. */
 export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> {
   const { name, maxLearners } = options;
   const { id, members, names } = await findCluster(options);
@@ -60,8 +64,8 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
 }
 
 /**
- * The cluster, as the first member tells it whose list has the members of `--initial-cluster`. One that lags behind, or was
- * removed, tells an older list; and it may stay behind for as long as this member is not there to vote.
+ * Fetches the cluster from the first member whose member list matches `--initial-cluster`. A lagging or
+ * removed member returns an outdated list, and may be unable to catch up until this member is there to vote.
  */
 async function findCluster(options: JoinOptions) {
   const { finder, name, urlsByName } = options;
@@ -80,7 +84,10 @@ async function findCluster(options: JoinOptions) {
   throw mismatch ?? new BootstrapError(`cannot fetch cluster info from peer urls: ${nobody}`);
 }
 
-/** Whether a member of a new cluster has been part of it before: then its data is lost, and it must not begin anew. */
+/**
+ * Whether a member of a new cluster has already run in it. If so, it has lost its data and must not bootstrap
+ * again.
+ */
 export async function wasBootstrapped(
   { finder, name, urlsByName }: JoinOptions,
   localId: MemberId,
@@ -103,7 +110,7 @@ export function otherUrls(urlsByName: ReadonlyMap<string, readonly string[]>, na
     .sort();
 }
 
-/** The names of `--initial-cluster` by the ids that the cluster knows. */
+/** Maps the cluster's member IDs to the names in `--initial-cluster`. */
 async function matchByUrls(
   { finder, urlsByName }: JoinOptions,
   clusterId: ClusterId,
@@ -122,7 +129,8 @@ async function matchByUrls(
     names.set(member.id, name);
     left.delete(name);
   };
-  // Equal texts first: the name of a member that is gone may not be known any more, and then it is not asked for.
+  // Match identical URLs first, to avoid resolving the host name of a member that is gone and may no longer
+  // be in DNS.
   for (const member of members) {
     const urls = parsed(member.peerUrls);
     const found = [...left].find(([, others]) => sameTexts(urls, parsed(others)));
@@ -147,13 +155,13 @@ async function matchByUrls(
 
 const parsed = (urls: readonly string[]): EtcdUrl[] => urls.map(parseEtcdUrl);
 
-/** As Go prints it. */
+/** Formats a member as Go's `%+v` does. */
 function describe({ id, peerUrls, isLearner, name, clientUrls }: Member): string {
   const raft = `RaftAttributes:{PeerURLs:[${peerUrls.join(" ")}] IsLearner:${isLearner}}`;
   return `&{ID:${formatId(id)} ${raft} Attributes:{Name:${name} ClientURLs:[${clientUrls.join(" ")}]}}`;
 }
 
-/** At least one member has to be there whose cluster speaks a version that this one can speak, and none another. */
+/** At least one peer must report a compatible cluster version, and none may report an incompatible one. */
 async function checkVersions(
   { finder, logger, timeoutMs }: JoinOptions,
   members: readonly Member[],

@@ -1,4 +1,4 @@
-/** Hands leadership to another member: when somebody asks for it, and when this one is about to stop or its disk stalls. */
+/** Transfers leadership: on request, before shutdown, and when the leader's disk stalls or is full. */
 
 import { errors } from "../../errors/table.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -17,9 +17,9 @@ export interface LeaderTransferOptions {
   readonly peers: Peers;
   readonly tickMs: number;
   readonly leader: () => MemberId;
-  /** How much of the log a member has, as far as this leader knows. */
+  /** The leader's match index for a member. */
   readonly matchOf: (id: MemberId) => number;
-  /** Tells Raft. */
+  /** Starts the transfer in Raft. */
   readonly transfer: (target: MemberId) => void;
 }
 
@@ -30,7 +30,10 @@ export class LeaderTransfer {
     this.#options = options;
   }
 
-  /** Resolves when `target` leads. Rejects with ErrNotLeader, ErrBadLeaderTransferee or ErrTimeoutLeaderTransfer. */
+  /**
+   * Resolves when `target` is the leader.
+   * @throws EtcdError `notLeader`, `badLeaderTransferee` or `timeoutLeaderTransfer`.
+   */
   async moveTo(target: MemberId, timeoutMs: number): Promise<void> {
     const { cluster, clock, logger, leader, transfer, tickMs } = this.#options;
     if (leader() !== cluster.localId) throw errors.notLeader();
@@ -50,8 +53,10 @@ export class LeaderTransfer {
     });
   }
 
-  /** For a leader that is about to stop: hands over to the voter that has most of the log, and of those to the one it is
-   * connected with for the longest time. Never rejects. */
+  /**
+   * Before shutdown, transfers leadership to the voter with the longest log; ties go to the longest-connected
+   * one. Never rejects.
+   */
   async beforeStop(timeoutMs: number): Promise<void> {
     const { cluster, leader, logger } = this.#options;
     const ids = {
@@ -74,7 +79,10 @@ export class LeaderTransfer {
     );
   }
 
-  /** For a leader whose log has not been written for `stalledMs`, while a quorum of others wrote theirs. Never rejects. */
+  /**
+   * For a leader whose WAL has been stalled for `stalledMs` while a quorum of peers wrote theirs. Never
+   * rejects.
+   */
   async fromStalled(stalledMs: number, timeoutMs: number): Promise<void> {
     const { cluster, logger } = this.#options;
     const ids = { "local-member-id": formatId(cluster.localId) };
@@ -119,7 +127,7 @@ export class LeaderTransfer {
     }
   }
 
-  /** The connected ones, and of these the ones with the longest logs. */
+  /** The connected voters with the highest match index. */
   #furthest(voters: readonly MemberId[]): MemberId[] {
     const { cluster, peers, matchOf } = this.#options;
     const connected = voters.filter((id) => id !== cluster.localId && peers.activeSinceMs(id) !== undefined);

@@ -1,6 +1,6 @@
 /**
- * Changes of the membership: checked, proposed as entries of their own kind, and answered once they are applied here. A
- * leader takes one at a time; what comes too early waits for its turn.
+ * Membership changes: validated, proposed as ConfChange entries, and completed once they are applied locally.
+ * A leader accepts one at a time, so later changes are queued.
  */
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
@@ -27,9 +27,9 @@ import type { Proposal, Proposals } from "../propose/proposal.ts";
 import type { Departure } from "./departure.ts";
 import { checkAdd, checkPromote, checkRemove } from "./strict-reconfig.ts";
 
-/** A learner with this part of the leader's log is ready to vote. */
+/** A learner is ready to vote once it has this fraction of the leader's log. */
 const readyPart = 0.9;
-/** Changes that may wait for their turn. */
+/** Maximum number of queued changes. */
 const waitingMax = 1000;
 
 export interface MemberChangesOptions {
@@ -45,9 +45,9 @@ export interface MemberChangesOptions {
   readonly strict: boolean;
   readonly leaderCalls: LeaderCalls;
   readonly departure: Departure;
-  /** Resolves when everything committed now is applied. */
+  /** Resolves when everything committed so far is applied. */
   readonly caughtUp: () => Promise<void>;
-  /** Carries out what Raft wants done. */
+  /** Makes the Raft loop process pending work. */
   readonly process: () => void;
 }
 
@@ -59,14 +59,17 @@ interface WaitingChange {
 export class MemberChanges {
   readonly #options: MemberChangesOptions;
   #waiting: WaitingChange[] = [];
-  /** Members whose promotion this one has repeated. */
+  /** Members whose promotion this member has proposed again. */
   readonly #repeated = new Set<MemberId>();
 
   constructor(options: MemberChangesOptions) {
     this.#options = options;
   }
 
-  /** Adds a member that will be found at `peerUrls`. It tells its name itself when it starts, unless the name is given. Rejects with etcd's errors, as all of these do. */
+  /**
+   * Adds a member at `peerUrls`. Unless `name` is given, the member publishes its name when it starts. Like
+   * the other methods, rejects with etcd's errors.
+   */
   async add(
     peerUrls: readonly string[],
     isLearner: boolean,
@@ -85,9 +88,10 @@ export class MemberChanges {
     const { cluster, departure } = this.#options;
     if (id !== cluster.localId) return this.#configure(ConfChangeType.removeNode, id, "");
     await departure.check();
-    // A leader that goes as well may not have told this member that its removal is committed; then another one does.
+    // A leader that is also leaving may not tell this member that its removal is committed; another peer then
+    // reports it.
     await Promise.race([this.#configure(ConfChangeType.removeNode, id, ""), departure.begun]);
-    // Whoever takes this member out through itself switches it off next.
+    // A client that removes this member through this member is likely to shut it down next.
     await departure.known();
     return cluster.members().filter((member) => member.id !== id);
   }
@@ -111,7 +115,10 @@ export class MemberChanges {
     }, answers);
   }
 
-  /** The same on the leader. Rejects with ErrNotLeader elsewhere. */
+  /**
+   * Promotes a learner without forwarding.
+   * @throws EtcdError `notLeader` on a follower.
+   */
   async promoteHere(id: MemberId): Promise<Member[]> {
     const { caughtUp, node, metrics } = this.#options;
     await caughtUp();
@@ -129,10 +136,10 @@ export class MemberChanges {
   }
 
   /**
-   * For a leader that begins: promotes voters again whose rows were found to say that they are learners. This
-   * member's rows are right by now, but the rows of other members may be as wrong, and an etcd 3.7 reads in its rows
-   * who votes. A member whose rows are right refuses the promotion, and Raft ignores it. In a cluster with members
-   * older than 3.7 nothing is proposed: they know the voters from elsewhere.
+   * Called on a new leader: promotes again the voters whose rows listed them as learners. The local rows are
+   * correct by now, but the peers' rows may have the same error, and etcd 3.7 reads the voters from its rows.
+   * A member with correct rows rejects the promotion, and Raft ignores it. Nothing is proposed if any member
+   * is older than 3.7, because those versions do not read the voters from the rows.
    */
   repeatPromotions(): void {
     const { cluster, logger } = this.#options;
@@ -152,7 +159,10 @@ export class MemberChanges {
     return this.#configure(ConfChangeType.addNode, id, memberToJson(promoted, true));
   }
 
-  /** To be called in each tick, and when a leader is found or a change applied: proposes what waits. */
+  /**
+   * Proposes queued changes. Must be called on every tick, when a leader is elected, and after a change is
+   * applied.
+   */
   retry(): void {
     if (this.#waiting.length > 0) this.#proposeWaiting();
   }

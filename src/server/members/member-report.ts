@@ -1,4 +1,6 @@
-/** What a member says of itself: to clients (Maintenance.Status), and to members that were asked how the cluster is. */
+/**
+ * A member's status report, for clients (Maintenance.Status) and for peers that collect the cluster's status.
+ */
 import type { MessageInit } from "../../codec/messages.ts";
 import { errors } from "../../errors/table.ts";
 import { type AlarmMember, AlarmType, type StatusResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
@@ -10,13 +12,13 @@ export type StatusFields = MessageInit<typeof StatusResponseSchema>;
 
 export interface MemberReport {
   readonly status?: StatusFields;
-  /** What is wrong with it besides what its status says; empty if nothing is. */
+  /** A problem that the status does not show; empty if there is none. */
   readonly problem: string;
-  /** Some of its metrics, in Prometheus' text format. */
+  /** Selected metrics, in the Prometheus text format. */
   readonly metrics?: string;
 }
 
-/** What has to be known of a member for its status. */
+/** The server state that a status is built from. */
 export interface StatusSource {
   readonly cluster: Cluster;
   readonly store: { readonly revision: number };
@@ -32,7 +34,7 @@ export interface StatusSource {
   alarms(): readonly AlarmMember[];
 }
 
-/** Everything that etcd 3.7 tells. */
+/** All fields of etcd 3.7's StatusResponse. */
 export function statusFields(server: StatusSource): StatusFields {
   const raft = server.raftStatus();
   const sizes = server.backendSizes();
@@ -63,7 +65,7 @@ const alarmNames: Record<number, string> = {
   [AlarmType.CORRUPT]: "CORRUPT",
 };
 
-/** An alarm as Go's protobuf prints it, which is what etcd puts here. */
+/** Formats an alarm in Go's protobuf text format, as etcd does. */
 function alarmText(memberId: bigint, alarm: AlarmType): string {
   const member = memberId === 0n ? "" : `memberID:${memberId} `;
   return `${member}alarm:${alarmNames[alarm] ?? alarm}`;

@@ -1,11 +1,14 @@
-/** How each member is, for people who ask one of them. The others are asked where members find each other. */
+/**
+ * Collects the status of all members for an operator who queries one of them. Peers are queried at their peer
+ * URLs.
+ */
 import type { MemberId } from "../../lib/ids.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import type { Member } from "../../membership/member.ts";
 import type { Peers } from "../peers.ts";
 import type { MemberReport } from "./member-report.ts";
 
-/** Of a member that was not asked, or did not answer, there is no status. */
+/** `status` is missing if the member was not queried or did not respond. */
 export interface MemberState extends MemberReport {
   readonly member: Member;
 }
@@ -18,14 +21,14 @@ export interface MemberStatesOptions {
 
 export class MemberStates {
   readonly #options: MemberStatesOptions;
-  /** Whoever asks while the members are being asked gets the same answers: so many callers cause no more questions than one. */
+  /** Concurrent callers share one round of requests, so they cause no more load than a single caller. */
   #asked: Promise<ReadonlyMap<MemberId, MemberReport>> | undefined;
 
   constructor(options: MemberStatesOptions) {
     this.#options = options;
   }
 
-  /** Without asking anybody. */
+  /** Lists all members without querying the peers. */
   alone(): MemberState[] {
     const { cluster, own } = this.#options;
     return cluster

@@ -16,7 +16,7 @@ const me = 10n as MemberId;
 const row = (isLearner: boolean) =>
   `{"id":10,"peerURLs":["http://a:2380"]${isLearner ? ',"isLearner":true' : ""}}`;
 
-/** The only member of a cluster, which was promoted, with its row as etcd 3.5.16 leaves it. */
+/** Starts a single member that was promoted, with the stale row that etcd 3.5.16 leaves. */
 async function startPromoted(clusterVersion: string) {
   const maker = new HistoryMaker().put("a", "1");
   maker.meta("members", "a", row(true));

@@ -1,4 +1,4 @@
-/** Keeps the transport's list of members equal to the cluster's. */
+/** Keeps the transport's peers in sync with the cluster membership. */
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Cluster } from "../../membership/cluster.ts";
@@ -9,27 +9,32 @@ export interface PeerSetOptions {
   readonly cluster: Cluster;
   readonly peers: Pick<Peers, "add" | "remove">;
   readonly clock: Clock;
-  /** Where else members may be found, by name: their addresses may have changed while there was no leader to record it. */
+  /**
+   * Additional peer URLs by member name. An address may have changed while there was no leader to record it.
+   */
   readonly urlsByName?: ReadonlyMap<string, readonly string[]> | undefined;
-  /** How long a removed member is still talked to: a leader that is removed hands over what it can. */
+  /**
+   * How long a removed member stays connected, so that a removed leader can finish replicating and transfer
+   * leadership.
+   */
   readonly partingMs: number;
 }
 
 export class PeerSet {
   readonly #options: PeerSetOptions;
-  /** The peer URLs under which members are known to the transport. */
+  /** The peer URLs last passed to the transport, by member. */
   readonly #known = new Map<MemberId, string>();
 
   constructor(options: PeerSetOptions) {
     this.#options = options;
   }
 
-  /** Members that a joining one was told of, before it has the log that says so. */
+  /** Adds the members reported to a joining member, which does not have their log entries yet. */
   addRemotes(members: readonly Member[]): void {
     for (const member of members) this.#add(member);
   }
 
-  /** The members have changed. */
+  /** Must be called after each membership change. */
   sync(): void {
     const { cluster } = this.#options;
     for (const member of cluster.members()) this.#add(member);
@@ -46,7 +51,7 @@ export class PeerSet {
     peers.add({ ...member, peerUrls });
   }
 
-  /** A removed id never comes back. */
+  /** A removed ID is never reused. */
   #removeLater(id: MemberId): void {
     const { clock, peers, partingMs } = this.#options;
     this.#known.delete(id);

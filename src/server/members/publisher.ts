@@ -1,4 +1,4 @@
-/** Tells the cluster, through the log, this member's name and client URLs; tries again until it has. */
+/** Publishes this member's name and client URLs through Raft, retrying until it succeeds. */
 import { formatId } from "../../membership/member.ts";
 import { clusterMemberAttrSet } from "../../requests/cluster/member-attr-set.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
@@ -10,7 +10,7 @@ export interface Publishing {
   readonly propose: (request: ProposedRequest, done: ProposalDone<unknown>) => void;
 }
 
-/** Resolves when the cluster knows; never if the server stops before. */
+/** Resolves when the attributes are applied; never resolves if the server stops first. */
 export function publish(
   { settings, cluster, clock, logger }: EtcdServerParts,
   { isStopping, propose }: Publishing,
@@ -26,7 +26,8 @@ export function publish(
     let patienceMs = electionTimeoutMs(settings);
     const attempt = () => {
       if (isStopping() || isDone) return;
-      // In the first moments connections between members come and go, and may take a proposal along. It may be made twice.
+      // Peer connections are unstable just after startup and may drop a proposal. Proposing twice is
+      // harmless.
       const retry = clock.after(patienceMs, attempt);
       patienceMs = Math.min(2 * patienceMs, requestTimeoutMs(settings));
       propose(request, (error) => {

@@ -37,7 +37,7 @@ describe("a leader's log that is not written", () => {
 
   it("is waited for while it moves, while nobody else is ahead, and by a follower", () => {
     const { node, handedOver, until } = watched();
-    // Slow, and others are ahead, but it moves.
+    // The WAL is slow and the peers are ahead, but writes complete.
     for (let nowMs = 0; nowMs < 10_000; nowMs += 900) {
       node.lastIndex += 2;
       node.commitIndex = node.lastIndex;
@@ -55,7 +55,7 @@ describe("a leader's log that is not written", () => {
   it("is waited for when its disk is always slow, and given up when it takes much longer", () => {
     const { node, handedOver, until } = watched();
     let nowMs = 0;
-    // Written as a follower, in more than an election timeout each.
+    // Each write takes longer than an election timeout, starting as a follower.
     node.role = "follower";
     const write = (tookMs: number) => {
       node.lastIndex++;
@@ -68,7 +68,7 @@ describe("a leader's log that is not written", () => {
     node.role = "leader";
     for (let i = 0; i < 20; i++) {
       write(1_200 + (i % 4) * 100);
-      // Nothing to write for a while: no reason to expect more of the disk.
+      // An idle period must not lower the expected write duration.
       until(nowMs + 10_000, nowMs);
       nowMs += 10_000;
     }

@@ -1,35 +1,36 @@
 /**
- * A leader whose own disk stalls goes on leading: the others commit without it. But it applies nothing, and what only
- * a leader can do (renewing and ending leases) needs what it cannot apply. So it hands leadership to a member whose
- * disk works. etcd's leader sends no heartbeats while its log is being written, and is replaced for that.
+ * Detects a stalled WAL on the leader. Such a leader stays in office, because its followers commit without
+ * it. But it applies nothing, and leader-only work (renewing and expiring leases) depends on applied entries.
+ * It therefore transfers leadership to a member with a working disk. etcd's leader sends no heartbeats during
+ * a WAL write, and so loses leadership through an election.
  */
 import type { RawNode } from "../../raft/raw-node.ts";
 
-/** The time between two attempts to hand leadership over. */
+/** Interval between attempts to transfer leadership. */
 const retryAfterMs = 5_000;
 /**
- * A write stalls when it takes this many times as long as the slowest write of late. A disk that is always slow does
- * not stall: the others' disks may be no better, and leadership would go round.
+ * A write is stalled when it takes this many times as long as the slowest recent write. A disk that is always
+ * slow does not count as stalled: the peers' disks may be no faster, and leadership would rotate forever.
  */
 const patience = 3;
-/** The part of `#usualMs` that is left after each later write. */
+/** Factor by which `#recentWriteMs` decays on each write. */
 const fading = 0.9;
 
 export interface StalledLogOptions {
   readonly node: Pick<RawNode, "role" | "lastIndex" | "stableIndex" | "commitIndex">;
   readonly electionTimeoutMs: number;
-  /** Hands leadership to the member that has most of the log. */
+  /** Transfers leadership to the member with the longest log. */
   readonly handOver: (stalledMs: number) => void;
 }
 
 export class StalledLog {
   readonly #options: StalledLogOptions;
   #stable = -1;
-  /** The longest time that the log has taken lately to write something. */
+  /** Decaying maximum of recent WAL write durations. */
   #usualMs = 0;
-  /** The time at which the log last finished a write, or had nothing to write. */
+  /** When the WAL last completed a write or had nothing to write. */
   #movedMs: number | undefined;
-  /** The time at which the commit index was last no further than this member's own disk. */
+  /** When the commit index was last at or below the local stable index. */
   #levelMs = 0;
   #nextTryMs = 0;
 
@@ -37,7 +38,7 @@ export class StalledLog {
     this.#options = options;
   }
 
-  /** To be called in each tick. */
+  /** Must be called on every Raft tick. */
   tick(nowMs: number): void {
     const { node, electionTimeoutMs, handOver } = this.#options;
     const { stableIndex, lastIndex, commitIndex, role } = node;
@@ -46,7 +47,7 @@ export class StalledLog {
     this.#stable = stableIndex;
     if (written) this.#usualMs = Math.max(nowMs - (this.#movedMs ?? nowMs), this.#usualMs * fading);
     if (moved) this.#movedMs = nowMs;
-    // An entry that is committed and not on this member's disk is on the disks of a quorum of others.
+    // An entry that is committed but not on the local disk is on the disks of a quorum of peers.
     if (moved || commitIndex <= stableIndex || role !== "leader") this.#levelMs = nowMs;
     const behindMs = nowMs - this.#levelMs;
     if (behindMs < Math.max(electionTimeoutMs, patience * this.#usualMs) || nowMs < this.#nextTryMs) return;
@@ -54,13 +55,13 @@ export class StalledLog {
     handOver(nowMs - (this.#movedMs ?? nowMs));
   }
 
-  /** For how long the log has had something to write and has not written anything. */
+  /** How long the WAL has had pending entries without completing a write. */
   stalledMs(nowMs: number): number {
     const { stableIndex, lastIndex } = this.#options.node;
     return stableIndex === this.#stable && lastIndex > stableIndex ? nowMs - (this.#movedMs ?? nowMs) : 0;
   }
 
-  /** Whether that has gone on for longer than an election timeout. */
+  /** Whether the WAL has been stalled for longer than an election timeout. */
   isStalled(nowMs: number): boolean {
     return this.stalledMs(nowMs) > this.#options.electionTimeoutMs;
   }

@@ -11,13 +11,13 @@ const nowMs = 100_000;
 interface Given {
   readonly id: bigint;
   readonly isLearner?: boolean;
-  /** False for one that was added and never ran. */
+  /** False for a member that was added but has never run. */
   readonly isStarted?: boolean;
-  /** Milliseconds since it was connected; undefined if it is not. */
+  /** How long the member has been connected; undefined if it is disconnected. */
   readonly connectedMs?: number;
 }
 
-/** A cluster as member 1 sees it. */
+/** The cluster as seen by member 1. */
 function context(...members: readonly Given[]) {
   const cluster = new Cluster(1n as ClusterId, 1n as MemberId, 5);
   for (const { id, isLearner = false, isStarted = true } of members) {

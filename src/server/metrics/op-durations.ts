@@ -1,4 +1,4 @@
-/** How long requests took, by etcd's names of their kinds and by whether they succeeded. */
+/** Request latency histograms, by etcd's operation name and by success. */
 import type { Histogram } from "../../lib/metrics.ts";
 import type { RequestKind } from "../../requests/request-kind.ts";
 
@@ -7,12 +7,12 @@ type Kind = Pick<RequestKind<unknown, unknown>, "name">;
 /** "Put", "LeaseGrant" and so on. */
 export const opName = ({ name }: Kind): string => name[0]!.toUpperCase() + name.slice(1);
 
-/** A histogram for each kind, made when there is something to put into it. */
+/** One histogram per request kind, created on first use. */
 export class OpDurations {
   readonly #make: (op: string, success: boolean) => Histogram;
   readonly #ok = new Map<string, Histogram>();
   readonly #failed = new Map<string, Histogram>();
-  /** What was last asked for, which is mostly what is asked for next. */
+  /** Caches the last lookup: consecutive requests are usually of the same kind. */
   #lastKind: Kind | undefined;
   #lastOk: Histogram | undefined;
 

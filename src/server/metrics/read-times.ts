@@ -1,4 +1,6 @@
-/** How long reads took that did not go through the log: for metrics, and for the log when it was long. */
+/**
+ * Records the latency of reads that bypass the Raft log, in metrics and, for slow reads, in the server log.
+ */
 
 import type { RangeRequest, TxnRequest, TxnResponse } from "../../codec/kv.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
@@ -20,7 +22,7 @@ export interface ReadTimesOptions {
   readonly slowTraces: Pick<SlowTraces, "range" | "readTxn">;
 }
 
-/** What was read, for the log. */
+/** The size of a range result, for the server log. */
 export interface RangeSize {
   readonly rows: number;
   readonly bytes: number;
@@ -32,7 +34,7 @@ export class ReadTimes {
   readonly #failed: Histogram;
   readonly #ranges: Counter;
   readonly #rangesOk: Histogram;
-  /** What takes longer is told in the log, in one way or another. */
+  /** Slower reads are logged, as a warning or as a trace. */
   readonly #tellAfterMs: number;
 
   constructor(options: ReadTimesOptions) {
@@ -49,7 +51,7 @@ export class ReadTimes {
     return this.#options.turnClock.now();
   }
 
-  /** A get of one key that came at `startMs` and began to read at `readMs`: the same as `range`, for what is done most. */
+  /** Fast path of `range` for a single-key get that arrived at `startMs` and started reading at `readMs`. */
   get(request: RangeRequest, startMs: number, readMs: number, rows: number, bytes: number): void {
     const nowMs = this.now();
     if (nowMs - startMs > this.#tellAfterMs) {
@@ -61,7 +63,10 @@ export class ReadTimes {
     this.#rangesOk.observe((nowMs - readMs) / 1000);
   }
 
-  /** A range that came at `startMs`, and began to read at `readMs`; undefined if it did not get that far. */
+  /**
+   * Records a range that arrived at `startMs` and started reading at `readMs` (undefined if it failed before
+   * that).
+   */
   range(
     request: RangeRequest,
     startMs: number,
@@ -91,7 +96,7 @@ export class ReadTimes {
     this.#rangesOk.observe((this.now() - readMs) / 1000);
   }
 
-  /** A transaction that only reads, and came at `startMs`. */
+  /** Records a read-only transaction that arrived at `startMs`. */
   txn(request: TxnRequest, startMs: number, outcome: TxnResponse | EtcdError): void {
     const { metrics, warnAfterMs } = this.#options;
     const nowMs = this.now();

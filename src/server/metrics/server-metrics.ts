@@ -1,4 +1,4 @@
-/** etcd's metrics of server, store, disk and leases, and the few that are ours: each is a row of a table. */
+/** etcd's server, store, disk and lease metrics, plus a few of etclite's own. */
 import { exponentialBounds, type Histogram, type Labels, type Metrics } from "../../lib/metrics.ts";
 import { etcdVersion } from "../../lib/versions.ts";
 import type { KeyValueStore } from "../../mvcc/types.ts";
@@ -8,7 +8,7 @@ const fine = exponentialBounds(0.0001, 2, 20);
 const disk = exponentialBounds(0.001, 2, 14);
 const hash = exponentialBounds(0.01, 2, 15);
 
-/** What is counted while the server runs; the rest is asked for when somebody scrapes. */
+/** The metrics that are updated while the server runs. The rest are computed on each scrape. */
 export type ServerMetrics = ReturnType<typeof createServerMetrics>;
 
 export function createServerMetrics(metrics: Metrics) {
@@ -16,7 +16,7 @@ export function createServerMetrics(metrics: Metrics) {
     ...createCounts(metrics),
     ...createHistograms(metrics),
     ...createRequestDurations(metrics),
-    /** A learner could not be promoted; `reason` is one of etcd's texts. */
+    /** Counts a failed learner promotion; `reason` is one of etcd's error texts. */
     promotionFailed(reason: string): void {
       const help =
         "The total number of failed learner promotions (likely learner not ready) while this member is leader.";
@@ -146,7 +146,7 @@ interface Outcomes {
   readonly failed: Histogram;
 }
 
-/** By kind of request, and by whether it succeeded. */
+/** Latency histograms by request kind and by success. */
 function createRequestDurations(metrics: Metrics) {
   const outcomes = (make: (success: boolean) => Histogram): Outcomes => ({
     ok: make(true),
@@ -167,16 +167,16 @@ function createRequestDurations(metrics: Metrics) {
     return metrics.histogram("etcd_server_range_duration_seconds", help, fine, { success: String(success) });
   };
   return {
-    /** From the beginning of an entry's apply to its end. */
+    /** Time to apply an entry. */
     applySeconds: new OpDurations(apply),
-    /** From when a request came to its end. */
+    /** Time from a request's arrival to its completion. */
     requestSeconds: new OpDurations(request),
     readOnlyTxnSeconds: outcomes((success) => request("ReadonlyTxn", success)),
     rangeSeconds: outcomes(range),
   };
 }
 
-/** What gauges are read from. The store may be another one each time. */
+/** The server state that gauges are read from. `store` may be replaced between scrapes. */
 export interface GaugeSource {
   readonly store: KeyValueStore;
   readonly memberId: string;
@@ -189,19 +189,19 @@ export interface GaugeSource {
   applied(): number;
   pendingProposals(): number;
   walBytes(): number;
-  /** Reads that take more than one turn and are under way. */
+  /** Reads in progress that span more than one event-loop iteration. */
   openReads(): number;
-  /** "3.7", or undefined until it is decided. */
+  /** "3.7", or undefined until the leader has set it. */
   clusterVersion(): string | undefined;
-  /** Of the users, roles and permissions. */
+  /** The revision of the users, roles and permissions. */
   authRevision(): number;
-  /** The ids of all members. */
+  /** The IDs of all members. */
   memberIds(): readonly string[];
   /** The active alarms, with the member ID in hexadecimal and the type as "NOSPACE" or "CORRUPT". */
   alarms(): readonly { readonly memberId: string; readonly type: string }[];
 }
 
-/** What is asked for when somebody scrapes. */
+/** Gauges that are computed on each scrape. */
 const observed: readonly (readonly [
   name: string,
   help: string,

@@ -1,9 +1,10 @@
 /**
- * The line "trace" of etcd's log: where the time went of a request that took longer than 100 ms from its coming to its
- * answer, waiting for a quorum included. (The line "apply request took too long" is about reading and applying alone.)
+ * etcd's "trace" log line: a time breakdown of any request that took longer than 100 ms from arrival to
+ * response, including the wait for a quorum. ("apply request took too long" covers only reading and
+ * applying.)
  *
- * When everything is slow there is such a line for every request, so they are thinned out as etcd's logger does it: a
- * hundred in a second, and of those behind them every hundredth.
+ * When everything is slow, every request would be traced, so lines are sampled as etcd's logger samples them:
+ * the first 100 per second, then every 100th.
  */
 import type { RangeRequest, TxnResponse } from "../../codec/kv.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -11,21 +12,21 @@ import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { ProposedRequest, RequestFacts } from "../../requests/request-kind.ts";
 
-/** etcd's own, which no flag changes. */
+/** etcd's threshold, which is not configurable. */
 export const traceAfterMs = 100;
 
 const linesPerSecond = 100;
 const oneOf = 100;
-/** Of a key no more is shown. */
+/** Keys are truncated to this length. */
 const keyBytesMax = 1024;
 
-/** Something that was done until `endMs`, since the step before it. */
+/** A step that ran from the end of the previous step until `endMs`. */
 export interface TraceStep {
   readonly what: string;
   readonly endMs: number;
 }
 
-/** A request that came at `startMs` and was answered at `endMs`, on the monotonic clock. */
+/** A request that arrived at `startMs` and completed at `endMs`, on the monotonic clock. */
 export interface TracedRequest {
   readonly operation: string;
   readonly startMs: number;
@@ -37,7 +38,7 @@ export interface TracedRequest {
 export interface SlowTracesOptions {
   readonly logger: Logger;
   readonly clock: Pick<Clock, "wallMs">;
-  /** The store's newest revision. */
+  /** The store's current revision. */
   readonly revision: () => number;
 }
 
@@ -51,7 +52,7 @@ export class SlowTraces {
     this.#options = { ...options, logger: options.logger.at("server/metrics/slow-traces.ts") };
   }
 
-  /** A range that began to read at `readMs`. */
+  /** Traces a range that started reading at `readMs`. */
   range(request: RangeRequest, at: { startMs: number; readMs: number; endMs: number }, rows: number): void {
     const { key, rangeEnd, serializable } = request;
     const { startMs, readMs, endMs } = at;
@@ -72,7 +73,7 @@ export class SlowTraces {
     });
   }
 
-  /** A transaction that only reads. */
+  /** Traces a read-only transaction. */
   readTxn(response: TxnResponse, startMs: number, endMs: number): void {
     const { responses, revision } = response;
     this.write({
@@ -84,7 +85,7 @@ export class SlowTraces {
     });
   }
 
-  /** A request that went through the log. */
+  /** Traces a request that was proposed through Raft. */
   proposal({ kind, request, bytes }: ProposedRequest, startMs: number, endMs: number): void {
     const trace = kind.trace(request, bytes.length);
     if (trace === undefined) return;
@@ -97,7 +98,10 @@ export class SlowTraces {
     });
   }
 
-  /** A compaction that was decided at `appliedMs`; if its end was waited for, what was compacted is gone at `endMs`. */
+  /**
+   * Traces a compaction that was applied at `appliedMs`. If the client waited for physical compaction, that
+   * completed at `endMs`.
+   */
   compaction(revision: number, at: { startMs: number; appliedMs: number; endMs: number }): void {
     const { startMs, appliedMs, endMs } = at;
     if (endMs - startMs <= traceAfterMs) return;
@@ -165,7 +169,7 @@ const decoder = new TextDecoder();
 const textOf = (value: RequestFacts[string]): string =>
   value instanceof Uint8Array ? decoder.decode(value.subarray(0, keyBytesMax)) : String(value);
 
-/** With microseconds, as all times of the log. */
+/** Microsecond precision, like all timestamps in the server log. */
 function timeText(wallMs: number): string {
   const micros = Math.floor((wallMs % 1) * 1000);
   return new Date(wallMs).toISOString().replace("Z", `${String(micros).padStart(3, "0")}Z`);

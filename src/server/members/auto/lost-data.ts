@@ -1,4 +1,6 @@
-/** Which errors mean that a member cannot go on with its data, though the other members may have a good copy. */
+/**
+ * Classifies the errors that mean a member's data is unusable, although its peers may have an intact copy.
+ */
 import { CorruptionError } from "../../../errors/etcd-error.ts";
 import { LostEntriesError } from "../../../lib/assert.ts";
 import { LostDataError } from "../../../lib/lost-data-error.ts";

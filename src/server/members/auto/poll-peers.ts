@@ -47,7 +47,7 @@ export function pollPeers(
   const poll = async (name: string, urls: readonly string[]): Promise<PolledPeer> => {
     try {
       const status = await client.status(urls, local?.localId ?? noMember, statusTimeoutMs);
-      // Raft peers belong together whatever their flags say by now.
+      // Members of one Raft group belong together even if their flags have since changed.
       const isRaftPeer =
         status.kind === "joined" && status.clusterId === local?.clusterId && status.members.length > 1;
       const ignored = isRaftPeer ? undefined : mismatch(flags, name, status);
