@@ -162,7 +162,7 @@ export class Cluster {
         return;
       }
       default:
-        throw new Error(`unknown type ${change.type} of a configuration change`);
+        throw new Error(`unknown configuration change type ${change.type}`);
     }
   }
 
@@ -217,7 +217,7 @@ export class Cluster {
         return this.#save({ ...this.#mustMember(nodeId), peerUrls });
       }
       default:
-        throw new Error(`unknown type ${change.type} of a configuration change`);
+        throw new Error(`unknown configuration change type ${change.type}`);
     }
   }
 
@@ -258,7 +258,8 @@ export class Cluster {
 
   #mustMember(id: MemberId): Member {
     const member = this.#members.get(id);
-    if (!member) throw new Error(`member ${formatId(id)} is not in the cluster: apply without validate`);
+    if (!member)
+      throw new Error(`member ${formatId(id)} is not in the cluster: apply was called without validate`);
     return member;
   }
 }

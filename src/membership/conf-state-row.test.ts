@@ -5,7 +5,7 @@ import { emptyConfState } from "../lib/raft-entry.ts";
 import { confStateFromJson, confStateRow, confStateToJson } from "./conf-state-row.ts";
 
 describe("conf state row", () => {
-  it("keeps every bit of every id", () => {
+  it("round-trips 64-bit IDs without loss", () => {
     const state = {
       voters: [1n, 17818111502421262061n] as MemberId[],
       learners: [2n] as MemberId[],
@@ -17,7 +17,7 @@ describe("conf state row", () => {
     assert.deepEqual(confStateFromJson(confStateRow(emptyConfState).value!), emptyConfState);
   });
 
-  it("is the JSON that etcd writes", () => {
+  it("matches etcd's JSON", () => {
     const state = { ...emptyConfState, voters: [17818111502421262061n as MemberId] };
     assert.equal(confStateToJson(state), '{"voters":[17818111502421262061],"auto_leave":false}');
   });

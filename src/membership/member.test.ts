@@ -8,13 +8,13 @@ const sha1 = (bytes: Uint8Array) => createHash("sha1").update(bytes).digest();
 
 describe("member", () => {
   // The expected values come from etcd 3.7.4 started with the same flags.
-  it("has etcd's ids", () => {
+  it("computes the same IDs as etcd", () => {
     const id = computeMemberId(sha1, ["http://127.0.0.1:30080"], "etcd-cluster");
     assert.equal(formatId(id), "f746a601ce1efeed");
     assert.equal(formatId(computeClusterId(sha1, [id])), "872d4b824f0f2635");
   });
 
-  it("sorts URLs and ids before it hashes them", () => {
+  it("sorts URLs and IDs before hashing them", () => {
     const urls = ["http://b:2380", "http://a:2380"];
     assert.equal(computeMemberId(sha1, urls, "t"), computeMemberId(sha1, urls.toReversed(), "t"));
     const ids = [5n, 3n] as MemberId[];
@@ -22,7 +22,7 @@ describe("member", () => {
     assert.notEqual(computeMemberId(sha1, urls, "t"), computeMemberId(sha1, urls, "t", 1));
   });
 
-  it("keeps all 64 bits of an id in JSON, and leaves out what is empty", () => {
+  it("keeps all 64 bits of an ID in JSON and omits empty fields", () => {
     const member = {
       id: 17818111502421262061n as MemberId,
       peerUrls: ["http://127.0.0.1:30080"],
@@ -37,7 +37,7 @@ describe("member", () => {
     assert.equal(isPromote, true);
   });
 
-  it("writes UTF-8", () => {
+  it("encodes UTF-8", () => {
     for (const text of ["", "plain", "größe €", "𝄞%41"]) {
       assert.deepEqual(utf8(text), new Uint8Array(Buffer.from(text)));
     }

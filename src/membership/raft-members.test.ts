@@ -51,8 +51,8 @@ const add = (member: Member): MemberChange => ({
   context: memberToJson(member),
 });
 
-describe("members whose rows say otherwise than Raft", () => {
-  it("are what Raft says, and are recorded so with the next change", () => {
+describe("members whose rows disagree with Raft", () => {
+  it("take their role from Raft, and their rows are corrected with the next change", () => {
     const cluster = load([row(1n, true), row(2n), row(3n)], raft([1n, 3n], [2n]));
     assert.deepEqual(listOf(cluster), [
       [1, false],
@@ -74,14 +74,14 @@ describe("members whose rows say otherwise than Raft", () => {
     ]);
   });
 
-  it("count as what they are when a change is judged", () => {
+  it("count with their Raft role when a change is validated", () => {
     // Two members were promoted, so a new learner is the only learner, and member 1 is not the last voter.
     const cluster = load([row(1n), row(2n, true), row(3n, true)], raft([1n, 2n, 3n]));
     cluster.validate(add(row(4n, true)));
     cluster.validate(remove(1n));
   });
 
-  it("are no members without a part in Raft, and can be removed for good", () => {
+  it("are not listed if Raft does not know them, and can be removed permanently", () => {
     const cluster = load([row(1n), row(2n)], raft([1n]));
     assert.deepEqual(listOf(cluster), [[1, false]]);
     assert.deepEqual(faultsOf(cluster), [[2, rowFaults.absent]]);
@@ -96,13 +96,13 @@ describe("members whose rows say otherwise than Raft", () => {
     assert.throws(() => cluster.validate(remove(2n)), { message: errors.memberNotFound.text });
   });
 
-  it("lose the row that outlived their removal", () => {
+  it("lose a row that survived their removal", () => {
     const cluster = load([row(1n), row(2n)], raft([1n]), [2n]);
     assert.deepEqual(Object.keys(textOf(cluster.applyAttributes(me, "one", []))), ["members 1", "members 2"]);
     assert.deepEqual(listOf(cluster), [[1, false]]);
   });
 
-  it("can be removed without a row, or added if their entry is yet to come", () => {
+  it("can be removed without a row, or added if their entry is not applied yet", () => {
     const state = raft([1n, 2n]);
     const cluster = load([row(1n)], state);
     assert.deepEqual(faultsOf(cluster), [[2, rowFaults.missing]]);
@@ -115,14 +115,14 @@ describe("members whose rows say otherwise than Raft", () => {
     ]);
   });
 
-  it("can be removed again when Raft has them again", () => {
+  it("can be removed again if they reappear in Raft", () => {
     const cluster = load([row(1n), row(2n)], raft([1n, 2n]), [2n, 3n]);
     assert.equal(cluster.isRemoved(2n as MemberId), false);
     assert.equal(cluster.isRemoved(3n as MemberId), true);
     cluster.validate(remove(2n));
   });
 
-  it("are what their rows say where Raft's configuration is not known", () => {
+  it("take their role from their rows if Raft's configuration is unknown", () => {
     for (const state of [undefined, emptyConfState]) {
       const cluster = load([row(1n), row(2n, true)], state);
       assert.deepEqual(listOf(cluster), [

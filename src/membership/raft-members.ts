@@ -13,10 +13,10 @@ import type { Member } from "./member.ts";
 export const rowFaults = {
   notPromoted: "votes, but is recorded as a learner",
   /** Before 3.5.31, etcd dropped the learner flag when a member's peer URLs were updated. */
-  notLearner: "does not vote, but is recorded as if it did",
+  notLearner: "does not vote, but is recorded as a voter",
   /** The member was removed, but its row remained. */
-  absent: "is recorded, but takes no part in Raft",
-  missing: "takes part in Raft, but is not recorded",
+  absent: "is recorded, but is not in the Raft configuration",
+  missing: "is in the Raft configuration, but is not recorded",
 } as const;
 
 export interface RowFault {

@@ -5,8 +5,8 @@ import { memberOfAttributes, membersFromV2Store, membersToV2Store } from "./v2-s
 
 const id = (value: bigint) => value as MemberId;
 
-describe("members as keys of the second API", () => {
-  it("are read as etcd writes them", () => {
+describe("membership in the v2 store", () => {
+  it("parses etcd's format", () => {
     const leaf = (value: unknown) => ({ Value: JSON.stringify(value), Children: null });
     const json = JSON.stringify({
       Root: {
@@ -53,7 +53,7 @@ describe("members as keys of the second API", () => {
     });
   });
 
-  it("are written so that they read back", () => {
+  it("round-trips", () => {
     const members = [
       { id: id(1n), peerUrls: ["http://a"], isLearner: true, name: "", clientUrls: [] },
       {
@@ -72,7 +72,7 @@ describe("members as keys of the second API", () => {
     assert.deepEqual(membersFromV2Store(membersToV2Store(none)), none);
   });
 
-  it("tell whose name a key holds", () => {
+  it("extracts the member ID from an attributes key", () => {
     assert.equal(memberOfAttributes("/0/members/b71f75320dc06a6c/attributes"), 0xb71f75320dc06a6cn);
     assert.equal(memberOfAttributes("/0/members/b71f75320dc06a6c/raftAttributes"), undefined);
     assert.equal(memberOfAttributes("/1/0/members/1f/attributes"), undefined);

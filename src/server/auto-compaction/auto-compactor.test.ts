@@ -28,7 +28,7 @@ function setUp() {
 }
 
 describe("periodic compaction", () => {
-  it("keeps an hour: nothing in the first one, then what is an hour old, once an hour", async () => {
+  it("with a retention of one hour, compacts hourly after the first hour", async () => {
     const { clock, compacted, state, options } = setUp();
     startPeriodicCompactor(options, 60 * minuteMs);
     for (let minute = 0; minute < 59; minute++) {
@@ -46,12 +46,12 @@ describe("periodic compaction", () => {
       const exact = 1 + hour * 600;
       assert.ok(
         Math.abs(revision - exact) <= 70 * (hour + 1),
-        `hour ${hour}: ${revision}, wanted about ${exact}`,
+        `hour ${hour}: ${revision}, expected about ${exact}`,
       );
     }
   });
 
-  it("tries again after a tenth of the time, and takes an earlier compaction for success", async () => {
+  it("retries after a tenth of the interval, and treats an already compacted revision as success", async () => {
     const { clock, compacted, state, options } = setUp();
     startPeriodicCompactor(options, 10 * minuteMs);
     state.revision = 50;
@@ -67,7 +67,7 @@ describe("periodic compaction", () => {
     assert.equal(compacted.length, 1);
   });
 
-  it("goes on after a start with what is older by then, whatever the clock is set to later", async () => {
+  it("compacts history from before startup as it ages, ignoring later wall clock changes", async () => {
     const { clock, compacted, state, options, earlier } = setUp();
     const day = 24 * 60 * minuteMs;
     const startMs = clock.wallMs();
@@ -85,7 +85,7 @@ describe("periodic compaction", () => {
     assert.equal(compacted.at(-1), 147);
   });
 
-  it("leaves it to the leader, and stops when told", async () => {
+  it("does not compact on a follower, and cancels its timer on stop", async () => {
     const { clock, compacted, state, options } = setUp();
     state.isLeader = false;
     const compactor = startPeriodicCompactor(options, 10 * minuteMs);
@@ -98,7 +98,7 @@ describe("periodic compaction", () => {
 });
 
 describe("revision compaction", () => {
-  it("keeps the newest revisions, looking every five minutes", async () => {
+  it("retains the latest revisions, checking every five minutes", async () => {
     const { clock, compacted, state, options } = setUp();
     startRevisionCompactor(options, 100);
     state.revision = 90;

@@ -34,13 +34,13 @@ function storeWith(state: { living: number; revision: number; alarm?: boolean },
 }
 
 describe("a store near its quota", () => {
-  it("forgets the older half of its history, and no more than it has to", async () => {
+  it("compacts the older half of its history, and no more than necessary", async () => {
     const { clock, compactions } = storeWith({ living: 1000, revision: 8000 });
     await clock.advance(60_000);
     assert.deepEqual(compactions, [4000]);
   });
 
-  it("forgets all of it rather than to refuse writes, and then waits until there is some again", async () => {
+  it("compacts all history to avoid rejecting writes, then waits for new history", async () => {
     const { clock, store, compactions } = storeWith({ living: 8500, revision: 1000 });
     await clock.advance(60_000);
     assert.equal(compactions.at(-1), 1000);
@@ -53,7 +53,7 @@ describe("a store near its quota", () => {
     assert.equal(compactions.length, length + 1);
   });
 
-  it("does so too where the disk has less room than the quota", async () => {
+  it("also compacts if the disk would fill before the quota", async () => {
     const { clock, store, compactions } = storeWith({ living: 500, revision: 1500 });
     await clock.advance(10_000);
     assert.deepEqual(compactions, []);
@@ -62,7 +62,7 @@ describe("a store near its quota", () => {
     assert.deepEqual(compactions, [750]);
   });
 
-  it("ends the alarm once deletions have made room", async () => {
+  it("disarms the alarm once deletions have freed space", async () => {
     const { clock, store, compactions } = storeWith({ living: 9990, revision: 10, alarm: true });
     await clock.advance(10_000);
     assert.deepEqual([compactions, store.alarm], [[10], true]);
@@ -72,7 +72,7 @@ describe("a store near its quota", () => {
     assert.equal(store.alarm, false);
   });
 
-  it("is told of in any case, and once a day; only a leader compacts, and only if it may", async () => {
+  it("always warns once a day, but compacts only on the leader and only if enabled", async () => {
     const asked = storeWith({ living: 0, revision: 9000, alarm: true }, false);
     const follower = storeWith({ living: 0, revision: 9000, alarm: true });
     follower.store.isLeader = false;
@@ -85,7 +85,7 @@ describe("a store near its quota", () => {
     }
   });
 
-  it("has none without a quota", () => {
+  it("is not monitored if the quota is disabled", () => {
     assert.equal(watchQuota({ quotaBytes: -1 } as Parameters<typeof watchQuota>[0]), undefined);
   });
 });

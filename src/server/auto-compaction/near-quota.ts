@@ -87,7 +87,7 @@ class QuotaWatch implements AutoCompactor {
       if (this.#options.hasAlarm() && usedBytes() < roomPart * quotaBytes) await this.#options.endAlarm();
     } catch (error) {
       if (!this.#isStopped) {
-        logger.warn("failed to make room below the quota", { error: EtcdError.from(error).message });
+        logger.warn("failed to free space below the quota", { error: EtcdError.from(error).message });
       }
     }
   }
@@ -100,7 +100,7 @@ class QuotaWatch implements AutoCompactor {
     const isWorthwhile = hasAlarm() || used >= this.#withoutHistoryBytes + worthwhilePart * limit;
     if (newest <= oldest || !isWorthwhile) return;
     const target = hasAlarm() ? newest : oldest + Math.ceil((newest - oldest) / 2);
-    logger.info("forgetting history, for there is little room", {
+    logger.info("compacting because the database is near its quota", {
       revision: target,
       "current-revision": newest,
       "in-use": humanBytes(used),
@@ -115,7 +115,7 @@ class QuotaWatch implements AutoCompactor {
     const nowMs = clock.monotonicMs();
     if (isNear && (this.#warnedMs === undefined || nowMs - this.#warnedMs >= dayMs)) {
       this.#warnedMs = nowMs;
-      logger.warn("the store is near its quota; at the quota, writes are refused", {
+      logger.warn("database is near its quota; writes will be rejected at the quota", {
         "in-use-bytes": used,
         "in-use": humanBytes(used),
         "quota-size": humanBytes(quotaBytes),

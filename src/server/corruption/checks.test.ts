@@ -65,8 +65,8 @@ beforeEach(() => {
   world.alarms = [];
 });
 
-describe("the check before a start", () => {
-  it("passes when all others have the same data, or cannot be compared with", async () => {
+describe("initial corruption check", () => {
+  it("passes if every peer has the same hash or cannot be compared", async () => {
     world.answers = [
       answered(2, hashOf(1)),
       answered(3, hashOf(2, 10, 4)),
@@ -79,19 +79,19 @@ describe("the check before a start", () => {
     assert.deepEqual(world.alarms, []);
   });
 
-  it("fails when one has other data at the same revisions", async () => {
+  it("fails if a peer has a different hash at the same revisions", async () => {
     world.answers = [answered(2, hashOf(1)), answered(3, hashOf(2))];
     await assert.rejects(initialCheck(parts), { message: "1 found data inconsistency with peers" });
   });
 
-  it("fails when this member's own data cannot be read", async () => {
+  it("fails if the local data cannot be read", async () => {
     const broken = { ...parts, hashNow: () => Promise.reject(new Error("store.db: checksum")) };
     await assert.rejects(initialCheck(broken), { message: "1 failed to fetch hash (store.db: checksum)" });
   });
 });
 
-describe("the periodic check", () => {
-  it("raises nothing when all agree", async () => {
+describe("periodic corruption check", () => {
+  it("raises no alarm if all members agree", async () => {
     world.answers = [
       answered(2, hashOf(1)),
       answered(3, { ...hashOf(7), compactRevision: 4 }),
@@ -101,7 +101,7 @@ describe("the periodic check", () => {
     assert.deepEqual(world.alarms, []);
   });
 
-  it("names a follower whose hash differs, once", async () => {
+  it("raises a single alarm, for a follower whose hash differs", async () => {
     world.answers = [
       answered(2, hashOf(1)),
       answered(3, hashOf(2)),
@@ -112,31 +112,31 @@ describe("the periodic check", () => {
     assert.deepEqual(world.alarms, [3n]);
   });
 
-  it("names the leader when most others agree on other data", async () => {
+  it("blames the leader if a majority agrees on a different hash", async () => {
     world.answers = [answered(2, hashOf(2)), answered(3, hashOf(2))];
     await periodicCheck(parts);
     assert.deepEqual(world.alarms, [localId]);
   });
 
-  it("names nobody when nobody can tell who is right", async () => {
+  it("raises an alarm for member 0 if there is no majority", async () => {
     world.answers = [answered(2, hashOf(2)), failed(3, errors.timeout())];
     await periodicCheck(parts);
     assert.deepEqual(world.alarms, [0n]);
   });
 
-  it("names a follower that is ahead of what was committed", async () => {
+  it("blames a follower that is ahead of the committed log", async () => {
     world.answers = [answered(2, { ...hashOf(1), revision: 11 })];
     await periodicCheck(parts);
     assert.deepEqual(world.alarms, [2n]);
   });
 
-  it("names a follower that has compacted more than the leader", async () => {
+  it("blames a follower that has compacted further than the leader", async () => {
     world.answers = [answered(2, { ...hashOf(9), compactRevision: 6 })];
     await periodicCheck(parts);
     assert.deepEqual(world.alarms, [2n]);
   });
 
-  it("lets a follower go on while the leader was hashing", async () => {
+  it("allows a follower to advance while the leader is hashing", async () => {
     world.now = [hashOf(1), hashOf(5, 12, 8)];
     world.answers = [
       answered(2, { ...hashOf(1), revision: 12 }),
@@ -146,17 +146,17 @@ describe("the periodic check", () => {
     assert.deepEqual(world.alarms, []);
   });
 
-  it("names itself when its own data changes without a revision", async () => {
+  it("blames the leader if its data changes without a new revision", async () => {
     world.now = [hashOf(1), hashOf(2)];
     await periodicCheck(parts);
     assert.deepEqual(world.alarms, [1n]);
   });
 });
 
-describe("the check of compactions", () => {
+describe("compact hash check", () => {
   const of = (hash: number, revision = 10) => answered(2, hashOf(hash, revision));
 
-  it("looks at the newest, and never again at what was agreed on", async () => {
+  it("checks the latest compaction, and never rechecks one that matched", async () => {
     const check = new CompactHashCheck(parts);
     world.compactions = [hashOf(1, 20), hashOf(1, 10)];
     world.answers = [of(1)];
@@ -169,7 +169,7 @@ describe("the check of compactions", () => {
     assert.deepEqual(world.alarms, []);
   });
 
-  it("goes back to one that all have", async () => {
+  it("falls back to older compactions if a peer has no hash", async () => {
     const check = new CompactHashCheck(parts);
     world.compactions = [hashOf(1, 20), hashOf(1, 10)];
     world.answers = [of(1), failed(3, errors.timeout())];
@@ -178,7 +178,7 @@ describe("the check of compactions", () => {
     assert.deepEqual(world.alarms, []);
   });
 
-  it("names those that differ from a majority, be it the leader", async () => {
+  it("blames members that differ from the majority, including the leader", async () => {
     const check = new CompactHashCheck(parts);
     world.compactions = [hashOf(1)];
     world.answers = [
@@ -195,7 +195,7 @@ describe("the check of compactions", () => {
     assert.deepEqual(world.alarms, [1n]);
   });
 
-  it("names nobody without a majority", async () => {
+  it("raises an alarm for member 0 if there is no majority", async () => {
     const check = new CompactHashCheck(parts);
     world.compactions = [hashOf(1)];
     world.answers = [answered(2, hashOf(2))];
@@ -208,7 +208,7 @@ describe("the check of compactions", () => {
     assert.deepEqual(world.alarms, [0n]);
   });
 
-  it("does not compare what was hashed since another compaction", async () => {
+  it("does not compare hashes with different compact revisions", async () => {
     const check = new CompactHashCheck(parts);
     world.compactions = [hashOf(1)];
     world.answers = [answered(2, hashOf(2, 10, 4))];
@@ -217,7 +217,7 @@ describe("the check of compactions", () => {
   });
 });
 
-describe("the hashes of compactions", () => {
+describe("compaction hashes", () => {
   const make = () => {
     const made: [number, number][] = [];
     const hashes = new CompactionHashes({
@@ -233,7 +233,7 @@ describe("the hashes of compactions", () => {
   };
   const rev = (revision: number) => revision as Revision;
 
-  it("are made for each compaction since the one before, also for several at once", async () => {
+  it("are computed relative to the previous compaction, also for several at once", async () => {
     const { hashes, made } = make();
     hashes.scheduled(rev(5), rev(-1));
     hashes.scheduled(rev(9), rev(5));
@@ -252,7 +252,7 @@ describe("the hashes of compactions", () => {
     );
   });
 
-  it("are ten at most", async () => {
+  it("are limited to the latest ten", async () => {
     const { hashes } = make();
     for (let revision = 1; revision <= 25; revision++) {
       hashes.scheduled(rev(revision), rev(revision - 1));
@@ -264,7 +264,7 @@ describe("the hashes of compactions", () => {
     );
   });
 
-  it("are given up when the server stops", async () => {
+  it("are abandoned when the server stops", async () => {
     const { hashes, made } = make();
     hashes.scheduled(rev(5), rev(-1));
     await hashes.make(rev(5), { aborted: true });

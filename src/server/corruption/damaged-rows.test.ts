@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { startTestServer, testSettings } from "../testing/test-server.ts";
 
-describe("members that look after themselves", () => {
-  it("read all their data soon after each start, and then once a day", async () => {
+describe("members with --initial-cluster-state auto", () => {
+  it("scrub their data soon after startup, and then once a day", async () => {
     const auto = {
       peerUrls: [],
       urlsByName: new Map(),

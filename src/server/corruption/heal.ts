@@ -39,8 +39,8 @@ async function compare({ localId, hashNow, askPeers }: HealingParts["check"]) {
     majority === undefined || majority === own.hash
       ? undefined
       : new LostDataError(
-          `most of the members agree on other data than this one has: at revision ${own.hashRevision} the hash is ` +
-            `${majority} there, and ${own.hash} here`,
+          `local data differs from the majority's: at revision ${own.hashRevision} their hash is ` +
+            `${majority}, and the local hash is ${own.hash}`,
         );
   const alike = membersByHash.get(own.hash)!.length;
   return { outvoted, isUnanimous: answers.length > 0 && alike === answers.length + 1 };

@@ -44,8 +44,8 @@ function knownBy(applied: Applied, isCareful?: boolean) {
   return { clock, isKnown: () => isKnown };
 }
 
-describe("a member that leaves", () => {
-  it("stays until all voters have heard of it", async () => {
+describe("a removed member", () => {
+  it("waits until all voters have applied the removal", async () => {
     const applied: Applied = new Map([
       ["m2", 21n],
       ["m3", 19n],
@@ -58,7 +58,7 @@ describe("a member that leaves", () => {
     assert.ok(isKnown());
   });
 
-  it("does not wait for long, nor for an etcd, which does not say", async () => {
+  it("bounds the wait, and does not wait for etcd members, which report no applied index", async () => {
     const { clock, isKnown } = knownBy(new Map([["m2", undefined]]));
     await settle();
     await clock.advance(1900);
@@ -114,7 +114,7 @@ describe("a member that leaves", () => {
     assert.ok(isOver);
   });
 
-  it("may not leave when too few of the others answer to go on without it", async () => {
+  it("cannot be removed if too few peers respond to form a quorum without it", async () => {
     const check = async (names: readonly string[], isCareful?: boolean) => {
       const { clock, departure } = leaving(new Map(names.map((name) => [name, 1n])), isCareful);
       const checked = departure.check();

@@ -16,7 +16,7 @@ import { startTestServer } from "../testing/test-server.ts";
 const tooOld = /^invalid downgrade; server version is lower than determined cluster version/;
 
 describe("a server that is older than its cluster", () => {
-  it("is told by the minor version", () => {
+  it("is detected by its minor version", () => {
     for (const good of [undefined, "3.0.0", "3.6.0", "3.7.0", "3.7.9"]) detectDowngrade(good);
     for (const newer of ["3.8.0", "3.10.0", "4.0.0"]) {
       assert.throws(
@@ -26,7 +26,7 @@ describe("a server that is older than its cluster", () => {
     }
   });
 
-  it("does not start on what it has stored", () => {
+  it("does not start if the stored cluster version is newer", () => {
     const stored = new Map([["clusterVersion", new TextEncoder().encode("3.8.0")]]);
     const store = {
       // biome-ignore lint/correctness/useYield: a read that is done in one step
@@ -43,7 +43,7 @@ describe("a server that is older than its cluster", () => {
     assert.throws(() => [...loadState(store as never, parts, silentLogger)], { message: tooOld });
   });
 
-  it("ends when the cluster's version rises above it", async () => {
+  it("exits when the cluster version rises above its own", async () => {
     const test = await startTestServer();
     test.server.propose(proposalOf(clusterVersionSet, { ver: "3.8.0" }), () => {});
     await test.pass(100);

@@ -35,8 +35,8 @@ async function endsAfter(downgradeCheckMs: number | undefined, waitMs: number): 
   return ended;
 }
 
-describe("the end of a downgrade", () => {
-  it("is looked for as often as --downgrade-check-time says", async () => {
+describe("downgrade completion", () => {
+  it("is checked at the interval of --downgrade-check-time", async () => {
     assert.equal(await endsAfter(undefined, 20_000), 5_000);
     assert.equal(await endsAfter(700, 20_000), 700);
     assert.equal(await endsAfter(60_000, 70_000), 60_000);

@@ -20,7 +20,7 @@ async function started(settings: Partial<EtcdServerSettings> = {}) {
 }
 
 describe("a downgrade", () => {
-  it("goes to the minor version below, and no other", async () => {
+  it("accepts only the previous minor version", async () => {
     const { downgrades, done } = await started();
     assert.equal(await done(downgrades.validate("3.6")), undefined);
     assert.equal(await done(downgrades.validate("3.6.9")), undefined);
@@ -32,7 +32,7 @@ describe("a downgrade", () => {
     }
   });
 
-  it("takes the versions of cluster and data down, until it is called off", async () => {
+  it("lowers the cluster and storage versions until it is cancelled", async () => {
     const { test, downgrades, done, cluster } = await started();
     assert.equal(await done(downgrades.enable("3.6.0")), undefined);
     assert.deepEqual(cluster.downgrade, { enabled: true, targetVersion: "3.6.0" });

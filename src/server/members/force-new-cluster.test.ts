@@ -63,8 +63,8 @@ function force(given: {
   });
 }
 
-describe("a cluster that is made of one member", () => {
-  it("keeps all that is in the log, and has the others removed", () => {
+describe("forceNewCluster", () => {
+  it("keeps all log entries and removes the other members", () => {
     const { entries, added, hardState } = force({ entries: [11, 12, 13, 14].map(normal) });
     assert.deepEqual(
       entries.map(({ index }) => index),
@@ -77,7 +77,7 @@ describe("a cluster that is made of one member", () => {
     assert.deepEqual(hardState, { term, vote: noMember, commit: 16 });
   });
 
-  it("counts what was applied as committed, whatever the log says", () => {
+  it("treats applied entries as committed, regardless of the stored commit index", () => {
     const { added, hardState } = force({ applied: 20, commit: 12 });
     assert.deepEqual(
       added.map(({ index }) => index),
@@ -86,7 +86,7 @@ describe("a cluster that is made of one member", () => {
     assert.equal(hardState.commit, 22);
   });
 
-  it("goes by the members after the last entry", () => {
+  it("uses the membership after the last entry", () => {
     const entries = [change(11, 0, 4n), change(12, 1, 2n)];
     assert.deepEqual(changesOf(force({ entries }).added), [
       [13, ConfChangeType.removeNode, 3n],
@@ -94,7 +94,7 @@ describe("a cluster that is made of one member", () => {
     ]);
   });
 
-  it("makes a voter of a member that was a learner, or was removed, before the others go", () => {
+  it("makes a learner or a removed member a voter before removing the others", () => {
     const learner = force({ voters: [2n], learners: [1n] }).added;
     assert.deepEqual(changesOf(learner), [
       [13, ConfChangeType.addNode, 1n],
@@ -106,7 +106,7 @@ describe("a cluster that is made of one member", () => {
     assert.match(new TextDecoder().decode(decodeConfChange(removed[0]!.data).context), /localhost:2380/);
   });
 
-  it("gives leases their full time again, also where only the log says that it is less", () => {
+  it("resets lease TTLs, including those checkpointed only in unapplied entries", () => {
     const header = { id: 0n, username: "", authRevision: 0 };
     const aged = encodeLeaseCheckpointRequest([{ id: 7n as LeaseId, remainingTtlSeconds: 5 }]);
     const data = encodeRaftRequest(header, leaseCheckpoint.field, aged);
@@ -130,7 +130,7 @@ describe("a cluster that is made of one member", () => {
     return checkpoints.map(({ id }) => id);
   }
 
-  it("changes nothing that is so already", () => {
+  it("adds no entries to a single-member cluster", () => {
     assert.deepEqual(force({ voters: [1n] }).added, []);
   });
 });

@@ -37,8 +37,8 @@ function options(changes: Partial<JoinOptions> = {}, finder: Partial<ClusterFind
   };
 }
 
-describe("a member that joins", () => {
-  it("finds itself by its URLs, and asks the others only", async () => {
+describe("a joining member", () => {
+  it("finds itself by its URLs, and queries only its peers", async () => {
     const asked: string[][] = [];
     const joined = await joinCluster(
       options(
@@ -57,7 +57,7 @@ describe("a member that joins", () => {
     assert.deepEqual(asked, [["http://m1:2380"]]);
   });
 
-  it("asks on when a member tells an old list, and names the first one's if all do", async () => {
+  it("tries the next peer after an outdated member list, and reports the first mismatch if all are outdated", async () => {
     const asked: string[][] = [];
     const cluster = async (urls: readonly string[]) => {
       asked.push([...urls]);
@@ -70,7 +70,7 @@ describe("a member that joins", () => {
     await assert.rejects(joinCluster(options({}, { cluster: old })), /member count is unequal$/);
   });
 
-  it("says in etcd's words why it cannot", async () => {
+  it("fails with etcd's error messages", async () => {
     const refuses = async (given: JoinOptions, message: RegExp) =>
       assert.rejects(joinCluster(given), { name: "Error", message });
     const nobody = async () => Promise.reject(new Error("connection refused"));
@@ -90,7 +90,7 @@ describe("a member that joins", () => {
     const versions = (cluster: string) => async () => ({ server: "3.7.4", cluster, storage: "" });
     await refuses(
       options({}, { versions: async () => ({ server: "3.4.23", cluster: "3.4.0", storage: "" }) }),
-      /^incompatible with current running cluster: member 1 is an etcd 3\.4\.23, which ends .* take all members to etcd 3\.5\.0/,
+      /^incompatible with current running cluster: member 1 runs etcd 3\.4\.23, which exits .* upgrade all members to etcd 3\.5\.0/,
     );
     const incompatible = /^incompatible with current running cluster$/;
     await refuses(options({}, { versions: versions("3.8.0") }), incompatible);
@@ -102,7 +102,7 @@ describe("a member that joins", () => {
     await refuses(options({}, { cluster }), /too many learner members in cluster$/);
   });
 
-  it("asks DNS only for what differs as text", async () => {
+  it("resolves only URLs that differ as text", async () => {
     const compared: string[] = [];
     const difference = async (a: readonly string[], b: readonly string[]) => {
       compared.push(`${a} ${b}`);
@@ -117,7 +117,7 @@ describe("a member that joins", () => {
     assert.deepEqual(compared, ["http://m2:2380 http://alias:2380"]);
   });
 
-  it("goes by the members that answer", async () => {
+  it("ignores the versions of members that do not respond", async () => {
     const versions = async ({ id }: Member) =>
       id === 1n ? Promise.reject(new Error("down")) : { server: "3.6.1", cluster: "3.6.0", storage: "" };
     assert.equal((await joinCluster(options({}, { versions }))).localId, 3n);
@@ -125,7 +125,7 @@ describe("a member that joins", () => {
 });
 
 describe("a member of a new cluster", () => {
-  it("has been in it before if others say that it has told its client URLs", async () => {
+  it("was bootstrapped before if its peers report client URLs for it", async () => {
     assert.equal(await wasBootstrapped(options({ name: "one" }), 1n as MemberId, 1000), true);
     assert.equal(await wasBootstrapped(options(), 3n as MemberId, 1000), false);
     assert.equal(await wasBootstrapped(options(), 9n as MemberId, 1000), false);

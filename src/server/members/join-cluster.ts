@@ -177,8 +177,8 @@ async function checkVersions(
     if (isOlder(answer.server, oldestPeer)) {
       const id = formatId(others[at]!.id);
       throw new BootstrapError(
-        `incompatible with current running cluster: member ${id} is an etcd ${answer.server}, which ends when a newer kind ` +
-          `of member joins; take all members to etcd ${oldestPeer} or newer first`,
+        `incompatible with current running cluster: member ${id} runs etcd ${answer.server}, which exits when a newer ` +
+          `member joins; upgrade all members to etcd ${oldestPeer} or later first`,
       );
     }
     const low = isOlder(answer.cluster, minClusterVersion);

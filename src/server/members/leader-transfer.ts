@@ -86,7 +86,7 @@ export class LeaderTransfer {
   async fromStalled(stalledMs: number, timeoutMs: number): Promise<void> {
     const { cluster, logger } = this.#options;
     const ids = { "local-member-id": formatId(cluster.localId) };
-    logger.warn("the log of this leader is not written in time; handing leadership over", {
+    logger.warn("leader's WAL is stalled; transferring leadership", {
       ...ids,
       took: formatGoDuration(stalledMs),
     });
@@ -104,7 +104,7 @@ export class LeaderTransfer {
     const voters = cluster.members().filter(({ isLearner }) => !isLearner);
     if (leader() !== cluster.localId || voters.length <= 1) return;
     const ids = { "local-member-id": formatId(cluster.localId) };
-    logger.warn("the disk of this leader is full; handing leadership over", ids);
+    logger.warn("leader's disk is full; transferring leadership", ids);
     await this.#toFurthest(
       voters.map(({ id }) => id),
       ids,

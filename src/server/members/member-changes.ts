@@ -147,7 +147,7 @@ export class MemberChanges {
     for (const { id, fault } of cluster.rowFaults) {
       if (fault !== rowFaults.notPromoted || this.#repeated.has(id)) continue;
       this.#repeated.add(id);
-      logger.info("promoting a voter again, for members that did not record it", {
+      logger.info("repeating the promotion of a voter for members that did not record it", {
         "member-id": formatId(id),
       });
       this.#promote(id).catch(() => {});

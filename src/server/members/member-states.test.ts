@@ -19,8 +19,8 @@ const cluster = {
   members: () => members,
 } as unknown as Cluster;
 
-describe("how the members are", () => {
-  it("is asked of the others once, however many want to know", async () => {
+describe("MemberStates", () => {
+  it("queries each peer once for concurrent callers", async () => {
     const asked: string[] = [];
     const report = async ({ name }: Member): Promise<MemberReport> => {
       asked.push(name);
@@ -42,7 +42,7 @@ describe("how the members are", () => {
       [
         ["own", ""],
         ["3.7.4", ""],
-        [undefined, "does not answer: connection refused"],
+        [undefined, "does not respond: connection refused"],
       ],
     );
     await states.all();

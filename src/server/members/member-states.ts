@@ -49,7 +49,7 @@ export class MemberStates {
     const others = cluster.members().filter(({ id }) => id !== cluster.localId);
     const reportOf = (member: Member) =>
       peers.report(member).catch((error: unknown): MemberReport => {
-        return { problem: `does not answer: ${error instanceof Error ? error.message : error}` };
+        return { problem: `does not respond: ${error instanceof Error ? error.message : error}` };
       });
     return new Map(
       await Promise.all(others.map(async (member) => [member.id, await reportOf(member)] as const)),

@@ -57,8 +57,8 @@ async function startPromoted(clusterVersion: string) {
   return { test, lines, changes };
 }
 
-describe("a member that was promoted and is recorded as a learner", () => {
-  it("serves as the voter it is, is named in the log, and is recorded as one", async () => {
+describe("a promoted member that is stored as a learner", () => {
+  it("serves as a voter, logs the mismatch and corrects its row", async () => {
     const { test, lines, changes } = await startPromoted("3.5.0");
     const { server } = test;
     assert.deepEqual([server.isLearner, server.servesAll], [false, true]);
@@ -77,7 +77,7 @@ describe("a member that was promoted and is recorded as a learner", () => {
     assert.deepEqual(test.fatal, []);
   });
 
-  it("is promoted once more where others of version 3.7 may have it wrong as well", async () => {
+  it("is promoted again if 3.7 peers may have the same stale row", async () => {
     const { test, changes } = await startPromoted("3.7.0");
     await test.pass(20_000);
     const [change, ...others] = changes();

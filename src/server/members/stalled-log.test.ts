@@ -20,8 +20,8 @@ function watched() {
   return { node, log, handedOver, until };
 }
 
-describe("a leader's log that is not written", () => {
-  it("is given up after an election timeout in which the others were ahead, and again after a while", () => {
+describe("a stalled WAL on the leader", () => {
+  it("triggers a transfer once the peers have been ahead for an election timeout, and retries later", () => {
     const { node, handedOver, until } = watched();
     until(0, 0);
     node.lastIndex = 5;
@@ -35,7 +35,7 @@ describe("a leader's log that is not written", () => {
     assert.deepEqual(handedOver, [1300, 6300]);
   });
 
-  it("is waited for while it moves, while nobody else is ahead, and by a follower", () => {
+  it("triggers no transfer while writes progress, while no peer is ahead, or on a follower", () => {
     const { node, handedOver, until } = watched();
     // The WAL is slow and the peers are ahead, but writes complete.
     for (let nowMs = 0; nowMs < 10_000; nowMs += 900) {
@@ -52,7 +52,7 @@ describe("a leader's log that is not written", () => {
     assert.deepEqual(handedOver, []);
   });
 
-  it("is waited for when its disk is always slow, and given up when it takes much longer", () => {
+  it("tolerates a consistently slow disk, but not a much slower write", () => {
     const { node, handedOver, until } = watched();
     let nowMs = 0;
     // Each write takes longer than an election timeout, starting as a follower.
@@ -77,7 +77,7 @@ describe("a leader's log that is not written", () => {
     assert.equal(handedOver.length, 1);
   });
 
-  it("is not stuck when there is nothing to write", () => {
+  it("is not reported while there is nothing to write", () => {
     const { node, log, until } = watched();
     until(20_000, 0);
     assert.equal(log.stalledMs(20_000), 0);
@@ -88,7 +88,7 @@ describe("a leader's log that is not written", () => {
     assert.equal(log.stalledMs(29_050), 0);
   });
 
-  it("makes the only voter unhealthy when no request can be answered in time, until it is written", async () => {
+  it("makes a single voter unhealthy after the request timeout, until the write completes", async () => {
     let held: (() => void)[] | undefined;
     const wal: Wal = {
       sizeBytes: 0,

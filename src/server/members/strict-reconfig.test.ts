@@ -43,21 +43,21 @@ const notEnough = { message: errors.memberNotEnoughStarted.text };
 const unhealthy = { message: errors.unhealthy.text };
 
 describe("adding a member", () => {
-  it("is fine while a quorum of the larger cluster is there without it", () => {
+  it("is allowed if the enlarged cluster has a quorum without the new member", () => {
     checkAdd(context(up(1n)), false);
     checkAdd(context(up(1n), up(2n)), false);
     checkAdd(context(up(1n), up(2n), up(3n)), false);
     checkAdd(context(up(1n), up(2n), up(3n), down(4n)), false);
   });
 
-  it("is refused while members have not started, or are not connected, or only just are", () => {
+  it("is rejected if members are unstarted, disconnected or only recently connected", () => {
     assert.throws(() => checkAdd(context(up(1n), notStarted(2n)), false), notEnough);
     assert.throws(() => checkAdd(context(up(1n), down(2n)), false), unhealthy);
     assert.throws(() => checkAdd(context(up(1n), { id: 2n, connectedMs: 4_000 }), false), unhealthy);
     assert.throws(() => checkAdd(context(up(1n), up(2n), down(3n)), false), unhealthy);
   });
 
-  it("asks less of a learner, which is no part of a quorum", () => {
+  it("is checked less strictly for a learner, which does not count towards the quorum", () => {
     const unnamed = { ...up(3n), isStarted: false };
     checkAdd(context(up(1n), up(2n), unnamed), true);
     assert.throws(() => checkAdd(context(up(1n), up(2n), unnamed), false), notEnough);
@@ -66,14 +66,14 @@ describe("adding a member", () => {
 });
 
 describe("removing a member", () => {
-  it("is fine while a quorum is left", () => {
+  it("is allowed if a quorum remains", () => {
     checkRemove(context(up(1n), up(2n), up(3n)), 3n as MemberId);
     checkRemove(context(up(1n), up(2n), down(3n)), 3n as MemberId);
     checkRemove(context(up(1n), up(2n), notStarted(3n)), 3n as MemberId);
     checkRemove(context(up(1n), down(2n), { id: 3n, isLearner: true }), 3n as MemberId);
   });
 
-  it("is refused when it would leave none", () => {
+  it("is rejected if no quorum would remain", () => {
     assert.throws(() => checkRemove(context(up(1n), up(2n), down(3n)), 2n as MemberId), unhealthy);
     assert.throws(() => checkRemove(context(up(1n), up(2n), down(3n)), 1n as MemberId), unhealthy);
     assert.throws(() => checkRemove(context(up(1n), up(2n), notStarted(3n)), 2n as MemberId), notEnough);
@@ -82,7 +82,7 @@ describe("removing a member", () => {
 });
 
 describe("promoting a learner", () => {
-  it("needs started voters, of which it counts as one", () => {
+  it("requires a quorum of started voters, counting the learner", () => {
     checkPromote(context(up(1n), { id: 2n, isLearner: true }));
     checkPromote(context(up(1n), up(2n), notStarted(3n), { id: 4n, isLearner: true }));
     assert.throws(

@@ -26,7 +26,7 @@ const put = (key: string) => ({
   bytes: bytes("123456789"),
 });
 
-it("says as etcd does where the time went", () => {
+it("logs a time breakdown in etcd's format", () => {
   const { traces, lines } = make();
   traces.proposal(put("k"), 1000, 1250.5);
   traces.compaction(3, { startMs: 0, appliedMs: 10, endMs: 200 });
@@ -49,7 +49,7 @@ it("says as etcd does where the time went", () => {
   assert.deepEqual(compaction?.["steps"], ["'physically apply compaction'  (duration: 190ms)"]);
 });
 
-it("tells of reads how long they waited for the quorum", () => {
+it("reports how long a read waited for the quorum", () => {
   const { traces, lines } = make();
   const request = { key: bytes("a"), rangeEnd: bytes("b"), serializable: false };
   traces.range(request as Parameters<typeof traces.range>[0], { startMs: 0, readMs: 150, endMs: 160 }, 4);
@@ -60,7 +60,7 @@ it("tells of reads how long they waited for the quorum", () => {
   ]);
 });
 
-it("thins the lines out when everything is slow", () => {
+it("samples lines when every request is slow", () => {
   const { traces, lines, pass } = make();
   const tell = (count: number) => {
     for (let at = 0; at < count; at++) traces.proposal(put("k"), 0, 200);
@@ -72,7 +72,7 @@ it("thins the lines out when everything is slow", () => {
   assert.equal(lines.length, 100 + 9 + 50);
 });
 
-it("has nothing to say of what etcd does not trace", () => {
+it("logs nothing for requests that etcd does not trace", () => {
   const { traces, lines } = make();
   traces.proposal({ kind: requestKinds.leaseGrant, request: {}, bytes: bytes("") }, 0, 500);
   traces.compaction(3, { startMs: 0, appliedMs: 90, endMs: 90 });
