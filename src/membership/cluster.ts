@@ -16,7 +16,7 @@ import {
   memberToJson,
   utf8,
 } from "./member.ts";
-import { findRowFaults, memberInRaft, type RowFault, roleInRaft } from "./raft-members.ts";
+import { findRowMismatches, memberInRaft, type RowMismatch, roleInRaft } from "./raft-members.ts";
 
 /** raftpb.ConfChangeType. */
 export const ConfChangeType = { addNode: 0, removeNode: 1, updateNode: 2, addLearnerNode: 3 } as const;
@@ -49,9 +49,9 @@ export class Cluster {
   readonly #maxLearners: number;
   readonly #members = new Map<MemberId, Member>();
   readonly #removed = new Set<MemberId>();
-  #rowFaults: readonly RowFault[] = [];
+  #rowMismatches: readonly RowMismatch[] = [];
   /** Members whose stored rows are wrong. The next change rewrites them. */
-  readonly #misrecorded = new Set<MemberId>();
+  readonly #staleRows = new Set<MemberId>();
   #version: string | undefined;
   #downgrade: DowngradeInfo = { enabled: false, targetVersion: "" };
 
@@ -91,21 +91,21 @@ export class Cluster {
 
   #loadMembers(rows: Map<string, Uint8Array>, confState: ConfState | undefined): void {
     const recorded = [...rows].map(([key, value]) => memberFromRow(key, value));
-    this.#rowFaults = findRowFaults(recorded, confState);
+    this.#rowMismatches = findRowMismatches(recorded, confState);
     this.#members.clear();
-    this.#misrecorded.clear();
+    this.#staleRows.clear();
     for (const row of recorded) {
       const member = memberInRaft(row, confState);
       if (member) this.#members.set(row.id, member);
       // The row of a member that Raft does not know is kept until the member is removed, because it could not
       // be recovered.
-      if (member ? member !== row : this.#removed.has(row.id)) this.#misrecorded.add(row.id);
+      if (member ? member !== row : this.#removed.has(row.id)) this.#staleRows.add(row.id);
     }
   }
 
   /** The inconsistencies between the rows and Raft's configuration that `load` found. */
-  get rowFaults(): readonly RowFault[] {
-    return this.#rowFaults;
+  get rowMismatches(): readonly RowMismatch[] {
+    return this.#rowMismatches;
   }
 
   /** All members, sorted by ID. */
@@ -150,7 +150,7 @@ export class Cluster {
         return;
       case ConfChangeType.removeNode:
         // A member that exists only in Raft, or only as a row, can also be removed.
-        if (!this.#members.has(nodeId) && !this.#rowFaults.some(({ id }) => id === nodeId))
+        if (!this.#members.has(nodeId) && !this.#rowMismatches.some(({ id }) => id === nodeId))
           throw errors.memberNotFound();
         // Without voters nothing can be committed again. (etcd exits here when run without
         // --strict-reconfig-check.)
@@ -158,7 +158,7 @@ export class Cluster {
         return;
       case ConfChangeType.updateNode: {
         if (!this.#members.has(nodeId)) throw errors.memberNotFound();
-        this.#refuseTakenUrls(memberFromJson(nodeId, change.context).peerUrls, nodeId);
+        this.#checkUrlsUnused(memberFromJson(nodeId, change.context).peerUrls, nodeId);
         return;
       }
       default:
@@ -173,23 +173,23 @@ export class Cluster {
 
   #validateAdd(change: MemberChange): void {
     const known = this.#members.get(change.nodeId);
-    const wanted = memberFromJson(change.nodeId, change.context);
-    if (wanted.isPromote) {
+    const requested = memberFromJson(change.nodeId, change.context);
+    if (requested.isPromote) {
       if (!known) throw errors.memberNotFound();
       if (!known.isLearner) throw errors.memberNotLearner();
       return;
     }
     if (known) throw errors.memberExist();
-    this.#refuseTakenUrls(wanted.peerUrls, change.nodeId);
-    if (change.type === ConfChangeType.addLearnerNode && wanted.isLearner) {
+    this.#checkUrlsUnused(requested.peerUrls, change.nodeId);
+    if (change.type === ConfChangeType.addLearnerNode && requested.isLearner) {
       const learners = [...this.#members.values()].filter((member) => member.isLearner).length;
       if (learners + 1 > this.#maxLearners) throw errors.tooManyLearners();
     }
   }
 
-  #refuseTakenUrls(urls: readonly string[], besides: MemberId): void {
+  #checkUrlsUnused(urls: readonly string[], exceptId: MemberId): void {
     for (const member of this.#members.values()) {
-      if (member.id !== besides && member.peerUrls.some((url) => urls.includes(url)))
+      if (member.id !== exceptId && member.peerUrls.some((url) => urls.includes(url)))
         throw errors.peerUrlExist();
     }
   }
@@ -200,8 +200,8 @@ export class Cluster {
     switch (change.type) {
       case ConfChangeType.addNode:
       case ConfChangeType.addLearnerNode: {
-        const { isPromote, ...wanted } = memberFromJson(nodeId, change.context);
-        return this.#save(isPromote ? { ...this.#mustMember(nodeId), isLearner: false } : wanted);
+        const { isPromote, ...requested } = memberFromJson(nodeId, change.context);
+        return this.#save(isPromote ? { ...this.#mustMember(nodeId), isLearner: false } : requested);
       }
       case ConfChangeType.removeNode: {
         this.#members.delete(nodeId);
@@ -247,8 +247,8 @@ export class Cluster {
 
   /** Returns the current row of `changed`, plus corrections for all stale rows. */
   #rowsWith(changed: MemberId): MetaChange[] {
-    const ids = new Set([changed, ...this.#misrecorded]);
-    this.#misrecorded.clear();
+    const ids = new Set([changed, ...this.#staleRows]);
+    this.#staleRows.clear();
     return [...ids].map((id) => {
       const member = this.#members.get(id);
       const value = member && utf8(memberToJson(member));

@@ -6,9 +6,9 @@ import type { ClusterId, MemberId } from "../lib/ids.ts";
 import { type ConfState, emptyConfState } from "../lib/raft-entry.ts";
 import { Cluster, ConfChangeType, type MemberChange } from "./cluster.ts";
 import { formatId, fromUtf8, type Member, memberToJson, utf8 } from "./member.ts";
-import { rowFaults } from "./raft-members.ts";
+import { rowMismatches } from "./raft-members.ts";
 
-const me = 1n as MemberId;
+const localId = 1n as MemberId;
 
 const row = (id: bigint, isLearner = false): Member => ({
   id: id as MemberId,
@@ -25,7 +25,7 @@ const raft = (voters: bigint[], learners: bigint[] = []): ConfState => ({
 });
 
 function load(rows: readonly Member[], state: ConfState | undefined, removed: bigint[] = []): Cluster {
-  const cluster = new Cluster(7n as ClusterId, me, 1);
+  const cluster = new Cluster(7n as ClusterId, localId, 1);
   cluster.load(
     new Map(rows.map((member) => [formatId(member.id), utf8(memberToJson(member))])),
     new Map(removed.map((id) => [formatId(id), utf8("removed")])),
@@ -36,7 +36,8 @@ function load(rows: readonly Member[], state: ConfState | undefined, removed: bi
 }
 
 const listOf = (cluster: Cluster) => cluster.members().map(({ id, isLearner }) => [Number(id), isLearner]);
-const faultsOf = (cluster: Cluster) => cluster.rowFaults.map(({ id, fault }) => [Number(id), fault]);
+const mismatchesOf = (cluster: Cluster) =>
+  cluster.rowMismatches.map(({ id, mismatch }) => [Number(id), mismatch]);
 const textOf = (changes: readonly MetaChange[]) =>
   Object.fromEntries(changes.map(({ bucket, key, value }) => [`${bucket} ${key}`, value && fromUtf8(value)]));
 
@@ -60,9 +61,9 @@ describe("members whose rows disagree with Raft", () => {
       [3, false],
     ]);
     assert.equal(cluster.isLearner, false);
-    assert.deepEqual(faultsOf(cluster), [
-      [1, rowFaults.notPromoted],
-      [2, rowFaults.notLearner],
+    assert.deepEqual(mismatchesOf(cluster), [
+      [1, rowMismatches.notPromoted],
+      [2, rowMismatches.notLearner],
     ]);
     assert.deepEqual(textOf(cluster.applyAttributes(3n as MemberId, "three", [])), {
       "members 1": '{"id":1,"peerURLs":["http://m1:2380"],"name":"m1"}',
@@ -84,10 +85,10 @@ describe("members whose rows disagree with Raft", () => {
   it("are not listed if Raft does not know them, and can be removed permanently", () => {
     const cluster = load([row(1n), row(2n)], raft([1n]));
     assert.deepEqual(listOf(cluster), [[1, false]]);
-    assert.deepEqual(faultsOf(cluster), [[2, rowFaults.absent]]);
+    assert.deepEqual(mismatchesOf(cluster), [[2, rowMismatches.absent]]);
     cluster.validate(add({ ...row(5n), peerUrls: ["http://m2:2380"] }));
     // The row is kept until the member is removed.
-    assert.deepEqual(Object.keys(textOf(cluster.applyAttributes(me, "one", []))), ["members 1"]);
+    assert.deepEqual(Object.keys(textOf(cluster.applyAttributes(localId, "one", []))), ["members 1"]);
     cluster.validate(remove(2n));
     assert.deepEqual(textOf(cluster.apply(remove(2n))), {
       "members 2": undefined,
@@ -98,14 +99,17 @@ describe("members whose rows disagree with Raft", () => {
 
   it("lose a row that survived their removal", () => {
     const cluster = load([row(1n), row(2n)], raft([1n]), [2n]);
-    assert.deepEqual(Object.keys(textOf(cluster.applyAttributes(me, "one", []))), ["members 1", "members 2"]);
+    assert.deepEqual(Object.keys(textOf(cluster.applyAttributes(localId, "one", []))), [
+      "members 1",
+      "members 2",
+    ]);
     assert.deepEqual(listOf(cluster), [[1, false]]);
   });
 
   it("can be removed without a row, or added if their entry is not applied yet", () => {
     const state = raft([1n, 2n]);
     const cluster = load([row(1n)], state);
-    assert.deepEqual(faultsOf(cluster), [[2, rowFaults.missing]]);
+    assert.deepEqual(mismatchesOf(cluster), [[2, rowMismatches.missing]]);
     cluster.validate(remove(2n));
     cluster.validate(add(row(2n)));
     cluster.apply(add(row(2n)));
@@ -129,7 +133,7 @@ describe("members whose rows disagree with Raft", () => {
         [1, false],
         [2, true],
       ]);
-      assert.deepEqual(faultsOf(cluster), []);
+      assert.deepEqual(mismatchesOf(cluster), []);
     }
   });
 });

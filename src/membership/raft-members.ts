@@ -10,7 +10,7 @@ import type { ConfState } from "../lib/raft-entry.ts";
 import type { Member } from "./member.ts";
 
 /** The ways in which a member's row can disagree with Raft. Each text completes the phrase "the member …". */
-export const rowFaults = {
+export const rowMismatches = {
   notPromoted: "votes, but is recorded as a learner",
   /** Before 3.5.31, etcd dropped the learner flag when a member's peer URLs were updated. */
   notLearner: "does not vote, but is recorded as a voter",
@@ -19,9 +19,9 @@ export const rowFaults = {
   missing: "is in the Raft configuration, but is not recorded",
 } as const;
 
-export interface RowFault {
+export interface RowMismatch {
   readonly id: MemberId;
-  readonly fault: (typeof rowFaults)[keyof typeof rowFaults];
+  readonly mismatch: (typeof rowMismatches)[keyof typeof rowMismatches];
   /** The stored row; undefined if there is none. */
   readonly row: Member | undefined;
 }
@@ -45,17 +45,17 @@ export function memberInRaft(recorded: Member, state: ConfState | undefined): Me
 }
 
 /** Finds all disagreements between the member rows and Raft's configuration. */
-export function findRowFaults(recorded: readonly Member[], state: ConfState | undefined): RowFault[] {
-  const faults = recorded.flatMap((row): RowFault[] => {
+export function findRowMismatches(recorded: readonly Member[], state: ConfState | undefined): RowMismatch[] {
+  const mismatches = recorded.flatMap((row): RowMismatch[] => {
     const member = memberInRaft(row, state);
     if (member === row) return [];
-    const fault = row.isLearner ? rowFaults.notPromoted : rowFaults.notLearner;
-    return [{ id: row.id, fault: member === undefined ? rowFaults.absent : fault, row }];
+    const mismatch = row.isLearner ? rowMismatches.notPromoted : rowMismatches.notLearner;
+    return [{ id: row.id, mismatch: member === undefined ? rowMismatches.absent : mismatch, row }];
   });
   const { voters = [], votersOutgoing = [], learners = [], learnersNext = [] } = state ?? {};
   for (const id of new Set([...voters, ...votersOutgoing, ...learners, ...learnersNext])) {
     if (recorded.some((row) => row.id === id)) continue;
-    faults.push({ id, fault: rowFaults.missing, row: undefined });
+    mismatches.push({ id, mismatch: rowMismatches.missing, row: undefined });
   }
-  return faults;
+  return mismatches;
 }

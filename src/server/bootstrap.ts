@@ -31,8 +31,8 @@ import { EtcdServer, type EtcdServerSettings } from "./etcd-server.ts";
 import { type LoadedParts, loadState } from "./load-state.ts";
 import { type LocalState, localStateOf } from "./members/auto/validate-local-state.ts";
 import { forceNewCluster } from "./members/force-new-cluster.ts";
-import { firstTerm, foundingEntries, foundingMembers, sha1 } from "./members/founding-members.ts";
 import type { Identity } from "./members/identity.ts";
+import { bootstrapEntries, firstTerm, initialMembers, sha1 } from "./members/initial-members.ts";
 import {
   type ClusterFinder,
   type JoinOptions,
@@ -143,7 +143,7 @@ async function bootstrapWith(
   const identity = fresh ?? (isFirst ? await secondIdentity(options, localId, cluster.id) : undefined);
   if (options.audit) await markAuditTimeline(options.audit, stores, identity, { cluster, contents });
   const start = identity
-    ? await firstStart(wal, identity.founders)
+    ? await firstStart(wal, identity.initialMembers)
     : await restart(options, { wal, contents, backend, lessor, confState, localId });
   logger.info(isFirst ? "starting local member" : "restarting local member", {
     "local-member-id": formatId(localId),
@@ -203,7 +203,7 @@ async function markAuditTimeline(
   const unapplied = Math.max(0, contents.lastIndex - appliedIndex);
   // A restore leaves no entries to apply and members that have not published their client URLs. No running cluster has both.
   const isRestored = unapplied === 0 && cluster.members().every(({ clientUrls }) => clientUrls.length === 0);
-  if (identity?.founders.length === 0) audit.timelineStarts(unknownStart);
+  if (identity?.initialMembers.length === 0) audit.timelineStarts(unknownStart);
   else if (identity || isRestored) audit.timelineStarts(lastWrittenRevision(stores.current), revision);
   else await audit.timelineResumes(revision + unapplied);
 }
@@ -220,9 +220,9 @@ async function firstIdentity(options: BootstrapOptions): Promise<Identity> {
   };
   if (initialClusterState === "existing") {
     const { id, localId, members } = await joinCluster(join);
-    return { localId, clusterId: id, founders: [], remotes: members };
+    return { localId, clusterId: id, initialMembers: [], remotes: members };
   }
-  const founders = foundingMembers(urlsByName, initialClusterToken);
+  const founders = initialMembers(urlsByName, initialClusterToken);
   const local = founders.find(({ name }) => name === settings.name);
   if (!local) {
     throw new BootstrapError(
@@ -236,7 +236,7 @@ async function firstIdentity(options: BootstrapOptions): Promise<Identity> {
     sha1,
     founders.map(({ id }) => id),
   );
-  return { localId: local.id, clusterId, founders, remotes: [] };
+  return { localId: local.id, clusterId, initialMembers: founders, remotes: [] };
 }
 
 /** A member that knows who it is, and whose log is still empty. One that joined has to be sent everything by a leader. */
@@ -246,12 +246,17 @@ async function secondIdentity(
   clusterId: ClusterId,
 ): Promise<Identity> {
   const urlsByName = await options.initialCluster();
-  const founders = foundingMembers(urlsByName, options.initialClusterToken);
+  const founders = initialMembers(urlsByName, options.initialClusterToken);
   const ids = founders.map(({ id }) => id);
   if (ids.includes(localId) && computeClusterId(sha1, ids) === clusterId) {
-    return { localId, clusterId, founders, remotes: [] };
+    return { localId, clusterId, initialMembers: founders, remotes: [] };
   }
-  return { localId, clusterId, founders: [], remotes: await knownRemotes(options, clusterId, urlsByName) };
+  return {
+    localId,
+    clusterId,
+    initialMembers: [],
+    remotes: await knownRemotes(options, clusterId, urlsByName),
+  };
 }
 
 /** Where the others are, for a member that is one of them already. The leader finds it in any case, and says where it is. */
@@ -320,7 +325,7 @@ function save(wal: Wal, batch: WalBatch): Promise<void> {
 /** A new cluster's log begins with its members, agreed on by everybody having the same flags. */
 async function firstStart(wal: Wal, founders: readonly Member[]): Promise<RaftStart> {
   if (founders.length === 0) return freshStart;
-  const entries = foundingEntries(founders);
+  const entries = bootstrapEntries(founders);
   const hardState: HardState = { term: firstTerm, vote: noMember, commit: entries.length as RaftIndex };
   await save(wal, { entries, hardState, mustSync: true });
   return { ...freshStart, hardState, entries };

@@ -111,7 +111,7 @@ export class EtcdServer extends ServerCore {
       isLeader: () => this.isLeader,
       hash: () => this.store.hashByRevision(0),
       run: (steps) => this.stepped(steps),
-      compactionHashes: () => this.storage.current.hashes.newestFirst(),
+      compactionHashes: () => this.storage.current.hashes.latestFirst(),
       linearize,
       propose: (request) => this.propose(request, () => {}),
     });
@@ -177,14 +177,16 @@ export class EtcdServer extends ServerCore {
   override linearizable(ready: () => void, failed: (error: EtcdError) => void): void {
     const { room, clock } = this.parts;
     const isBehind =
-      room.isFull && !this.isLeader && this.clusterParts.stalledLog.isStalled(clock.monotonicMs());
+      room.isFull && !this.isLeader && this.clusterParts.walStallMonitor.isStalled(clock.monotonicMs());
     if (isBehind) failed(errors.unhealthy());
     else super.linearizable(ready, failed);
   }
 
   /** False while the log has been waiting for its disk for longer than a request may take: no write is answered then. */
   get logIsWritten(): boolean {
-    return this.clusterParts.stalledLog.stalledMs(this.parts.clock.monotonicMs()) <= this.requestTimeoutMs;
+    return (
+      this.clusterParts.walStallMonitor.stalledMs(this.parts.clock.monotonicMs()) <= this.requestTimeoutMs
+    );
   }
 
   /** For how long there has been the leader of now, or none, as far as this member knows. */
@@ -222,7 +224,7 @@ export class EtcdServer extends ServerCore {
 
   /** Resolves when this member was taken out of its cluster. Its process ends a little later, by `onRemoved`. */
   get removed(): Promise<void> {
-    return this.clusterParts.departure.begun;
+    return this.clusterParts.departure.removed;
   }
 
   /** Undefined unless this member runs with `--initial-cluster-state auto`. */
@@ -361,7 +363,7 @@ export class EtcdServer extends ServerCore {
       compactRevision: () => this.store.compactRevision,
       compact: (revision) => this.compact(revision).then(() => this.physicallyCompacted(revision)),
       hasAlarm: () => noSpace().length > 0,
-      endAlarm: async () => {
+      disarmAlarm: async () => {
         for (const { memberID } of noSpace()) {
           await this.#proposed(alarmChange("DEACTIVATE", memberID, AlarmType.NOSPACE));
         }

@@ -34,9 +34,9 @@ export function* loadState(
     yield* store.readMeta(cluster),
     confState,
   );
-  for (const { id, fault, row } of into.cluster.rowFaults) {
+  for (const { id, mismatch, row } of into.cluster.rowMismatches) {
     const fields = { "member-id": formatId(id), "member-name": row?.name, "member-peer-urls": row?.peerUrls };
-    logger.at("server/load-state.ts").warn(`a member ${fault}; Raft's configuration counts`, fields);
+    logger.at("server/load-state.ts").warn(`a member ${mismatch}; Raft's configuration counts`, fields);
   }
   detectDowngrade(into.cluster.version);
   into.alarms.load(yield* store.readMeta(alarmBucket));

@@ -29,7 +29,7 @@ import { RaftLoop } from "./consensus/raft-loop.ts";
 import { CorruptionPolicy } from "./corruption/corruption-policy.ts";
 import { LeaseCalls } from "./leases/lease-calls.ts";
 import { LeaseKeeper } from "./leases/lease-keeper.ts";
-import { type ClusterParts, makeClusterParts } from "./members/cluster-parts.ts";
+import { type ClusterComponents, createClusterComponents } from "./members/cluster-components.ts";
 import type { MemberChanges } from "./members/member-changes.ts";
 import { publish } from "./members/publisher.ts";
 import type { ServerMetrics } from "./metrics/server-metrics.ts";
@@ -71,7 +71,7 @@ export class ServerCore {
   readonly members: MemberChanges;
   readonly slowTraces: SlowTraces;
   protected readonly parts: EtcdServerParts;
-  protected readonly clusterParts: ClusterParts;
+  protected readonly clusterParts: ClusterComponents;
   protected readonly leaseCalls: LeaseCalls;
   protected readonly storage: MemberStorage;
   protected readonly catchingUp = Promise.withResolvers<void>();
@@ -231,9 +231,9 @@ export class ServerCore {
     });
   }
 
-  #makeClusterParts(): ClusterParts {
+  #makeClusterParts(): ClusterComponents {
     const { node } = this.parts;
-    return makeClusterParts({
+    return createClusterComponents({
       parts: this.parts,
       proposals: this.#proposals,
       whenCaughtUp: (run) => this.#applyLoop.whenApplied(node.commitIndex, run),
@@ -254,7 +254,7 @@ export class ServerCore {
       clock,
       settings,
       metrics,
-      stalledLog: this.clusterParts.stalledLog,
+      stalledLog: this.clusterParts.walStallMonitor,
       logger: logger.at("server/leases/lease-keeper.ts"),
       proposeHere: (request, done) =>
         this.#proposer.proposeHere({ ...request, caller: this.auth.asRoot }, done),
@@ -364,8 +364,8 @@ export class ServerCore {
     this.#removed = true;
     const { logger, onRemoved } = this.parts;
     const { departure } = this.clusterParts;
-    departure.begin();
-    void departure.over().then(() => {
+    departure.markRemoved();
+    void departure.waitUntilSafeToExit().then(() => {
       if (this.#stopping) return;
       logger.warn("server error", { error: "the member has been permanently removed from the cluster" });
       logger.warn("data-dir used by this member must be removed");
@@ -473,7 +473,7 @@ export class ServerCore {
     this.#leadershipChanged();
     if (!this.isLeader || term !== this.parts.node.term) return;
     this.leases.promote();
-    this.clusterParts.begin();
+    this.clusterParts.onLeaderReady();
   }
 
   #membershipChanged(): void {
@@ -512,7 +512,7 @@ export class ServerCore {
     this.members.retry();
     this.clusterParts.auto?.reconciler.tick();
     this.clusterParts.versions.tick(nowMs);
-    this.clusterParts.stalledLog.tick(nowMs);
+    this.clusterParts.walStallMonitor.tick(nowMs);
     this.storage.current.snapshots.tick(nowMs);
   }
 

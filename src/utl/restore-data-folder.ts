@@ -7,7 +7,7 @@ import type { Logger } from "../lib/logger.ts";
 import { membershipBuckets } from "../membership/cluster.ts";
 import { formatId } from "../membership/member.ts";
 import { nodeDisk } from "../runtime/disk.ts";
-import { firstTerm } from "../server/members/founding-members.ts";
+import { firstTerm } from "../server/members/initial-members.ts";
 import type { Imported } from "../server/snapshot/import-database.ts";
 import { makeStore } from "./data-folder/make-store.ts";
 import { clusterRows, makeMemberDir, type NewMemberOptions } from "./data-folder/new-member.ts";

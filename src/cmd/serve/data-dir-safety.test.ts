@@ -20,7 +20,7 @@ import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { DirInUseError } from "../../runtime/dir-lock.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { isLostData } from "../../server/members/auto/lost-data.ts";
-import { foundingMembers } from "../../server/members/founding-members.ts";
+import { initialMembers } from "../../server/members/initial-members.ts";
 import { databaseIn, isEtcdMember } from "../../utl/data-folder/etcd-notice.ts";
 import { makeLog } from "../../utl/data-folder/make-log.ts";
 import { etcdMetadata, makeEtcdDir } from "../../utl/data-folder/testing/etcd-folder.ts";
@@ -235,7 +235,7 @@ describe("a restore with --config-file", () => {
     if (process.getuid?.() === 0) chownSync(home, 65534, 65534);
     await mustUtl(...(await restoreArgs()), "--config-file", file);
     const { nodeId } = decodeLogMetadata((await verifyWal(walDir)).metadata);
-    assert.equal(nodeId, foundingMembers(cluster, "blue").find(({ name }) => name === "b")?.id);
+    assert.equal(nodeId, initialMembers(cluster, "blue").find(({ name }) => name === "b")?.id);
     assert.ok(existsSync(join(dataDir, "member", "store")));
     for (const name of readdirSync(home, { recursive: true, encoding: "utf8" })) {
       assert.equal(statSync(join(home, name)).uid, statSync(home).uid, name);

@@ -18,7 +18,7 @@ import { computeMemberId, formatId } from "../../membership/member.ts";
 import { lookupHost } from "../../runtime/lookup-host.ts";
 import { lookupSrv } from "../../runtime/lookup-srv.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { sha1 } from "../../server/members/founding-members.ts";
+import { sha1 } from "../../server/members/initial-members.ts";
 import { clusterFromDns } from "./dns-discovery.ts";
 
 /** A cluster that is discovered has the token of its discovery. */

@@ -19,7 +19,7 @@ export const clusterStateMethod: RpcMethod<MaintenanceSource> = {
 
 function clusterStateHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages(ClusterStateRequestSchema, ClusterStateResponseSchema, async ({ alone }) => {
-    const states = alone ? server.memberStates.alone() : await server.memberStates.all();
+    const states = alone ? server.memberStates.localOnly() : await server.memberStates.all();
     return {
       header: responseHeader(server),
       authEnabled: server.auth.enabled,

@@ -46,17 +46,17 @@ export function startPeriodicCompactor(options: AutoCompactorOptions, retentionM
   const recordMs = intervalMs / recordsPerInterval;
   const recordsKept = Math.floor(retentionMs / recordMs) + 1;
   const records = [options.revision()];
-  const rounds = new Rounds(clock, recordMs);
+  const task = new RepeatingTask(clock, recordMs);
   const startMs = clock.monotonicMs();
   const startWallMs = clock.wallMs();
   let lastRevision = 0;
   let dueAtMs = startMs;
 
   const oldEnough = (): number | undefined => {
-    const ranMs = clock.monotonicMs() - startMs;
-    return ranMs >= retentionMs ? records[0] : options.revisionAt(startWallMs + ranMs - retentionMs);
+    const uptimeMs = clock.monotonicMs() - startMs;
+    return uptimeMs >= retentionMs ? records[0] : options.revisionAt(startWallMs + uptimeMs - retentionMs);
   };
-  rounds.start(async () => {
+  task.start(async () => {
     const revision = clock.monotonicMs() >= dueAtMs && options.isLeader() ? oldEnough() : undefined;
     if (revision !== undefined && revision !== lastRevision) {
       const fields = { revision, "compact-period": `${retentionMs / 1000}s` };
@@ -72,14 +72,14 @@ export function startPeriodicCompactor(options: AutoCompactorOptions, retentionM
     "auto-compaction-mode": "periodic",
     "auto-compaction-retention": `${retentionMs / 1000}s`,
   });
-  return rounds;
+  return task;
 }
 
 /** Retains the latest `retention` revisions. Checks every five minutes. */
 export function startRevisionCompactor(options: AutoCompactorOptions, retention: number): AutoCompactor {
-  const rounds = new Rounds(options.clock, revisionIntervalMs);
+  const task = new RepeatingTask(options.clock, revisionIntervalMs);
   let lastRevision = 0;
-  rounds.start(async () => {
+  task.start(async () => {
     const revision = options.revision() - retention;
     if (revision <= 0 || revision === lastRevision || !options.isLeader()) return;
     const fields = { revision, "revision-compaction-retention": retention };
@@ -89,7 +89,7 @@ export function startRevisionCompactor(options: AutoCompactorOptions, retention:
     "auto-compaction-mode": "revision",
     "auto-compaction-retention": retention,
   });
-  return rounds;
+  return task;
 }
 
 /** Returns true if `revision` is compacted, by this call or an earlier one. */
@@ -118,7 +118,7 @@ async function tryCompact(
 }
 
 /** Runs a task repeatedly, with a fixed delay after each run completes. */
-class Rounds implements AutoCompactor {
+class RepeatingTask implements AutoCompactor {
   readonly #clock: Clock;
   readonly #delayMs: number;
   #timer: Timer | undefined;
@@ -129,10 +129,10 @@ class Rounds implements AutoCompactor {
     this.#delayMs = delayMs;
   }
 
-  start(round: () => Promise<void>): void {
+  start(run: () => Promise<void>): void {
     this.#timer = this.#clock.after(this.#delayMs, () => {
-      round().then(() => {
-        if (!this.#stopped) this.start(round);
+      run().then(() => {
+        if (!this.#stopped) this.start(run);
       });
     });
   }

@@ -5,7 +5,7 @@ import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { watchQuota } from "./near-quota.ts";
 
 /** A fake store that uses `liveBytes`, plus one byte per uncompacted revision. */
-function storeWith(state: { living: number; revision: number; alarm?: boolean }, compacts = true) {
+function storeWith(state: { liveBytes: number; revision: number; alarm?: boolean }, compacts = true) {
   const clock = new FakeClock();
   const logger = recordingLogger();
   const store = { alarm: false, compacted: 0, isLeader: true, diskBytes: Number.POSITIVE_INFINITY, ...state };
@@ -15,8 +15,8 @@ function storeWith(state: { living: number; revision: number; alarm?: boolean },
     logger,
     compacts,
     quotaBytes: 10_000,
-    usedBytes: () => store.living + store.revision - store.compacted,
-    spareBytes: () => store.diskBytes - (store.living + store.revision - store.compacted),
+    usedBytes: () => store.liveBytes + store.revision - store.compacted,
+    spareBytes: () => store.diskBytes - (store.liveBytes + store.revision - store.compacted),
     isLeader: () => store.isLeader,
     revision: () => store.revision,
     compactRevision: () => store.compacted,
@@ -25,7 +25,7 @@ function storeWith(state: { living: number; revision: number; alarm?: boolean },
       store.compacted = revision;
     },
     hasAlarm: () => store.alarm,
-    endAlarm: async () => {
+    disarmAlarm: async () => {
       store.alarm = false;
     },
   });
@@ -35,13 +35,13 @@ function storeWith(state: { living: number; revision: number; alarm?: boolean },
 
 describe("a store near its quota", () => {
   it("compacts the older half of its history, and no more than necessary", async () => {
-    const { clock, compactions } = storeWith({ living: 1000, revision: 8000 });
+    const { clock, compactions } = storeWith({ liveBytes: 1000, revision: 8000 });
     await clock.advance(60_000);
     assert.deepEqual(compactions, [4000]);
   });
 
   it("compacts all history to avoid rejecting writes, then waits for new history", async () => {
-    const { clock, store, compactions } = storeWith({ living: 8500, revision: 1000 });
+    const { clock, store, compactions } = storeWith({ liveBytes: 8500, revision: 1000 });
     await clock.advance(60_000);
     assert.equal(compactions.at(-1), 1000);
     const { length } = compactions;
@@ -54,7 +54,7 @@ describe("a store near its quota", () => {
   });
 
   it("also compacts if the disk would fill before the quota", async () => {
-    const { clock, store, compactions } = storeWith({ living: 500, revision: 1500 });
+    const { clock, store, compactions } = storeWith({ liveBytes: 500, revision: 1500 });
     await clock.advance(10_000);
     assert.deepEqual(compactions, []);
     store.diskBytes = 2_300;
@@ -63,20 +63,20 @@ describe("a store near its quota", () => {
   });
 
   it("disarms the alarm once deletions have freed space", async () => {
-    const { clock, store, compactions } = storeWith({ living: 9990, revision: 10, alarm: true });
+    const { clock, store, compactions } = storeWith({ liveBytes: 9990, revision: 10, alarm: true });
     await clock.advance(10_000);
     assert.deepEqual([compactions, store.alarm], [[10], true]);
-    store.living = 5000;
+    store.liveBytes = 5000;
     store.revision++;
     await clock.advance(1_000);
     assert.equal(store.alarm, false);
   });
 
   it("always warns once a day, but compacts only on the leader and only if enabled", async () => {
-    const asked = storeWith({ living: 0, revision: 9000, alarm: true }, false);
-    const follower = storeWith({ living: 0, revision: 9000, alarm: true });
+    const disabled = storeWith({ liveBytes: 0, revision: 9000, alarm: true }, false);
+    const follower = storeWith({ liveBytes: 0, revision: 9000, alarm: true });
     follower.store.isLeader = false;
-    for (const { clock, compactions, warnings, store } of [asked, follower]) {
+    for (const { clock, compactions, warnings, store } of [disabled, follower]) {
       await clock.advance(60_000);
       assert.deepEqual([compactions, warnings(), store.alarm], [[], 1, true]);
       clock.pause(24 * 3_600_000);

@@ -31,27 +31,27 @@ export interface NearQuotaOptions {
   /** Whether a NOSPACE alarm is blocking writes. */
   readonly hasAlarm: () => boolean;
   /** Disarms NOSPACE, regardless of which member raised it. */
-  readonly endAlarm: () => Promise<void>;
+  readonly disarmAlarm: () => Promise<void>;
 }
 
-const lookMs = 1_000;
+const checkIntervalMs = 1_000;
 const dayMs = 24 * 3_600_000;
 /**
  * Fractions of the quota: compaction starts at `nearQuotaRatio`, and NOSPACE is disarmed below `disarmRatio`.
  */
-const nearPart = 0.8;
-const roomPart = 0.9;
+const nearQuotaRatio = 0.8;
+const disarmRatio = 0.9;
 /**
  * If compacting all history was not enough, the store must grow by this fraction of the limit before the next
  * attempt.
  */
-const worthwhilePart = 0.02;
+const minGrowthRatio = 0.02;
 
 export function watchQuota(options: NearQuotaOptions): AutoCompactor | undefined {
-  return options.quotaBytes < 0 ? undefined : new QuotaWatch(options);
+  return options.quotaBytes < 0 ? undefined : new QuotaMonitor(options);
 }
 
-class QuotaWatch implements AutoCompactor {
+class QuotaMonitor implements AutoCompactor {
   readonly #options: NearQuotaOptions;
   #timer: Timer | undefined;
   #isStopped = false;
@@ -61,7 +61,7 @@ class QuotaWatch implements AutoCompactor {
 
   constructor(options: NearQuotaOptions) {
     this.#options = options;
-    this.#lookLater();
+    this.#scheduleCheck();
   }
 
   stop(): void {
@@ -69,22 +69,23 @@ class QuotaWatch implements AutoCompactor {
     this.#timer?.cancel();
   }
 
-  #lookLater(): void {
+  #scheduleCheck(): void {
     if (this.#isStopped) return;
-    this.#timer = this.#options.clock.after(lookMs, () => {
-      this.#look().then(() => this.#lookLater());
+    this.#timer = this.#options.clock.after(checkIntervalMs, () => {
+      this.#check().then(() => this.#scheduleCheck());
     });
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { compacts, quotaBytes, usedBytes, spareBytes, isLeader, logger } = this.#options;
     const used = usedBytes();
-    this.#warn(used >= nearPart * quotaBytes, used);
+    this.#warn(used >= nearQuotaRatio * quotaBytes, used);
     if (!compacts || !isLeader()) return;
     try {
       const limit = Math.min(quotaBytes, used + spareBytes());
-      if (used >= nearPart * limit) await this.#forget(used, limit);
-      if (this.#options.hasAlarm() && usedBytes() < roomPart * quotaBytes) await this.#options.endAlarm();
+      if (used >= nearQuotaRatio * limit) await this.#compactHistory(used, limit);
+      if (this.#options.hasAlarm() && usedBytes() < disarmRatio * quotaBytes)
+        await this.#options.disarmAlarm();
     } catch (error) {
       if (!this.#isStopped) {
         logger.warn("failed to free space below the quota", { error: EtcdError.from(error).message });
@@ -92,22 +93,22 @@ class QuotaWatch implements AutoCompactor {
     }
   }
 
-  async #forget(used: number, limit: number): Promise<void> {
+  async #compactHistory(used: number, limit: number): Promise<void> {
     const { usedBytes, revision, compactRevision, compact, hasAlarm, logger } = this.#options;
-    const newest = revision();
+    const current = revision();
     const oldest = Math.max(0, compactRevision());
     // While the alarm blocks growth, only compacting deleted keys can free space.
-    const isWorthwhile = hasAlarm() || used >= this.#withoutHistoryBytes + worthwhilePart * limit;
-    if (newest <= oldest || !isWorthwhile) return;
-    const target = hasAlarm() ? newest : oldest + Math.ceil((newest - oldest) / 2);
+    const isWorthwhile = hasAlarm() || used >= this.#withoutHistoryBytes + minGrowthRatio * limit;
+    if (current <= oldest || !isWorthwhile) return;
+    const target = hasAlarm() ? current : oldest + Math.ceil((current - oldest) / 2);
     logger.info("compacting because the database is near its quota", {
       revision: target,
-      "current-revision": newest,
+      "current-revision": current,
       "in-use": humanBytes(used),
       limit: humanBytes(limit),
     });
     await compact(target);
-    this.#withoutHistoryBytes = target === newest ? usedBytes() : 0;
+    this.#withoutHistoryBytes = target === current ? usedBytes() : 0;
   }
 
   #warn(isNear: boolean, used: number): void {

@@ -9,11 +9,11 @@ import {
 } from "./auto-compactor.ts";
 
 export function startAutoCompaction(
-  wanted: AutoCompaction | undefined,
+  config: AutoCompaction | undefined,
   options: AutoCompactorOptions,
 ): AutoCompactor | undefined {
-  if (!wanted) return undefined;
-  return wanted.mode === "periodic"
-    ? startPeriodicCompactor(options, wanted.retentionMs)
-    : startRevisionCompactor(options, wanted.retentionRevisions);
+  if (!config) return undefined;
+  return config.mode === "periodic"
+    ? startPeriodicCompactor(options, config.retentionMs)
+    : startRevisionCompactor(options, config.retentionRevisions);
 }

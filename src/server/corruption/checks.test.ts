@@ -7,11 +7,11 @@ import { finish, type Steps } from "../../lib/steps.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
 import type { PeerHash } from "../peers.ts";
-import type { CheckParts } from "./check-parts.ts";
+import type { CheckDependencies } from "./check-dependencies.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";
 import { type CompactionHash, CompactionHashes } from "./compaction-hashes.ts";
 import { initialCheck } from "./initial-check.ts";
-import type { PeerAnswer } from "./peer-hashes.ts";
+import type { PeerHashResult } from "./peer-hashes.ts";
 import { periodicCheck } from "./periodic-check.ts";
 
 const localId = 1n as MemberId;
@@ -27,248 +27,252 @@ function memberOf(id: number) {
   return { id: BigInt(id) as MemberId, name: `m${id}`, peerUrls, clientUrls: [], isLearner: false };
 }
 
-const answered = (id: number, hash: PeerHash): PeerAnswer => ({
+const responded = (id: number, hash: PeerHash): PeerHashResult => ({
   member: memberOf(id),
   hash,
   error: undefined,
 });
-const failed = (id: number, error: Error): PeerAnswer => ({ member: memberOf(id), hash: undefined, error });
+const failed = (id: number, error: Error): PeerHashResult => ({
+  member: memberOf(id),
+  hash: undefined,
+  error,
+});
 
 /** The inputs and outputs of the checks: local hashes, peer responses and alarms. */
-const world = {
+const state = {
   now: [] as RevisionHash[],
   compactions: [] as CompactionHash[],
-  answers: [] as PeerAnswer[],
-  asked: [] as number[],
+  answers: [] as PeerHashResult[],
+  requested: [] as number[],
   alarms: [] as bigint[],
 };
 
-const parts: CheckParts = {
+const deps: CheckDependencies = {
   localId,
   logger: silentLogger as Logger,
   timeoutMs: 7_000,
-  hashNow: async () => (world.now.length > 1 ? world.now.shift()! : world.now[0]!),
-  compactionHashes: () => world.compactions,
-  askPeers: async (revision) => {
-    world.asked.push(revision);
-    return world.answers;
+  hashNow: async () => (state.now.length > 1 ? state.now.shift()! : state.now[0]!),
+  compactionHashes: () => state.compactions,
+  fetchPeerHashes: async (revision) => {
+    state.requested.push(revision);
+    return state.answers;
   },
   linearize: async () => {},
-  raiseAlarm: (id) => world.alarms.push(id),
+  raiseAlarm: (id) => state.alarms.push(id),
 };
 
 beforeEach(() => {
-  world.now = [hashOf(1)];
-  world.compactions = [];
-  world.answers = [];
-  world.asked = [];
-  world.alarms = [];
+  state.now = [hashOf(1)];
+  state.compactions = [];
+  state.answers = [];
+  state.requested = [];
+  state.alarms = [];
 });
 
 describe("initial corruption check", () => {
   it("passes if every peer has the same hash or cannot be compared", async () => {
-    world.answers = [
-      answered(2, hashOf(1)),
-      answered(3, hashOf(2, 10, 4)),
+    state.answers = [
+      responded(2, hashOf(1)),
+      responded(3, hashOf(2, 10, 4)),
       failed(4, errors.futureRev()),
       failed(5, errors.compacted()),
       failed(6, new Error("dial tcp: connect: connection refused")),
     ];
-    await initialCheck(parts);
-    assert.deepEqual(world.asked, [10]);
-    assert.deepEqual(world.alarms, []);
+    await initialCheck(deps);
+    assert.deepEqual(state.requested, [10]);
+    assert.deepEqual(state.alarms, []);
   });
 
   it("fails if a peer has a different hash at the same revisions", async () => {
-    world.answers = [answered(2, hashOf(1)), answered(3, hashOf(2))];
-    await assert.rejects(initialCheck(parts), { message: "1 found data inconsistency with peers" });
+    state.answers = [responded(2, hashOf(1)), responded(3, hashOf(2))];
+    await assert.rejects(initialCheck(deps), { message: "1 found data inconsistency with peers" });
   });
 
   it("fails if the local data cannot be read", async () => {
-    const broken = { ...parts, hashNow: () => Promise.reject(new Error("store.db: checksum")) };
+    const broken = { ...deps, hashNow: () => Promise.reject(new Error("store.db: checksum")) };
     await assert.rejects(initialCheck(broken), { message: "1 failed to fetch hash (store.db: checksum)" });
   });
 });
 
 describe("periodic corruption check", () => {
   it("raises no alarm if all members agree", async () => {
-    world.answers = [
-      answered(2, hashOf(1)),
-      answered(3, { ...hashOf(7), compactRevision: 4 }),
+    state.answers = [
+      responded(2, hashOf(1)),
+      responded(3, { ...hashOf(7), compactRevision: 4 }),
       failed(4, errors.compacted()),
     ];
-    await periodicCheck(parts);
-    assert.deepEqual(world.alarms, []);
+    await periodicCheck(deps);
+    assert.deepEqual(state.alarms, []);
   });
 
   it("raises a single alarm, for a follower whose hash differs", async () => {
-    world.answers = [
-      answered(2, hashOf(1)),
-      answered(3, hashOf(2)),
-      answered(4, hashOf(3)),
-      answered(5, hashOf(1)),
+    state.answers = [
+      responded(2, hashOf(1)),
+      responded(3, hashOf(2)),
+      responded(4, hashOf(3)),
+      responded(5, hashOf(1)),
     ];
-    await periodicCheck(parts);
-    assert.deepEqual(world.alarms, [3n]);
+    await periodicCheck(deps);
+    assert.deepEqual(state.alarms, [3n]);
   });
 
   it("blames the leader if a majority agrees on a different hash", async () => {
-    world.answers = [answered(2, hashOf(2)), answered(3, hashOf(2))];
-    await periodicCheck(parts);
-    assert.deepEqual(world.alarms, [localId]);
+    state.answers = [responded(2, hashOf(2)), responded(3, hashOf(2))];
+    await periodicCheck(deps);
+    assert.deepEqual(state.alarms, [localId]);
   });
 
   it("raises an alarm for member 0 if there is no majority", async () => {
-    world.answers = [answered(2, hashOf(2)), failed(3, errors.timeout())];
-    await periodicCheck(parts);
-    assert.deepEqual(world.alarms, [0n]);
+    state.answers = [responded(2, hashOf(2)), failed(3, errors.timeout())];
+    await periodicCheck(deps);
+    assert.deepEqual(state.alarms, [0n]);
   });
 
   it("blames a follower that is ahead of the committed log", async () => {
-    world.answers = [answered(2, { ...hashOf(1), revision: 11 })];
-    await periodicCheck(parts);
-    assert.deepEqual(world.alarms, [2n]);
+    state.answers = [responded(2, { ...hashOf(1), revision: 11 })];
+    await periodicCheck(deps);
+    assert.deepEqual(state.alarms, [2n]);
   });
 
   it("blames a follower that has compacted further than the leader", async () => {
-    world.answers = [answered(2, { ...hashOf(9), compactRevision: 6 })];
-    await periodicCheck(parts);
-    assert.deepEqual(world.alarms, [2n]);
+    state.answers = [responded(2, { ...hashOf(9), compactRevision: 6 })];
+    await periodicCheck(deps);
+    assert.deepEqual(state.alarms, [2n]);
   });
 
   it("allows a follower to advance while the leader is hashing", async () => {
-    world.now = [hashOf(1), hashOf(5, 12, 8)];
-    world.answers = [
-      answered(2, { ...hashOf(1), revision: 12 }),
-      answered(3, { ...hashOf(4), compactRevision: 8 }),
+    state.now = [hashOf(1), hashOf(5, 12, 8)];
+    state.answers = [
+      responded(2, { ...hashOf(1), revision: 12 }),
+      responded(3, { ...hashOf(4), compactRevision: 8 }),
     ];
-    await periodicCheck(parts);
-    assert.deepEqual(world.alarms, []);
+    await periodicCheck(deps);
+    assert.deepEqual(state.alarms, []);
   });
 
   it("blames the leader if its data changes without a new revision", async () => {
-    world.now = [hashOf(1), hashOf(2)];
-    await periodicCheck(parts);
-    assert.deepEqual(world.alarms, [1n]);
+    state.now = [hashOf(1), hashOf(2)];
+    await periodicCheck(deps);
+    assert.deepEqual(state.alarms, [1n]);
   });
 });
 
 describe("compact hash check", () => {
-  const of = (hash: number, revision = 10) => answered(2, hashOf(hash, revision));
+  const of = (hash: number, revision = 10) => responded(2, hashOf(hash, revision));
 
   it("checks the latest compaction, and never rechecks one that matched", async () => {
-    const check = new CompactHashCheck(parts);
-    world.compactions = [hashOf(1, 20), hashOf(1, 10)];
-    world.answers = [of(1)];
+    const check = new CompactHashCheck(deps);
+    state.compactions = [hashOf(1, 20), hashOf(1, 10)];
+    state.answers = [of(1)];
     await check.run();
     await check.run();
-    assert.deepEqual(world.asked, [20]);
-    world.compactions = [hashOf(1, 30), ...world.compactions];
+    assert.deepEqual(state.requested, [20]);
+    state.compactions = [hashOf(1, 30), ...state.compactions];
     await check.run();
-    assert.deepEqual(world.asked, [20, 30]);
-    assert.deepEqual(world.alarms, []);
+    assert.deepEqual(state.requested, [20, 30]);
+    assert.deepEqual(state.alarms, []);
   });
 
   it("falls back to older compactions if a peer has no hash", async () => {
-    const check = new CompactHashCheck(parts);
-    world.compactions = [hashOf(1, 20), hashOf(1, 10)];
-    world.answers = [of(1), failed(3, errors.timeout())];
+    const check = new CompactHashCheck(deps);
+    state.compactions = [hashOf(1, 20), hashOf(1, 10)];
+    state.answers = [of(1), failed(3, errors.timeout())];
     await check.run();
-    assert.deepEqual(world.asked, [20, 10]);
-    assert.deepEqual(world.alarms, []);
+    assert.deepEqual(state.requested, [20, 10]);
+    assert.deepEqual(state.alarms, []);
   });
 
   it("blames members that differ from the majority, including the leader", async () => {
-    const check = new CompactHashCheck(parts);
-    world.compactions = [hashOf(1)];
-    world.answers = [
-      answered(2, hashOf(1)),
-      answered(3, hashOf(1)),
-      answered(4, hashOf(2)),
-      answered(5, hashOf(3)),
+    const check = new CompactHashCheck(deps);
+    state.compactions = [hashOf(1)];
+    state.answers = [
+      responded(2, hashOf(1)),
+      responded(3, hashOf(1)),
+      responded(4, hashOf(2)),
+      responded(5, hashOf(3)),
     ];
     await check.run();
-    assert.deepEqual(world.alarms, [4n, 5n]);
-    world.alarms = [];
-    world.answers = [answered(2, hashOf(2)), answered(3, hashOf(2))];
+    assert.deepEqual(state.alarms, [4n, 5n]);
+    state.alarms = [];
+    state.answers = [responded(2, hashOf(2)), responded(3, hashOf(2))];
     await check.run();
-    assert.deepEqual(world.alarms, [1n]);
+    assert.deepEqual(state.alarms, [1n]);
   });
 
   it("raises an alarm for member 0 if there is no majority", async () => {
-    const check = new CompactHashCheck(parts);
-    world.compactions = [hashOf(1)];
-    world.answers = [answered(2, hashOf(2))];
+    const check = new CompactHashCheck(deps);
+    state.compactions = [hashOf(1)];
+    state.answers = [responded(2, hashOf(2))];
     await check.run();
-    assert.deepEqual(world.alarms, [0n]);
-    world.alarms = [];
+    assert.deepEqual(state.alarms, [0n]);
+    state.alarms = [];
     // Two of four members are unreachable, and the other two disagree.
-    world.answers = [answered(2, hashOf(2)), failed(3, errors.timeout()), failed(4, errors.timeout())];
+    state.answers = [responded(2, hashOf(2)), failed(3, errors.timeout()), failed(4, errors.timeout())];
     await check.run();
-    assert.deepEqual(world.alarms, [0n]);
+    assert.deepEqual(state.alarms, [0n]);
   });
 
   it("does not compare hashes with different compact revisions", async () => {
-    const check = new CompactHashCheck(parts);
-    world.compactions = [hashOf(1)];
-    world.answers = [answered(2, hashOf(2, 10, 4))];
+    const check = new CompactHashCheck(deps);
+    state.compactions = [hashOf(1)];
+    state.answers = [responded(2, hashOf(2, 10, 4))];
     await check.run();
-    assert.deepEqual(world.alarms, []);
+    assert.deepEqual(state.alarms, []);
   });
 });
 
 describe("compaction hashes", () => {
-  const make = () => {
-    const made: [number, number][] = [];
+  const setUp = () => {
+    const computed: [number, number][] = [];
     const hashes = new CompactionHashes({
       logger: silentLogger as Logger,
       *hash(revision, previous): Steps<RevisionHash> {
         yield undefined;
-        made.push([revision, previous]);
+        computed.push([revision, previous]);
         return hashOf(revision * 7, revision, previous);
       },
       run: async (steps) => finish(steps),
     });
-    return { hashes, made };
+    return { hashes, made: computed };
   };
   const rev = (revision: number) => revision as Revision;
 
   it("are computed relative to the previous compaction, also for several at once", async () => {
-    const { hashes, made } = make();
+    const { hashes, made: computed } = setUp();
     hashes.scheduled(rev(5), rev(-1));
     hashes.scheduled(rev(9), rev(5));
     hashes.scheduled(rev(20), rev(9));
-    await hashes.make(rev(9), { aborted: false });
-    assert.deepEqual(made, [
+    await hashes.compute(rev(9), { aborted: false });
+    assert.deepEqual(computed, [
       [5, -1],
       [9, 5],
     ]);
     assert.deepEqual(hashes.at(9), { hash: 63, hashRevision: 9, compactRevision: 5 });
     assert.equal(hashes.at(20), undefined);
-    await hashes.make(rev(20), { aborted: false });
+    await hashes.compute(rev(20), { aborted: false });
     assert.deepEqual(
-      hashes.newestFirst().map(({ hashRevision }) => hashRevision),
+      hashes.latestFirst().map(({ hashRevision }) => hashRevision),
       [20, 9, 5],
     );
   });
 
   it("are limited to the latest ten", async () => {
-    const { hashes } = make();
+    const { hashes } = setUp();
     for (let revision = 1; revision <= 25; revision++) {
       hashes.scheduled(rev(revision), rev(revision - 1));
-      if (revision % 3 === 0) await hashes.make(rev(revision), { aborted: false });
+      if (revision % 3 === 0) await hashes.compute(rev(revision), { aborted: false });
     }
     assert.deepEqual(
-      hashes.newestFirst().map(({ hashRevision }) => hashRevision),
+      hashes.latestFirst().map(({ hashRevision }) => hashRevision),
       [24, 23, 22, 21, 20, 19, 18, 17, 16, 15],
     );
   });
 
   it("are abandoned when the server stops", async () => {
-    const { hashes, made } = make();
+    const { hashes, made: computed } = setUp();
     hashes.scheduled(rev(5), rev(-1));
-    await hashes.make(rev(5), { aborted: true });
-    assert.deepEqual(made, []);
+    await hashes.compute(rev(5), { aborted: true });
+    assert.deepEqual(computed, []);
     assert.equal(hashes.at(5), undefined);
   });
 });

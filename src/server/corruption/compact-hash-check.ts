@@ -6,49 +6,49 @@
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Revision } from "../../lib/ids.ts";
 import { compareIds, formatId } from "../../membership/member.ts";
-import type { CheckParts } from "./check-parts.ts";
+import type { CheckDependencies } from "./check-dependencies.ts";
 import type { CompactionHash } from "./compaction-hashes.ts";
 import { type ComparedHashes, compareHashes } from "./compare-hashes.ts";
-import type { PeerAnswer } from "./peer-hashes.ts";
+import type { PeerHashResult } from "./peer-hashes.ts";
 
 export class CompactHashCheck {
-  readonly #parts: CheckParts;
+  readonly #deps: CheckDependencies;
   /** The latest revision at which all members were found to agree. */
   #checked = 0 as Revision;
 
-  constructor(parts: CheckParts) {
-    this.#parts = parts;
+  constructor(deps: CheckDependencies) {
+    this.#deps = deps;
   }
 
   /** Checks compactions from the latest backwards, until it finds one for which all members have a hash. */
   async run(): Promise<void> {
-    const { logger, localId, timeoutMs } = this.#parts;
+    const { logger, localId, timeoutMs } = this.#deps;
     const ids = { "local-member-id": formatId(localId), timeout: formatGoDuration(timeoutMs) };
     logger.info("starting compact hash check", ids);
     let count = 0;
-    for (const hash of this.#parts.compactionHashes()) {
+    for (const hash of this.#deps.compactionHashes()) {
       if (hash.hashRevision <= this.#checked) break;
       count++;
-      const answers = await this.#parts.askPeers(hash.hashRevision);
-      if (answers.length > 0 && this.#settle(hash, answers)) break;
+      const results = await this.#deps.fetchPeerHashes(hash.hashRevision);
+      if (results.length > 0 && this.#compare(hash, results)) break;
     }
     logger.info("finished compaction hash check", { "number-of-hashes-checked": count });
   }
 
   /** Returns true if older hashes need no check: all members were compared, or an alarm was raised. */
-  #settle(hash: CompactionHash, answers: readonly PeerAnswer[]): boolean {
-    const compared = answers.filter((answer) => this.#isComparable(hash, answer, answers.length));
-    const found = compareHashes(this.#parts.localId, hash, answers);
-    if (found.wrong.length === 0) return this.#agreed(hash, compared.length, answers.length);
-    this.#disagreed(hash, found);
+  #compare(hash: CompactionHash, results: readonly PeerHashResult[]): boolean {
+    const compared = results.filter((result) => this.#isComparable(hash, result, results.length));
+    const found = compareHashes(this.#deps.localId, hash, results);
+    if (found.corrupt.length === 0) return this.#recordMatch(hash, compared.length, results.length);
+    this.#reportMismatch(hash, found);
     return true;
   }
 
-  #isComparable(hash: CompactionHash, { member, hash: remote }: PeerAnswer, peers: number): boolean {
+  #isComparable(hash: CompactionHash, { member, hash: remote }: PeerHashResult, peers: number): boolean {
     if (remote?.compactRevision === hash.compactRevision) return true;
-    this.#parts.logger.warn("Skipped peer's hash", {
+    this.#deps.logger.warn("Skipped peer's hash", {
       "number-of-peers": peers,
-      "leader-id": formatId(this.#parts.localId),
+      "leader-id": formatId(this.#deps.localId),
       "peer-id": formatId(member.id),
       reason:
         remote === undefined
@@ -58,8 +58,8 @@ export class CompactHashCheck {
     return false;
   }
 
-  #agreed({ hashRevision, compactRevision }: CompactionHash, compared: number, peers: number): boolean {
-    const { logger } = this.#parts;
+  #recordMatch({ hashRevision, compactRevision }: CompactionHash, compared: number, peers: number): boolean {
+    const { logger } = this.#deps;
     const fields = { revision: hashRevision, compactRevision };
     if (compared === peers) {
       logger.info("successfully checked hash on whole cluster", {
@@ -77,8 +77,8 @@ export class CompactHashCheck {
     return false;
   }
 
-  #disagreed(hash: CompactionHash, { membersByHash, majority, wrong }: ComparedHashes): void {
-    const { logger, localId, raiseAlarm } = this.#parts;
+  #reportMismatch(hash: CompactionHash, { membersByHash, majority, corrupt }: ComparedHashes): void {
+    const { logger, localId, raiseAlarm } = this.#deps;
     const leader = {
       "leader-id": formatId(localId),
       "leader-revision": hash.hashRevision,
@@ -91,7 +91,7 @@ export class CompactHashCheck {
         leader,
       );
     }
-    for (const id of wrong) raiseAlarm(id);
+    for (const id of corrupt) raiseAlarm(id);
     for (const [value, ids] of membersByHash) {
       if (value === majority) continue;
       logger.error("Detected compaction hash mismatch", {

@@ -46,7 +46,7 @@ export class CompactionHashes {
     if (this.#scheduled.length > hashesMax) this.#scheduled.shift();
   }
 
-  newestFirst(): readonly CompactionHash[] {
+  latestFirst(): readonly CompactionHash[] {
     return [...this.#hashes].reverse();
   }
 
@@ -58,7 +58,7 @@ export class CompactionHashes {
    * Hashes all compactions up to `revision`; no version may be deleted meanwhile. A compaction scheduled
    * before a restart is skipped, because its predecessor is unknown.
    */
-  async make(revision: Revision, signal: { readonly aborted: boolean }): Promise<void> {
+  async compute(revision: Revision, signal: { readonly aborted: boolean }): Promise<void> {
     const due = this.#scheduled.filter((compaction) => compaction.revision <= revision);
     this.#scheduled = this.#scheduled.filter((compaction) => compaction.revision > revision);
     for (const compaction of due) {

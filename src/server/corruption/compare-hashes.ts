@@ -2,7 +2,7 @@
 import { type MemberId, noMember } from "../../lib/ids.ts";
 import { quorumOf } from "../../lib/quorum.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
-import type { PeerAnswer } from "./peer-hashes.ts";
+import type { PeerHashResult } from "./peer-hashes.ts";
 
 export interface ComparedHashes {
   /** Only members with the same compact revision: with a different one, the same data hashes differently. */
@@ -10,24 +10,24 @@ export interface ComparedHashes {
   /** The hash shared by a majority of all members; undefined if there is none. */
   readonly majority: number | undefined;
   /** Members that differ from the majority; `[noMember]` if hashes differ and there is no majority. */
-  readonly wrong: readonly MemberId[];
+  readonly corrupt: readonly MemberId[];
 }
 
 export function compareHashes(
   localId: MemberId,
   own: Pick<RevisionHash, "hash" | "compactRevision">,
-  answers: readonly PeerAnswer[],
+  results: readonly PeerHashResult[],
 ): ComparedHashes {
   const membersByHash = new Map<number, MemberId[]>([[own.hash, [localId]]]);
-  for (const { member, hash: remote } of answers) {
+  for (const { member, hash: remote } of results) {
     if (remote?.compactRevision !== own.compactRevision) continue;
     const same = membersByHash.get(remote.hash);
     if (same) same.push(member.id);
     else membersByHash.set(remote.hash, [member.id]);
   }
-  const quorum = quorumOf(answers.length + 1);
+  const quorum = quorumOf(results.length + 1);
   const majority = [...membersByHash].find(([, ids]) => ids.length >= quorum)?.[0];
-  if (membersByHash.size === 1) return { membersByHash, majority, wrong: [] };
+  if (membersByHash.size === 1) return { membersByHash, majority, corrupt: [] };
   const others = [...membersByHash].flatMap(([hash, ids]) => (hash === majority ? [] : ids));
-  return { membersByHash, majority, wrong: majority === undefined ? [noMember] : others };
+  return { membersByHash, majority, corrupt: majority === undefined ? [noMember] : others };
 }

@@ -10,12 +10,12 @@ import type { RevisionHash } from "../../mvcc/types.ts";
 import { alarmChange } from "../../requests/alarm/alarm.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
 import { type EtcdServerParts, requestTimeoutMs } from "../server-parts.ts";
-import type { CheckParts } from "./check-parts.ts";
+import type { CheckDependencies } from "./check-dependencies.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";
 import type { CompactionHash } from "./compaction-hashes.ts";
-import { heal, outvotedOf } from "./heal.ts";
+import { checkAgainstMajority, heal } from "./heal.ts";
 import { initialCheck } from "./initial-check.ts";
-import { askPeerHashes } from "./peer-hashes.ts";
+import { fetchPeerHashes } from "./peer-hashes.ts";
 import { periodicCheck } from "./periodic-check.ts";
 
 export interface CorruptionSettings {
@@ -26,11 +26,11 @@ export interface CorruptionSettings {
 }
 
 /** One day. */
-const readAllEveryMs = 86_400_000;
+const scrubIntervalMs = 86_400_000;
 /** Delay of the first scrub after startup. A host that is shut down every night never runs for a full day. */
-const readAllFirstMs = 3_600_000;
+const firstScrubDelayMs = 3_600_000;
 /** Interval between hash comparisons while a CORRUPT alarm blocks all writes. */
-const healEveryMs = 2_000;
+const healIntervalMs = 2_000;
 
 export interface CorruptionChecksOptions {
   readonly parts: EtcdServerParts;
@@ -45,7 +45,7 @@ export interface CorruptionChecksOptions {
 
 export class CorruptionChecks {
   readonly #options: CorruptionChecksOptions;
-  readonly #check: CheckParts;
+  readonly #check: CheckDependencies;
   readonly #timers = new Set<Timer>();
   #stopped = false;
 
@@ -59,7 +59,7 @@ export class CorruptionChecks {
       timeoutMs: requestTimeoutMs(settings),
       hashNow: () => options.run(options.hash()),
       compactionHashes: options.compactionHashes,
-      askPeers: (revision) => askPeerHashes({ cluster, peers, logger: log }, revision),
+      fetchPeerHashes: (revision) => fetchPeerHashes({ cluster, peers, logger: log }, revision),
       linearize: options.linearize,
       raiseAlarm: (id) => this.#raise(id),
     };
@@ -73,7 +73,7 @@ export class CorruptionChecks {
     try {
       await initialCheck(this.#check);
     } catch (error) {
-      throw (this.#replacesData && (await outvotedOf(this.#check))) || error;
+      throw (this.#replacesData && (await checkAgainstMajority(this.#check))) || error;
     }
   }
 
@@ -84,26 +84,26 @@ export class CorruptionChecks {
   /**
    * With `--initial-cluster-state auto`, members are compared once a day unless an interval is configured.
    */
-  get #pauses(): CorruptionSettings {
+  get #intervals(): CorruptionSettings {
     const { corruption, auto } = this.#options.parts.settings;
     const { checkMs = 0, compactHashCheckMs = 0 } = corruption ?? {};
-    return { checkMs: checkMs || (auto ? readAllEveryMs : 0), compactHashCheckMs };
+    return { checkMs: checkMs || (auto ? scrubIntervalMs : 0), compactHashCheckMs };
   }
 
   start(): void {
     const { logger } = this.#check;
-    const { checkMs, compactHashCheckMs } = this.#pauses;
+    const { checkMs, compactHashCheckMs } = this.#intervals;
     const { auto } = this.#options.parts.settings;
     if (checkMs > 0) {
       logger.info("enabled corruption checking", {
         "local-member-id": formatId(this.#check.localId),
         interval: formatGoDuration(checkMs),
       });
-      const firstMs = auto ? Math.min(checkMs, readAllFirstMs) : checkMs;
+      const firstMs = auto ? Math.min(checkMs, firstScrubDelayMs) : checkMs;
       this.#every(checkMs, () => periodicCheck(this.#check), { firstMs });
     }
-    if (auto) this.#readAllNowAndThen();
-    if (this.#replacesData) this.#healWhenNeeded();
+    if (auto) this.#scheduleScrub();
+    if (this.#replacesData) this.#scheduleHealing();
     const compactions = new CompactHashCheck(this.#check);
     if (compactHashCheckMs > 0) this.#every(compactHashCheckMs, () => compactions.run());
   }
@@ -118,22 +118,22 @@ export class CorruptionChecks {
    * Finds latent corruption while the peers are still healthy: a cluster of three cannot recover from two
    * corrupt members.
    */
-  #readAllNowAndThen(): void {
-    this.#every(readAllEveryMs, this.#check.hashNow, { isDue: () => true, firstMs: readAllFirstMs });
+  #scheduleScrub(): void {
+    this.#every(scrubIntervalMs, this.#check.hashNow, { isDue: () => true, firstMs: firstScrubDelayMs });
   }
 
-  #healWhenNeeded(): void {
+  #scheduleHealing(): void {
     const { parts, isLeader } = this.#options;
     const healing = {
       check: this.#check,
       isLeader,
-      endAlarm: () => {
+      disarmAlarm: () => {
         for (const { memberID } of parts.alarms.list(AlarmType.CORRUPT)) this.#change(memberID, "DEACTIVATE");
       },
       replaceData: parts.onFatal,
     };
     const isNeeded = () => parts.alarms.has(AlarmType.CORRUPT);
-    this.#every(healEveryMs, () => heal(healing), { isDue: isNeeded });
+    this.#every(healIntervalMs, () => heal(healing), { isDue: isNeeded });
   }
 
   /**

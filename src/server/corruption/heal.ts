@@ -4,14 +4,14 @@
  * alarm, which blocks all writes.
  */
 import { LostDataError } from "../../lib/lost-data-error.ts";
-import type { CheckParts } from "./check-parts.ts";
+import type { CheckDependencies } from "./check-dependencies.ts";
 import { compareHashes } from "./compare-hashes.ts";
 
-export interface HealingParts {
-  readonly check: Pick<CheckParts, "localId" | "hashNow" | "askPeers">;
+export interface HealDependencies {
+  readonly check: Pick<CheckDependencies, "localId" | "hashNow" | "askPeers">;
   readonly isLeader: () => boolean;
   /** Proposes to disarm the alarm. */
-  readonly endAlarm: () => void;
+  readonly disarmAlarm: () => void;
   /** Called if the local data differs from the majority's. */
   readonly replaceData: (error: LostDataError) => void;
 }
@@ -20,21 +20,23 @@ export interface HealingParts {
  * Compares all members' hashes once. Call it repeatedly while the alarm is active. Rejects if the local data
  * cannot be read.
  */
-export async function heal({ check, isLeader, endAlarm, replaceData }: HealingParts): Promise<void> {
+export async function heal({ check, isLeader, disarmAlarm, replaceData }: HealDependencies): Promise<void> {
   const { outvoted, isUnanimous } = await compare(check);
   if (outvoted) replaceData(outvoted);
-  else if (isUnanimous && isLeader()) endAlarm();
+  else if (isUnanimous && isLeader()) disarmAlarm();
 }
 
 /** Returns an error if a majority agrees on a hash that differs from the local one. */
-export async function outvotedOf(check: HealingParts["check"]): Promise<LostDataError | undefined> {
+export async function checkAgainstMajority(
+  check: HealDependencies["check"],
+): Promise<LostDataError | undefined> {
   return (await compare(check)).outvoted;
 }
 
-async function compare({ localId, hashNow, askPeers }: HealingParts["check"]) {
+async function compare({ localId, hashNow, fetchPeerHashes }: HealDependencies["check"]) {
   const own = await hashNow();
-  const answers = await askPeers(own.hashRevision);
-  const { membersByHash, majority } = compareHashes(localId, own, answers);
+  const results = await fetchPeerHashes(own.hashRevision);
+  const { membersByHash, majority } = compareHashes(localId, own, results);
   const outvoted =
     majority === undefined || majority === own.hash
       ? undefined
@@ -42,6 +44,6 @@ async function compare({ localId, hashNow, askPeers }: HealingParts["check"]) {
           `local data differs from the majority's: at revision ${own.hashRevision} their hash is ` +
             `${majority}, and the local hash is ${own.hash}`,
         );
-  const alike = membersByHash.get(own.hash)!.length;
-  return { outvoted, isUnanimous: answers.length > 0 && alike === answers.length + 1 };
+  const matching = membersByHash.get(own.hash)!.length;
+  return { outvoted, isUnanimous: results.length > 0 && matching === results.length + 1 };
 }

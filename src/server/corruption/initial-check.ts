@@ -6,8 +6,8 @@ import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { LogFields } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
-import type { CheckParts } from "./check-parts.ts";
-import type { PeerAnswer } from "./peer-hashes.ts";
+import type { CheckDependencies } from "./check-dependencies.ts";
+import type { PeerHashResult } from "./peer-hashes.ts";
 
 /** etcd's log messages for peers that could not be compared, by error text. */
 const skipped: Readonly<Record<string, string>> = {
@@ -20,8 +20,8 @@ const skipped: Readonly<Record<string, string>> = {
  * Skips peers that cannot be compared, so that a cluster can start after all its members were down.
  * @throws BootstrapError if a peer has a different hash at the same revision and compact revision.
  */
-export async function initialCheck(parts: CheckParts): Promise<void> {
-  const { localId, logger, timeoutMs } = parts;
+export async function initialCheck(deps: CheckDependencies): Promise<void> {
+  const { localId, logger, timeoutMs } = deps;
   const id = formatId(localId);
   logger.info("starting initial corruption check", {
     "local-member-id": id,
@@ -29,22 +29,26 @@ export async function initialCheck(parts: CheckParts): Promise<void> {
   });
   let local: RevisionHash;
   try {
-    local = await parts.hashNow();
+    local = await deps.hashNow();
   } catch (cause) {
     // `CorruptionPolicy` has been notified, and decides whether the member serves.
     if (isCorruption(cause)) return;
     throw new BootstrapError(`${id} failed to fetch hash (${(cause as Error).message})`);
   }
   let differing = 0;
-  for (const answer of await parts.askPeers(local.hashRevision)) {
-    if (differs(parts, local, answer)) differing++;
+  for (const result of await deps.fetchPeerHashes(local.hashRevision)) {
+    if (differs(deps, local, result)) differing++;
   }
   if (differing > 0) throw new BootstrapError(`${id} found data inconsistency with peers`);
   logger.info("initial corruption checking passed; no corruption", { "local-member-id": id });
 }
 
-function differs({ localId, logger }: CheckParts, local: RevisionHash, answer: PeerAnswer): boolean {
-  const { member, hash: remote, error } = answer;
+function differs(
+  { localId, logger }: CheckDependencies,
+  local: RevisionHash,
+  result: PeerHashResult,
+): boolean {
+  const { member, hash: remote, error } = result;
   const fields: LogFields = {
     "local-member-id": formatId(localId),
     "local-member-revision": local.hashRevision,
@@ -54,8 +58,8 @@ function differs({ localId, logger }: CheckParts, local: RevisionHash, answer: P
     "remote-peer-endpoints": member.peerUrls,
   };
   if (remote === undefined) {
-    const why = skipped[error?.message ?? ""];
-    if (why !== undefined) logger.warn(why, { ...fields, error: error!.message });
+    const reason = skipped[error?.message ?? ""];
+    if (reason !== undefined) logger.warn(reason, { ...fields, error: error!.message });
     return false;
   }
   if (remote.hash === local.hash) return false;

@@ -4,7 +4,7 @@ import type { Cluster } from "../../membership/cluster.ts";
 import { formatId, type Member } from "../../membership/member.ts";
 import type { PeerHash, Peers } from "../peers.ts";
 
-export interface PeerAnswer {
+export interface PeerHashResult {
   readonly member: Member;
   /** Undefined if the peer was unreachable or rejected the request; `error` then has the reason. */
   readonly hash: PeerHash | undefined;
@@ -18,15 +18,19 @@ export interface PeerHashesOptions {
 }
 
 /** Never rejects. `revision` 0 means each peer's current revision. */
-export function askPeerHashes(options: PeerHashesOptions, revision: number): Promise<PeerAnswer[]> {
+export function fetchPeerHashes(options: PeerHashesOptions, revision: number): Promise<PeerHashResult[]> {
   const { cluster } = options;
   const others = cluster
     .members()
     .filter(({ id, peerUrls }) => id !== cluster.localId && peerUrls.length > 0);
-  return Promise.all(others.map((member) => askOne(options, member, revision)));
+  return Promise.all(others.map((member) => fetchPeerHash(options, member, revision)));
 }
 
-async function askOne(options: PeerHashesOptions, member: Member, revision: number): Promise<PeerAnswer> {
+async function fetchPeerHash(
+  options: PeerHashesOptions,
+  member: Member,
+  revision: number,
+): Promise<PeerHashResult> {
   let error: Error | undefined;
   for (const url of member.peerUrls) {
     try {

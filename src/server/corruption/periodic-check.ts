@@ -2,21 +2,21 @@
 import type { MemberId } from "../../lib/ids.ts";
 import { formatId } from "../../membership/member.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
-import type { CheckParts } from "./check-parts.ts";
+import type { CheckDependencies } from "./check-dependencies.ts";
 import { compareHashes } from "./compare-hashes.ts";
-import type { PeerAnswer } from "./peer-hashes.ts";
+import type { PeerHashResult } from "./peer-hashes.ts";
 
 /** Raises at most one alarm. Rejects if the local data cannot be read or no quorum responds. */
-export async function periodicCheck(parts: CheckParts): Promise<void> {
-  const { logger } = parts;
-  const before = await parts.hashNow();
-  const answers = await parts.askPeers(before.hashRevision);
+export async function periodicCheck(deps: CheckDependencies): Promise<void> {
+  const { logger } = deps;
+  const before = await deps.hashNow();
+  const results = await deps.fetchPeerHashes(before.hashRevision);
   // After this, the leader has applied everything that the followers had, provided that they share one log.
-  await parts.linearize();
-  const after = await parts.hashNow();
+  await deps.linearize();
+  const after = await deps.hashNow();
   let alarmed = false;
   const alarm = (id: MemberId) => {
-    if (!alarmed) parts.raiseAlarm(id);
+    if (!alarmed) deps.raiseAlarm(id);
     alarmed = true;
   };
   const sameState =
@@ -30,19 +30,23 @@ export async function periodicCheck(parts: CheckParts): Promise<void> {
       "compact-revision-2": after.compactRevision,
       "hash-2": after.hash,
     });
-    alarm(parts.localId);
+    alarm(deps.localId);
   }
-  const answered = answers.filter(({ hash }) => hash !== undefined);
-  for (const answer of answered) if (isAhead(parts, answer, after)) alarm(answer.member.id);
+  const responded = results.filter(({ hash }) => hash !== undefined);
+  for (const result of responded) if (isAhead(deps, result, after)) alarm(result.member.id);
   // etcd's leader assumes that its own data is correct. An operator who replaces the member it blames could
   // lose the last intact copy.
-  for (const id of compareHashes(parts.localId, before, answers).wrong) alarm(id);
-  for (const answer of answered) warnIfOther(parts, answer, before, after);
-  logger.info("finished peer corruption check", { "number-of-peers-checked": answered.length });
+  for (const id of compareHashes(deps.localId, before, results).corrupt) alarm(id);
+  for (const result of responded) warnOnMismatch(deps, result, before, after);
+  logger.info("finished peer corruption check", { "number-of-peers-checked": responded.length });
 }
 
 /** A follower cannot be ahead of the committed log. */
-function isAhead({ logger }: CheckParts, { member, hash: remote }: PeerAnswer, after: RevisionHash): boolean {
+function isAhead(
+  { logger }: CheckDependencies,
+  { member, hash: remote }: PeerHashResult,
+  after: RevisionHash,
+): boolean {
   if (remote === undefined) return false;
   const follower = { "follower-peer-id": formatId(member.id) };
   let wrong = false;
@@ -65,9 +69,9 @@ function isAhead({ logger }: CheckParts, { member, hash: remote }: PeerAnswer, a
   return wrong;
 }
 
-function warnIfOther(
-  { logger }: CheckParts,
-  { member, hash: remote }: PeerAnswer,
+function warnOnMismatch(
+  { logger }: CheckDependencies,
+  { member, hash: remote }: PeerHashResult,
   before: RevisionHash,
   after: RevisionHash,
 ): void {

@@ -5,7 +5,7 @@
  * In a cluster that has found another leader meanwhile this clock means nothing: that one counts.
  */
 import type { Clock } from "../../lib/clock.ts";
-import type { StalledLog } from "../members/stalled-log.ts";
+import type { WalStallMonitor } from "../members/wal-stall-monitor.ts";
 
 /** A process that missed more ticks than this did nothing for a while. */
 const ticksMissedMax = 3;
@@ -14,7 +14,7 @@ export interface LeaseClockOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
   /** `--heartbeat-interval`: how often `tick` is called, in milliseconds. */
   readonly tickMs: number;
-  readonly stalledLog: Pick<StalledLog, "isStalled">;
+  readonly stalledLog: Pick<WalStallMonitor, "isStalled">;
 }
 
 export class LeaseClock {

@@ -15,7 +15,7 @@ import { forEachYielding } from "../../lib/yielding-queue.ts";
 import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";
 import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
-import type { StalledLog } from "../members/stalled-log.ts";
+import type { WalStallMonitor } from "../members/wal-stall-monitor.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { type EtcdServerSettings, electionTimeoutMs } from "../server-parts.ts";
 import { LeaseClock } from "./lease-clock.ts";
@@ -34,7 +34,7 @@ export interface LeaseKeeperOptions {
   readonly clock: Clock;
   readonly settings: Pick<EtcdServerSettings, "tickMs" | "electionTicks">;
   readonly metrics: Pick<ServerMetrics, "leasesExpired" | "leasesRenewed">;
-  readonly stalledLog: Pick<StalledLog, "isStalled">;
+  readonly stalledLog: Pick<WalStallMonitor, "isStalled">;
   readonly logger: Logger;
   /** Proposes a request if this member is the leader, and otherwise fails it with ErrNotLeader. */
   readonly proposeHere: (request: ProposedRequest, done: ProposalDone<unknown>) => void;

@@ -32,18 +32,18 @@ export class ClusterVersions {
   readonly #options: ClusterVersionsOptions;
   #nextRoundMs = 0;
   #nextCheckMs = 0;
-  #asking: Promise<(string | undefined)[]> | undefined;
+  #pendingVersions: Promise<(string | undefined)[]> | undefined;
 
   constructor(options: ClusterVersionsOptions) {
     this.#options = options;
   }
 
   /** Called when this member has become the leader and applied all earlier entries. */
-  begin(): void {
+  onLeaderReady(): void {
     const nowMs = this.#options.clock.monotonicMs();
     this.#nextRoundMs = nowMs + roundMs;
     this.#nextCheckMs = nowMs + this.#checkMs;
-    this.#decide((versions) => this.#propose(versions));
+    this.#fetchVersions((versions) => this.#propose(versions));
   }
 
   /** Must be called on every Raft tick. */
@@ -55,9 +55,9 @@ export class ClusterVersions {
     if (roundIsDue) this.#nextRoundMs = nowMs + roundMs;
     if (checkIsDue) this.#nextCheckMs = nowMs + this.#checkMs;
     if (roundIsDue && (version !== clusterVersion || downgrade.enabled)) {
-      this.#decide((versions) => this.#propose(versions));
+      this.#fetchVersions((versions) => this.#propose(versions));
     }
-    if (checkIsDue && downgrade.enabled) this.#decide((versions) => this.#endDowngrade(versions));
+    if (checkIsDue && downgrade.enabled) this.#fetchVersions((versions) => this.#endDowngrade(versions));
   }
 
   get #checkMs(): number {
@@ -66,17 +66,19 @@ export class ClusterVersions {
   }
 
   /** Fetches the members' versions. Concurrent callers share one round of requests. */
-  #decide(then: (versions: readonly (string | undefined)[]) => void): void {
+  #fetchVersions(then: (versions: readonly (string | undefined)[]) => void): void {
     const { cluster } = this.#options;
     const others = cluster.members().filter(({ id }) => id !== cluster.localId);
     if (others.length === 0) {
       then([etcdVersion]);
       return;
     }
-    this.#asking ??= Promise.all(others.map((member) => this.#serverVersionOf(member))).finally(() => {
-      this.#asking = undefined;
-    });
-    void this.#asking.then((versions) => {
+    this.#pendingVersions ??= Promise.all(others.map((member) => this.#serverVersionOf(member))).finally(
+      () => {
+        this.#pendingVersions = undefined;
+      },
+    );
+    void this.#pendingVersions.then((versions) => {
       if (this.#options.isLeader()) then([etcdVersion, ...versions]);
     });
   }
@@ -106,7 +108,7 @@ export class ClusterVersions {
     const { cluster, logger, endDowngrade } = this.#options;
     const { enabled, targetVersion } = cluster.downgrade;
     const target = enabled ? parseVersion(targetVersion) : undefined;
-    if (target === undefined || !versions.every((version) => isOf(version, target))) return;
+    if (target === undefined || !versions.every((version) => hasMinorVersion(version, target))) return;
     logger.info("the cluster has been downgraded", { "cluster-version": targetVersion });
     endDowngrade();
   }
@@ -123,21 +125,21 @@ export function decideClusterVersion(
 ): string | undefined {
   const known = servers.map((version) => (version === undefined ? undefined : parseVersion(version)));
   const oldest = known.reduce((a, b) => (a && b ? (isBefore(b, a) ? b : a) : undefined));
-  if (current === undefined) return oldest === undefined ? minClusterVersion : whole(oldest);
+  if (current === undefined) return oldest === undefined ? minClusterVersion : formatVersion(oldest);
   const now = parseVersion(current);
   if (oldest === undefined || now === undefined) return undefined;
   if (target !== undefined) {
     if (isSame(now, target)) return undefined;
-    return isNext(target, now) && isNext(target, oldest) ? whole(target) : "invalid downgrade target";
+    return isNext(target, now) && isNext(target, oldest) ? formatVersion(target) : "invalid downgrade target";
   }
-  return now.major === oldest.major && isBefore(now, oldest) ? whole(oldest) : undefined;
+  return now.major === oldest.major && isBefore(now, oldest) ? formatVersion(oldest) : undefined;
 }
 
 const isNext = (a: MinorVersion, b: MinorVersion): boolean => a.major === b.major && a.minor + 1 === b.minor;
 
-function isOf(version: string | undefined, minor: MinorVersion): boolean {
+function hasMinorVersion(version: string | undefined, minor: MinorVersion): boolean {
   const parsed = version === undefined ? undefined : parseVersion(version);
   return parsed !== undefined && isSame(parsed, minor);
 }
 
-const whole = (version: MinorVersion): string => `${formatMinor(version)}.0`;
+const formatVersion = (version: MinorVersion): string => `${formatMinor(version)}.0`;

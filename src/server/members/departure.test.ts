@@ -11,7 +11,7 @@ import { Departure } from "./departure.ts";
 type Applied = Map<string, bigint | undefined>;
 
 /** A member that is removed by entry 20. Its peers are m2, m3 and a learner. */
-function leaving(applied: Applied, isCareful = true, moreVoters: readonly string[] = []) {
+function createDeparture(applied: Applied, checksPeers = true, moreVoters: readonly string[] = []) {
   const members = ["m2", "m3", "m4", ...moreVoters].map((name, at) => ({
     id: BigInt(at + 2) as MemberId,
     name,
@@ -30,15 +30,15 @@ function leaving(applied: Applied, isCareful = true, moreVoters: readonly string
     },
     clock,
     commitIndex: () => 20 as RaftIndex,
-    isCareful,
+    checksPeers,
   });
   return { clock, departure };
 }
 
-function knownBy(applied: Applied, isCareful?: boolean) {
-  const { clock, departure } = leaving(applied, isCareful);
+function trackPropagation(applied: Applied, checksPeers?: boolean) {
+  const { clock, departure } = createDeparture(applied, checksPeers);
   let isKnown = false;
-  void departure.known().then(() => {
+  void departure.waitForPropagation().then(() => {
     isKnown = true;
   });
   return { clock, isKnown: () => isKnown };
@@ -50,7 +50,7 @@ describe("a removed member", () => {
       ["m2", 21n],
       ["m3", 19n],
     ]);
-    const { clock, isKnown } = knownBy(applied);
+    const { clock, isKnown } = trackPropagation(applied);
     await clock.advance(1000);
     assert.equal(isKnown(), false);
     applied.set("m3", 20n);
@@ -59,13 +59,13 @@ describe("a removed member", () => {
   });
 
   it("bounds the wait, and does not wait for etcd members, which report no applied index", async () => {
-    const { clock, isKnown } = knownBy(new Map([["m2", undefined]]));
+    const { clock, isKnown } = trackPropagation(new Map([["m2", undefined]]));
     await settle();
     await clock.advance(1900);
     assert.equal(isKnown(), false);
     await clock.advance(200);
     assert.ok(isKnown());
-    const mixed = knownBy(
+    const mixed = trackPropagation(
       new Map([
         ["m2", undefined],
         ["m3", 20n],
@@ -73,21 +73,21 @@ describe("a removed member", () => {
     );
     await mixed.clock.advance(0);
     assert.ok(mixed.isKnown());
-    const asInEtcd = knownBy(new Map(), false);
+    const asInEtcd = trackPropagation(new Map(), false);
     await settle();
     assert.ok(asInEtcd.isKnown());
   });
 
   it("exits within a second if the removal leaves the quorum unchanged, even if no peer responds", async () => {
-    const { clock, departure } = leaving(new Map(), false);
-    let isOver = false;
-    void departure.over().then(() => {
-      isOver = true;
+    const { clock, departure } = createDeparture(new Map(), false);
+    let mayExit = false;
+    void departure.waitUntilSafeToExit().then(() => {
+      mayExit = true;
     });
     await clock.advance(100);
-    assert.equal(isOver, false);
+    assert.equal(mayExit, false);
     await clock.advance(800);
-    assert.ok(isOver);
+    assert.ok(mayExit);
   });
 
   it("keeps running until a majority has known for a second if the removal lowers the quorum", async () => {
@@ -96,27 +96,27 @@ describe("a removed member", () => {
       ["m3", 19n],
       ["m5", 19n],
     ]);
-    const { clock, departure } = leaving(applied, false, ["m5"]);
-    let isOver = false;
-    void departure.over().then(() => {
-      isOver = true;
+    const { clock, departure } = createDeparture(applied, false, ["m5"]);
+    let mayExit = false;
+    void departure.waitUntilSafeToExit().then(() => {
+      mayExit = true;
     });
     await clock.advance(10_000);
-    assert.equal(isOver, false);
+    assert.equal(mayExit, false);
     applied.set("m3", 20n);
     await clock.advance(1_500);
     // A peer that was killed within that second may have lost the removal.
     applied.set("m2", 19n);
     await clock.advance(1_000);
-    assert.equal(isOver, false);
+    assert.equal(mayExit, false);
     applied.set("m2", 20n);
     await clock.advance(3_000);
-    assert.ok(isOver);
+    assert.ok(mayExit);
   });
 
   it("cannot be removed if too few peers respond to form a quorum without it", async () => {
-    const check = async (names: readonly string[], isCareful?: boolean) => {
-      const { clock, departure } = leaving(new Map(names.map((name) => [name, 1n])), isCareful);
+    const check = async (names: readonly string[], checksPeers?: boolean) => {
+      const { clock, departure } = createDeparture(new Map(names.map((name) => [name, 1n])), checksPeers);
       const checked = departure.check();
       checked.catch(() => {});
       await settle();

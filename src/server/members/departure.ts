@@ -13,21 +13,21 @@ import type { Member } from "../../membership/member.ts";
 import type { Peers } from "../peers.ts";
 import type { MemberReport } from "./member-report.ts";
 
-const answerMsMax = 1000;
-const askAgainMs = 100;
+const reportTimeoutMs = 1000;
+const pollIntervalMs = 100;
 /**
  * A peer that is down may stay down, and the client that requested the removal times out after five seconds.
  */
-const knownMsMax = 2000;
+const propagationTimeoutMs = 2000;
 /**
  * Time for a client that removed this member through this member to get its response, and for peers to
  * persist what they have applied.
  */
-const partingMs = 1000;
+const confirmDelayMs = 1000;
 /** Time for a removed leader to transfer leadership, and for the response to MemberRemove to be sent. */
-const handOverMs = 500;
+const exitDelayMs = 500;
 /** Upper bound on the wait if no peer responds. */
-const staysMsMax = 60_000;
+const exitTimeoutMs = 60_000;
 
 export interface DepartureOptions {
   readonly cluster: Cluster;
@@ -35,13 +35,13 @@ export interface DepartureOptions {
   readonly clock: Clock;
   readonly commitIndex: () => RaftIndex;
   /** False without `auto`: the member is then removed as in etcd, without checking its peers. */
-  readonly isCareful: boolean;
+  readonly checksPeers: boolean;
 }
 
 export class Departure {
   readonly #options: DepartureOptions;
-  readonly #begun = Promise.withResolvers<void>();
-  #known: Promise<void> | undefined;
+  readonly #removed = Promise.withResolvers<void>();
+  #propagated: Promise<void> | undefined;
 
   constructor(options: DepartureOptions) {
     this.#options = options;
@@ -52,29 +52,29 @@ export class Departure {
    * @throws EtcdError `unhealthy` if the peers have no quorum without this member.
    */
   async check(): Promise<void> {
-    if (!this.#options.isCareful) return;
-    const others = this.#others();
+    if (!this.#options.checksPeers) return;
+    const others = this.#otherVoters();
     const reports = await Promise.all(others.map((member) => this.#reportOf(member)));
     if (reports.filter((report) => report !== undefined).length <= others.length / 2)
       throw errors.unhealthy();
   }
 
   /** Signals that this member was removed: it has applied the removal, or a peer has reported it. */
-  begin(): void {
-    this.#begun.resolve();
+  markRemoved(): void {
+    this.#removed.resolve();
   }
 
   /** Resolves when `markRemoved` is called. */
-  get begun(): Promise<void> {
-    return this.#begun.promise;
+  get removed(): Promise<void> {
+    return this.#removed.promise;
   }
 
   /** Resolves when all voters have applied this member's removal, or after a timeout. Never rejects. */
-  known(): Promise<void> {
-    this.#known ??= this.#options.isCareful
-      ? Promise.race([this.#waitForAll(), this.#pass(knownMsMax)])
+  waitForPropagation(): Promise<void> {
+    this.#propagated ??= this.#options.checksPeers
+      ? Promise.race([this.#waitForAll(), this.#sleep(propagationTimeoutMs)])
       : Promise.resolve();
-    return this.#known;
+    return this.#propagated;
   }
 
   /**
@@ -82,24 +82,25 @@ export class Departure {
    * removal. If the last remaining peer were killed before it knew, it would need this member's vote and
    * could never elect a leader.
    */
-  async over(): Promise<void> {
+  async waitUntilSafeToExit(): Promise<void> {
     const { clock, commitIndex } = this.#options;
     // Going from 2n + 1 voters to 2n leaves the quorum unchanged: a peer that misses the removal needs no additional vote.
-    if (this.#others().length % 2 === 0) return this.known().then(() => this.#pass(handOverMs));
+    if (this.#otherVoters().length % 2 === 0)
+      return this.waitForPropagation().then(() => this.#sleep(exitDelayMs));
     const index = BigInt(commitIndex());
-    const endMs = clock.monotonicMs() + staysMsMax;
-    let before = await this.#knowing(this.#others(), index);
+    const endMs = clock.monotonicMs() + exitTimeoutMs;
+    let before = await this.#membersThatApplied(this.#otherVoters(), index);
     while (clock.monotonicMs() < endMs) {
-      await this.#pass(partingMs);
-      const others = this.#others();
-      const knowing = await this.#knowing(others, index);
-      const still = knowing.filter(({ id }) => before.some((other) => other.id === id));
-      if (others.length === 0 || still.length > others.length / 2) return;
-      before = knowing;
+      await this.#sleep(confirmDelayMs);
+      const others = this.#otherVoters();
+      const informed = await this.#membersThatApplied(others, index);
+      const confirmed = informed.filter(({ id }) => before.some((other) => other.id === id));
+      if (others.length === 0 || confirmed.length > others.length / 2) return;
+      before = informed;
     }
   }
 
-  #others(): Member[] {
+  #otherVoters(): Member[] {
     const { cluster } = this.#options;
     return cluster.members().filter(({ id, isLearner }) => id !== cluster.localId && !isLearner);
   }
@@ -107,10 +108,10 @@ export class Departure {
   async #waitForAll(): Promise<void> {
     const { clock, commitIndex } = this.#options;
     const index = BigInt(commitIndex());
-    const endMs = clock.monotonicMs() + knownMsMax;
-    for (let waiting = this.#others(); ; await this.#pass(askAgainMs)) {
-      const knowing = await this.#knowing(waiting, index);
-      waiting = waiting.filter((member) => !knowing.includes(member));
+    const endMs = clock.monotonicMs() + propagationTimeoutMs;
+    for (let waiting = this.#otherVoters(); ; await this.#sleep(pollIntervalMs)) {
+      const informed = await this.#membersThatApplied(waiting, index);
+      waiting = waiting.filter((member) => !informed.includes(member));
       if (waiting.length === 0 || clock.monotonicMs() >= endMs) return;
     }
   }
@@ -119,7 +120,7 @@ export class Departure {
    * The members that have applied everything up to `index`. An etcd member does not report this, and is
    * assumed to have.
    */
-  async #knowing(members: readonly Member[], index: bigint): Promise<Member[]> {
+  async #membersThatApplied(members: readonly Member[], index: bigint): Promise<Member[]> {
     const reports = await Promise.all(members.map((member) => this.#reportOf(member)));
     const applied = reports.map((report) => report && (report.status?.raftAppliedIndex ?? index));
     return members.filter((_, at) => (applied[at] ?? 0n) >= index);
@@ -127,10 +128,10 @@ export class Departure {
 
   #reportOf(member: Member): Promise<MemberReport | undefined> {
     const report = this.#options.peers.report(member).catch(() => undefined);
-    return Promise.race([report, this.#pass(answerMsMax)]);
+    return Promise.race([report, this.#sleep(reportTimeoutMs)]);
   }
 
-  #pass(ms: number): Promise<undefined> {
+  #sleep(ms: number): Promise<undefined> {
     return new Promise((resolve) => this.#options.clock.after(ms, () => resolve(undefined)));
   }
 }

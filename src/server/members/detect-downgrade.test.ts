@@ -17,7 +17,7 @@ const tooOld = /^invalid downgrade; server version is lower than determined clus
 
 describe("a server that is older than its cluster", () => {
   it("is detected by its minor version", () => {
-    for (const good of [undefined, "3.0.0", "3.6.0", "3.7.0", "3.7.9"]) detectDowngrade(good);
+    for (const supported of [undefined, "3.0.0", "3.6.0", "3.7.0", "3.7.9"]) detectDowngrade(supported);
     for (const newer of ["3.8.0", "3.10.0", "4.0.0"]) {
       assert.throws(
         () => detectDowngrade(newer),

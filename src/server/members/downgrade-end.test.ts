@@ -13,7 +13,7 @@ async function endsAfter(downgradeCheckMs: number | undefined, waitMs: number): 
   Object.defineProperty(cluster, "version", { value: "3.7.0" });
   Object.defineProperty(cluster, "downgrade", { value: { enabled: true, targetVersion: "3.7.0" } });
   let ended: number | undefined;
-  const beganMs = clock.monotonicMs();
+  const startMs = clock.monotonicMs();
   const versions = new ClusterVersions({
     cluster,
     peers: { versions: () => Promise.reject(new Error("nobody")) },
@@ -23,10 +23,10 @@ async function endsAfter(downgradeCheckMs: number | undefined, waitMs: number): 
     isLeader: () => true,
     propose: () => {},
     endDowngrade: () => {
-      ended ??= clock.monotonicMs() - beganMs;
+      ended ??= clock.monotonicMs() - startMs;
     },
   });
-  versions.begin();
+  versions.onLeaderReady();
   for (let passed = 0; passed < waitMs && ended === undefined; passed += 100) {
     await clock.advance(100);
     versions.tick(clock.monotonicMs());

@@ -10,7 +10,7 @@ import { decodeConfChange, encodeConfChange } from "../../raft/confchange/wire.t
 import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
 
-const me = 1n as MemberId;
+const localId = 1n as MemberId;
 const term = 7 as Term;
 
 const normal = (index: number): Entry => ({
@@ -50,7 +50,7 @@ function force(given: {
     agedLeases = [],
   } = given;
   return forceNewCluster({
-    localId: me,
+    localId,
     applied: applied as RaftIndex,
     confState: {
       ...emptyConfState,

@@ -16,7 +16,7 @@ import { ConfChangeType } from "../../membership/cluster.ts";
 import { memberFromJson, memberToJson, utf8 } from "../../membership/member.ts";
 import { decodeConfChange, encodeConfChange } from "../../raft/confchange/wire.ts";
 import { leaseCheckpoint } from "../../requests/lease/lease-checkpoint.ts";
-import { firstTerm } from "./founding-members.ts";
+import { firstTerm } from "./initial-members.ts";
 
 export interface ForcedStart {
   readonly localId: MemberId;

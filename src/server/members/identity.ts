@@ -6,7 +6,7 @@ export interface Identity {
   readonly localId: MemberId;
   readonly clusterId: ClusterId;
   /** The initial members of a new cluster; empty when joining an existing one. */
-  readonly founders: readonly Member[];
+  readonly initialMembers: readonly Member[];
   /** The members that the existing cluster reported to a joining member. */
   readonly remotes: readonly Member[];
 }

@@ -39,13 +39,13 @@ function options(changes: Partial<JoinOptions> = {}, finder: Partial<ClusterFind
 
 describe("a joining member", () => {
   it("finds itself by its URLs, and queries only its peers", async () => {
-    const asked: string[][] = [];
+    const queried: string[][] = [];
     const joined = await joinCluster(
       options(
         {},
         {
           cluster: async (urls) => {
-            asked.push([...urls]);
+            queried.push([...urls]);
             return { id: 0xabcn as ClusterId, members: [...existing].reverse() };
           },
         },
@@ -54,52 +54,55 @@ describe("a joining member", () => {
     assert.equal(joined.id, 0xabcn);
     assert.equal(joined.localId, 3n);
     assert.deepEqual(joined.members, existing);
-    assert.deepEqual(asked, [["http://m1:2380"]]);
+    assert.deepEqual(queried, [["http://m1:2380"]]);
   });
 
   it("tries the next peer after an outdated member list, and reports the first mismatch if all are outdated", async () => {
-    const asked: string[][] = [];
+    const queried: string[][] = [];
     const cluster = async (urls: readonly string[]) => {
-      asked.push([...urls]);
+      queried.push([...urls]);
       const lagsBehind = urls[0] === "http://m1:2380";
       return { id: 0xabcn as ClusterId, members: lagsBehind ? existing.slice(0, 2) : existing };
     };
     const joined = await joinCluster(options({}, { cluster }));
-    assert.deepEqual([joined.localId, asked], [3n, [["http://m1:2380"], ["http://m2:2380"]]]);
+    assert.deepEqual([joined.localId, queried], [3n, [["http://m1:2380"], ["http://m2:2380"]]]);
     const old = async () => ({ id: 0xabcn as ClusterId, members: existing.slice(0, 2) });
     await assert.rejects(joinCluster(options({}, { cluster: old })), /member count is unequal$/);
   });
 
   it("fails with etcd's error messages", async () => {
-    const refuses = async (given: JoinOptions, message: RegExp) =>
+    const assertRejects = async (given: JoinOptions, message: RegExp) =>
       assert.rejects(joinCluster(given), { name: "Error", message });
-    const nobody = async () => Promise.reject(new Error("connection refused"));
-    await refuses(
-      options({}, { cluster: nobody }),
+    const unreachable = async () => Promise.reject(new Error("connection refused"));
+    await assertRejects(
+      options({}, { cluster: unreachable }),
       /^cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs$/,
     );
-    await refuses(
+    await assertRejects(
       options({ urlsByName: new Map([...urlsByName].slice(1)) }),
       /^error validating peerURLs \{ClusterID:abc Members:\[&\{ID:1 .*\] RemovedMemberIDs:\[\]\}: member count is unequal$/,
     );
     const moved = new Map([...urlsByName, ["two", ["http://elsewhere:2380"]]] as const);
-    await refuses(
+    await assertRejects(
       options({ urlsByName: moved }),
       /: PeerURLs: no match found for existing member \(2, \[http:/,
     );
     const versions = (cluster: string) => async () => ({ server: "3.7.4", cluster, storage: "" });
-    await refuses(
+    await assertRejects(
       options({}, { versions: async () => ({ server: "3.4.23", cluster: "3.4.0", storage: "" }) }),
       /^incompatible with current running cluster: member 1 runs etcd 3\.4\.23, which exits .* upgrade all members to etcd 3\.5\.0/,
     );
     const incompatible = /^incompatible with current running cluster$/;
-    await refuses(options({}, { versions: versions("3.8.0") }), incompatible);
-    await refuses(options({}, { versions: versions("2.3.0") }), incompatible);
-    await refuses(options({}, { versions: versions("not_decided") }), incompatible);
-    await refuses(options({}, { versions: async () => Promise.reject(new Error("down")) }), incompatible);
+    await assertRejects(options({}, { versions: versions("3.8.0") }), incompatible);
+    await assertRejects(options({}, { versions: versions("2.3.0") }), incompatible);
+    await assertRejects(options({}, { versions: versions("not_decided") }), incompatible);
+    await assertRejects(
+      options({}, { versions: async () => Promise.reject(new Error("down")) }),
+      incompatible,
+    );
     const learners = [member(1n, "one"), member(2n, "two", true), member(3n, "", true)];
     const cluster = async () => ({ id: 1n as ClusterId, members: learners });
-    await refuses(options({}, { cluster }), /too many learner members in cluster$/);
+    await assertRejects(options({}, { cluster }), /too many learner members in cluster$/);
   });
 
   it("resolves only URLs that differ as text", async () => {
@@ -129,9 +132,9 @@ describe("a member of a new cluster", () => {
     assert.equal(await wasBootstrapped(options({ name: "one" }), 1n as MemberId, 1000), true);
     assert.equal(await wasBootstrapped(options(), 3n as MemberId, 1000), false);
     assert.equal(await wasBootstrapped(options(), 9n as MemberId, 1000), false);
-    const nobody = async () => Promise.reject(new Error("nobody"));
-    assert.equal(await wasBootstrapped(options({}, { cluster: nobody }), 1n as MemberId, 1000), false);
-    const alone = options({ name: "one", urlsByName: new Map([...urlsByName].slice(0, 1)) });
-    assert.equal(await wasBootstrapped(alone, 1n as MemberId, 1000), false);
+    const unreachable = async () => Promise.reject(new Error("nobody"));
+    assert.equal(await wasBootstrapped(options({}, { cluster: unreachable }), 1n as MemberId, 1000), false);
+    const singleMember = options({ name: "one", urlsByName: new Map([...urlsByName].slice(0, 1)) });
+    assert.equal(await wasBootstrapped(singleMember, 1n as MemberId, 1000), false);
   });
 });

@@ -80,8 +80,8 @@ async function findCluster(options: JoinOptions) {
       mismatch ??= error;
     }
   }
-  const nobody = "could not retrieve cluster information from the given URLs";
-  throw mismatch ?? new BootstrapError(`cannot fetch cluster info from peer urls: ${nobody}`);
+  const reason = "could not retrieve cluster information from the given URLs";
+  throw mismatch ?? new BootstrapError(`cannot fetch cluster info from peer urls: ${reason}`);
 }
 
 /**
@@ -116,38 +116,38 @@ async function matchByUrls(
   clusterId: ClusterId,
   members: readonly Member[],
 ): Promise<Map<MemberId, string>> {
-  const fail = (why: string): never => {
+  const fail = (reason: string): never => {
     const known = members.map((member) => describe(member)).join(" ");
     throw new BootstrapError(
-      `error validating peerURLs {ClusterID:${formatId(clusterId)} Members:[${known}] RemovedMemberIDs:[]}: ${why}`,
+      `error validating peerURLs {ClusterID:${formatId(clusterId)} Members:[${known}] RemovedMemberIDs:[]}: ${reason}`,
     );
   };
   if (members.length !== urlsByName.size) fail("member count is unequal");
   const names = new Map<MemberId, string>();
-  const left = new Map(urlsByName);
+  const unmatched = new Map(urlsByName);
   const take = (member: Member, name: string): void => {
     names.set(member.id, name);
-    left.delete(name);
+    unmatched.delete(name);
   };
   // Match identical URLs first, to avoid resolving the host name of a member that is gone and may no longer
   // be in DNS.
   for (const member of members) {
     const urls = parsed(member.peerUrls);
-    const found = [...left].find(([, others]) => sameTexts(urls, parsed(others)));
+    const found = [...unmatched].find(([, others]) => sameTexts(urls, parsed(others)));
     if (found) take(member, found[0]);
   }
   for (const member of members.filter(({ id }) => !names.has(id))) {
-    let why: string | undefined;
-    for (const [name, urls] of left) {
-      why = await finder.difference(member.peerUrls, urls);
-      if (why === undefined) {
+    let reason: string | undefined;
+    for (const [name, urls] of unmatched) {
+      reason = await finder.difference(member.peerUrls, urls);
+      if (reason === undefined) {
         take(member, name);
         break;
       }
     }
     if (!names.has(member.id)) {
       const known = `${formatId(member.id)}, [${member.peerUrls.join(" ")}]`;
-      fail(`PeerURLs: no match found for existing member (${known}), last resolver error (${why})`);
+      fail(`PeerURLs: no match found for existing member (${known}), last resolver error (${reason})`);
     }
   }
   return names;
@@ -168,24 +168,24 @@ async function checkVersions(
   localId: MemberId,
 ): Promise<void> {
   const others = members.filter(({ id }) => id !== localId);
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     others.map((member) => finder.versions(member, timeoutMs).catch(() => undefined)),
   );
   let compatible = false;
-  for (const [at, answer] of answers.entries()) {
-    if (answer === undefined || !/^\d+\.\d+\.\d+$/.test(answer.cluster)) continue;
-    if (isOlder(answer.server, oldestPeer)) {
+  for (const [at, response] of responses.entries()) {
+    if (response === undefined || !/^\d+\.\d+\.\d+$/.test(response.cluster)) continue;
+    if (isOlder(response.server, oldestPeer)) {
       const id = formatId(others[at]!.id);
       throw new BootstrapError(
-        `incompatible with current running cluster: member ${id} runs etcd ${answer.server}, which exits when a newer ` +
+        `incompatible with current running cluster: member ${id} runs etcd ${response.server}, which exits when a newer ` +
           `member joins; upgrade all members to etcd ${oldestPeer} or later first`,
       );
     }
-    const low = isOlder(answer.cluster, minClusterVersion);
-    if (low || isOlder(clusterVersion, answer.cluster)) {
+    const low = isOlder(response.cluster, minClusterVersion);
+    if (low || isOlder(clusterVersion, response.cluster)) {
       logger.warn(`cluster version of remote member is not compatible; too ${low ? "low" : "high"}`, {
         "remote-member-id": formatId(others[at]!.id),
-        "remote-member-cluster-version": answer.cluster,
+        "remote-member-cluster-version": response.cluster,
       });
       throw new BootstrapError("incompatible with current running cluster");
     }
@@ -195,6 +195,6 @@ async function checkVersions(
 }
 
 const isOlder = (a: string, b: string): boolean => {
-  const [left, right] = [parseVersion(a), parseVersion(b)];
-  return left !== undefined && right !== undefined && isBefore(left, right);
+  const [unmatched, right] = [parseVersion(a), parseVersion(b)];
+  return unmatched !== undefined && right !== undefined && isBefore(unmatched, right);
 };

@@ -72,7 +72,7 @@ export class LeaderTransfer {
       logger.info("skipped leadership transfer for single voting member cluster", ids);
       return;
     }
-    await this.#toFurthest(
+    await this.#transferToBestVoter(
       voters.map(({ id }) => id),
       ids,
       timeoutMs,
@@ -83,7 +83,7 @@ export class LeaderTransfer {
    * For a leader whose WAL has been stalled for `stalledMs` while a quorum of peers wrote theirs. Never
    * rejects.
    */
-  async fromStalled(stalledMs: number, timeoutMs: number): Promise<void> {
+  async onWalStalled(stalledMs: number, timeoutMs: number): Promise<void> {
     const { cluster, logger } = this.#options;
     const ids = { "local-member-id": formatId(cluster.localId) };
     logger.warn("leader's WAL is stalled; transferring leadership", {
@@ -91,7 +91,7 @@ export class LeaderTransfer {
       took: formatGoDuration(stalledMs),
     });
     const voters = cluster.members().filter(({ isLearner }) => !isLearner);
-    await this.#toFurthest(
+    await this.#transferToBestVoter(
       voters.map(({ id }) => id),
       ids,
       timeoutMs,
@@ -99,26 +99,26 @@ export class LeaderTransfer {
   }
 
   /** For a leader whose disk is full. Never rejects. */
-  async fromFull(timeoutMs: number): Promise<void> {
+  async onDiskFull(timeoutMs: number): Promise<void> {
     const { cluster, leader, logger } = this.#options;
     const voters = cluster.members().filter(({ isLearner }) => !isLearner);
     if (leader() !== cluster.localId || voters.length <= 1) return;
     const ids = { "local-member-id": formatId(cluster.localId) };
     logger.warn("leader's disk is full; transferring leadership", ids);
-    await this.#toFurthest(
+    await this.#transferToBestVoter(
       voters.map(({ id }) => id),
       ids,
       timeoutMs,
     );
   }
 
-  async #toFurthest(
+  async #transferToBestVoter(
     voters: readonly MemberId[],
     ids: Record<string, string>,
     timeoutMs: number,
   ): Promise<void> {
     const { logger, peers } = this.#options;
-    const target = longestConnected(peers, this.#furthest(voters));
+    const target = longestConnected(peers, this.#mostUpToDate(voters));
     try {
       if (target === undefined) throw errors.unhealthy();
       await this.moveTo(target, timeoutMs);
@@ -128,7 +128,7 @@ export class LeaderTransfer {
   }
 
   /** The connected voters with the highest match index. */
-  #furthest(voters: readonly MemberId[]): MemberId[] {
+  #mostUpToDate(voters: readonly MemberId[]): MemberId[] {
     const { cluster, peers, matchOf } = this.#options;
     const connected = voters.filter((id) => id !== cluster.localId && peers.activeSinceMs(id) !== undefined);
     const furthest = Math.max(...connected.map(matchOf));

@@ -17,7 +17,7 @@ import {
   type Sha1,
   utf8,
 } from "../../membership/member.ts";
-import { rowFaults } from "../../membership/raft-members.ts";
+import { rowMismatches } from "../../membership/raft-members.ts";
 import type { ConfChange } from "../../raft/confchange/types.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 import type { LeaderCalls } from "../consensus/leader-calls.ts";
@@ -28,7 +28,7 @@ import type { Departure } from "./departure.ts";
 import { checkAdd, checkPromote, checkRemove } from "./strict-reconfig.ts";
 
 /** A learner is ready to vote once it has this fraction of the leader's log. */
-const readyPart = 0.9;
+const readyRatio = 0.9;
 /** Maximum number of queued changes. */
 const waitingMax = 1000;
 
@@ -90,9 +90,9 @@ export class MemberChanges {
     await departure.check();
     // A leader that is also leaving may not tell this member that its removal is committed; another peer then
     // reports it.
-    await Promise.race([this.#configure(ConfChangeType.removeNode, id, ""), departure.begun]);
+    await Promise.race([this.#configure(ConfChangeType.removeNode, id, ""), departure.removed]);
     // A client that removes this member through this member is likely to shut it down next.
-    await departure.known();
+    await departure.waitForPropagation();
     return cluster.members().filter((member) => member.id !== id);
   }
 
@@ -104,7 +104,7 @@ export class MemberChanges {
   /** Promotes a learner. Only the leader knows whether it is ready, so a follower forwards the request with the caller's `token`. */
   async promote(id: MemberId, token?: string): Promise<Member[]> {
     const { leaderCalls, cluster, peers } = this.#options;
-    const answers = [
+    const finalErrors = [
       errors.learnerNotReady,
       errors.memberNotFound,
       errors.memberNotLearner,
@@ -112,7 +112,7 @@ export class MemberChanges {
     ];
     return leaderCalls.ask(async (leader) => {
       return leader.id === cluster.localId ? this.promoteHere(id) : peers.promote(leader, id, token);
-    }, answers);
+    }, finalErrors);
   }
 
   /**
@@ -144,8 +144,8 @@ export class MemberChanges {
   repeatPromotions(): void {
     const { cluster, logger } = this.#options;
     if (cluster.version !== clusterVersion) return;
-    for (const { id, fault } of cluster.rowFaults) {
-      if (fault !== rowFaults.notPromoted || this.#repeated.has(id)) continue;
+    for (const { id, mismatch } of cluster.rowMismatches) {
+      if (mismatch !== rowMismatches.notPromoted || this.#repeated.has(id)) continue;
       this.#repeated.add(id);
       logger.info("repeating the promotion of a voter for members that did not record it", {
         "member-id": formatId(id),
@@ -173,17 +173,17 @@ export class MemberChanges {
     const learner = progress.get(id);
     if (learner === undefined) throw errors.memberNotFound();
     const own = progress.get(cluster.localId);
-    if (own === undefined || learner.match >= own.match * readyPart) return;
+    if (own === undefined || learner.match >= own.match * readyRatio) return;
     logger.warn("rejecting promote learner: learner is not ready", {
       "member-id": formatId(id),
       "learner-ready-percent": learner.match / own.match,
-      "ready-percent-threshold": readyPart,
+      "ready-percent-threshold": readyRatio,
     });
     throw errors.learnerNotReady();
   }
 
   #checkStrictly(
-    what: string,
+    operation: string,
     id: MemberId,
     check: (context: { cluster: Cluster; peers: Peers; nowMs: number }) => void,
   ): void {
@@ -192,7 +192,7 @@ export class MemberChanges {
     try {
       check({ cluster, peers, nowMs: clock.monotonicMs() });
     } catch (error) {
-      logger.warn(`rejecting ${what} request`, {
+      logger.warn(`rejecting ${operation} request`, {
         "local-member-id": formatId(cluster.localId),
         "requested-member-id": formatId(id),
         error: (error as Error).message,
@@ -218,14 +218,14 @@ export class MemberChanges {
     while (this.#waiting.length > 0) {
       const { change, proposal } = this.#waiting[0]!;
       if (proposals.isPending(proposal)) {
-        const refusal = node.proposeConfChange(change);
+        const rejection = node.proposeConfChange(change);
         if (
-          refusal === "no leader" ||
-          refusal === "transferring" ||
-          refusal === "conf change not possible now"
+          rejection === "no leader" ||
+          rejection === "transferring" ||
+          rejection === "conf change not possible now"
         )
           break;
-        if (refusal === undefined) proposal.sentTerm = node.term;
+        if (rejection === undefined) proposal.sentTerm = node.term;
         else proposals.finish(proposal, errors.stopped());
       }
       this.#waiting.shift();

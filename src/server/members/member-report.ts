@@ -39,8 +39,8 @@ export function statusFields(server: StatusSource): StatusFields {
   const raft = server.raftStatus();
   const sizes = server.backendSizes();
   const { id: clusterId, localId: memberId, downgrade, isLearner } = server.cluster;
-  const complaints = raft.leader === noMember ? [errors.noLeader.text] : [];
-  for (const { memberID, alarm } of server.alarms()) complaints.push(alarmText(memberID, alarm));
+  const statusErrors = raft.leader === noMember ? [errors.noLeader.text] : [];
+  for (const { memberID, alarm } of server.alarms()) statusErrors.push(alarmText(memberID, alarm));
   const raftTerm = BigInt(raft.term);
   return {
     header: { clusterId, memberId, revision: BigInt(server.store.revision), raftTerm },
@@ -50,7 +50,7 @@ export function statusFields(server: StatusSource): StatusFields {
     raftIndex: BigInt(raft.commitIndex),
     raftTerm,
     raftAppliedIndex: BigInt(raft.appliedIndex),
-    errors: complaints,
+    errors: statusErrors,
     dbSizeInUse: BigInt(sizes.inUseBytes),
     isLearner,
     storageVersion: server.versions.storage,

@@ -21,21 +21,21 @@ const cluster = {
 
 describe("MemberStates", () => {
   it("queries each peer once for concurrent callers", async () => {
-    const asked: string[] = [];
+    const queried: string[] = [];
     const report = async ({ name }: Member): Promise<MemberReport> => {
-      asked.push(name);
+      queried.push(name);
       if (name === "m3") throw new Error("connection refused");
       return { status: { version: "3.7.4" }, problem: "" };
     };
     const own = () => ({ status: { version: "own" }, problem: "" });
     const states = new MemberStates({ cluster, peers: { report }, own });
     assert.deepEqual(
-      states.alone().map(({ status }) => status?.version),
+      states.localOnly().map(({ status }) => status?.version),
       ["own", undefined, undefined],
     );
-    assert.deepEqual(asked, []);
+    assert.deepEqual(queried, []);
     const [first, second] = await Promise.all([states.all(), states.all()]);
-    assert.deepEqual(asked, ["m2", "m3"]);
+    assert.deepEqual(queried, ["m2", "m3"]);
     assert.deepEqual(first, second);
     assert.deepEqual(
       first.map(({ status, problem }) => [status?.version, problem]),
@@ -46,6 +46,6 @@ describe("MemberStates", () => {
       ],
     );
     await states.all();
-    assert.equal(asked.length, 4);
+    assert.equal(queried.length, 4);
   });
 });

@@ -22,14 +22,14 @@ export interface MemberStatesOptions {
 export class MemberStates {
   readonly #options: MemberStatesOptions;
   /** Concurrent callers share one round of requests, so they cause no more load than a single caller. */
-  #asked: Promise<ReadonlyMap<MemberId, MemberReport>> | undefined;
+  #pendingReports: Promise<ReadonlyMap<MemberId, MemberReport>> | undefined;
 
   constructor(options: MemberStatesOptions) {
     this.#options = options;
   }
 
   /** Lists all members without querying the peers. */
-  alone(): MemberState[] {
+  localOnly(): MemberState[] {
     const { cluster, own } = this.#options;
     return cluster
       .members()
@@ -37,14 +37,14 @@ export class MemberStates {
   }
 
   async all(): Promise<MemberState[]> {
-    this.#asked ??= this.#ask().finally(() => {
-      this.#asked = undefined;
+    this.#pendingReports ??= this.#fetchReports().finally(() => {
+      this.#pendingReports = undefined;
     });
-    const reports = await this.#asked;
-    return this.alone().map((state) => ({ ...state, ...reports.get(state.member.id) }));
+    const reports = await this.#pendingReports;
+    return this.localOnly().map((state) => ({ ...state, ...reports.get(state.member.id) }));
   }
 
-  async #ask(): Promise<ReadonlyMap<MemberId, MemberReport>> {
+  async #fetchReports(): Promise<ReadonlyMap<MemberId, MemberReport>> {
     const { cluster, peers } = this.#options;
     const others = cluster.members().filter(({ id }) => id !== cluster.localId);
     const reportOf = (member: Member) =>

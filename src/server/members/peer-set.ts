@@ -17,7 +17,7 @@ export interface PeerSetOptions {
    * How long a removed member stays connected, so that a removed leader can finish replicating and transfer
    * leadership.
    */
-  readonly partingMs: number;
+  readonly removalDelayMs: number;
 }
 
 export class PeerSet {
@@ -53,8 +53,8 @@ export class PeerSet {
 
   /** A removed ID is never reused. */
   #removeLater(id: MemberId): void {
-    const { clock, peers, partingMs } = this.#options;
+    const { clock, peers, removalDelayMs } = this.#options;
     this.#known.delete(id);
-    clock.after(partingMs, () => peers.remove(id));
+    clock.after(removalDelayMs, () => peers.remove(id));
   }
 }

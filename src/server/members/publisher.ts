@@ -5,7 +5,7 @@ import { proposalOf } from "../../requests/message-kind.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
 import { type EtcdServerParts, electionTimeoutMs, requestTimeoutMs } from "../server-parts.ts";
 
-export interface Publishing {
+export interface PublishDependencies {
   readonly isStopping: () => boolean;
   readonly propose: (request: ProposedRequest, done: ProposalDone<unknown>) => void;
 }
@@ -13,7 +13,7 @@ export interface Publishing {
 /** Resolves when the attributes are applied; never resolves if the server stops first. */
 export function publish(
   { settings, cluster, clock, logger }: EtcdServerParts,
-  { isStopping, propose }: Publishing,
+  { isStopping, propose }: PublishDependencies,
 ): Promise<void> {
   const { name, advertiseClientUrls } = settings;
   const request = proposalOf(clusterMemberAttrSet, {
@@ -23,13 +23,13 @@ export function publish(
   const ids = { "local-member-id": formatId(cluster.localId), "cluster-id": formatId(cluster.id) };
   return new Promise((resolve) => {
     let isDone = false;
-    let patienceMs = electionTimeoutMs(settings);
+    let retryDelayMs = electionTimeoutMs(settings);
     const attempt = () => {
       if (isStopping() || isDone) return;
       // Peer connections are unstable just after startup and may drop a proposal. Proposing twice is
       // harmless.
-      const retry = clock.after(patienceMs, attempt);
-      patienceMs = Math.min(2 * patienceMs, requestTimeoutMs(settings));
+      const retry = clock.after(retryDelayMs, attempt);
+      retryDelayMs = Math.min(2 * retryDelayMs, requestTimeoutMs(settings));
       propose(request, (error) => {
         if (isDone) return;
         if (!error) {

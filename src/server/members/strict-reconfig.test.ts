@@ -8,7 +8,7 @@ import { checkAdd, checkPromote, checkRemove } from "./strict-reconfig.ts";
 
 const nowMs = 100_000;
 
-interface Given {
+interface MemberSpec {
   readonly id: bigint;
   readonly isLearner?: boolean;
   /** False for a member that was added but has never run. */
@@ -18,7 +18,7 @@ interface Given {
 }
 
 /** The cluster as seen by member 1. */
-function context(...members: readonly Given[]) {
+function context(...members: readonly MemberSpec[]) {
   const cluster = new Cluster(1n as ClusterId, 1n as MemberId, 5);
   for (const { id, isLearner = false, isStarted = true } of members) {
     const name = isStarted ? `m${id}` : "";
@@ -36,9 +36,9 @@ function context(...members: readonly Given[]) {
 }
 
 const long = 60_000;
-const up = (id: bigint): Given => ({ id, connectedMs: long });
-const down = (id: bigint): Given => ({ id });
-const notStarted = (id: bigint): Given => ({ id, isStarted: false });
+const up = (id: bigint): MemberSpec => ({ id, connectedMs: long });
+const down = (id: bigint): MemberSpec => ({ id });
+const notStarted = (id: bigint): MemberSpec => ({ id, isStarted: false });
 const notEnough = { message: errors.memberNotEnoughStarted.text };
 const unhealthy = { message: errors.unhealthy.text };
 

@@ -9,15 +9,15 @@ export const opName = ({ name }: Kind): string => name[0]!.toUpperCase() + name.
 
 /** One histogram per request kind, created on first use. */
 export class OpDurations {
-  readonly #make: (op: string, success: boolean) => Histogram;
+  readonly #create: (op: string, success: boolean) => Histogram;
   readonly #ok = new Map<string, Histogram>();
   readonly #failed = new Map<string, Histogram>();
   /** Caches the last lookup: consecutive requests are usually of the same kind. */
   #lastKind: Kind | undefined;
   #lastOk: Histogram | undefined;
 
-  constructor(make: (op: string, success: boolean) => Histogram) {
-    this.#make = make;
+  constructor(create: (op: string, success: boolean) => Histogram) {
+    this.#create = create;
   }
 
   of(kind: Kind, success: boolean): Histogram {
@@ -34,7 +34,7 @@ export class OpDurations {
     const known = success ? this.#ok : this.#failed;
     let histogram = known.get(kind.name);
     if (!histogram) {
-      histogram = this.#make(opName(kind), success);
+      histogram = this.#create(opName(kind), success);
       known.set(kind.name, histogram);
     }
     return histogram;

@@ -35,14 +35,14 @@ export class ReadTimes {
   readonly #ranges: Counter;
   readonly #rangesOk: Histogram;
   /** Slower reads are logged, as a warning or as a trace. */
-  readonly #tellAfterMs: number;
+  readonly #logAfterMs: number;
 
   constructor(options: ReadTimesOptions) {
     this.#options = options;
     const { requestSeconds, ranges, rangeSeconds } = options.metrics;
     this.#ranges = ranges;
     this.#rangesOk = rangeSeconds.ok;
-    this.#tellAfterMs = Math.min(options.warnAfterMs, traceAfterMs);
+    this.#logAfterMs = Math.min(options.warnAfterMs, traceAfterMs);
     this.#ok = requestSeconds.of(range, true);
     this.#failed = requestSeconds.of(range, false);
   }
@@ -54,7 +54,7 @@ export class ReadTimes {
   /** Fast path of `range` for a single-key get that arrived at `startMs` and started reading at `readMs`. */
   get(request: RangeRequest, startMs: number, readMs: number, rows: number, bytes: number): void {
     const nowMs = this.now();
-    if (nowMs - startMs > this.#tellAfterMs) {
+    if (nowMs - startMs > this.#logAfterMs) {
       this.range(request, startMs, readMs, { rows, bytes });
       return;
     }

@@ -148,9 +148,9 @@ interface Outcomes {
 
 /** Latency histograms by request kind and by success. */
 function createRequestDurations(metrics: Metrics) {
-  const outcomes = (make: (success: boolean) => Histogram): Outcomes => ({
-    ok: make(true),
-    failed: make(false),
+  const outcomes = (create: (success: boolean) => Histogram): Outcomes => ({
+    ok: create(true),
+    failed: create(false),
   });
   const apply = (op: string, success: boolean) => {
     const help = "The latency distributions of v2 apply called by backend.";

@@ -6,7 +6,7 @@ import { SlowTraces } from "./slow-traces.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-function make() {
+function create() {
   const lines: Record<string, unknown>[] = [];
   let wallMs = Date.UTC(2026, 0, 2, 3, 4, 5, 678) + 0.25;
   const clock = { wallMs: () => wallMs };
@@ -27,7 +27,7 @@ const put = (key: string) => ({
 });
 
 it("logs a time breakdown in etcd's format", () => {
-  const { traces, lines } = make();
+  const { traces, lines } = create();
   traces.proposal(put("k"), 1000, 1250.5);
   traces.compaction(3, { startMs: 0, appliedMs: 10, endMs: 200 });
   const [line, compaction] = lines;
@@ -50,7 +50,7 @@ it("logs a time breakdown in etcd's format", () => {
 });
 
 it("reports how long a read waited for the quorum", () => {
-  const { traces, lines } = make();
+  const { traces, lines } = create();
   const request = { key: bytes("a"), rangeEnd: bytes("b"), serializable: false };
   traces.range(request as Parameters<typeof traces.range>[0], { startMs: 0, readMs: 150, endMs: 160 }, 4);
   assert.equal(lines[0]?.["operation"], "range");
@@ -61,19 +61,19 @@ it("reports how long a read waited for the quorum", () => {
 });
 
 it("samples lines when every request is slow", () => {
-  const { traces, lines, pass } = make();
-  const tell = (count: number) => {
+  const { traces, lines, pass } = create();
+  const trace = (count: number) => {
     for (let at = 0; at < count; at++) traces.proposal(put("k"), 0, 200);
   };
-  tell(1000);
+  trace(1000);
   assert.equal(lines.length, 100 + 9);
   pass(1000);
-  tell(50);
+  trace(50);
   assert.equal(lines.length, 100 + 9 + 50);
 });
 
 it("logs nothing for requests that etcd does not trace", () => {
-  const { traces, lines } = make();
+  const { traces, lines } = create();
   traces.proposal({ kind: requestKinds.leaseGrant, request: {}, bytes: bytes("") }, 0, 500);
   traces.compaction(3, { startMs: 0, appliedMs: 90, endMs: 90 });
   assert.deepEqual(lines, []);

@@ -16,13 +16,13 @@ import type { ProposedRequest, RequestFacts } from "../../requests/request-kind.
 export const traceAfterMs = 100;
 
 const linesPerSecond = 100;
-const oneOf = 100;
+const sampleRate = 100;
 /** Keys are truncated to this length. */
 const keyBytesMax = 1024;
 
 /** A step that ran from the end of the previous step until `endMs`. */
 export interface TraceStep {
-  readonly what: string;
+  readonly description: string;
   readonly endMs: number;
 }
 
@@ -67,8 +67,8 @@ export class SlowTraces {
         response_revision: this.#options.revision(),
       },
       steps: [
-        ...(serializable ? [] : [{ what: agreement, endMs: readMs }]),
-        { what: "range keys from the store", endMs },
+        ...(serializable ? [] : [{ description: agreement, endMs: readMs }]),
+        { description: "range keys from the store", endMs },
       ],
     });
   }
@@ -81,7 +81,7 @@ export class SlowTraces {
       startMs,
       endMs,
       fields: { read_only: true, number_of_response: responses.length, response_revision: revision },
-      steps: [{ what: "range keys from the store", endMs }],
+      steps: [{ description: "range keys from the store", endMs }],
     });
   }
 
@@ -94,7 +94,7 @@ export class SlowTraces {
       startMs,
       endMs,
       fields: { ...trace.fields, response_revision: this.#options.revision() },
-      steps: [{ what: "process raft request", endMs }],
+      steps: [{ description: "process raft request", endMs }],
     });
   }
 
@@ -111,8 +111,8 @@ export class SlowTraces {
       endMs,
       fields: { revision, response_revision: this.#options.revision() },
       steps: [
-        { what: "process raft request", endMs: appliedMs },
-        ...(endMs > appliedMs ? [{ what: "physically apply compaction", endMs }] : []),
+        { description: "process raft request", endMs: appliedMs },
+        ...(endMs > appliedMs ? [{ description: "physically apply compaction", endMs }] : []),
       ],
     });
   }
@@ -143,7 +143,7 @@ export class SlowTraces {
       this.#linesInSecond = 0;
     }
     const count = ++this.#linesInSecond;
-    return count <= linesPerSecond || (count - linesPerSecond) % oneOf === 0;
+    return count <= linesPerSecond || (count - linesPerSecond) % sampleRate === 0;
   }
 }
 
@@ -152,10 +152,10 @@ const agreement = "agreement among raft nodes before linearized reading";
 function longSteps(steps: readonly TraceStep[], startMs: number, thresholdMs: number): string[] {
   const shown: string[] = [];
   let sinceMs = startMs;
-  for (const { what, endMs } of steps) {
+  for (const { description, endMs } of steps) {
     const tookMs = endMs - sinceMs;
     sinceMs = endMs;
-    if (tookMs > thresholdMs) shown.push(`'${what}'  (duration: ${formatGoDuration(tookMs)})`);
+    if (tookMs > thresholdMs) shown.push(`'${description}'  (duration: ${formatGoDuration(tookMs)})`);
   }
   return shown;
 }

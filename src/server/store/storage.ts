@@ -108,7 +108,7 @@ export class Storage {
     this.compaction = new CompactionRunner({
       pace: options.compactionPace,
       releaseHolds: () => void this.snapshots.spoolAll(),
-      before: (revision, signal) => this.hashes.make(revision, signal),
+      before: (revision, signal) => this.hashes.compute(revision, signal),
       backend,
       store,
       clock,

@@ -13,7 +13,7 @@ import { finish } from "../../lib/steps.ts";
 import { Cluster, membershipBuckets } from "../../membership/cluster.ts";
 import { confStateFromJson, confStateKey, metaBucket } from "../../membership/conf-state-row.ts";
 import { formatId } from "../../membership/member.ts";
-import { rowFaults } from "../../membership/raft-members.ts";
+import { rowMismatches } from "../../membership/raft-members.ts";
 import { Alarms, alarmBucket } from "../../requests/alarm/alarms.ts";
 import { lockFileName } from "../../runtime/dir-lock.ts";
 import { exists } from "../../runtime/exists.ts";
@@ -164,9 +164,9 @@ function inspectParts(
     else if ((state?.applied_index ?? 0) > 0) problems.push(`${file}: does not say who votes`);
   });
   read("the members", () => cluster.load(rows(members), rows(removed), rows(clusterBucket), confState));
-  for (const { id, fault } of cluster.rowFaults) {
-    if (fault === rowFaults.missing) problems.push(`${file}: ${formatId(id)} ${fault}`);
-    else notes.push(`${file}: ${formatId(id)} ${fault}; Raft's configuration counts`);
+  for (const { id, mismatch } of cluster.rowMismatches) {
+    if (mismatch === rowMismatches.missing) problems.push(`${file}: ${formatId(id)} ${mismatch}`);
+    else notes.push(`${file}: ${formatId(id)} ${mismatch}; Raft's configuration counts`);
   }
   read("the leases", () => finish(new Lessor({ minTtlSeconds: 1 }).load(rows(leaseBucket))));
   read("the alarms", () => new Alarms().load(rows(alarmBucket)));

@@ -8,7 +8,7 @@ import { type ConfState, emptyConfState } from "../../lib/raft-entry.ts";
 import { membershipBuckets } from "../../membership/cluster.ts";
 import { confStateRow } from "../../membership/conf-state-row.ts";
 import { computeClusterId, formatId, type Member, memberToJson, utf8 } from "../../membership/member.ts";
-import { foundingMembers, sha1 } from "../../server/members/founding-members.ts";
+import { initialMembers, sha1 } from "../../server/members/initial-members.ts";
 import { makeLog } from "./make-log.ts";
 import { type MemberDirs, stageMember } from "./staging.ts";
 
@@ -62,7 +62,7 @@ function newCluster(
   { initialCluster, initialClusterToken: token, name }: NewMemberOptions,
   data: string | undefined,
 ): NewCluster {
-  const members = foundingMembers(initialCluster, data === undefined ? token : `${token} ${data}`);
+  const members = initialMembers(initialCluster, data === undefined ? token : `${token} ${data}`);
   const local = members.find((member) => member.name === name);
   if (local === undefined) {
     throw new Error(`couldn't find local name ${goQuote(name)} in the initial cluster configuration`);

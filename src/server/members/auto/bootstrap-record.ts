@@ -1,7 +1,7 @@
 /** What `--initial-cluster-state auto` stores in a data directory, and the identities that derive from a bootstrap decision. */
 import type { Disk } from "../../../lib/disk.ts";
 import { computeClusterId, type Member } from "../../../membership/member.ts";
-import { foundingMembers, sha1 } from "../founding-members.ts";
+import { initialMembers, sha1 } from "../initial-members.ts";
 import type { BootstrapDecision, UrlsByName } from "./protocol.ts";
 
 export interface BootstrapRecord {
@@ -34,13 +34,13 @@ interface StoredRecord {
 export class RecordFile implements RecordStore {
   readonly #disk: () => Disk;
   readonly #dir: string;
-  readonly #makeNonce: () => string;
+  readonly #createNonce: () => string;
 
-  /** `dir` must exist when a method is called. `makeNonce` returns globally unique text. */
-  constructor(disk: () => Disk, dir: string, makeNonce: () => string) {
+  /** `dir` must exist when a method is called. `createNonce` returns globally unique text. */
+  constructor(disk: () => Disk, dir: string, createNonce: () => string) {
     this.#disk = disk;
     this.#dir = dir;
-    this.#makeNonce = makeNonce;
+    this.#createNonce = createNonce;
   }
 
   async read(): Promise<BootstrapRecord | undefined> {
@@ -64,7 +64,7 @@ export class RecordFile implements RecordStore {
 
   async update(changes: Partial<BootstrapRecord>): Promise<BootstrapRecord> {
     const disk = this.#disk();
-    const record = { ...((await this.read()) ?? { nonce: this.#makeNonce() }), ...changes };
+    const record = { ...((await this.read()) ?? { nonce: this.#createNonce() }), ...changes };
     const stored: StoredRecord = {
       ticket: record.nonce,
       founding: record.decision?.map(({ name, nonce, peerUrls }) => ({ name, ticket: nonce, peerUrls })),
@@ -102,7 +102,7 @@ export function clusterOf(decision: BootstrapDecision, initialClusterToken: stri
   const digest = sha1(new TextEncoder().encode(nonces.join("\n")));
   const token = `${initialClusterToken} ${[...digest].map((byte) => byte.toString(16).padStart(2, "0")).join("")}`;
   const urlsByName: UrlsByName = new Map(decision.map(({ name, peerUrls }) => [name, peerUrls]));
-  const members: readonly Member[] = foundingMembers(urlsByName, token);
+  const members: readonly Member[] = initialMembers(urlsByName, token);
   const ids = members.map(({ id }) => id);
   return { token, urlsByName, members, clusterId: computeClusterId(sha1, ids) };
 }

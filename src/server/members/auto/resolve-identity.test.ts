@@ -3,8 +3,8 @@ import { it } from "node:test";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../../lib/ids.ts";
 import { FakeClock } from "../../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../../lib/testing/recording-logger.ts";
-import { foundingMembers } from "../founding-members.ts";
 import type { Identity } from "../identity.ts";
+import { initialMembers } from "../initial-members.ts";
 import { clusterOf, memoryRecord } from "./bootstrap-record.ts";
 import { type AutoFlags, AutoUnsupportedError, type Joined, statusHeader } from "./protocol.ts";
 import { type ResolveOptions, resolveIdentity } from "./resolve-identity.ts";
@@ -69,7 +69,7 @@ function resolve(
 it("a member that has lost its data does not reuse its ID among members without auto", async () => {
   const existing = (id: bigint, clientUrls: string[]): Identity => {
     const local = { id: id as MemberId, peerUrls: ["http://b:2380"], isLearner: false, name: "", clientUrls };
-    return { localId: local.id, clusterId: 1n as ClusterId, founders: [], remotes: [local] };
+    return { localId: local.id, clusterId: 1n as ClusterId, initialMembers: [], remotes: [local] };
   };
   const logger = recordingLogger();
   const found = [existing(10n, ["http://b:2379"]), existing(11n, [])];
@@ -87,13 +87,13 @@ it("a member that has lost its data does not reuse its ID among members without 
 it("a cluster without auto is joined only if its names and token match", async () => {
   const flags = flagsOf("a", "b");
   const join = ([a, b]: string[], token: string) => {
-    const remotes = foundingMembers(flags.urlsByName, token).map((member) => ({
+    const remotes = initialMembers(flags.urlsByName, token).map((member) => ({
       ...member,
       name: member.name === "a" ? a! : b!,
     }));
     const localId = remotes.find(({ name }) => name === b)!.id;
     return resolve(flags, () => Promise.reject(new AutoUnsupportedError()), {
-      joinExisting: async () => ({ localId, clusterId: 1n as ClusterId, founders: [], remotes }),
+      joinExisting: async () => ({ localId, clusterId: 1n as ClusterId, initialMembers: [], remotes }),
     });
   };
   assert.ok(await join(["a", "b"], "token"));
@@ -136,5 +136,5 @@ it("a caller delays the bootstrap unless it has a different token", async () => 
     return resolve(flags, async () => leader({ ...flags, token }), { clock, listener });
   };
   assert.equal(await beside("token"), undefined);
-  assert.equal((await beside("other"))?.founders.length, 1);
+  assert.equal((await beside("other"))?.initialMembers.length, 1);
 });

@@ -3,8 +3,8 @@ import type { Clock } from "../../../lib/clock.ts";
 import { noMember } from "../../../lib/ids.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
 import { computeMemberId, formatId } from "../../../membership/member.ts";
-import { sha1 } from "../founding-members.ts";
 import type { Identity } from "../identity.ts";
+import { sha1 } from "../initial-members.ts";
 import { type BootstrapRecord, clusterOf, type RecordStore } from "./bootstrap-record.ts";
 import {
   hasOtherToken,
@@ -81,7 +81,7 @@ export async function resolveIdentity(options: ResolveOptions): Promise<Identity
     if (outcome !== undefined && "identity" in outcome) return outcome.identity;
     await pacer.wait(
       "waiting to be part of a cluster",
-      outcome?.wait ?? whyNoBootstrap(options, peers, callers),
+      outcome?.wait ?? bootstrapWaitFields(options, peers, callers),
     );
   }
   return undefined;
@@ -119,7 +119,7 @@ async function tryBootstrap(
   const local = members.find(({ name }) => name === flags.name);
   if (local === undefined)
     throw new Error(`${flags.name} is not an initial member of this data directory's cluster`);
-  const identity = { localId: local.id, clusterId, founders: members, remotes: [] };
+  const identity = { localId: local.id, clusterId, initialMembers: members, remotes: [] };
   if (await hasParticipated(options, identity)) return undefined;
   if (record.decision === undefined) await options.record.update({ decision });
   return identity;
@@ -216,7 +216,7 @@ async function tryJoin(
     .join(urls, request, joinTimeoutMs)
     .catch((error: Error) => ({ kind: "rejected", reason: error.message }) as const);
   if (response.kind === "added" && response.clusterId === clusterId) {
-    return { identity: { localId: response.id, clusterId, founders: [], remotes: response.members } };
+    return { identity: { localId: response.id, clusterId, initialMembers: [], remotes: response.members } };
   }
   const why =
     response.kind === "rejected" ? response.reason : "a different cluster responded to the join request";
@@ -241,7 +241,7 @@ function withoutLeader(peers: readonly JoinedPeer[]): LogFields {
   };
 }
 
-function whyNoBootstrap(
+function bootstrapWaitFields(
   { flags, hasData }: ResolveOptions,
   peers: readonly PolledPeer[],
   callers: readonly string[],

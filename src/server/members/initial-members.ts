@@ -19,7 +19,7 @@ export const sha1 = (bytes: Uint8Array): Uint8Array => createHash("sha1").update
 export const firstTerm = 1 as Term;
 
 /** Returns the members sorted by ID. `urlsByName` is `--initial-cluster`, with each URL list sorted. */
-export function foundingMembers(urlsByName: ReadonlyMap<string, readonly string[]>, token: string): Member[] {
+export function initialMembers(urlsByName: ReadonlyMap<string, readonly string[]>, token: string): Member[] {
   const members = [...urlsByName].map(([name, peerUrls]): Member => {
     const id = computeMemberId(sha1, peerUrls, token);
     return { id, name, peerUrls, isLearner: false, clientUrls: [] };
@@ -35,7 +35,7 @@ export function foundingMembers(urlsByName: ReadonlyMap<string, readonly string[
  * These entries are never replicated, so every initial member must generate the same ones. They match etcd's
  * byte for byte.
  */
-export function foundingEntries(members: readonly Member[]): Entry[] {
+export function bootstrapEntries(members: readonly Member[]): Entry[] {
   return members.map((member, i) => ({
     type: EntryType.confChange,
     term: firstTerm,

@@ -12,53 +12,60 @@ const retryAfterMs = 5_000;
  * A write is stalled when it takes this many times as long as the slowest recent write. A disk that is always
  * slow does not count as stalled: the peers' disks may be no faster, and leadership would rotate forever.
  */
-const patience = 3;
+const stallFactor = 3;
 /** Factor by which `#recentWriteMs` decays on each write. */
-const fading = 0.9;
+const decayFactor = 0.9;
 
-export interface StalledLogOptions {
+export interface WalStallMonitorOptions {
   readonly node: Pick<RawNode, "role" | "lastIndex" | "stableIndex" | "commitIndex">;
   readonly electionTimeoutMs: number;
   /** Transfers leadership to the member with the longest log. */
-  readonly handOver: (stalledMs: number) => void;
+  readonly transferLeadership: (stalledMs: number) => void;
 }
 
-export class StalledLog {
-  readonly #options: StalledLogOptions;
+export class WalStallMonitor {
+  readonly #options: WalStallMonitorOptions;
   #stable = -1;
   /** Decaying maximum of recent WAL write durations. */
-  #usualMs = 0;
+  #recentWriteMs = 0;
   /** When the WAL last completed a write or had nothing to write. */
-  #movedMs: number | undefined;
+  #lastProgressMs: number | undefined;
   /** When the commit index was last at or below the local stable index. */
-  #levelMs = 0;
+  #caughtUpMs = 0;
   #nextTryMs = 0;
 
-  constructor(options: StalledLogOptions) {
+  constructor(options: WalStallMonitorOptions) {
     this.#options = options;
   }
 
   /** Must be called on every Raft tick. */
   tick(nowMs: number): void {
-    const { node, electionTimeoutMs, handOver } = this.#options;
+    const { node, electionTimeoutMs, transferLeadership } = this.#options;
     const { stableIndex, lastIndex, commitIndex, role } = node;
     const written = stableIndex !== this.#stable;
-    const moved = written || lastIndex === stableIndex;
+    const progressed = written || lastIndex === stableIndex;
     this.#stable = stableIndex;
-    if (written) this.#usualMs = Math.max(nowMs - (this.#movedMs ?? nowMs), this.#usualMs * fading);
-    if (moved) this.#movedMs = nowMs;
+    if (written)
+      this.#recentWriteMs = Math.max(
+        nowMs - (this.#lastProgressMs ?? nowMs),
+        this.#recentWriteMs * decayFactor,
+      );
+    if (progressed) this.#lastProgressMs = nowMs;
     // An entry that is committed but not on the local disk is on the disks of a quorum of peers.
-    if (moved || commitIndex <= stableIndex || role !== "leader") this.#levelMs = nowMs;
-    const behindMs = nowMs - this.#levelMs;
-    if (behindMs < Math.max(electionTimeoutMs, patience * this.#usualMs) || nowMs < this.#nextTryMs) return;
+    if (progressed || commitIndex <= stableIndex || role !== "leader") this.#caughtUpMs = nowMs;
+    const behindMs = nowMs - this.#caughtUpMs;
+    if (behindMs < Math.max(electionTimeoutMs, stallFactor * this.#recentWriteMs) || nowMs < this.#nextTryMs)
+      return;
     this.#nextTryMs = nowMs + retryAfterMs;
-    handOver(nowMs - (this.#movedMs ?? nowMs));
+    transferLeadership(nowMs - (this.#lastProgressMs ?? nowMs));
   }
 
   /** How long the WAL has had pending entries without completing a write. */
   stalledMs(nowMs: number): number {
     const { stableIndex, lastIndex } = this.#options.node;
-    return stableIndex === this.#stable && lastIndex > stableIndex ? nowMs - (this.#movedMs ?? nowMs) : 0;
+    return stableIndex === this.#stable && lastIndex > stableIndex
+      ? nowMs - (this.#lastProgressMs ?? nowMs)
+      : 0;
   }
 
   /** Whether the WAL has been stalled for longer than an election timeout. */

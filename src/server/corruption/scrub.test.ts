@@ -40,17 +40,17 @@ describe("members with --initial-cluster-state auto", () => {
 describe("Maintenance.Hash", () => {
   it("covers users and roles", async () => {
     const test = await startTestServer();
-    const asked: string[] = [];
+    const requested: string[] = [];
     Object.defineProperty(test.server.store, "hash", {
       // biome-ignore lint/correctness/useYield: it is done at once
       value: function* (buckets: readonly string[]) {
-        asked.push(...buckets);
+        requested.push(...buckets);
         return 1;
       },
     });
     assert.deepEqual([...test.server.hashAll()], []);
     for (const bucket of ["auth", "authUsers", "authRoles", "members_removed", "lease", "alarm"]) {
-      assert.ok(asked.includes(bucket), bucket);
+      assert.ok(requested.includes(bucket), bucket);
     }
   });
 });

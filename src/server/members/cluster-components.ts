@@ -16,9 +16,9 @@ import { Departure } from "./departure.ts";
 import { LeaderTransfer } from "./leader-transfer.ts";
 import { MemberChanges } from "./member-changes.ts";
 import { PeerSet } from "./peer-set.ts";
-import { StalledLog } from "./stalled-log.ts";
+import { WalStallMonitor } from "./wal-stall-monitor.ts";
 
-export interface ClusterPartsOptions {
+export interface ClusterComponentsOptions {
   readonly parts: EtcdServerParts;
   readonly proposals: Proposals;
   /** Calls `run` once everything committed so far is applied. */
@@ -34,36 +34,36 @@ export interface ClusterPartsOptions {
   readonly propose: (request: ProposedRequest) => void;
 }
 
-export interface ClusterParts {
+export interface ClusterComponents {
   readonly leaderCalls: LeaderCalls;
   readonly changes: MemberChanges;
   readonly departure: Departure;
   readonly transfer: LeaderTransfer;
   readonly peerSet: PeerSet;
   readonly versions: ClusterVersions;
-  readonly stalledLog: StalledLog;
+  readonly walStallMonitor: WalStallMonitor;
   /** Set only with `--initial-cluster-state auto`. */
   readonly auto: { readonly admission: Admission; readonly reconciler: MembershipReconciler } | undefined;
   /** Called when this member has become the leader and applied all earlier entries. */
-  readonly begin: () => void;
+  readonly onLeaderReady: () => void;
 }
 
-export function makeClusterParts(options: ClusterPartsOptions): ClusterParts {
+export function createClusterComponents(options: ClusterComponentsOptions): ClusterComponents {
   const { settings, cluster, peers, clock, node } = options.parts;
   const leader = () => node.leader;
   const leaderCalls = new LeaderCalls({ cluster, clock, leader, timeoutMs: requestTimeoutMs(settings) });
-  const transfer = makeTransfer(options);
+  const transfer = createTransfer(options);
   const timeoutMs = electionTimeoutMs(settings);
-  options.parts.room.onFull = () => void transfer.fromFull(timeoutMs);
+  options.parts.room.onFull = () => void transfer.onDiskFull(timeoutMs);
   const departure = new Departure({
     cluster,
     peers,
     clock,
     commitIndex: () => node.commitIndex,
-    isCareful: settings.auto !== undefined,
+    checksPeers: settings.auto !== undefined,
   });
-  const changes = makeChanges(options, leaderCalls, departure);
-  const versions = makeVersions(options);
+  const changes = createChanges(options, leaderCalls, departure);
+  const versions = createVersions(options);
   return {
     leaderCalls,
     changes,
@@ -74,24 +74,24 @@ export function makeClusterParts(options: ClusterPartsOptions): ClusterParts {
       peers,
       clock,
       urlsByName: settings.auto?.urlsByName,
-      partingMs: 2 * timeoutMs,
+      removalDelayMs: 2 * timeoutMs,
     }),
     versions,
-    auto: makeAuto(options, changes, leaderCalls),
-    stalledLog: new StalledLog({
+    auto: createAuto(options, changes, leaderCalls),
+    walStallMonitor: new WalStallMonitor({
       node,
       electionTimeoutMs: timeoutMs,
-      handOver: (stalledMs) => void transfer.fromStalled(stalledMs, timeoutMs),
+      transferLeadership: (stalledMs) => void transfer.onWalStalled(stalledMs, timeoutMs),
     }),
-    begin() {
-      versions.begin();
+    onLeaderReady() {
+      versions.onLeaderReady();
       changes.repeatPromotions();
     },
   };
 }
 
-function makeChanges(
-  options: ClusterPartsOptions,
+function createChanges(
+  options: ClusterComponentsOptions,
   leaderCalls: LeaderCalls,
   departure: Departure,
 ): MemberChanges {
@@ -114,11 +114,11 @@ function makeChanges(
   });
 }
 
-function makeAuto(
-  { parts, isLeader, linearize }: ClusterPartsOptions,
+function createAuto(
+  { parts, isLeader, linearize }: ClusterComponentsOptions,
   changes: MemberChanges,
   leaderCalls: LeaderCalls,
-): ClusterParts["auto"] {
+): ClusterComponents["auto"] {
   const { settings, cluster, peers, clock, logger, node, audit } = parts;
   if (settings.auto === undefined) return undefined;
   const admission = new Admission({
@@ -146,7 +146,7 @@ function makeAuto(
   return { admission, reconciler };
 }
 
-function makeTransfer({ parts, transfer }: ClusterPartsOptions): LeaderTransfer {
+function createTransfer({ parts, transfer }: ClusterComponentsOptions): LeaderTransfer {
   const { settings, clock, logger, node, cluster, peers } = parts;
   return new LeaderTransfer({
     cluster,
@@ -160,7 +160,7 @@ function makeTransfer({ parts, transfer }: ClusterPartsOptions): LeaderTransfer 
   });
 }
 
-function makeVersions({ parts, isLeader, propose }: ClusterPartsOptions): ClusterVersions {
+function createVersions({ parts, isLeader, propose }: ClusterComponentsOptions): ClusterVersions {
   const { clock, logger, cluster, peers, settings } = parts;
   return new ClusterVersions({
     downgradeCheckMs: settings.downgradeCheckMs,

@@ -4,39 +4,39 @@ import { errors } from "../../errors/table.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Wal } from "../../wal/wal.ts";
 import { newLog, startTestServer } from "../testing/test-server.ts";
-import { StalledLog } from "./stalled-log.ts";
+import { WalStallMonitor } from "./wal-stall-monitor.ts";
 
-function watched() {
+function setUp() {
   const node = { role: "leader" as "leader" | "follower", lastIndex: 1, stableIndex: 1, commitIndex: 1 };
-  const handedOver: number[] = [];
-  const log = new StalledLog({
+  const transfers: number[] = [];
+  const log = new WalStallMonitor({
     node: node as { role: "leader" } & Record<"lastIndex" | "stableIndex" | "commitIndex", RaftIndex>,
     electionTimeoutMs: 1000,
-    handOver: (stalledMs) => handedOver.push(stalledMs),
+    transferLeadership: (stalledMs) => transfers.push(stalledMs),
   });
   const until = (endMs: number, fromMs: number) => {
     for (let nowMs = fromMs; nowMs <= endMs; nowMs += 100) log.tick(nowMs);
   };
-  return { node, log, handedOver, until };
+  return { node, log, handedOver: transfers, until };
 }
 
 describe("a stalled WAL on the leader", () => {
   it("triggers a transfer once the peers have been ahead for an election timeout, and retries later", () => {
-    const { node, handedOver, until } = watched();
+    const { node, handedOver: transfers, until } = setUp();
     until(0, 0);
     node.lastIndex = 5;
     until(300, 100);
     node.commitIndex = 5;
     until(1_100, 400);
-    assert.deepEqual(handedOver, []);
+    assert.deepEqual(transfers, []);
     until(6_200, 1_200);
-    assert.deepEqual(handedOver, [1300]);
+    assert.deepEqual(transfers, [1300]);
     until(6_300, 6_300);
-    assert.deepEqual(handedOver, [1300, 6300]);
+    assert.deepEqual(transfers, [1300, 6300]);
   });
 
   it("triggers no transfer while writes progress, while no peer is ahead, or on a follower", () => {
-    const { node, handedOver, until } = watched();
+    const { node, handedOver: transfers, until } = setUp();
     // The WAL is slow and the peers are ahead, but writes complete.
     for (let nowMs = 0; nowMs < 10_000; nowMs += 900) {
       node.lastIndex += 2;
@@ -49,11 +49,11 @@ describe("a stalled WAL on the leader", () => {
     node.role = "follower";
     node.commitIndex = node.lastIndex;
     until(30_000, 20_100);
-    assert.deepEqual(handedOver, []);
+    assert.deepEqual(transfers, []);
   });
 
   it("tolerates a consistently slow disk, but not a much slower write", () => {
-    const { node, handedOver, until } = watched();
+    const { node, handedOver: transfers, until } = setUp();
     let nowMs = 0;
     // Each write takes longer than an election timeout, starting as a follower.
     node.role = "follower";
@@ -72,13 +72,13 @@ describe("a stalled WAL on the leader", () => {
       until(nowMs + 10_000, nowMs);
       nowMs += 10_000;
     }
-    assert.deepEqual(handedOver, []);
+    assert.deepEqual(transfers, []);
     write(5_000);
-    assert.equal(handedOver.length, 1);
+    assert.equal(transfers.length, 1);
   });
 
   it("is not reported while there is nothing to write", () => {
-    const { node, log, until } = watched();
+    const { node, log, until } = setUp();
     until(20_000, 0);
     assert.equal(log.stalledMs(20_000), 0);
     node.lastIndex++;

@@ -4,9 +4,9 @@ import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
 import type { CompactionHash } from "./compaction-hashes.ts";
-import type { PeerAnswer } from "./peer-hashes.ts";
+import type { PeerHashResult } from "./peer-hashes.ts";
 
-export interface CheckParts {
+export interface CheckDependencies {
   readonly localId: MemberId;
   readonly logger: Logger;
   /** Timeout of a request to a peer. */
@@ -15,7 +15,7 @@ export interface CheckParts {
   readonly hashNow: () => Promise<RevisionHash>;
   /** Hashes of the most recent local compactions, latest first. */
   readonly compactionHashes: () => readonly CompactionHash[];
-  readonly askPeers: (revision: number) => Promise<readonly PeerAnswer[]>;
+  readonly fetchPeerHashes: (revision: number) => Promise<readonly PeerHashResult[]>;
   /** Resolves when this member has applied everything that was committed at the time of the call. */
   readonly linearize: () => Promise<void>;
   /** Proposes a CORRUPT alarm for a member, or for `noMember` if the corrupt member cannot be identified. */

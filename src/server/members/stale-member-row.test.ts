@@ -12,7 +12,7 @@ import { decodeConfChange } from "../../raft/confchange/wire.ts";
 import type { Wal, WalBatch } from "../../wal/wal.ts";
 import { startTestServer } from "../testing/test-server.ts";
 
-const me = 10n as MemberId;
+const localId = 10n as MemberId;
 const row = (isLearner: boolean) =>
   `{"id":10,"peerURLs":["http://a:2380"]${isLearner ? ',"isLearner":true' : ""}}`;
 
@@ -36,9 +36,9 @@ async function startPromoted(clusterVersion: string) {
     close: async () => {},
   };
   const contents = {
-    metadata: encodeLogMetadata({ nodeId: me, clusterId: 7n as ClusterId }),
+    metadata: encodeLogMetadata({ nodeId: localId, clusterId: 7n as ClusterId }),
     hardState: { term, vote: noMember, commit: index },
-    snapshot: { index, term, confState: { ...emptyConfState, voters: [me] } },
+    snapshot: { index, term, confState: { ...emptyConfState, voters: [localId] } },
     entries: [],
     lastIndex: index as RaftIndex,
     lastTerm: term as Term,
@@ -66,9 +66,9 @@ describe("a promoted member that is stored as a learner", () => {
       server.cluster.members().map(({ isLearner }) => isLearner),
       [false],
     );
-    const told = lines.filter(({ message }) => /votes, but is recorded as a learner/.test(message));
+    const logged = lines.filter(({ message }) => /votes, but is recorded as a learner/.test(message));
     assert.deepEqual(
-      told.map(({ fields }) => fields["member-id"]),
+      logged.map(({ fields }) => fields["member-id"]),
       ["a"],
     );
     const rows = finish(server.store.readMeta("members"));
@@ -82,7 +82,7 @@ describe("a promoted member that is stored as a learner", () => {
     await test.pass(20_000);
     const [change, ...others] = changes();
     assert.deepEqual(others, []);
-    assert.equal(change!.nodeId, me);
+    assert.equal(change!.nodeId, localId);
     assert.match(fromUtf8(change!.context), /"isPromote":true/);
     assert.deepEqual(test.server.cluster.members().length, 1);
     assert.deepEqual(test.fatal, []);
