@@ -1,4 +1,4 @@
-/** All kinds of requests that go through the log, by the fields of etcd's InternalRaftRequest. */
+/** Registry of the replicated request kinds, keyed by the field names of etcd's InternalRaftRequest. */
 import { errors } from "../errors/table.ts";
 import type { InternalRaftRequest } from "../gen/tables/etcdserverpb/raft_internal.ts";
 import { alarm } from "./alarm/alarm.ts";
@@ -37,7 +37,7 @@ import { addsNothing, type RequestKind, untraced } from "./request-kind.ts";
 
 type RequestName = Exclude<keyof InternalRaftRequest, "ID" | "header" | `$${string}`>;
 
-/** A request of the .proto file that is not here does not compile. */
+/** The mapped type makes it a compile error to omit a request that the .proto file defines. */
 export const requestKinds: { readonly [Name in RequestName]: RequestKind<unknown, unknown> } = {
   range,
   put,
@@ -75,7 +75,10 @@ const byField: ReadonlyMap<number, RequestKind<unknown, unknown>> = new Map(
   Object.values(requestKinds).map((kind) => [kind.field, kind]),
 );
 
-/** The kind of a request that came through the log: of a newer version's one, a kind that is refused. */
+/**
+ * Returns the kind for an InternalRaftRequest field number. A field from a newer version gets a kind that
+ * rejects the request.
+ */
 export const kindOf = (field: number): RequestKind<unknown, unknown> =>
   byField.get(field) ?? unknownKind(field);
 

@@ -1,4 +1,4 @@
-/** The replicated state, and who is told of changes. */
+/** The replicated state that requests are applied to, and its change callbacks. */
 import type { AuthState } from "../auth/auth-state.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { LeaseId, Revision } from "../lib/ids.ts";
@@ -14,32 +14,37 @@ export interface ApplyState extends MembershipState {
   readonly alarms: Alarms;
   readonly auth: {
     readonly state: AuthState;
-    /** Authentication was turned on. */
+    /** Called when authentication is enabled. */
     turnedOn(): void;
-    /** Ends the open streams that the current users and roles no longer permit. */
+    /** Closes the open streams that the current users and roles no longer permit. */
     readonly streams: { recheck(): void };
     readonly tokens: {
       assign(grant: TokenGrant): void;
       forgetUser(username: string): void;
-      /** Authentication was turned off. */
+      /** Called when authentication is disabled. */
       disable(): void;
     };
   };
-  /** The leader's clock when it appended is not in the entry; leases count from when they are applied, in local time. */
+  /**
+   * Local clock for lease expiry. Entries carry no timestamp, so a TTL starts when the grant is applied on
+   * this member.
+   */
   readonly leaseClockMs: () => number;
-  /** False when so many bytes would take the store past its quota: the request is applied all the same, as on members that
-   * have space, and answered with ErrNoSpace. */
+  /**
+   * Returns false if adding `bytes` would exceed the quota. The request is still applied, as it is on members
+   * that have space, but the client receives ErrNoSpace.
+   */
   readonly hasSpaceFor: (bytes: number) => boolean;
-  /** Versions are still there. */
+  /** Called when a compaction is applied, before the compacted versions are physically deleted. */
   readonly onCompaction: (revision: Revision, previous: Revision) => void;
   readonly onLeaseRevoked: (id: LeaseId) => void;
 }
 
-/** The part of it that says who the members are. */
+/** The membership subset of `ApplyState`. */
 export interface MembershipState {
   readonly store: Pick<KeyValueStore, "applyMeta" | "applyNothing">;
   readonly cluster: Cluster;
   readonly logger: Logger;
-  /** A member was added, changed or removed, or the cluster's version was. */
+  /** Called when a member is added, updated or removed, or when the cluster version changes. */
   readonly onMembershipChange: () => void;
 }

@@ -1,4 +1,4 @@
-/** Who may do what, as far as kinds of requests have it in common. */
+/** Authorization rules shared by several request kinds. */
 import type { Caller } from "../auth/caller.ts";
 import { checkAdmin, checkWrite, isAdmin } from "../auth/permission.ts";
 import type { LeaseId } from "../lib/ids.ts";
@@ -9,15 +9,15 @@ export function rootOnly({ auth }: ApplyState, _request: unknown, caller: Caller
   checkAdmin(auth.state, caller);
 }
 
-/** It was decided before the request was proposed; or members propose it by themselves. */
+/** For requests that were authorized before they were proposed, or that only members propose. */
 export const checkedBefore = (): undefined => undefined;
 
-/** Nobody has to be a user for it. */
+/** For requests that need no authentication. */
 export const open = (): undefined => undefined;
 
 /**
- * Who attaches a key to a lease, or revokes it, must be allowed to write all keys of the lease: otherwise one could have
- * keys deleted that one may not delete.
+ * Requires write permission on every key attached to `leases`. Otherwise a caller could attach to or revoke a
+ * lease and so delete keys that it may not delete directly.
  */
 export function keysOfLeases(
   state: ApplyState,

@@ -1,9 +1,9 @@
 /**
- * Requests as the log shows them, in etcd's form: protobuf's text on one line, with the size of a value in the place of
- * the value, so that what users store does not get into logs.
+ * Formats requests for the server log as etcd does: single-line protobuf text, with each value replaced by
+ * its size so that user data is never logged.
  */
 
-/** A longer text says no more. */
+/** Longer texts are truncated. */
 const textCharsMax = 4096;
 
 interface Describing<Request> {
@@ -11,14 +11,14 @@ interface Describing<Request> {
   describe(request: Request): string;
 }
 
-/** As in `put:<key:"a" value_size:1>`. */
+/** Formats a request, for example `put:<key:"a" value_size:1>`. */
 export function textOf<Request>(kind: Describing<Request>, request: Request): string {
   const name = kind.name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
   const text = `${name}:<${kind.describe(request)}>`;
   return text.length <= textCharsMax ? text : `${text.slice(0, textCharsMax)}...`;
 }
 
-/** Joins the texts of `items` with spaces, and omits those that a log line has no space for. */
+/** Joins the texts of `items` with spaces, omitting the items beyond the length limit. */
 export function listText<T>(items: readonly T[], textOfItem: (item: T) => string): string {
   let text = "";
   for (const [index, item] of items.entries()) {
@@ -28,12 +28,12 @@ export function listText<T>(items: readonly T[], textOfItem: (item: T) => string
   return text;
 }
 
-/** For requests of which etcd shows nothing. */
+/** For requests whose content etcd does not log. */
 export const describesNothing = (): string => "";
 
 export const hexId = (id: bigint): string => BigInt.asUintN(64, id).toString(16).padStart(16, "0");
 
-/** A word that is printed without quotes. */
+/** An enum value name, printed without quotes. */
 class Word {
   readonly text: string;
   constructor(text: string) {
@@ -41,11 +41,11 @@ class Word {
   }
 }
 
-/** The name of an enum's value. The first value is the default and not shown. */
+/** Returns the name of an enum value. The first value is the default and is omitted from the output. */
 export const word = (words: readonly string[], index: number): Word | number =>
   index === 0 ? 0 : new Word(words[index] ?? String(index));
 
-/** Fields that have their default are left out. */
+/** Formats fields as protobuf text, omitting default values. */
 export function fieldsText(
   all: Readonly<Record<string, Uint8Array | Word | number | bigint | boolean>>,
 ): string {
@@ -68,7 +68,7 @@ const named: Readonly<Record<number, string>> = {
   92: "\\\\",
 };
 
-/** Printable ASCII as it is, everything else as three octal digits, as protobuf's text form has it. */
+/** Quotes bytes as protobuf text does: printable ASCII unchanged, other bytes as three octal digits. */
 function bytesText(bytes: Uint8Array): string {
   let text = "";
   for (const byte of bytes.subarray(0, textCharsMax)) {

@@ -1,7 +1,7 @@
 /**
- * Requests of etcd's second API. Up to etcd 3.5 a member tells its name, and the leader the cluster's version, as keys of that
- * API: they mean what ClusterMemberAttrSet and ClusterVersionSet have meant since, and are applied as these, as in etcd 3.6.
- * All others change nothing that is kept here.
+ * Translates v2 API requests. Up to etcd 3.5, members publish their attributes and the leader publishes the
+ * cluster version as v2 keys. As in etcd 3.6, these writes are applied as ClusterMemberAttrSet and
+ * ClusterVersionSet. All other v2 requests have no effect.
  */
 import { decodeRaftRequest, encodeRaftRequest } from "../codec/raft-internal.ts";
 import type { V2Request } from "../codec/v2-request.ts";
@@ -14,7 +14,7 @@ import { clusterVersionSet } from "./cluster/version-set.ts";
 import { proposalOf } from "./message-kind.ts";
 import type { ProposedRequest } from "./request-kind.ts";
 
-/** Undefined for one that changes nothing here. */
+/** Returns the equivalent v3 request, or undefined if the v2 request has no effect. */
 export function fromV2({ method, path, value }: V2Request): ProposedRequest | undefined {
   if (method !== "PUT") return undefined;
   if (path === versionKey) return proposalOf(clusterVersionSet, { ver: value });
@@ -25,13 +25,16 @@ export function fromV2({ method, path, value }: V2Request): ProposedRequest | un
   return proposalOf(clusterMemberAttrSet, { memberID, memberAttributes });
 }
 
-/** The same entry for an etcd that does not know the second API, and ends when it finds such a request in its log. */
+/**
+ * Rewrites a v2 entry for etcd versions without the v2 API, which exit when they find such a request in their
+ * log.
+ */
 export function withoutV2(entry: Entry): Entry {
   if (entry.type !== EntryType.normal || entry.data.length === 0) return entry;
   const { body } = decodeRaftRequest(entry.data);
   if (body.kind !== "v2") return entry;
   const request = fromV2(body.v2);
-  // An entry without data is a leader's first: it changes nothing either.
+  // An empty entry is a no-op, like the first entry of a new leader.
   const data = request
     ? encodeRaftRequest({ id: 0n, username: "", authRevision: 0 }, request.kind.field, request.bytes)
     : noBytes;

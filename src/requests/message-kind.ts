@@ -1,4 +1,4 @@
-/** Kinds of requests that have no codec of their own. */
+/** Request kinds that use the generic table-driven codec instead of a hand-written one. */
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import type { MessageTable } from "../codec/message-table.ts";
 import { create, fromBinary, toBinary } from "../codec/messages.ts";
@@ -22,7 +22,7 @@ export function messageKind<Desc extends DescMessage, Result, State = ApplyState
   return { ...kind, decode, redact: (bytes) => toBinary(schema, { ...decode(bytes), ...cleared }) };
 }
 
-/** A request that a member makes by itself. */
+/** Builds a proposal from message fields, for requests that the member constructs itself. */
 export function proposalOf<Desc extends DescMessage, Result>(
   kind: MessageKind<Desc, Result>,
   init: MessageInitShape<Desc>,

@@ -1,10 +1,10 @@
-/** What is counted of applied requests, for metrics. */
+/** Metrics counters for applied requests. */
 export interface OperationCounts {
   readonly ranges: Count;
   readonly puts: Count;
   readonly putBytes: Count;
   readonly deletes: Count;
-  /** Transactions of more than one operation. */
+  /** Transactions with more than one operation. */
   readonly txns: Count;
   readonly leasesGranted: Count;
   readonly leasesRevoked: Count;

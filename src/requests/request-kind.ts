@@ -1,8 +1,9 @@
 /**
- * Requests that go through the log. All that the program knows about one kind of them stands in one file of this folder;
- * what a new kind does not say does not compile.
+ * Replicated requests. Each kind is defined completely in one file under this directory, and the compiler
+ * rejects a kind that omits a required member.
  *
- * Nothing here may ask a clock, chance, a file or the network: the same entries have to give the same state on every member.
+ * This code must be deterministic (no clock, randomness, file or network access): the same entries must
+ * produce the same state on every member.
  */
 import type { Caller } from "../auth/caller.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
@@ -11,58 +12,70 @@ import type { Steps } from "../lib/steps.ts";
 import type { ApplyState } from "./apply-state.ts";
 import type { OperationCounts } from "./operation-counts.ts";
 
-/** `Request` is what its bytes mean, `Result` what whoever proposed it is told, `State` the part of the state that it needs. */
+/**
+ * Defines one kind of request. `Request` is the decoded message, `Result` is what the proposer receives, and
+ * `State` is the subset of the state that it needs.
+ */
 export interface RequestKind<Request, Result, State = ApplyState> {
-  /** The number of its field in etcd's InternalRaftRequest. */
+  /** Field number in etcd's InternalRaftRequest. */
   readonly field: number;
-  /** The name of that field, as in "leaseGrant". Metrics and logs have it, too. */
+  /** Field name, such as "leaseGrant". Also used in metrics and log messages. */
   readonly name: string;
   /**
-   * The first version of the cluster in which every member knows it, as "3.8.0". Before, it is refused: an older etclite would
-   * pass over it and then hold other data, and an etcd would end. Undefined if etclite 0.1.0 and etcd 3.7.4 know it.
+   * Minimum cluster version, such as "3.8.0". Below it the request is rejected, because an older etclite
+   * would skip the entry and diverge, and etcd would exit. Undefined if etclite 0.1.0 and etcd 3.7.4 support
+   * the request.
    */
   readonly since?: string;
-  /** Throws a `DecodeError`. */
+  /** @throws DecodeError if the message is malformed. */
   decode(bytes: Uint8Array): Request;
   /** Re-encodes the request without its credentials, for backups. Undefined for kinds that carry none. */
   readonly redact?: (bytes: Uint8Array) => Uint8Array;
-  /** Whether it has to do with data, and so is refused while the alarm CORRUPT is raised. */
+  /** Whether the request accesses data. Such requests are rejected while the CORRUPT alarm is active. */
   readonly touchesData: boolean;
-  /** About how many bytes it adds to the store at most. What adds any is refused while the alarm NOSPACE is raised. */
+  /**
+   * Estimates the maximum number of bytes that the request adds to the store. If nonzero, the request is
+   * rejected while the NOSPACE alarm is active.
+   */
   addedBytes(request: Request): number;
   /**
-   * Whether the caller that the entry names may do this. It is decided when the entry is applied, because only then it is
-   * certain which users and roles there are. Throws etcd's error if not; steps that it returns have to be gone through
-   * before it is certain.
+   * Checks the permissions of the caller named in the entry. This runs at apply time, because only then are
+   * the users and roles certain. If it returns steps, the check is complete only after they have run.
+   * @throws EtcdError if permission is denied.
    */
   authorize(state: ApplyState, request: Request, caller: Caller | undefined): Steps<void> | undefined;
   /**
-   * Throws an `EtcdError` if the request is refused, and then has had no effect. What is only for the answer may be left out
-   * unless it `isAwaited`: on one member at most, and not if the client has left.
+   * Applies the request. Work that only serves the response may be skipped unless `isAwaited`, which is true
+   * on at most one member, and only while the client is waiting.
+   * @throws EtcdError if the request is rejected; it then has no effect.
    */
   apply(state: State, request: Request, entry: EntryPosition, isAwaited: boolean): Outcome<Result>;
-  /** For metrics: it was applied without an error. */
+  /** Updates metrics after a successful apply. */
   count(counts: OperationCounts, request: Request, result: Result): void;
-  /** What is in it, as etcd's log shows it: never a value and never a password. */
+  /** Formats the request as etcd logs it. Never includes values or passwords. */
   describe(request: Request): string;
-  /** For the line "trace" of the log, if etcd has one for this kind. `requestBytes` is the size of the request as it came. */
+  /**
+   * Returns the fields of the "trace" log message, if etcd emits one for this kind. `requestBytes` is the
+   * encoded size of the request.
+   */
   trace(request: Request, requestBytes: number): SlowTrace | undefined;
-  /** For distributed tracing, if etcd has a span for this kind. */
+  /** Returns the distributed tracing span, if etcd has one for this kind. */
   span(request: Request): RequestSpan | undefined;
 }
 
 export type EntryPosition = Pick<Entry, "index" | "term">;
 
 /**
- * How an apply ended, or the steps that are left of it. An `error` here is told to the client after the effect, which then
- * has its `result`; one that is thrown means that there was no effect. `instead` is such an error for when the steps are done.
+ * The result of an apply, or its remaining steps. A returned `error` goes to the client although the request
+ * took effect with `result`; a thrown error means that it had no effect. `errorAfterSteps` is the same as
+ * `error`, reported once the steps complete.
  */
 export type Outcome<Result> =
   | { readonly result: Result }
   | { readonly error: EtcdError; readonly result?: Result }
   | { readonly steps: Steps<Result>; readonly instead?: EtcdError | undefined };
 
-/** What is told of a request; keys are bytes. */
+/** Log or span attributes of a request. Store keys are given as bytes. */
 export type RequestFacts = Readonly<Record<string, string | number | boolean | Uint8Array>>;
 
 export interface SlowTrace {
@@ -73,39 +86,41 @@ export interface SlowTrace {
 export interface RequestSpan {
   readonly name: string;
   readonly attributes: RequestFacts;
-  /** Whether it changes nothing, and so need not go through the log. */
+  /** Whether the request is read-only and therefore need not be replicated. */
   readonly isRead?: boolean;
 }
 
-/** A request that is to go through the log. */
+/** A request to be proposed to Raft. */
 export interface ProposedRequest<Request = unknown, Result = unknown> {
   readonly kind: RequestKind<Request, Result>;
   readonly request: Request;
-  /** The same, as it stands in the entry: mostly the bytes that the client sent. */
+  /** The encoded request as stored in the entry; usually the bytes that the client sent. */
   readonly bytes: Uint8Array;
-  /** Who asks; undefined without authentication, or for nobody in particular. */
+  /**
+   * The authenticated caller; undefined if authentication is disabled or the request is not made for a user.
+   */
   readonly caller?: Caller | undefined;
-  /** The call that it is for, where that is to be written down; undefined for what a member does by itself. */
+  /** The originating call, for the audit log; undefined for requests that the member initiates. */
   readonly by?: RequestOrigin | undefined;
-  /** Who waits for the result, where it may cost much to make one. */
+  /** The call that waits for the result. Set for requests whose result can be expensive to build. */
   readonly waiter?: { readonly cancelled: boolean } | undefined;
 }
 
-/** Of a call: what an audit log tells of it. */
+/** The properties of a call that the audit log records. */
 export interface RequestOrigin {
   /** `/package.Service/Method`. */
   readonly path: string;
-  /** The path of the call that this one is a part of. */
+  /** Path of the parent call, if this is an internal call made on its behalf. */
   readonly madeFor?: string | undefined;
   readonly peer: { readonly address: string; readonly certificateCommonName?: string | undefined };
   readonly metadata: { get(name: string): string | undefined };
 }
 
-/** Where the end of a request is told: an error, or what its apply gave. */
+/** Completion callback of a proposal: receives an error or the result of apply. */
 export type ProposalDone<Result> = (error: EtcdError | undefined, result?: Result) => void;
 
 /** For kinds that etcd neither counts nor traces. */
 export const untraced = { count() {}, trace: () => undefined, span: () => undefined } as const;
 
-/** For kinds that add nothing to the data. */
+/** For kinds that add no data to the store. */
 export const addsNothing = (): number => 0;

@@ -1,18 +1,24 @@
-/** Who may call a method, and the guard in front of those handlers that do not find it out themselves. */
+/**
+ * Access levels of methods, and the guard that enforces them for handlers that do not check the caller
+ * themselves.
+ */
 import { checkAdmin, checkUser } from "../auth/permission.ts";
 import type { SingleRequestHandler } from "../transport/grpc.ts";
 import { type AuthSource, withCaller } from "./caller.ts";
 
-/** Whoever is a user, or whoever has the root role. The guard asks before the handler runs. */
+/**
+ * Access levels that the guard checks before the handler runs: any authenticated user, or a user with the
+ * root role.
+ */
 export type Guarded = "user" | "root";
 
 /**
- * Who finds out, with authentication, whether a caller may make a call:
- * - "anyone": nobody. Callers that do not say who they are may make it as well.
- * - "user", "root": the guard. A function says which of the two a request needs.
- * - "at apply": server/apply/check-caller.ts, for the entry that the handler proposes in the caller's name.
- * - "in the handler": the handler, when it knows which keys or leases the request is about.
- * - "in its own calls": the methods that the handler calls in the caller's name.
+ * Where a call is authorized when authentication is enabled:
+ * - "anyone": nowhere. Anonymous callers are allowed.
+ * - "user", "root": in the guard. A function chooses between the two for each request.
+ * - "at apply": when the entry that the handler proposes for the caller is applied.
+ * - "in the handler": in the handler, once it knows which keys or leases the request accesses.
+ * - "in its own calls": in the methods that the handler calls on the caller's behalf.
  */
 export type Access =
   | "anyone"
@@ -22,7 +28,7 @@ export type Access =
   | "in the handler"
   | "in its own calls";
 
-/** `handler` itself if the guard has nothing to ask. */
+/** Wraps `handler` with the access check. Returns it unchanged if the guard has nothing to check. */
 export function guardAccess(
   server: AuthSource,
   access: Access,

@@ -1,6 +1,6 @@
 /**
- * Reads whose answers grow while they are read: they stand still when their client's connection, or all of them together,
- * keep more than they may (lib/answer-room.ts), and their room is given back whichever way they end.
+ * Backpressure for reads that buffer their response. A read pauses while its connection or the server exceeds
+ * the send budget, and releases its reservation however it terminates.
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { Reading } from "../lib/answer-room.ts";
@@ -10,7 +10,10 @@ import { deferCall, type GrpcCall } from "../transport/grpc.ts";
 import type { RpcServer } from "./rpc-server.ts";
 import { statusOf } from "./status-of.ts";
 
-/** What one call has read, and where it waits for room. A call from this process has as much as it wants. */
+/**
+ * Tracks the bytes that one call has buffered, and pauses its read when the send budget is exhausted.
+ * In-process calls are not limited.
+ */
 export class AnswerGate implements Gate {
   readonly #call: GrpcCall;
   readonly #requestBytes: number;
@@ -19,24 +22,27 @@ export class AnswerGate implements Gate {
   #isOver = false;
   #isIdle = false;
 
-  /** `requestBytes`: what the call keeps while it waits. */
+  /** @param requestBytes Memory that the call holds while it waits. */
   constructor(call: GrpcCall, requestBytes: number) {
     this.#call = call;
     this.#requestBytes = requestBytes;
   }
 
-  /** So many bytes more are kept until the answer is on its way. */
+  /** Accounts for `bytes` more that stay buffered until the response is queued. */
   add(bytes: number): void {
     this.#bytes += bytes;
     this.#reading?.add(bytes);
   }
 
-  /** All that was read for it. */
+  /** Total bytes read for the call. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Most reads are over before the turn is, and never come to this. */
+  /**
+   * Reserves send budget for a read that continues in a later event-loop iteration. Most reads finish earlier
+   * and never need a reservation.
+   */
   goOnLater(): void {
     const { room } = this.#call.peer;
     if (this.#isOver || this.#reading !== undefined || room === undefined || this.#call.cancelled) return;
@@ -61,7 +67,7 @@ export class AnswerGate implements Gate {
     this.#reading!.wait(resume);
   }
 
-  /** The answer is on its way, or there is none. */
+  /** Releases the reservation, after the response is queued or the read has failed. */
   end(): void {
     this.#isOver = true;
     this.#reading?.end();
@@ -71,14 +77,14 @@ export class AnswerGate implements Gate {
 export interface Read<T> {
   readonly call: GrpcCall;
   readonly gate: AnswerGate;
-  /** Tell `gate` what they gather. */
+  /** The steps must report the bytes that they buffer to `gate`. */
   readonly steps: DiskSteps<T>;
-  /** Puts the answer on its way; true if there is more to read for it, with the same gate. */
+  /** Queues the response. Returns true if the call continues with the same gate. */
   readonly done: (value: T) => unknown;
   readonly failed: (error: EtcdError) => void;
 }
 
-/** Runs a read while there is room for what it gathers. */
+/** Runs a read, pausing it while the send budget is exhausted. */
 export function runRead<T>(server: Pick<RpcServer, "runSteps">, read: Read<T>): void {
   const { call, gate, steps, done, failed } = read;
   gate.setIdle(false);
@@ -98,22 +104,23 @@ export function runRead<T>(server: Pick<RpcServer, "runSteps">, read: Read<T>): 
   gate.goOnLater();
 }
 
-/** A read whose answer is a whole. */
+/** A read that produces a single response. */
 export interface WholeRead<T> extends Omit<Read<T>, "gate" | "steps" | "done"> {
-  /** Octets of the request. */
+  /** Size of the request. */
   readonly requestBytes: number;
-  /** May be called again: then the read begins anew. */
+  /** May be called more than once; each call restarts the read. */
   readonly steps: (gate: AnswerGate) => Steps<T>;
   readonly done: (value: T, gate: AnswerGate) => unknown;
 }
 
-/** What is read of a small one at most, and in how many steps. */
+/** A read counts as small if it stays within this many bytes and steps. */
 const smallReadBytes = 64 * 1024;
 const smallReadSteps = 4;
 
 /**
- * Runs a read while there is room for what it gathers. A small one passes larger ones that wait for room: whether it is one
- * shows when it has read a little, which is forgotten if it is not.
+ * Runs a read within the send budget, letting small reads overtake large ones that are waiting. To find out
+ * whether a read is small, it is run for a few steps; if it is not, the partial result is discarded and the
+ * read restarts.
  */
 export function runWholeRead<T>(server: Pick<RpcServer, "runSteps">, read: WholeRead<T>): void {
   const { call, requestBytes, failed } = read;
@@ -133,7 +140,8 @@ export function runWholeRead<T>(server: Pick<RpcServer, "runSteps">, read: Whole
     ifSmall(read.steps(gate), gate),
     (small) => {
       if (small === undefined) return run();
-      // What is still to do for a small answer must not wait for room either, in whichever turn it is done.
+      // The remaining work for a small response must not wait for budget either, even in a later event-loop
+      // iteration.
       gate.end();
       read.done(small.value, gate);
     },
@@ -156,8 +164,8 @@ function* ifSmall<T>(steps: Steps<T>, gate: AnswerGate): Steps<{ readonly value:
 }
 
 /**
- * For a call on whose connection answers wait that its client does not read: `begin` is called when there is room, and not at
- * all if the call is over by then.
+ * Defers a call whose connection has unread responses. Calls `start` once send budget is available, unless
+ * the call has ended by then.
  */
 export function beginLater(
   call: GrpcCall,
@@ -173,12 +181,15 @@ export function beginLater(
   });
 }
 
-/** For streams of answers: whether there is room for one more. If not, `onRoom` or the call's `onDrain` runs when there is. */
+/**
+ * Send budget check for response streams. After `hasCapacity` returns false, `onCapacity` or the call's
+ * `onDrain` runs when the stream can continue.
+ */
 export class StreamRoom {
   readonly #call: GrpcCall;
   readonly #onRoom: () => void;
   readonly #hasSmallResponses: boolean;
-  /** Takes it out of the line while it waits. */
+  /** Removes the stream from the wait queue. Set while it waits. */
   #leave: (() => void) | undefined;
   #hasWaited = false;
 

@@ -1,10 +1,12 @@
-/** For methods whose work is no request of the log, so that the audit log does not hear of it by the server. */
+/** Audit logging for methods that do not propose a request, and so are not recorded by the proposal path. */
 import type { GrpcCall } from "../transport/grpc.ts";
 import type { AuthSource } from "./caller.ts";
 
 type Handle<Request, Response> = (request: Request, call: GrpcCall, bytes: Uint8Array) => Promise<Response>;
 
-/** `handle`, of which the audit log has a line when it succeeds. The guard has to know who makes the call. */
+/**
+ * Wraps `handle` to write an audit record when it succeeds. The access guard must have identified the caller.
+ */
 export function audited<Request, Response>(
   { audit }: AuthSource,
   handle: Handle<Request, Response>,

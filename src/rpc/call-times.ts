@@ -1,4 +1,4 @@
-/** How long calls take: in histograms (`--metrics extensive`), and in the log when one took too long. */
+/** Call latency: histograms (`--metrics extensive`) and log messages for slow calls. */
 import { Reader } from "../codec/protowire-read.ts";
 import { formatGoDuration } from "../lib/go-duration.ts";
 import type { LogFields, Logger } from "../lib/logger.ts";
@@ -10,9 +10,9 @@ import { txn } from "../requests/kv/txn.ts";
 import type { CallTimes, EndedCall } from "../transport/grpc.ts";
 import { methodLabels } from "./transport-metrics.ts";
 
-/** go-grpc-prometheus' own. */
+/** The default buckets of go-grpc-prometheus. */
 const secondsBounds = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
-/** An answer is looked into for its count only as far as this. */
+/** Larger responses are not parsed for their count. */
 const countBytesMax = 256 * 1024;
 
 export interface CallTimesOptions {
@@ -39,7 +39,7 @@ export function callTimes(options: CallTimesOptions): CallTimes {
         "Histogram of response latency (seconds) of gRPC that had been application-level handled by the server.";
       return metrics.histogram("grpc_server_handling_seconds", help, secondsBounds, of);
     },
-    // On the level "debug" etcd tells of every call.
+    // At debug level, etcd logs every call.
     slowMs: tellsAll ? -1 : warnAfterMs,
     onSlow(call) {
       if (labels.get(call.path)?.["grpc_type"] !== "unary") return;
@@ -73,7 +73,7 @@ interface Sizes {
   readonly content: string;
 }
 
-/** What etcd says of calls that it has nothing to say of. */
+/** The values that etcd logs for methods without request statistics. */
 const unknownSizes: Sizes = { requests: -1, requestBytes: -1, responses: -1, responseBytes: -1, content: "" };
 
 function sizesOf({ path, request, response }: EndedCall): Sizes {
@@ -103,12 +103,12 @@ function sizesOf({ path, request, response }: EndedCall): Sizes {
         return unknownSizes;
     }
   } catch {
-    // It was refused because it cannot be read.
+    // The request is malformed and was rejected.
     return unknownSizes;
   }
 }
 
-/** The number in a field of (a part of) a message; 0 if there is none. */
+/** Returns the value of a varint field in a message or message chunk, or 0 if it is absent. */
 function numberIn(message: Uint8Array | undefined, field: number): number {
   if (message === undefined || message.length > countBytesMax) return 0;
   const reader = new Reader(message);

@@ -1,5 +1,7 @@
-/** Who makes a call. Found out when it is asked for and not before, as etcd does: by then a read has waited for everything
- * that was committed, and so for the token it comes with. */
+/**
+ * Identifies the caller of a call. As in etcd, this happens lazily: by then a linearizable read has waited
+ * for all committed entries, including the one that granted its token.
+ */
 import type { Caller } from "../auth/caller.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
@@ -10,7 +12,7 @@ import type { Asking } from "../server/auth/token-provider.ts";
 import type { GrpcCall } from "../transport/grpc.ts";
 import { statusOf } from "./status-of.ts";
 
-/** What a call may be refused with because of who makes it, whatever it asks for. */
+/** Errors that deny a call because of the caller's identity, regardless of the request. */
 const refusals: ReadonlySet<string> = new Set(
   [
     errors.permissionDenied,
@@ -28,17 +30,18 @@ export interface AuthSource {
 }
 
 interface CallerSource extends Pick<GrpcCall, "path" | "metadata" | "peer" | "request"> {
-  /** Whom a call of our own is made for, when that was found out before. No call from outside has it. */
+  /** The already identified user on whose behalf an internal call is made. Never set for external calls. */
   readonly actsFor?: string | undefined;
-  /** When it began, if it is a stream: see `streamBegun`. */
+  /** Wall-clock start time of a stream; see `pinStreamStart`. */
   readonly beganMs?: number | undefined;
 }
 
-/** A call in which work is done for its caller. */
+/** A call that does work on behalf of its caller. */
 export type CallerCall = CallerSource & Pick<GrpcCall, "cancelled" | "fail">;
 
-/** A stream that begins now, for the functions below. However often they are asked for it, the token is judged as it was at
- * the beginning. */
+/**
+ * Wraps a stream that starts now. The functions below then always validate its token as of this start time.
+ */
 export function streamBegun({ auth }: AuthSource, call: CallerCall, actsFor = call.actsFor): CallerCall {
   return {
     path: call.path,
@@ -53,15 +56,18 @@ export function streamBegun({ auth }: AuthSource, call: CallerCall, actsFor = ca
   };
 }
 
-/** Undefined for a call that does not say who makes it, and for all calls without authentication. Throws
- * ErrInvalidAuthToken, or rejects with it. */
+/**
+ * Identifies the caller. Returns undefined for anonymous calls, and for all calls while authentication is
+ * disabled.
+ * @throws EtcdError `invalidAuthToken`, synchronously or as a rejection.
+ */
 export function callerOf(
   server: AuthSource,
   { metadata, peer, actsFor, beganMs }: CallerSource,
 ): Caller | undefined | Promise<Caller | undefined> {
   if (!server.auth.enabled) return undefined;
   if (actsFor !== undefined) return { username: actsFor, authRevision: server.auth.state.revision };
-  // A proxy that speaks for its clients shows its own certificate, not theirs.
+  // A proxy presents its own certificate, not those of its clients.
   const isProxied = metadata.get("grpcgateway-accept") !== undefined;
   return server.auth.identify({
     token: tokenOf(metadata),
@@ -78,7 +84,7 @@ export function tokenOf(metadata: GrpcCall["metadata"]): string | undefined {
   return token?.startsWith(bearer) ? token.slice(bearer.length) : token;
 }
 
-/** Tells the audit log of a call that fails, if the reason is who makes it. */
+/** Writes an audit record for a failed call if `error` is an authentication or permission error. */
 export function tellRefusal(
   { auth, audit }: AuthSource,
   call: CallerSource,
@@ -95,11 +101,12 @@ export function tellRefusal(
 type Failed = (error: EtcdError) => void;
 
 /**
- * Calls `then` with who makes the call: at once, unless a token has to be verified. What it throws fails the call, as does
- * what it gives to `failed`.
+ * Calls `then` with the caller, synchronously unless a token must be verified. The call fails if `then`
+ * throws or passes an error to `failed`.
  *
- * If users or roles are changed after the caller is known, what was asked is refused and had no effect. Then it is asked again
- * in the name of the caller as of now, and the client hears nothing of it. Whoever shows a token of an older time does.
+ * If users or roles change after the caller is identified, the request is rejected without effect. It is then
+ * retried transparently with the caller's current identity. Only a client whose token carries an old auth
+ * revision sees the error.
  */
 export function withCaller(
   server: AuthSource,
@@ -147,7 +154,7 @@ function refuse(
   failed(error);
 }
 
-/** The same for what is asynchronous. */
+/** Promise version of `withCaller`. */
 export function asCaller<T>(
   server: AuthSource,
   call: CallerCall,
@@ -160,7 +167,10 @@ export function asCaller<T>(
   });
 }
 
-/** What users and roles are at the end of a read must be what they were when it was allowed. */
+/**
+ * Checks that users and roles have not changed since a read was authorized.
+ * @throws EtcdError `authOldRevision`
+ */
 export function checkNotStale({ auth }: AuthSource, caller: Caller | undefined): void {
   if (caller !== undefined && caller.authRevision !== auth.state.revision) throw errors.authOldRevision();
 }
@@ -173,7 +183,7 @@ interface Proposing extends AuthSource {
   ): void;
 }
 
-/** Puts a request through the log in the name of whoever makes the call. */
+/** Proposes a request on behalf of the caller of `call`. */
 export function proposeFor<Request, Result>(
   server: Proposing,
   call: GrpcCall,
@@ -193,7 +203,7 @@ export function proposeFor<Request, Result>(
   withCaller(server, call, propose, done);
 }
 
-/** The same as a promise. */
+/** Promise version of `proposeFor`. */
 export function proposedFor<Request, Result>(
   server: Proposing,
   call: GrpcCall,
@@ -204,7 +214,10 @@ export function proposedFor<Request, Result>(
   });
 }
 
-/** For work on a password: whose turn it takes, and until when it is wanted. */
+/**
+ * Returns the context of a password job: the client address, for fair queuing, and a signal that aborts when
+ * the call is cancelled.
+ */
 export function askingOf(call: GrpcCall): Asking {
   const gone = new AbortController();
   call.onCancel(() => gone.abort());

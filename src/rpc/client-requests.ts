@@ -1,8 +1,8 @@
-/** etcd_server_client_requests_total: calls by the version of the API that the client says it was made for. */
+/** etcd_server_client_requests_total: counts calls by the API version that the client reports. */
 import type { Counter, Metrics } from "../lib/metrics.ts";
 import type { GrpcCall, Metadata } from "../transport/grpc.ts";
 
-/** A client may say anything; what comes after so many different versions counts as one more. */
+/** Clients control this label, so its cardinality is bounded: further versions are counted as "other". */
 const versionsMax = 64;
 const versionCharsMax = 32;
 
@@ -10,10 +10,12 @@ export type Kind = "unary" | "stream";
 
 export class ClientRequests {
   readonly #metrics: Metrics;
-  /** By what clients said. */
+  /** Keyed by the version that the client reported. */
   readonly #known = { unary: new Map<string, Counter>(), stream: new Map<string, Counter>() };
   readonly #versions = new Set<string>();
-  /** The requests of a chunk come from one connection, so most are like the one before: then there is nothing to look up. */
+  /**
+   * Caches the last lookup. Consecutive requests usually come from one connection and share their metadata.
+   */
   #lastMetadata: Metadata | undefined;
   #lastKind: Kind = "unary";
   #last: Counter | undefined;
@@ -22,7 +24,7 @@ export class ClientRequests {
     this.#metrics = metrics;
   }
 
-  /** Calls that a lock or an election makes for its client (`madeFor`) are not counted. */
+  /** Counts a call. Internal calls made for a lock or an election are not counted. */
   count({ metadata, madeFor }: GrpcCall & { readonly madeFor?: string | undefined }, kind: Kind): void {
     if (madeFor !== undefined) return;
     if (metadata !== this.#lastMetadata || kind !== this.#lastKind) {
@@ -33,7 +35,7 @@ export class ClientRequests {
     this.#last!.inc();
   }
 
-  /** Calls with a deadline all have metadata of their own. */
+  /** Slow path, taken by every call with a deadline, because each has its own metadata object. */
   #counterFor(metadata: Metadata, kind: Kind): Counter {
     const said = metadata.get("client-api-version") ?? "unknown";
     return this.#known[kind].get(said) ?? this.#counterOf(said, kind);

@@ -1,6 +1,6 @@
 /**
- * What every call is asked before its handler sees it: whether this member serves such calls at all, and whether its
- * client wants none from a member without a leader (clientv3.WithRequireLeader).
+ * Admission checks that run before every handler: whether this member serves the method, and whether it has a
+ * leader if the client requires one (clientv3.WithRequireLeader).
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
@@ -11,8 +11,10 @@ import type { ClientRequests, Kind } from "./client-requests.ts";
 import type { LearnerServes } from "./method.ts";
 
 export interface GuardedServer {
-  /** True for a member that is no learner, knows a leader and need not turn authentication on first: then there is nothing to
-   * ask. */
+  /**
+   * Fast path that skips all checks: the member is a voter, has a leader, and is not waiting for
+   * authentication to be enabled.
+   */
   readonly servesAll: boolean;
   readonly isLearner: boolean;
   readonly hasLeader: boolean;
@@ -21,7 +23,7 @@ export interface GuardedServer {
   after(delayMs: number, callback: () => void): Timer;
 }
 
-/** Without a leader for so many election timeouts, streams of those who require one end. */
+/** Streams that require a leader are closed after this many election timeouts without one. */
 const timeoutsWithoutLeader = 3;
 
 export class RouteGuard {
@@ -37,12 +39,14 @@ export class RouteGuard {
     this.#requests = requests;
   }
 
-  /** Streams that are kept an eye on. */
+  /** Number of monitored streams. */
   get watched(): number {
     return this.#requiring.size;
   }
 
-  /** `kind` is "stream" if the method has a stream in either direction. */
+  /**
+   * Wraps `handler` with the admission checks. `kind` is "stream" if the method streams in either direction.
+   */
   guard(handler: GrpcHandler, learnerServes: LearnerServes, kind: Kind): GrpcHandler {
     return handler.kind === "single"
       ? this.#guardSingle(handler, learnerServes, kind)

@@ -1,4 +1,4 @@
-/** How a method becomes a handler of the transport. */
+/** Adapters from method implementations to transport handlers. */
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import type { MessageTable } from "../codec/message-table.ts";
 import { create, fromBinary, toBinary, toBinaryParts } from "../codec/messages.ts";
@@ -11,12 +11,15 @@ import { statusOf, statusOfStream } from "./status-of.ts";
 
 export { statusOf, statusOfStream } from "./status-of.ts";
 
-/** A method whose handler reads the bytes itself. What it throws becomes the call's status. */
+/** Creates a unary handler that decodes the request itself. A thrown error becomes the call's status. */
 export function unary(handle: (call: GrpcCall, message: Uint8Array) => void): SingleRequestHandler {
   return singleRequest(handle, statusOf);
 }
 
-/** The same for one request with a stream of answers: grpc-go says of a malformed one what it says of those on streams. */
+/**
+ * Like `unary`, for server-streaming methods. As in grpc-go, a malformed request gets the error text used for
+ * streams.
+ */
 export function answeringStream(handle: (call: GrpcCall, message: Uint8Array) => void): SingleRequestHandler {
   return singleRequest(handle, statusOfStream);
 }
@@ -43,7 +46,7 @@ type Handle<Input extends DescMessage, Output extends DescMessage> = (
   bytes: Uint8Array,
 ) => Promise<MessageInitShape<Output>>;
 
-/** A method on messages that go by tables: for all that is not called thousands of times a second. */
+/** Creates a unary handler with table-driven decoding and encoding, for methods off the hot path. */
 export function unaryMessages<Input extends DescMessage, Output extends DescMessage>(
   input: MessageTable<Input>,
   output: MessageTable<Output>,
@@ -75,7 +78,10 @@ export function unaryList<Input extends DescMessage, Output extends DescMessage>
 /** Bounds the time to decode a request. The longest useful list is TimesOf's, with 1,000 revisions. */
 const requestElementsMax = 2048;
 
-/** Throws a DecodeError. */
+/**
+ * Decodes a request.
+ * @throws DecodeError if it is malformed or has too many elements.
+ */
 export function parse<Input extends DescMessage>(
   input: MessageTable<Input>,
   bytes: Uint8Array,
@@ -83,7 +89,10 @@ export function parse<Input extends DescMessage>(
   return fromBinary(input, bytes, requestElementsMax);
 }
 
-/** Answers with a message that is encoded in steps. Most are done with the first one, and need not wait among long reads. */
+/**
+ * Sends a response that is encoded in steps. Most finish in the first step and so do not queue behind long
+ * reads.
+ */
 export function respondInSteps(server: RpcServer, call: GrpcCall, parts: Steps<Uint8Array[]>): void {
   const first = parts.next();
   if (first.done) {
@@ -98,7 +107,7 @@ export function respondInSteps(server: RpcServer, call: GrpcCall, parts: Steps<U
   );
 }
 
-/** A proposal as a promise, for handlers that are one anyway. */
+/** Promise version of `server.propose`. */
 export function proposed<Request, Result>(
   server: RpcServer,
   asked: ProposedRequest<Request, Result>,
@@ -108,14 +117,14 @@ export function proposed<Request, Result>(
   });
 }
 
-/** Resolves when this member has applied all that was committed when it was called. */
+/** Resolves once this member has applied every entry that was committed at the time of the call. */
 export function linearized(server: RpcServer): Promise<void> {
   return new Promise((resolve, reject) => {
     server.linearizable(resolve, reject);
   });
 }
 
-/** A long read as a promise. Never settles when the call is cancelled: nobody waits for it then. */
+/** Promise version of `server.runSteps`. The promise stays pending if the call is cancelled. */
 export function stepped<T>(
   server: RpcServer,
   call: Pick<GrpcCall, "cancelled">,

@@ -1,30 +1,32 @@
-/** What each method of the services states in its own file. */
+/** The definition that each RPC method exports from its file. */
 import type { SingleRequestHandler, StreamRequestHandler } from "../transport/grpc.ts";
 import type { Access } from "./access.ts";
 import type { HealthStatus } from "./health/health-status.ts";
 import type { Places } from "./places/places.ts";
 import type { RpcServer } from "./rpc-server.ts";
 
-/** What a learner serves: all of a method, none of it, or some, as a look at the request says. */
+/** Which requests of a method a learner serves: all, none, or those that match a predicate. */
 export type LearnerServes = "all" | "none" | ((message: Uint8Array) => boolean);
 
-/** What methods of several services share, besides the server. */
+/** Dependencies, other than the server, that several services share. */
 export interface ServiceParts {
   readonly places: Places;
   readonly health: HealthStatus;
 }
 
-/** A method with one request. `Server` is what it needs of the server. */
+/** A method with a single request. `Server` is the server interface that it needs. */
 export interface RpcMethod<Server = RpcServer> {
   /** `/package.Service/Method`. */
   readonly path: string;
-  /** Has no default: a method that nobody thought about must not be open to all. */
+  /** Required, so that no method is open to everyone by omission. */
   readonly access: Access;
   readonly learnerServes: LearnerServes;
   readonly handler: (server: Server, parts: ServiceParts) => SingleRequestHandler;
 }
 
-/** A method with a stream of requests. No guard sees these, so the handler has to ask who sends them. */
+/**
+ * A client-streaming method. The access guard does not cover these, so the handler must authorize the caller.
+ */
 export interface RpcStreamMethod<Server = RpcServer> {
   readonly path: string;
   readonly access: "anyone" | "in the handler";

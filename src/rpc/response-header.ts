@@ -1,4 +1,4 @@
-/** The header of an answer that is made as a generated message. */
+/** Builds the response header for table-encoded messages. */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { ResponseHeaderSchema } from "../gen/etcdserverpb/rpc_pb.ts";
 import type { ClusterSource } from "./rpc-server.ts";

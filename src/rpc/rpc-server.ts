@@ -1,4 +1,4 @@
-/** What the services need of the server. */
+/** The server interfaces that the gRPC services depend on. */
 
 import type { HeaderFields } from "../codec/header.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
@@ -25,7 +25,7 @@ import type { BackupProgress } from "../server/server-parts.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../server/snapshot/database-snapshot.ts";
 import type { RevisionAtTime, TimeOfRevision } from "../server/store/revision-times.ts";
 
-/** What Raft says of this member now. */
+/** The current Raft status of this member. */
 export interface RaftStatus {
   readonly term: Term;
   readonly leader: MemberId;
@@ -40,28 +40,28 @@ export interface ClusterSource {
 }
 
 export interface RpcServer extends ClusterSource {
-  /** Where reads that do not go through the log tell how long they took. */
+  /** Records the latency of reads that bypass Raft. */
   readonly readTimes: Pick<ReadTimes, "now" | "get" | "range" | "rangeStream" | "txn">;
   readonly slowTraces: Pick<SlowTraces, "compaction">;
   readonly auth: Authentication;
   /** `--audit-log`. */
   readonly audit?: AuditLog | undefined;
-  /** The header of an answer made now: the newest revision, the current term. */
+  /** Returns a response header with the current revision and term. */
   header(): HeaderFields;
-  /** The header of an answer at a given revision. */
+  /** Returns a response header for `revision`. */
   headerAt(revision: number): HeaderFields;
-  /** Puts a request through the log and applies it. */
+  /** Proposes a request and calls `done` once it is applied or has failed. */
   propose<Request, Result>(
     request: ProposedRequest<Request, Result>,
     done: ProposalDone<Result>,
     sender?: WriteSender,
   ): void;
   /**
-   * Calls `ready` once everything that was committed when this call was made is applied here; often at once.
-   * `failed` gets etcd's errors (no leader, timeout).
+   * Calls `ready`, often synchronously, once this member has applied every entry that was committed at the
+   * time of the call. `failed` receives etcd's errors (no leader, timeout).
    */
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void;
-  /** Runs a long read in slices; see server/reads/slices.ts. */
+  /** Runs a long read cooperatively, yielding to the event loop between time slices. */
   runSteps<T>(
     steps: DiskSteps<T>,
     done: (value: T) => void,
@@ -69,11 +69,14 @@ export interface RpcServer extends ClusterSource {
     isCancelled: () => boolean,
     gate?: Gate,
   ): void;
-  /** Which revision was the newest at a time (milliseconds since 1970). Throws an EtcdError if that is not known. */
+  /**
+   * Returns the revision that was current at `timeMs` (Unix time in milliseconds).
+   * @throws EtcdError if it is unknown.
+   */
   revisionAt(timeMs: number): RevisionAtTime;
-  /** When revisions were made, as far as that is known. */
+  /** Returns the creation times of revisions, where known. */
   timesOf(revisions: readonly Revision[]): Steps<TimeOfRevision[]>;
-  /** Resolves when versions superseded at or before `revision` are gone from the backend, surely. */
+  /** Resolves once the versions superseded at or before `revision` have been deleted from the backend. */
   physicallyCompacted(revision: number): Promise<void>;
   /** `--max-txn-ops`. */
   readonly maxTxnOps: number;
@@ -81,7 +84,7 @@ export interface RpcServer extends ClusterSource {
   readonly maxRequestBytes: number;
 }
 
-/** What the maintenance service needs besides. */
+/** Additional dependencies of the Maintenance service. */
 export interface MaintenanceSource extends RpcServer, Omit<StatusSource, "cluster" | "store"> {
   alarms(): readonly AlarmMember[];
   /** Clears this member's local CORRUPT alarm if `alarm` names it. */
@@ -89,17 +92,20 @@ export interface MaintenanceSource extends RpcServer, Omit<StatusSource, "cluste
   readonly memberStates: MemberStates;
   /** Undefined unless this member writes the backup. */
   backupProgress(): BackupProgress | undefined;
-  /** What the audit logs of all members that answer say of revisions. */
+  /** Collects the audit records of `revisions` from all reachable members. */
   allAuditLines(revisions: readonly number[]): Promise<string[]>;
-  /** For how long there has been the leader of now, or none, in milliseconds. */
+  /** Milliseconds since the leader last changed or was lost. */
   readonly leaderMs: number;
   hashAll(): DiskSteps<{ hash: number; revision: number }>;
-  /** `revision` 0 is the newest. Throws ErrCompacted and ErrFutureRev. */
+  /**
+   * Hashes the store up to `revision`; 0 means the current revision.
+   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   */
   hashKv(
     revision: number,
   ): DiskSteps<{ hash: number; compactRevision: number; hashRevision: number; currentRevision: number }>;
   defragment(): Promise<void>;
-  /** All of these reject with etcd's errors. `version` is as "3.6". */
+  /** These methods reject with etcd's errors. `version` has the form "3.6". */
   readonly downgrades: {
     validate(version: string): Promise<void>;
     enable(version: string): Promise<void>;
@@ -111,14 +117,14 @@ export interface MaintenanceSource extends RpcServer, Omit<StatusSource, "cluste
   readonly logger: Logger;
 }
 
-/** What the lease service needs besides. */
+/** Additional dependencies of the Lease service. */
 export interface LeaseSource extends RpcServer {
   after(delayMs: number, callback: () => void): Timer;
   readonly lessor: Lessor;
   readonly leases: {
     keepAlive(id: LeaseId, done: (error: EtcdError | undefined, ttlSeconds: number) => void): void;
   };
-  /** What the leader knows of a lease. Rejects with ErrLeaseNotFound or another of etcd's errors. */
+  /** Queries the leader for a lease's TTLs and keys. Rejects with an etcd error such as ErrLeaseNotFound. */
   leaseTimes(
     id: LeaseId,
     withKeys: boolean,
@@ -127,25 +133,25 @@ export interface LeaseSource extends RpcServer {
     readonly remainingSeconds: number;
     readonly keys: readonly Uint8Array[];
   }>;
-  /** A new id for a lease: positive, and hard to guess. */
+  /** Generates a positive, unpredictable lease ID. */
   newLeaseId(): LeaseId;
   monotonicMs(): number;
 }
 
-/** What the watch service needs besides. */
+/** Additional dependencies of the Watch service. */
 export interface WatchService extends RpcServer {
   readonly watchHub: WatchHub;
   readonly hasLeader: boolean;
-  /** `--max-request-bytes`: with what gRPC adds to it, what a fragment stays below. */
+  /** `--max-request-bytes`. This value plus the gRPC overhead limits the size of a fragment. */
   readonly maxRequestBytes: number;
   /** `--watch-progress-notify-interval`. */
   readonly watchProgressIntervalMs: number;
-  /** A number from 0 to 1. */
+  /** Returns a random number between 0 and 1. */
   jitter(): number;
   after(delayMs: number, callback: () => void): Timer;
 }
 
-/** What the services that change the cluster need besides. All of these reject with etcd's errors. */
+/** Additional dependencies of the methods that change membership. These methods reject with etcd's errors. */
 export interface MembersService extends RpcServer {
   readonly isLeader: boolean;
   readonly members: {

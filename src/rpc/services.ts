@@ -1,4 +1,4 @@
-/** All methods that a server serves. One that it does not know is answered with Unimplemented. */
+/** The registry of served methods. Unknown methods fail with Unimplemented. */
 
 import { checkUser } from "../auth/permission.ts";
 import type { ServiceTable } from "../codec/message-table.ts";
@@ -78,7 +78,7 @@ import { Places } from "./places/places.ts";
 import type { LeaseSource, MaintenanceSource, MembersService, WatchService } from "./rpc-server.ts";
 import { watchMethod } from "./watch/watch.ts";
 
-/** The descriptions of all of etcd's services, served or not. */
+/** Descriptors of all etcd services, whether or not they are served. */
 export const services: readonly ServiceTable[] = [
   KV,
   Watch,
@@ -91,7 +91,7 @@ export const services: readonly ServiceTable[] = [
   Health,
 ];
 
-/** What etcd does not have. */
+/** etclite's extension services. */
 export const ownServices: readonly ServiceTable[] = [Explore];
 
 type ServerOfAll = MaintenanceSource & LeaseSource & WatchService & MembersService & GuardedServer;
@@ -174,7 +174,7 @@ export function createRoutes(
   metrics: Metrics = new Metrics(),
 ): Map<string, GrpcHandler> {
   const routes = new Map<string, GrpcHandler>();
-  // The calls that these make come in by the same doors as everybody else's.
+  // Internal Lock and Election calls use the same routes, and so the same checks, as external calls.
   const places = new Places(server, routes);
   const guard = new RouteGuard(server, new ClientRequests(metrics));
   const unaryPaths = new Set(

@@ -1,14 +1,14 @@
-/** The one place where a thrown thing becomes a gRPC status. */
+/** Converts thrown values to gRPC statuses. */
 import { DecodeError } from "../codec/protowire-read.ts";
 import { EtcdError } from "../errors/etcd-error.ts";
 import { malformedRequest, malformedStreamMessage } from "../errors/table.ts";
 
-/** The status of anything that was thrown. */
+/** Returns the gRPC status for any thrown value. */
 export function statusOf(error: unknown): EtcdError {
   return error instanceof DecodeError ? malformedRequest(error.message) : EtcdError.from(error);
 }
 
-/** The same for a message on a stream of requests. */
+/** Like `statusOf`, for a message of a request stream. */
 export function statusOfStream(error: unknown): EtcdError {
   return error instanceof DecodeError ? malformedStreamMessage(error.message) : EtcdError.from(error);
 }

@@ -1,7 +1,6 @@
 /**
- * `--enable-distributed-tracing`: a span for each sampled call, and within it one for what is done, by the names and with
- * the attributes that etcd gives them. What carries spans to a collector is handed in; calls that are not sampled go their
- * usual way.
+ * `--enable-distributed-tracing`: creates a span for each sampled call and a child span for its operation,
+ * with etcd's names and attributes. The exporter is injected. Calls that are not sampled are not wrapped.
  */
 import { layoutOf, methodsOf } from "../codec/message-table.ts";
 import { decodeWatchRequest, type WatchCreateRequest } from "../codec/watch.ts";
@@ -24,12 +23,17 @@ export type SpanAttributes = Readonly<Record<string, string | number | boolean>>
 export interface CallSpan {
   child(name: string, attributes: SpanAttributes): CallSpan;
   event(name: string): void;
-  /** The span of a call has its gRPC code, and its message if it failed; one within it has neither. */
+  /**
+   * Ends the span. A call's span takes the gRPC code and, on failure, the message; child spans take neither.
+   */
   end(code?: number, message?: string): void;
 }
 
 export interface CallTracer {
-  /** A span for a call, as the child of what the client says (`traceparent`); undefined if it is not to be traced. */
+  /**
+   * Starts a call's span as a child of the client's `traceparent`. Returns undefined if the call is not
+   * sampled.
+   */
   begin(name: string, traceparent: string | undefined, attributes: SpanAttributes): CallSpan | undefined;
 }
 
@@ -73,10 +77,10 @@ function traced(path: string, handler: GrpcHandler, tracer: CallTracer): GrpcHan
   };
 }
 
-/** Watches of one call that have a span. */
+/** Maximum number of watch spans per call. */
 const tracedWatchesMax = 1000;
 
-/** A span for each watch that is asked for, until the call ends. */
+/** Starts a span for each watch create request. The spans end with the call. */
 function tracedWatches(requests: StreamRequests, call: TracedCall): StreamRequests {
   let count = 0;
   return {
@@ -107,13 +111,13 @@ type StreamRequests = ReturnType<StreamRequestHandler["open"]>;
 interface Operation {
   readonly name: string;
   readonly attributes: SpanAttributes;
-  /** Whether it goes through the log. */
+  /** Whether the operation is proposed to Raft. */
   readonly isProposed: boolean;
 }
 
 const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
-/** What cannot be read is for the handler to refuse. */
+/** Returns undefined for a malformed request, which the handler will reject. */
 function attempt<T>(describe: () => T): T | undefined {
   try {
     return describe();
@@ -122,7 +126,10 @@ function attempt<T>(describe: () => T): T | undefined {
   }
 }
 
-/** What etcd puts through the log for a method: the field that takes the method's message says which kind that is. */
+/**
+ * Maps each method path to its request kind: the InternalRaftRequest field whose type is the method's input
+ * message.
+ */
 const kinds: ReadonlyMap<string, RequestKind<unknown, unknown>> = new Map(
   services.flatMap(methodsOf).flatMap(({ path, input }) => {
     const field = layoutOf(InternalRaftRequestSchema).fields.find(({ message }) => message === input);
@@ -130,7 +137,7 @@ const kinds: ReadonlyMap<string, RequestKind<unknown, unknown>> = new Map(
   }),
 );
 
-/** Undefined for what does not go through the log. */
+/** Returns undefined if the method has no request kind, or its kind has no span. */
 function operationOf(path: string, message: Uint8Array): Operation | undefined {
   const kind = kinds.get(path);
   const span = kind?.span(kind.decode(message));
@@ -146,7 +153,7 @@ function operationOf(path: string, message: Uint8Array): Operation | undefined {
   };
 }
 
-/** A call that ends its spans. */
+/** Wraps a call to end its spans when it completes. */
 class TracedCall implements GrpcCall {
   readonly #call: GrpcCall;
   readonly #span: CallSpan;
@@ -173,7 +180,7 @@ class TracedCall implements GrpcCall {
     this.#span.end(code, message);
   }
 
-  /** A span within the call's, which ends with it. */
+  /** Starts a child span that ends with the call. */
   begin(name: string, attributes: SpanAttributes): void {
     if (!this.#isOver) this.#begun.push(this.#span.child(name, attributes));
   }

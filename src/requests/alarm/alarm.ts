@@ -1,4 +1,4 @@
-/** Alarm: list, raise, disarm. */
+/** Lists, raises and disarms alarms. */
 import {
   AlarmRequest_AlarmAction as Action,
   type AlarmMember,
@@ -11,7 +11,7 @@ import { describesNothing } from "../describe.ts";
 import { messageKind, proposalOf } from "../message-kind.ts";
 import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
 
-/** Its result are the alarms that were asked for, or that changed. */
+/** The result is the list of matching alarms (GET) or of the alarms that changed. */
 export const alarm = messageKind({
   field: 10,
   name: "alarm",
@@ -43,6 +43,6 @@ export const alarm = messageKind({
   ...untraced,
 });
 
-/** Asks to raise or to end one member's alarm. */
+/** Builds a proposal that raises or disarms an alarm of one member. */
 export const alarmChange = (action: "ACTIVATE" | "DEACTIVATE", memberID: bigint, type: AlarmType) =>
   proposalOf(alarm, { action: Action[action], memberID, alarm: type });

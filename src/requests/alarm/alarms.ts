@@ -1,4 +1,4 @@
-/** Raised alarms: changed only by apply, kept in the bucket "alarm" as etcd keeps them. */
+/** Active alarms. Only apply changes them; they are stored in the "alarm" bucket in etcd's format. */
 
 import type { MetaChange } from "../../backend/backend.ts";
 import { create, fromBinary, toBinary } from "../../codec/messages.ts";
@@ -9,7 +9,7 @@ import type { MemberId } from "../../lib/ids.ts";
 export const alarmBucket = "alarm";
 
 export class Alarms {
-  /** By the bytes of its AlarmMember, which are the row's key. */
+  /** Keyed by the encoded AlarmMember, which is also the key of its row. */
   readonly #raised = new Map<string, AlarmMember>();
 
   load(rows: Map<string, Uint8Array>): void {
@@ -17,7 +17,7 @@ export class Alarms {
     for (const key of rows.keys()) this.#raised.set(key, fromBinary(AlarmMemberSchema, fromBinaryKey(key)));
   }
 
-  /** All raised ones, or those of one type. */
+  /** Returns the active alarms of `type`, or all of them for NONE. */
   list(type: AlarmType = AlarmType.NONE): AlarmMember[] {
     return [...this.#raised.values()].filter((raised) => type === AlarmType.NONE || raised.alarm === type);
   }
@@ -27,7 +27,7 @@ export class Alarms {
     return false;
   }
 
-  /** Undefined changes: it was raised already. */
+  /** Raises an alarm. `changes` is empty if it was already active. */
   raise(memberID: MemberId, alarm: AlarmType): { member: AlarmMember; changes: MetaChange[] } {
     const member = create(AlarmMemberSchema, { memberID, alarm });
     const key = toBinaryKey(toBinary(AlarmMemberSchema, member));
@@ -37,7 +37,7 @@ export class Alarms {
     return { member, changes: [{ bucket: alarmBucket, key, value: new Uint8Array(0) }] };
   }
 
-  /** Undefined if it was not raised. */
+  /** Disarms an alarm. Returns undefined if it was not active. */
   disarm(memberID: MemberId, alarm: AlarmType): { member: AlarmMember; changes: MetaChange[] } | undefined {
     const key = toBinaryKey(toBinary(AlarmMemberSchema, create(AlarmMemberSchema, { memberID, alarm })));
     const member = this.#raised.get(key);

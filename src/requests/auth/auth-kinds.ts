@@ -1,4 +1,4 @@
-/** What the requests about users, roles and permissions have in common. */
+/** Shared definitions for the requests that read or change users, roles and permissions. */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { AuthState } from "../../auth/auth-state.ts";
 import type { MetaChange } from "../../backend/backend.ts";
@@ -8,7 +8,7 @@ import { describesNothing } from "../describe.ts";
 import { type MessageKind, messageKind } from "../message-kind.ts";
 import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
 
-/** No passwords, nor hashes of them, get into logs. */
+/** `describe` is empty so that passwords and password hashes never reach the server log. */
 const common = { touchesData: false, addedBytes: addsNothing, describe: describesNothing, ...untraced };
 
 type Named<Desc extends DescMessage> = Pick<
@@ -17,11 +17,11 @@ type Named<Desc extends DescMessage> = Pick<
 >;
 
 interface AuthRead<Desc extends DescMessage, Result> extends Named<Desc> {
-  /** Throws an `EtcdError`. */
+  /** @throws EtcdError if the request is rejected. */
   read(state: AuthState, request: MessageShape<Desc>): Result;
 }
 
-/** A question. It goes through the log as well, so that the answer is the newest. */
+/** Defines an auth query. Queries are replicated too, which makes their results linearizable. */
 export function authRead<Desc extends DescMessage, Result>({
   read,
   ...named
@@ -38,13 +38,18 @@ export function authRead<Desc extends DescMessage, Result>({
 }
 
 interface AuthChange<Desc extends DescMessage> extends Named<Desc> {
-  /** No changes: it was so before. Throws an `EtcdError`. */
+  /**
+   * Returns the rows to write; none if the state already matches.
+   * @throws EtcdError if the request is rejected.
+   */
   change(state: AuthState, request: MessageShape<Desc>): MetaChange[];
-  /** What the change means for those who are logged in; told only if there was one. */
+  /**
+   * Applies the side effects of the change, such as invalidating tokens. Called only if something changed.
+   */
   changed?(auth: ApplyState["auth"], request: MessageShape<Desc>): void;
-  /** etcd's words for what an administrator did. */
+  /** etcd's log message for this change. */
   readonly done: string;
-  /** Names only. */
+  /** Log fields: user and role names only. */
   fields(request: MessageShape<Desc>): LogFields;
 }
 

@@ -1,4 +1,7 @@
-/** A login. The password was checked before the entry was proposed; every member gets to know the token. */
+/**
+ * Applies an Authenticate call by registering its token on every member. The password was verified before the
+ * entry was proposed.
+ */
 import { errors } from "../../errors/table.ts";
 import { InternalAuthenticateRequestSchema } from "../../gen/tables/etcdserverpb/raft_internal.ts";
 import { open } from "../authorize.ts";
@@ -6,17 +9,17 @@ import { describesNothing } from "../describe.ts";
 import { messageKind } from "../message-kind.ts";
 import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
 
-/** Who a token speaks for, and the revision of the auth store that this was true of. */
+/** The user that a token identifies, and the auth store revision at which that was established. */
 export interface TokenIdentity {
   readonly username: string;
   readonly authRevision: number;
 }
 
-/** A token as it goes through the log: every member gets to know a simple one, by these and the entry's index. */
+/** A replicated token grant. Every member derives a simple token from these fields. */
 export interface TokenGrant extends TokenIdentity {
-  /** The random part of the token; empty for tokens that nobody has to remember. */
+  /** The random part of a simple token; empty for stateless (signed) tokens. */
   readonly prefix: string;
-  /** Index of the entry that granted it. */
+  /** Index of the entry that granted the token. */
   readonly index: number;
 }
 

@@ -6,7 +6,7 @@ export const authStatus = authRead({
   field: 1013,
   name: "authStatus",
   schema: AuthStatusRequestSchema,
-  // A client has to know whether it must log in.
+  // Open to everyone, because a client must be able to find out whether it has to authenticate.
   authorize: open,
   read: ({ enabled, revision }) => ({ enabled, revision }),
 });

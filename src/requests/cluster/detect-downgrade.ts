@@ -3,8 +3,9 @@ import { formatMinor, isBefore, parseVersion } from "../../lib/minor-version.ts"
 import { etcdVersion } from "../../lib/versions.ts";
 
 /**
- * Throws a `BootstrapError` if this server is older than the version that its cluster has agreed on: what newer members write
- * may mean something that it would not understand. Only a downgrade of the cluster lets it in.
+ * Checks that this server is not older than the cluster version, because it might misinterpret entries from
+ * newer members. Such a server can join only after a cluster downgrade.
+ * @throws BootstrapError if the server is too old.
  */
 export function detectDowngrade(clusterVersion: string | undefined): void {
   const cluster = clusterVersion === undefined ? undefined : parseVersion(clusterVersion);

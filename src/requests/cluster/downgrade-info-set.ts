@@ -1,4 +1,4 @@
-/** A downgrade of the cluster begins, or is over. */
+/** Starts or ends a cluster downgrade. */
 import { DowngradeInfoSetRequestSchema } from "../../gen/tables/membershippb/membership.ts";
 import { membershipKind } from "./membership-kind.ts";
 

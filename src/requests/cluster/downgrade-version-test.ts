@@ -1,4 +1,4 @@
-/** etcd's own tests put it into the log to see what members of another version make of it. It does nothing. */
+/** A no-op that etcd's tests propose to check how members of other versions handle it. */
 import { DowngradeVersionTestRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { checkedBefore } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";

@@ -1,4 +1,4 @@
-/** A member tells its name and its client URLs. */
+/** Publishes a member's name and client URLs. */
 import { ClusterMemberAttrSetRequestSchema } from "../../gen/tables/membershippb/membership.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import { membershipKind } from "./membership-kind.ts";

@@ -1,4 +1,4 @@
-/** What the requests about the cluster itself have in common. Members propose them, never clients. */
+/** Shared definitions for cluster-level requests. Only members propose them, never clients. */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { MetaChange } from "../../backend/backend.ts";
 import type { MembershipState } from "../apply-state.ts";

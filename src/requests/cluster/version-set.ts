@@ -1,4 +1,4 @@
-/** The leader tells the version that all members of the cluster can speak. */
+/** The leader publishes the version that all members support. */
 import { ClusterVersionSetRequestSchema } from "../../gen/tables/membershippb/membership.ts";
 import { etcdVersion } from "../../lib/versions.ts";
 import type { MembershipState } from "../apply-state.ts";

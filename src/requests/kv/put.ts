@@ -20,7 +20,7 @@ export const put: RequestKind<PutRequest, PutResponse> = {
     return request.lease === noLease ? undefined : keysOfLeases(state, caller, [request.lease]);
   },
   apply(state, request, { index, term }, isAwaited) {
-    // Over its quota a member applies the entry as the others do, and still tells the client that there is no space.
+    // A member that is over its quota applies the entry like its peers, but returns ErrNoSpace to the client.
     const hasSpace = state.hasSpaceFor(putBytes(request));
     const response = state.store.applyPut(isAwaited ? request : withoutPrevKv(request), index, term);
     return hasSpace ? { result: response } : { error: errors.noSpace(), result: response };
@@ -33,7 +33,7 @@ export const put: RequestKind<PutRequest, PutResponse> = {
   span: ({ key }) => ({ name: "put", attributes: { key } }),
 };
 
-/** Of a version, beside its key and its value: etcd's estimate. */
+/** etcd's estimate of the storage overhead per version, excluding key and value. */
 const versionBytes = 256;
 
 export function putBytes({ key, value }: PutRequest): number {

@@ -1,4 +1,4 @@
-/** A Range that goes through the log. Ours never do; other members may propose one. */
+/** A replicated Range. etclite never proposes one, but other members may. */
 import { checkRange } from "../../auth/permission.ts";
 import type { RangeRequest, RangeResponse } from "../../codec/kv.ts";
 import { decodeRangeRequest } from "../../codec/range.ts";

@@ -46,7 +46,7 @@ export const txn: RequestKind<TxnRequest, TxnResponse> = {
   },
 };
 
-/** Whether `holds` for all operations, those of nested transactions included. */
+/** Whether `predicate` is true for every operation, including those of nested transactions. */
 export function everyOp(request: TxnRequest, holds: (op: RequestOp) => boolean): boolean {
   const check = (op: RequestOp): boolean => (op.kind === "txn" ? everyOp(op.txn, holds) : holds(op));
   return request.success.every(check) && request.failure.every(check);

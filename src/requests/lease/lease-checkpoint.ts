@@ -3,7 +3,10 @@ import { checkedBefore } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
 import { addsNothing, type RequestKind, untraced } from "../request-kind.ts";
 
-/** The leader tells how much time leases have left, so that the next leader need not give them their full time again. */
+/**
+ * The leader replicates the remaining TTLs of leases, so that the next leader does not reset them to the full
+ * TTL.
+ */
 export const leaseCheckpoint: RequestKind<readonly LeaseCheckpoint[], void> = {
   field: 11,
   name: "leaseCheckpoint",

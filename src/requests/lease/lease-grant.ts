@@ -4,10 +4,10 @@ import { checkedBefore } from "../authorize.ts";
 import { hexId } from "../describe.ts";
 import type { RequestKind } from "../request-kind.ts";
 
-/** etcd's estimate. */
+/** etcd's estimate of the storage size of a lease. */
 const leaseBytes = 64;
 
-/** Its result is the lease as it was granted. */
+/** The result is the ID and TTL of the granted lease. */
 export const leaseGrant: RequestKind<LeaseGrantRequest, LeaseGrantRequest> = {
   field: 8,
   name: "leaseGrant",

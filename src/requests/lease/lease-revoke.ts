@@ -7,7 +7,7 @@ import { keysOfLeases } from "../authorize.ts";
 import { hexId } from "../describe.ts";
 import { addsNothing, type EntryPosition, type RequestKind } from "../request-kind.ts";
 
-/** Its result are the keys that went with the lease, as binary strings. */
+/** The result is the list of keys deleted with the lease, as binary strings. */
 export const leaseRevoke: RequestKind<LeaseId, readonly string[]> = {
   field: 9,
   name: "leaseRevoke",
@@ -26,7 +26,7 @@ export const leaseRevoke: RequestKind<LeaseId, readonly string[]> = {
   span: (id) => ({ name: "lease_revoke", attributes: { id: String(id) } }),
 };
 
-/** The lease goes in the same moment as its keys: nobody sees one without the other. */
+/** Deletes the lease and its keys atomically: no reader sees one without the other. */
 function* revoke(
   { store, lessor, onLeaseRevoked }: ApplyState,
   id: LeaseId,

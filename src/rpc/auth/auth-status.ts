@@ -1,4 +1,7 @@
-/** Auth.AuthStatus: open to all, since a client has to know whether it must log in. */
+/**
+ * Auth.AuthStatus. Open to everyone, because a client must be able to find out whether it has to
+ * authenticate.
+ */
 
 import { AuthStatusResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { authStatus } from "../../requests/auth/status.ts";

@@ -1,6 +1,7 @@
 /**
- * Auth.Authenticate: a token for a name and a password. The password is checked here and goes no further; what goes through
- * the log is the name, and what makes the token one that all members know.
+ * Auth.Authenticate: exchanges a user name and password for a token. The password is verified here and never
+ * replicated. The entry contains only the user name and the token prefix, so that every member accepts the
+ * token.
  */
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
@@ -14,7 +15,7 @@ import type { RpcMethod } from "../method.ts";
 import { responseHeader } from "../response-header.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
-/** Users and roles may change while a login waits; that often it is looked at again. */
+/** Maximum number of attempts when users or roles change while the call is in progress. */
 const attemptsMax = 10;
 
 export const authenticateMethod: RpcMethod = {
@@ -32,7 +33,7 @@ function authenticateHandler(server: RpcServer): SingleRequestHandler {
       await linearized(server);
       const { auth } = server;
       const asking = askingOf(call);
-      /** What the password is known to be right for. */
+      /** The hash that the password has already been verified against. */
       let knownHash: string | undefined;
       for (let attempt = 0; attempt < attemptsMax && !call.cancelled; attempt++) {
         const hash = hashOf(server, call, name);
@@ -40,13 +41,13 @@ function authenticateHandler(server: RpcServer): SingleRequestHandler {
           if (!(await auth.hasher.matches(password, hash, asking)))
             refuse(server, call, name, errors.authFailed());
           knownHash = hash;
-          // The wait may have been long.
+          // The password may have changed while the check was queued.
           if (hashOf(server, call, name) !== hash) continue;
         }
         const { revision } = auth.state;
         const login = proposalOf(authenticate, { name, simpleToken: auth.tokens.newPrefix() });
         const grant = await proposed(server, login);
-        // With another revision it may be another user of the same name, or another password.
+        // After a revision change, the user may have been recreated or the password changed.
         if (grant.authRevision === revision && auth.state.revision === revision) {
           return { header: responseHeader(server), token: await auth.tokens.issue(grant) };
         }
@@ -57,7 +58,10 @@ function authenticateHandler(server: RpcServer): SingleRequestHandler {
   );
 }
 
-/** The hash of a user's password as it is now. Throws what a login is refused with that needs no look at the password. */
+/**
+ * Returns the user's current password hash.
+ * @throws EtcdError if authentication is disabled, or the user does not exist or has no password.
+ */
 function hashOf(server: RpcServer, call: GrpcCall, name: string): string {
   const { auth } = server;
   if (!auth.enabled) throw errors.authNotEnabled();

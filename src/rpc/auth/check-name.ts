@@ -1,10 +1,10 @@
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { utf8 } from "../../membership/member.ts";
 
-/** A name is the key of its row in etcd's database, and bbolt has no longer keys. */
+/** etcd uses the name as a bbolt key, and this is bbolt's maximum key size. */
 const nameBytesMax = 32_768;
 
-/** Throws an `EtcdError` if no etcd of the same cluster could keep the name of this user or role. */
+/** @throws EtcdError if the user or role name is too long for an etcd member of the same cluster to store. */
 export function checkName(what: "user" | "role", name: string, bytesMax = nameBytesMax): void {
   const { length } = utf8(name);
   if (length <= bytesMax) return;

@@ -4,7 +4,10 @@ import { asCaller, askingOf } from "../caller.ts";
 import { linearized } from "../handler.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
-/** The hash in base64. Making it is so expensive that it is done only for those who will be allowed to use it. */
+/**
+ * Returns the base64-encoded password hash. Hashing is expensive, so the caller's permission is checked
+ * first.
+ */
 export async function hashFor(server: RpcServer, call: GrpcCall, password: string): Promise<string> {
   if (server.auth.enabled) {
     await linearized(server);

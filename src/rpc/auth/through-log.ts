@@ -1,4 +1,4 @@
-/** The calls of the auth service that go through the log as they came. */
+/** Handler for Auth methods that propose the client's request unchanged. */
 import type { DescMessage, MessageInitShape } from "@bufbuild/protobuf";
 import type { MessageTable } from "../../codec/message-table.ts";
 import type { MessageKind } from "../../requests/message-kind.ts";
@@ -8,7 +8,7 @@ import { unaryList } from "../handler.ts";
 import { responseHeader } from "../response-header.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
-/** `more` makes what the answer has besides its header of what apply gave. */
+/** `toFields` converts the apply result to the response fields other than the header. */
 export function throughLog<Input extends DescMessage, Output extends DescMessage, Result>(
   kind: MessageKind<Input, Result>,
   output: MessageTable<Output>,
@@ -17,7 +17,7 @@ export function throughLog<Input extends DescMessage, Output extends DescMessage
   return (server) =>
     unaryList(server, kind.schema, output, async (request, call, bytes) => {
       const result = await proposedFor(server, call, { kind, request, bytes });
-      // Every answer of the auth service has its header as field 1; that is more than the types can say here.
+      // Every Auth response has the header as field 1, which the types cannot express.
       return { header: responseHeader(server), ...more(result) } as unknown as MessageInitShape<Output>;
     });
 }

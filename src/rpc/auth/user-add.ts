@@ -1,4 +1,4 @@
-/** Auth.UserAdd: into the log goes the password's hash, and nowhere the password. */
+/** Auth.UserAdd. Only the password hash is replicated, never the password. */
 
 import { AuthUserAddRequestSchema, AuthUserAddResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { authUserAdd } from "../../requests/auth/user-add.ts";
@@ -23,7 +23,7 @@ function userAddHandler(server: RpcServer): SingleRequestHandler {
   return unaryMessages(AuthUserAddRequestSchema, AuthUserAddResponseSchema, async (asked, call) => {
     const { name, password, options } = asked;
     checkName("user", name);
-    // As in etcd a hash that a client sends counts for nothing here.
+    // As in etcd, a hash supplied by the client is ignored.
     const hashedPassword = options?.noPassword ? "" : await hashFor(server, call, password);
     await proposedFor(server, call, proposalOf(authUserAdd, { name, options, hashedPassword }));
     return { header: responseHeader(server) };

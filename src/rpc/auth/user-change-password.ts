@@ -1,4 +1,4 @@
-/** Auth.UserChangePassword: into the log goes the password's hash, and nowhere the password. */
+/** Auth.UserChangePassword. Only the password hash is replicated, never the password. */
 
 import {
   AuthUserChangePasswordRequestSchema,

@@ -1,4 +1,4 @@
-/** Cluster.MemberAdd: a voter or a learner. */
+/** Cluster.MemberAdd: adds a voter or a learner. */
 import { MemberAddRequestSchema, MemberAddResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { audited } from "../audited.ts";

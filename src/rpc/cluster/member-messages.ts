@@ -1,10 +1,10 @@
-/** Members as the cluster service tells them, and is told of them. */
+/** Conversions between members and the messages of the Cluster service. */
 import { errors } from "../../errors/table.ts";
 import { normalizeEtcdUrls, parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { Member } from "../../membership/member.ts";
 import type { ClusterSource } from "../rpc-server.ts";
 
-/** The header of all answers about members: etcd leaves the revision out. */
+/** Returns the header of Cluster responses. As in etcd, it has no revision. */
 export function memberHeader(server: ClusterSource) {
   const { cluster } = server;
   return { clusterId: cluster.id, memberId: cluster.localId, raftTerm: BigInt(server.raftStatus().term) };
@@ -22,7 +22,10 @@ export function memberMessage(member: Member) {
 
 export const memberMessages = (members: readonly Member[]) => members.map(memberMessage);
 
-/** Sorted, as etcd keeps them. Throws ErrMemberBadURLs. */
+/**
+ * Validates peer URLs and sorts them as etcd does.
+ * @throws EtcdError `memberBadUrls`
+ */
 export function checkedUrls(texts: readonly string[]): string[] {
   if (texts.length === 0) throw errors.memberBadUrls();
   try {

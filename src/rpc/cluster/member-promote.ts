@@ -1,4 +1,4 @@
-/** Cluster.MemberPromote: makes a voter of a learner that has caught up. */
+/** Cluster.MemberPromote: promotes a learner that has caught up to a voter. */
 import {
   MemberPromoteRequestSchema,
   MemberPromoteResponseSchema,

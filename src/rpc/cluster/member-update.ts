@@ -1,4 +1,4 @@
-/** Cluster.MemberUpdate: other peer URLs. */
+/** Cluster.MemberUpdate: changes a member's peer URLs. */
 import { errors } from "../../errors/table.ts";
 import { MemberUpdateRequestSchema, MemberUpdateResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { MemberId } from "../../lib/ids.ts";
@@ -27,7 +27,10 @@ function memberUpdateHandler(server: MembersService): SingleRequestHandler {
   );
 }
 
-/** etcd looks for the member first, and takes URLs that it cannot read: those are refused here. */
+/**
+ * Validates the URLs. etcd accepts unparsable URLs, which are rejected here. As in etcd, an unknown member
+ * takes precedence.
+ */
 function urlsFor(server: MembersService, id: MemberId, texts: readonly string[]): string[] {
   try {
     return checkedUrls(texts);

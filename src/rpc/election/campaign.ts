@@ -1,4 +1,4 @@
-/** Election.Campaign: answered when the caller leads. */
+/** Election.Campaign: responds once the caller is the leader. */
 import { CampaignRequestSchema, CampaignResponseSchema } from "../../gen/tables/v3electionpb/v3election.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import type { RpcMethod } from "../method.ts";
@@ -17,7 +17,7 @@ function campaignHandler(places: Places): SingleRequestHandler {
   return placeMethod(CampaignRequestSchema, CampaignResponseSchema, async ({ name, lease, value }, call) => {
     const { place } = await places.turn(call, { name, lease, value }, notLeader);
     const leader = { name, key: place.key, rev: place.createRevision, lease: place.lease };
-    // As etcd's: of when the place was taken.
+    // As in etcd, the header is that of the transaction that created the key.
     return { header: place.header, leader };
   });
 }

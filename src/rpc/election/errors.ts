@@ -1,4 +1,4 @@
-/** etcd's words for what goes wrong in an election. */
+/** etcd's election errors. */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 
 export const notLeader = () => new EtcdError(GrpcCode.unknown, "election: not leader");

@@ -1,4 +1,4 @@
-/** Election.Leader: who leads now. */
+/** Election.Leader: returns the current leader. */
 import { oldest, prefixOf } from "../../client/concurrency/place.ts";
 import { LeaderRequestSchema, LeaderResponseSchema } from "../../gen/tables/v3electionpb/v3election.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";

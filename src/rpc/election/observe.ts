@@ -1,4 +1,4 @@
-/** Election.Observe: who leads, and each change of it, until the client has seen enough. */
+/** Election.Observe: streams the current leader and every change until the client cancels. */
 import { oldest, prefixOf } from "../../client/concurrency/place.ts";
 import { prefixEnd } from "../../client/prefix-end.ts";
 import { decode, encode } from "../../codec/messages.ts";
@@ -34,7 +34,7 @@ function observeHandler(server: ClusterSource, places: Places): SingleRequestHan
 interface Leading {
   readonly header: ResponseHeader;
   readonly kv: KeyValue;
-  /** What has been seen of the key. */
+  /** The key has been observed up to this revision. */
   readonly revision: number;
 }
 
@@ -68,7 +68,10 @@ class Observer {
     }
   }
 
-  /** Who leads, or else who will be first to campaign; undefined if one has to ask again. */
+  /**
+   * Returns the current leader, or waits for the first candidate. Undefined means that the caller should
+   * retry.
+   */
   async #nextLeader(): Promise<Leading | undefined> {
     const prefix = this.#prefix;
     const client = this.#client ?? this.#places.clientFor(this.#call);
@@ -85,7 +88,7 @@ class Observer {
     return first && this.#leadingBy(first, first.modRevision);
   }
 
-  /** Tells of this leader until its key is gone, or cannot be watched. */
+  /** Streams this leader's values until its key is deleted or the watch is lost. */
   async #follow(leading: Leading): Promise<void> {
     await this.#tell(leading);
     if (this.#call.cancelled) return;
@@ -111,7 +114,7 @@ class Observer {
     return { header, kv: asMessage(kv), revision: modRevision };
   }
 
-  /** Resolves when the client takes more. */
+  /** Sends a response and resolves when the stream can accept another. */
   async #tell({ header, kv }: Leading): Promise<void> {
     const message = encode(LeaderResponseSchema, { header, kv });
     if (this.#call.cancelled || this.#call.write(message)) return;

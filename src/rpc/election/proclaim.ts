@@ -1,4 +1,4 @@
-/** Election.Proclaim: the leader's new value, without an election. */
+/** Election.Proclaim: updates the leader's value without a new election. */
 import { createdAt } from "../../client/concurrency/place.ts";
 import { ProclaimRequestSchema, ProclaimResponseSchema } from "../../gen/tables/v3electionpb/v3election.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
@@ -18,7 +18,8 @@ function proclaimHandler(places: Places): SingleRequestHandler {
   return placeMethod(ProclaimRequestSchema, ProclaimResponseSchema, async ({ leader, value }, call) => {
     if (!leader) throw missingLeaderKey();
     const { key, rev, lease } = leader;
-    // etcd would give the key a lease of its own and forget about it; ours keeps the one that it has.
+    // Without a lease in the request, etcd attaches a new lease that it never renews. etclite keeps the key's
+    // current lease.
     const put = { key, value, lease, ignore_lease: lease === 0n };
     const { succeeded, header } = await places.clientFor(call).txn({
       compare: [createdAt(key, rev)],

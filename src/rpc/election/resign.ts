@@ -1,4 +1,4 @@
-/** Election.Resign. Who does not lead any more has nothing to resign from, and is told that it went well, as in etcd. */
+/** Election.Resign. As in etcd, it succeeds without effect if the caller is no longer the leader. */
 import { createdAt } from "../../client/concurrency/place.ts";
 import { ResignRequestSchema, ResignResponseSchema } from "../../gen/tables/v3electionpb/v3election.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";

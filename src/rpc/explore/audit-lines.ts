@@ -1,4 +1,4 @@
-/** Explore.AuditLines: who made changes, as the members' audit logs know it. */
+/** Explore.AuditLines: returns the audit records of the given revisions from all members. */
 import { AuditLinesRequestSchema, AuditLinesResponseSchema } from "../../gen/tables/etclitepb/explore.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { unaryList } from "../handler.ts";
@@ -6,7 +6,7 @@ import type { RpcMethod } from "../method.ts";
 import type { MaintenanceSource } from "../rpc-server.ts";
 import { invalid } from "./invalid.ts";
 
-/** Each is looked for in files. */
+/** Bounded because each revision requires a search of the audit files. */
 const revisionsMax = 200;
 
 export const auditLinesMethod: RpcMethod<MaintenanceSource> = {

@@ -1,4 +1,4 @@
-/** Explore.BackupState: how old the backup is. Only the member that writes it knows. */
+/** Explore.BackupState: reports the backup lag. Only the member that writes the backup knows it. */
 import { BackupStateRequestSchema, BackupStateResponseSchema } from "../../gen/tables/etclitepb/explore.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { unaryMessages } from "../handler.ts";

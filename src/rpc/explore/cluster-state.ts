@@ -1,6 +1,6 @@
 /**
- * Explore.ClusterState: whether there is a leader, and how each member is. It goes neither through the log nor to the leader, so
- * that there is an answer when nothing else answers. Only members are asked: a caller cannot name an address.
+ * Explore.ClusterState: reports the leader and the state of each member. It needs neither consensus nor a
+ * leader, so it works during an outage. Only members are contacted: the caller cannot supply an address.
  */
 import { ClusterStateRequestSchema, ClusterStateResponseSchema } from "../../gen/tables/etclitepb/explore.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";

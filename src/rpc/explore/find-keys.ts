@@ -1,6 +1,6 @@
 /**
- * Explore.FindKeys: keys by any part. What may be searched is what may be read. The work of a call is bounded, and it shares
- * its turns with all other long reads.
+ * Explore.FindKeys: searches keys by substring. Requires read permission on the range. The work per call is
+ * bounded and scheduled together with other long reads.
  */
 import { checkRange } from "../../auth/permission.ts";
 import { errors } from "../../errors/table.ts";
@@ -15,7 +15,7 @@ import { responseHeader } from "../response-header.ts";
 import type { RpcServer } from "../rpc-server.ts";
 import { invalid } from "./invalid.ts";
 
-/** Keys of one answer, and keys that are looked at for it. */
+/** Maximum number of keys returned and scanned per call. */
 const keysMax = 1_000;
 const lookedAtMax = 100_000;
 

@@ -1,4 +1,4 @@
-/** What is wrong with a request of our own service. */
+/** Creates the InvalidArgument error of the Explore service. */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 
 export function invalid(message: string): EtcdError {

@@ -1,4 +1,4 @@
-/** Explore.ListLevel: one level of the tree that the keys are. What may be seen of it is what may be read. */
+/** Explore.ListLevel: lists one level of the key hierarchy. Requires read permission on the range. */
 import { checkRange } from "../../auth/permission.ts";
 import { errors } from "../../errors/table.ts";
 import { ListLevelRequestSchema, ListLevelResponseSchema } from "../../gen/tables/etclitepb/explore.ts";
@@ -13,7 +13,7 @@ import { responseHeader } from "../response-header.ts";
 import type { RpcServer } from "../rpc-server.ts";
 import { invalid } from "./invalid.ts";
 
-/** Entries of one answer. */
+/** Maximum number of entries per response. */
 const entriesMax = 10_000;
 
 export const listLevelMethod: RpcMethod = {

@@ -1,4 +1,4 @@
-/** Explore.RevisionAt: the way from a time to a revision. */
+/** Explore.RevisionAt: maps a time to a revision. */
 import { RevisionAtRequestSchema, RevisionAtResponseSchema } from "../../gen/tables/etclitepb/explore.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { linearized, unaryMessages } from "../handler.ts";

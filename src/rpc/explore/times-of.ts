@@ -1,4 +1,4 @@
-/** Explore.TimesOf: the way from revisions to times. */
+/** Explore.TimesOf: maps revisions to times. */
 import { TimesOfRequestSchema, TimesOfResponseSchema } from "../../gen/tables/etclitepb/explore.ts";
 import type { Revision } from "../../lib/ids.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";

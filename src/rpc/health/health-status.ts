@@ -1,11 +1,11 @@
 import { HealthCheckResponse_ServingStatus as Status } from "../../gen/tables/grpc/health/v1/health.ts";
 
-/** Whether clients' calls are served, for all who ask: this service, /health and /readyz. */
+/** Whether client calls are being served. Shared by the gRPC health service, /health and /readyz. */
 export class HealthStatus {
   #status: Status;
   readonly #watchers = new Set<(status: Status) => void>();
 
-  /** UNKNOWN: the server begins. */
+  /** Pass UNKNOWN while the server is starting. */
   constructor(status: Status = Status.SERVING) {
     this.#status = status;
   }

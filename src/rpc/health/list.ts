@@ -24,7 +24,10 @@ function listHandler(health: HealthStatus): SingleRequestHandler {
   });
 }
 
-/** HealthListResponse with one entry, of the empty name: the tables know no maps. Each length fits one octet. */
+/**
+ * Encodes a HealthListResponse with one entry for the empty service name, because the table-driven codec does
+ * not support maps. Every length fits in one byte.
+ */
 function listOfOne(status: Uint8Array): Uint8Array {
   const entry = [0x0a, 0, 0x12, status.length, ...status];
   return Uint8Array.from([0x0a, entry.length, ...entry]);

@@ -1,8 +1,10 @@
 /**
- * KV.RangeStream: a range in pieces, of which one at a time waits in memory: the next is read when the last has left.
+ * KV.RangeStream: streams a range in chunks. Only one chunk is buffered: the next is read once the previous
+ * one is sent.
  *
- * The last piece has the last rows and, as the only one, the header, `more` and the count. Clients hold etcd to that: a
- * reader that has got as many rows as it asked for goes no further, and still has to know the revision they are of.
+ * The final chunk contains the last rows and is the only one with the header, `more` and the count. Clients
+ * depend on this: one that has received as many rows as it requested stops reading, and still needs their
+ * revision.
  */
 import type { Caller } from "../../auth/caller.ts";
 import { checkRange } from "../../auth/permission.ts";
@@ -18,7 +20,7 @@ import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcMethod } from "../method.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
-/** What a read that is given up returns. */
+/** Return value of an aborted read. */
 const nothing = { count: 0, more: false, revision: 0 as Revision };
 const noRows = new Uint8Array(0);
 const batchRows = 1024;
@@ -27,8 +29,8 @@ const batchBytes = 256 * 1024;
 export const rangeStreamMethod: RpcMethod = {
   path: "/etcdserverpb.KV/RangeStream",
   access: "in the handler",
-  // etcd's learner refuses what is not serializable. Its clients then ask another member, but not for streams, and an API
-  // server of Kubernetes 1.37 answered with the refusal.
+  // An etcd learner rejects linearizable requests. Clients retry unary calls on another member but not
+  // streams, so a Kubernetes 1.37 API server passed the error on to its own clients.
   learnerServes: "all",
   handler: rangeStreamHandler,
 };
@@ -53,16 +55,16 @@ function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, re
   const readMs = server.readTimes.now();
   const gate = new AnswerGate(call, request.key.length + request.rangeEnd.length);
   const batches = server.store.encodedRange(request, batchRows, batchBytes, (bytes) => gate.add(bytes), true);
-  /** Read, and not yet sent, since it may be the last. */
+  /** Rows that are held back because they may belong to the final chunk. */
   let waiting: Uint8Array = noRows;
-  /** Reads until the peer has enough for now; true at the end. */
+  /** Reads and sends until the stream applies backpressure. Returns true when the range is complete. */
   function* pump(): Generator<undefined, boolean, undefined> {
     for (;;) {
       const batch = batches.next();
       if (batch.done) {
         release();
         server.readTimes.rangeStream(readMs);
-        // Reading may have begun later than the call: the header is of the revision that was read.
+        // The read may have started later than the call, so the header uses the revision that was read.
         const header = server.headerAt(batch.value.revision);
         call.write(encodeRangeStreamEnd(header, waiting, batch.value));
         return true;

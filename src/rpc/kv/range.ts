@@ -1,4 +1,4 @@
-/** KV.Range: one key at once, many in slices, encoded while they are read. */
+/** KV.Range. A single key is read synchronously; a range is read and encoded incrementally. */
 import type { Caller } from "../../auth/caller.ts";
 import { checkRange as checkRangePermission } from "../../auth/permission.ts";
 import { encodeHeader } from "../../codec/header.ts";
@@ -15,7 +15,7 @@ import { statusOf, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
-/** What a read that is given up returns. */
+/** Return value of an aborted read. */
 const nothing = { count: 0, more: false, revision: 0 as Revision };
 /** Rows are read and encoded in batches of about this size. */
 const batchRows = 256;
@@ -28,7 +28,10 @@ export const rangeMethod: RpcMethod = {
   handler: rangeHandler,
 };
 
-/** Whether a request asks for what this member knows itself. One that cannot be read is for the handler to refuse. */
+/**
+ * Whether the request can be served from local data. A malformed request is passed on for the handler to
+ * reject.
+ */
 function isSerializable(message: Uint8Array): boolean {
   try {
     return decodeRangeRequest(message).serializable;
@@ -50,7 +53,7 @@ class RangeCall {
   readonly #call: GrpcCall;
   readonly #request: RangeRequest;
   readonly #startMs: number;
-  /** When it began to read. */
+  /** Start time of the store read. */
   #readMs: number | undefined;
 
   constructor(server: RpcServer, call: GrpcCall, request: RangeRequest) {
@@ -70,7 +73,7 @@ class RangeCall {
     this.#call.fail(error);
   };
 
-  /** Called back from elsewhere, where nobody could do anything with what it throws. */
+  /** Runs as a callback, so it must not throw. */
   readonly #read = (): void => {
     try {
       if (this.#server.auth.enabled) this.#readIfAllowed();
@@ -129,7 +132,7 @@ class RangeCall {
 
 const noRows = { kvs: [], more: false, count: 0 } as const;
 
-/** A get of one key's newest version, with nothing else asked for. */
+/** Whether the request reads the latest version of a single key, without options. */
 function isPlainGet(request: RangeRequest): boolean {
   return (
     request.rangeEnd.length === 0 &&
@@ -143,7 +146,7 @@ function isPlainGet(request: RangeRequest): boolean {
   );
 }
 
-/** Returns how many there were. */
+/** Appends the encoded response to `parts` and returns the number of rows. */
 function* encodeRows(
   server: RpcServer,
   request: RangeRequest,
@@ -157,7 +160,7 @@ function* encodeRows(
       const batch = batches.next();
       if (batch.done) {
         checkNotStale(server, caller);
-        // Reading may have begun later than the call: the header is of the revision that was read.
+        // The read may have started later than the call, so the header uses the revision that was read.
         parts.unshift(encodeHeader(server.headerAt(batch.value.revision)));
         parts.push(encodeRangeEnd(batch.value));
         return rows;

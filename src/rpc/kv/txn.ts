@@ -1,4 +1,4 @@
-/** KV.Txn: one that only reads is answered as a Range is; any other goes through the log. */
+/** KV.Txn. A read-only transaction is served like a Range; all others are proposed to Raft. */
 import type { Caller } from "../../auth/caller.ts";
 import { checkTxn as checkTxnPermission } from "../../auth/permission.ts";
 import type { RequestOp, TxnRequest, TxnResponse } from "../../codec/kv.ts";
@@ -18,7 +18,7 @@ import type { RpcServer } from "../rpc-server.ts";
 
 export const txnMethod: RpcMethod = {
   path: "/etcdserverpb.KV/Txn",
-  // One that writes is checked at apply.
+  // Transactions that write are authorized at apply time.
   access: "in the handler",
   learnerServes: "none",
   handler: txnHandler,
@@ -122,7 +122,7 @@ function checkResponseSize(
   );
 }
 
-/** A transaction that only reads. */
+/** A read-only transaction. */
 interface TxnRead {
   readonly request: TxnRequest;
   readonly requestBytes: number;
@@ -140,7 +140,7 @@ function readTxn(server: RpcServer, call: GrpcCall, read: TxnRead): void {
     steps: (gate) => readAllowed(server, request, caller, gate),
     done: (response, gate) => {
       server.readTimes.txn(request, startMs, response);
-      // Rows and parts are kept at once for a moment; the rows are what is counted.
+      // The rows and their encoding briefly coexist in memory; only the rows count against the send budget.
       const steps = encodeTxnResponseParts(server.headerAt(response.revision), response);
       const done = (parts: Uint8Array[]) => call.respondParts(parts);
       runRead(server, { call, gate, steps, done, failed: (error) => call.fail(error) });

@@ -1,4 +1,7 @@
-/** Keys that hang on leases: they are told, and their leases renewed, only to those who may read or write all of them. */
+/**
+ * Permission checks for keys attached to leases. Listing them requires read permission on all of them, and
+ * renewing the lease requires write permission.
+ */
 import type { Caller } from "../../auth/caller.ts";
 import { checkRange, checkUser, checkWrite, isAdmin } from "../../auth/permission.ts";
 import { errors } from "../../errors/table.ts";
@@ -12,8 +15,9 @@ const oneKey = new Uint8Array(0);
 const keysPerStep = 256;
 
 /**
- * Resolves to the caller. Rejects if there is no user who makes the call, or `check` refuses it. Keys are what needs rights: a signed token from before a
- * change of users or roles does for leases without keys, and for all leases if it is root's.
+ * Runs `check` and resolves to the caller. Rejects if the caller is not a user or `check` fails. Only keys
+ * need permissions, so a signed token with an old auth revision is accepted for leases without keys, and for
+ * all leases if it belongs to root.
  */
 export function checkLeases(
   server: LeaseSource,
@@ -26,7 +30,7 @@ export function checkLeases(
     if (caller === undefined || isAdmin(state, caller)) return caller;
     const { revision } = state;
     await stepped(server, call, check(caller));
-    // Some keys were judged by what users and roles were before.
+    // Some keys were checked against outdated permissions.
     if (state.revision !== revision) throw errors.authOldRevision();
     return caller;
   });
@@ -54,7 +58,7 @@ export function* checkLeasesReadable(
   }
 }
 
-/** Who keeps a lease alive decides that its keys live on. */
+/** Renewing a lease extends the life of its keys, so it requires write permission on them. */
 export function* checkWritable({ auth, store }: RpcServer, caller: Caller, lease: LeaseId): Steps<void> {
   const keys = yield* store.keysOfLease(lease);
   for (let i = 0; i < keys.length; i++) {

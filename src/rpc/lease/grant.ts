@@ -23,7 +23,7 @@ export const grantMethod: RpcMethod<LeaseSource> = {
 function grantHandler(server: LeaseSource): SingleRequestHandler {
   return unary((call, message) => {
     const asked = decodeLeaseGrantRequest(message);
-    // The id has to be in the entry, so that every member grants the same lease.
+    // The ID must be in the entry so that every member grants the same lease.
     const request = asked.id === noLease ? { ...asked, id: server.newLeaseId() } : asked;
     const bytes = request === asked ? message : encodeLeaseGrantRequest(request);
     withCaller(server, call, (caller) => {

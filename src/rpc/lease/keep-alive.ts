@@ -182,7 +182,8 @@ class KeepAliveStream {
       const caller = await checkLeases(server, this.#begun, function* (current) {
         permitted = yield* countWritable(server, current, ids);
       });
-      // A signed token outlives its user. A certificate may name someone who never was a user, which etcd accepts here.
+      // A signed token outlives its user. A certificate may name a user that never existed, which etcd
+      // accepts here.
       const isDeleted = caller !== undefined && !server.auth.state.user(caller.username);
       if (isDeleted && caller.username !== this.#call.peer.certificateCommonName)
         throw errors.permissionDenied();

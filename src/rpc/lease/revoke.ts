@@ -11,7 +11,7 @@ import type { LeaseSource } from "../rpc-server.ts";
 
 export const revokeMethod: RpcMethod<LeaseSource> = {
   path: "/etcdserverpb.Lease/LeaseRevoke",
-  // At apply it is checked whether the caller may delete the keys of the lease.
+  // Permission to delete the lease's keys is checked at apply time.
   access: "in the handler",
   learnerServes: "none",
   handler: revokeHandler,

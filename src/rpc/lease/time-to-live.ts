@@ -1,4 +1,4 @@
-/** Lease.LeaseTimeToLive. A lease that does not exist is answered with a TTL of -1, not with an error. */
+/** Lease.LeaseTimeToLive. For an unknown lease it returns a TTL of -1 instead of an error. */
 import { checkUser } from "../../auth/permission.ts";
 import { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";

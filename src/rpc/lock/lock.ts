@@ -1,4 +1,4 @@
-/** Lock.Lock: answered when the caller holds the lock. */
+/** Lock.Lock: responds once the caller holds the lock. */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { LockRequestSchema, LockResponseSchema } from "../../gen/tables/v3lockpb/v3lock.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";

@@ -1,4 +1,6 @@
-/** Lock.Unlock. Whose lock it is is not asked, as in etcd: who may delete the key may let go of the lock. */
+/**
+ * Lock.Unlock. As in etcd, ownership is not checked: any caller that may delete the key can release the lock.
+ */
 import { UnlockRequestSchema, UnlockResponseSchema } from "../../gen/tables/v3lockpb/v3lock.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import type { RpcMethod } from "../method.ts";

@@ -1,4 +1,4 @@
-/** Maintenance.Alarm: list, raise and disarm, through the log. */
+/** Maintenance.Alarm: lists, raises and disarms alarms through Raft. */
 import { fromBinary } from "../../codec/messages.ts";
 import {
   type AlarmMember,
@@ -24,7 +24,7 @@ export const alarmMethod: RpcMethod<MaintenanceSource> = {
 const isSame = (a: AlarmMember, b: Pick<AlarmMember, "memberID" | "alarm">): boolean =>
   a.memberID === b.memberID && a.alarm === b.alarm;
 
-/** What cannot be read is for the handler to refuse, but not for everybody to find out about. */
+/** A malformed request counts as a change, so only root gets the handler's decode error. */
 function isList(message: Uint8Array): boolean {
   try {
     return fromBinary(AlarmRequestSchema, message).action === AlarmRequest_AlarmAction.GET;
@@ -43,7 +43,7 @@ function alarmHandler(server: MaintenanceSource): SingleRequestHandler {
       return { header: responseHeader(server), alarms: isCleared ? local : alarms };
     }
     if (request.action !== AlarmRequest_AlarmAction.GET) return { header: responseHeader(server), alarms };
-    // Alarms that only this member knows.
+    // Local alarms that have not been replicated.
     const own = server.alarms().filter((raised) => !alarms.some((known) => isSame(known, raised)));
     const isAskedFor = (raised: AlarmMember) =>
       request.alarm === AlarmType.NONE || request.alarm === raised.alarm;

@@ -1,4 +1,4 @@
-/** Maintenance.Defragment: gives free space back while everything else goes on. */
+/** Maintenance.Defragment: reclaims free space without blocking other requests. */
 import { DefragmentRequestSchema, DefragmentResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import { audited } from "../audited.ts";

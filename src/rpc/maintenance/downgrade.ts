@@ -1,4 +1,4 @@
-/** Maintenance.Downgrade: whether the cluster can go down a minor version, begin that, call it off. */
+/** Maintenance.Downgrade: validates, enables or cancels a downgrade by one minor version. */
 import { errors } from "../../errors/table.ts";
 import {
   DowngradeRequest_DowngradeAction as Action,
@@ -29,7 +29,7 @@ function downgradeHandler(server: MaintenanceSource): SingleRequestHandler {
       else if (action === Action.ENABLE) await downgrades.enable(version);
       else if (action === Action.CANCEL) await downgrades.cancel();
       else throw errors.unknownMethod();
-      // The cluster's version without its patch.
+      // The cluster version as major.minor.
       const current = server.cluster.version?.replace(/\.\d+$/, "") ?? "not_decided";
       return { header: responseHeader(server), version: current };
     }),

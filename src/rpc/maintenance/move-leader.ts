@@ -1,4 +1,4 @@
-/** Maintenance.MoveLeader: only the leader can hand over. */
+/** Maintenance.MoveLeader: transfers leadership. Must be called on the leader. */
 import { errors } from "../../errors/table.ts";
 import { MoveLeaderRequestSchema, MoveLeaderResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { MemberId } from "../../lib/ids.ts";

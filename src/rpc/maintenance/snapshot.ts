@@ -1,6 +1,6 @@
 /**
- * Maintenance.Snapshot: the store as a database file and the SHA-256 of that file behind it, made while they are sent. The
- * next piece is made when the last has left, so a slow reader costs no memory.
+ * Maintenance.Snapshot: streams the store as a database file followed by its SHA-256. Each chunk is generated
+ * after the previous one is sent, so a slow client does not increase memory use.
  */
 import { createHash } from "node:crypto";
 import { checkAdmin } from "../../auth/permission.ts";
@@ -95,7 +95,7 @@ class SnapshotCall {
     });
   }
 
-  /** Sends until the peer has enough for now, or all of it. */
+  /** Sends chunks until the stream applies backpressure or the snapshot is complete. */
   *#pump(): DiskSteps<void> {
     for (;;) {
       const { done, value: chunk } = this.#snapshot.chunks.next();

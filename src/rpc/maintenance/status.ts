@@ -1,4 +1,4 @@
-/** Maintenance.Status: everything that 3.7 tells of a member. */
+/** Maintenance.Status: returns all member status fields of etcd 3.7. */
 import { StatusRequestSchema, StatusResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { statusFields } from "../../server/members/member-report.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";

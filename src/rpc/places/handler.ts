@@ -1,4 +1,4 @@
-/** A method of the Lock or the Election service. */
+/** Creates the handler of a unary Lock or Election method. */
 import type { PlainTable } from "../../codec/message-table.ts";
 import { decode, encode } from "../../codec/messages.ts";
 import type { PlainInit } from "../../codec/plain-init.ts";

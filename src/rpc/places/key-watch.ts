@@ -1,4 +1,4 @@
-/** Watches a few keys for one call, and hands out what happens to them when it is asked for: nothing piles up. */
+/** A pull-based watch on a few keys for one call. Events are fetched on demand, so they never accumulate. */
 import type { Revision } from "../../lib/ids.ts";
 import type { StoreEvent } from "../../mvcc/types.ts";
 import type { EventBatch } from "../../mvcc/watch/event-batch.ts";
@@ -8,7 +8,7 @@ import type { WatchStream } from "../../mvcc/watch/watch-stream.ts";
 
 export interface Happened {
   readonly events: readonly StoreEvent[];
-  /** The watched key has been seen up to here. */
+  /** The watched key has been observed up to this revision. */
   readonly revision: Revision;
 }
 
@@ -23,7 +23,7 @@ export class KeyWatch implements WatchSink {
     this.#stream = hub.openStream(this);
   }
 
-  /** Watches these, and no longer what was watched before. */
+  /** Replaces the set of watched keys. */
   watch(keys: readonly WatchOptions[]): void {
     this.#forget();
     for (const key of keys) {
@@ -33,7 +33,7 @@ export class KeyWatch implements WatchSink {
     }
   }
 
-  /** What happened next to one of the keys; undefined if it cannot be told any more, or the watch was closed. */
+  /** Resolves to the next events, or to undefined if the watch was compacted, cancelled or closed. */
   async next(): Promise<Happened | undefined> {
     while (this.#happened.length === 0 && !this.#lost && !this.#stream.closed) {
       const woken = new Promise<void>((resolve) => {
@@ -57,7 +57,7 @@ export class KeyWatch implements WatchSink {
     this.#lost = false;
   }
 
-  // What the hub tells.
+  // `WatchSink` implementation, called by the hub.
 
   events(_watcher: unknown, { events }: EventBatch, revision: Revision): boolean {
     this.#happened.push({ events, revision });

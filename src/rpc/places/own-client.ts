@@ -1,6 +1,6 @@
 /**
- * etcd's own services, as one of our services calls them for its client: with the same metadata and from the same peer, so
- * that a call is allowed, refused and counted against limits as if the client had made it.
+ * In-process client for the KV and Lease services. It reuses the metadata and peer of the original call, so
+ * authorization and limits apply as if the client had made the call itself.
  */
 import { deleteRange, txn } from "../../client/methods/kv.ts";
 import { leaseGrant, leaseKeepAlive, leaseRevoke } from "../../client/methods/lease.ts";
@@ -18,7 +18,7 @@ export class OwnClient {
   readonly #caller: Pick<GrpcCall, "path" | "metadata" | "peer">;
   readonly #actsFor: string | undefined;
 
-  /** With `actsFor` in the name of that user, whatever the metadata say. */
+  /** If `actsFor` is set, calls run as that user regardless of the metadata. */
   constructor(routes: GrpcRoutes, caller: Pick<GrpcCall, "path" | "metadata" | "peer">, actsFor?: string) {
     this.#routes = routes;
     this.#caller = caller;
@@ -41,7 +41,7 @@ export class OwnClient {
     return this.#call(leaseRevoke, { ID: lease });
   }
 
-  /** A TTL of 0: there is no such lease any more. */
+  /** Renews a lease once. A TTL of 0 means that the lease no longer exists. */
   keepAlive(lease: bigint) {
     return this.#call(leaseKeepAlive, { ID: lease });
   }
@@ -59,7 +59,7 @@ export class OwnClient {
       if (answer === undefined) throw errors.contextCanceled();
       return decode(output, joinParts(answer));
     } finally {
-      // A stream goes on until its client says that it is over.
+      // A stream stays open until its client closes it.
       call.cancel();
     }
   }

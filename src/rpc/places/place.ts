@@ -1,4 +1,7 @@
-/** Takes and leaves a place in a queue (client/concurrency/place.ts), whose holder may be a user of etcd's client library. */
+/**
+ * Transactions that add a waiter to a queue and remove it. The key layout is that of etcd's `concurrency`
+ * package, whose users may share the queue.
+ */
 import { createdAt, keyOf, oldest, prefixOf } from "../../client/concurrency/place.ts";
 import type { PlainInit } from "../../codec/plain-init.ts";
 import type { RequestOp, ResponseHeader, ResponseOp } from "../../gen/plain/etcdserverpb/rpc.ts";
@@ -10,25 +13,28 @@ export interface Place {
   readonly prefix: Uint8Array;
   readonly key: Uint8Array;
   readonly lease: bigint;
-  /** What says how old it is, and that it still is the same one. */
+  /** Determines the queue position, and distinguishes the key from a recreated one. */
   readonly createRevision: bigint;
-  /** Written anew by each call that takes the place, so that none gives up the place of a later one. */
+  /**
+   * Every call that enqueues rewrites the key, so that an earlier call cannot remove the waiter of a later
+   * one.
+   */
   readonly modRevision: bigint;
-  /** It was not there before. */
+  /** Whether this call created the key. */
   readonly isNew: boolean;
-  /** Nobody was there before. */
+  /** Whether the waiter is at the head of the queue. */
   readonly isFirst: boolean;
-  /** Of the transaction that took it. */
+  /** Header of the enqueuing transaction. */
   readonly header: ResponseHeader;
 }
 
 export const read = (key: Uint8Array): PlainInit<RequestOp> => ({ request_range: { key } });
 
-/** The first key of the answer to a range; undefined if there is none. */
+/** Returns the first key of a range response, or undefined if it is empty. */
 export const firstOf = (response: ResponseOp | undefined): KeyValue | undefined =>
   response?.response_range?.kvs[0];
 
-/** Without `value` the place keeps the one that it has. */
+/** Creates or rewrites the waiter's key. Without `value`, an existing key keeps its value. */
 export async function takePlace(
   client: OwnClient,
   asked: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array | undefined },
@@ -39,7 +45,7 @@ export async function takePlace(
   const head = { request_range: oldest(prefix) };
   const success = [{ request_put: { key, lease, value } }, read(key), head];
   const keepValue = [{ request_put: { key, lease, ignore_value: true } }, read(key), head];
-  // A value occurs only once in the request, so that it can be as large as in etcd.
+  // The value appears only once in the request, so that it can be as large as in etcd.
   const { responses, header } = await client.txn(
     value === undefined ? { compare: [createdAt(key, 0n)], success, failure: keepValue } : { success },
   );
@@ -57,7 +63,7 @@ export async function takePlace(
   };
 }
 
-/** Does nothing if the place is gone, or a later call has it. */
+/** Deletes the waiter's key, unless it is already gone or a later call has rewritten it. */
 export async function leavePlace(client: OwnClient, { key, modRevision }: Place): Promise<void> {
   const { EQUAL: result } = Compare_CompareResult;
   await client.txn({

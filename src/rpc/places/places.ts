@@ -1,4 +1,7 @@
-/** Takes places for calls, waits until it is their turn, and gives up the places of those that went away. */
+/**
+ * Enqueues Lock and Campaign calls, waits until they reach the head of their queue, and removes the waiters
+ * of abandoned calls.
+ */
 import { type Caller, rootName } from "../../auth/caller.ts";
 import { checkRange, checkWrite } from "../../auth/permission.ts";
 import { before } from "../../client/concurrency/place.ts";
@@ -16,15 +19,15 @@ import { KeyWatch } from "./key-watch.ts";
 import { OwnClient } from "./own-client.ts";
 import { firstOf, leavePlace, type Place, read, takePlace } from "./place.ts";
 
-/** Calls that may wait for their turn. */
+/** Maximum number of waiting calls. */
 const waitingMax = 10_000;
-/** The lease of those who bring none lives for so long, as in etcd. */
+/** TTL of the lease granted to callers that supply none, as in etcd. */
 const ownLeaseSeconds = 60;
-/** A place that nobody wants any more stands in the way of all behind it: giving it up is tried again and again. */
+/** An abandoned waiter blocks all later ones, so its removal is retried. */
 const leaveAttemptsMax = 60;
 const leaveAgainMs = 1_000;
 
-/** What these services need of the server. */
+/** The server interface that the Lock and Election services need. */
 export interface PlacesServer extends AuthSource {
   readonly watchHub: WatchHub;
   readonly logger: Logger;
@@ -33,7 +36,7 @@ export interface PlacesServer extends AuthSource {
 
 export interface Turn {
   readonly place: Place;
-  /** Of the moment at which it was certain. */
+  /** Header of the request that confirmed the acquisition. */
   readonly header: ResponseHeader;
 }
 
@@ -42,7 +45,7 @@ export interface Lasting {
   release(): void;
 }
 
-/** How the audit log names the server when it cleans up after a caller. */
+/** The peer that the audit log shows when the server cleans up after a caller. */
 const internalPeer = { address: "internal", secure: true };
 
 export class Places {
@@ -60,10 +63,12 @@ export class Places {
   }
 
   /**
-   * The same for a call that goes on for long: who makes it was asked once, and a token that ends meanwhile does not end it.
-   * What the user may do is asked each time. For calls whose token was good for a request already.
+   * Like `clientFor`, for a long-running call whose token has already been accepted for a request. The caller
+   * is identified once, so token expiry does not fail the call; permissions are still checked on each
+   * request.
    *
-   * Until `release` is called, `call` fails as soon as its user may no longer read `prefix` or write `ownKey`.
+   * Until `release` is called, `call` fails as soon as its user may no longer read `prefix` or write
+   * `ownKey`.
    */
   async lastingClientFor(call: GrpcCall, prefix: Uint8Array, ownKey?: Uint8Array): Promise<Lasting> {
     const server = this.#server;
@@ -86,8 +91,9 @@ export class Places {
   }
 
   /**
-   * Resolves when it is the turn of the place that `name` and `lease` make, and the lease is alive. `ended` makes the error
-   * for a place that is gone before. Gives the place up when that fails, or the call is cancelled.
+   * Resolves when the waiter for `name` and `lease` is at the head of the queue and its lease is alive.
+   * `createLostError` creates the error for a waiter whose key is deleted first. The waiter is removed if the
+   * call fails or is cancelled.
    */
   async turn(
     call: GrpcCall,
@@ -97,9 +103,9 @@ export class Places {
     const client = this.clientFor(call);
     const isOwnLease = asked.lease === 0n;
     const lease = isOwnLease ? (await client.grant(ownLeaseSeconds)).ID : asked.lease;
-    // As etcd does. What there is to say of a lease that is not there is said when the place is taken.
+    // Renew the lease, as etcd does. If it does not exist, the enqueuing transaction reports that.
     if (!isOwnLease) await client.keepAlive(lease).catch(() => {});
-    // Not given up when the call is cancelled: what it did has to be known, to be undone.
+    // Not aborted on cancellation: the result is needed to undo the transaction.
     const place = await takePlace(client, { ...asked, lease });
     let lasting: Lasting | undefined;
     try {
@@ -110,7 +116,7 @@ export class Places {
       if (call.cancelled) throw errors.contextCanceled();
       return { place, header };
     } catch (error) {
-      // A place that was there before, and had its turn, is somebody's lock.
+      // An existing key at the head of the queue is a lock held by an earlier call, and must stay.
       if (isOwnLease || place.isNew || !place.isFirst) {
         const own = lasting?.client ?? client;
         // A caller that has lost its permissions cannot remove its key, which would block every later waiter.
@@ -143,7 +149,7 @@ export class Places {
     const watch = this.watchFor(call);
     try {
       for (;;) {
-        // One transaction, so that both are true at the same time: the place is still ours, and nobody is before it.
+        // A single transaction checks atomically that the key still exists and has no predecessor.
         const { responses, header } = await client.txn({
           success: [read(place.key), { request_range: before(place.prefix, place.createRevision) }],
         });
@@ -166,8 +172,8 @@ export class Places {
   }
 
   /**
-   * A lease may be over and its key still be there, because ending it takes a moment: so the leader is asked for it, and then
-   * whether the key is still there.
+   * Confirms an acquisition. The key of an expired lease exists until the revocation is applied, so this
+   * renews the lease on the leader and then reads the key again.
    */
   async #certain(
     client: OwnClient,
@@ -175,7 +181,7 @@ export class Places {
     header: ResponseHeader,
     ended: () => EtcdError,
   ): Promise<ResponseHeader> {
-    // Undefined if the caller may use the lease and not renew it.
+    // Undefined if the caller may use the lease but not renew it.
     const renewed = await client.keepAlive(place.lease).catch(() => undefined);
     if (renewed === undefined) return header;
     if (renewed.TTL <= 0n) throw ended();
@@ -195,7 +201,7 @@ export class Places {
   }
 }
 
-/** etcd answers whatever goes wrong inside of these services with Unknown, and with the text of what went wrong. */
+/** Converts an error to code Unknown with the same message, as etcd does for all errors in these services. */
 export function asUnknown(error: unknown): EtcdError {
   const { message } = EtcdError.from(error);
   return new EtcdError(GrpcCode.unknown, message);
