@@ -30,7 +30,7 @@ function findKeysHandler(server: RpcServer): SingleRequestHandler {
   return unaryList(server, FindKeysRequestSchema, FindKeysResponseSchema, async (request, call) => {
     const { part, key, rangeEnd, limit, serializable } = request;
     if (key.length === 0) throw errors.emptyKey();
-    if (part.length === 0) throw invalid("the part to find is empty");
+    if (part.length === 0) throw invalid("the search string is empty");
     if (limit < 0n) throw invalid("limit cannot be negative");
     if (!serializable) await linearized(server);
     const asked = {

@@ -21,7 +21,7 @@ function timesOfHandler(server: RpcServer): SingleRequestHandler {
   return unaryMessages(TimesOfRequestSchema, TimesOfResponseSchema, async (request, call) => {
     const { revisions, serializable } = request;
     if (revisions.length > revisionsMax) {
-      throw invalid(`${revisions.length} revisions are asked for, and at most ${revisionsMax} may be`);
+      throw invalid(`too many revisions: ${revisions.length}, at most ${revisionsMax} are allowed`);
     }
     if (!serializable) await linearized(server);
     const asked = revisions.map((revision) => Number(revision) as Revision);

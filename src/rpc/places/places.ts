@@ -196,7 +196,7 @@ export class Places {
     } catch (error) {
       const { message } = EtcdError.from(error);
       if (left > 1) this.#server.after(leaveAgainMs, () => void this.#undo(attempt, left - 1));
-      else this.#server.logger.warn("failed to give up a place in a queue", { error: message });
+      else this.#server.logger.warn("failed to remove lock or election waiter", { error: message });
     }
   }
 }
