@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { startTestApp, type TestApp } from "../http/testing/test-app.ts";
-import { ownServices, services } from "../rpc/services.ts";
+import { extensionServices, services } from "../rpc/services.ts";
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { call } from "./api.ts";
 import { cluster } from "./cluster.ts";
@@ -19,7 +19,7 @@ const { timeout: timeoutPlainly } = AbortSignal;
 
 before(async () => {
   app = await startTestApp({
-    services: [...services, ...ownServices],
+    services: [...services, ...extensionServices],
     wrapRoutes: (routes) => new Map([...routes].map(([path, handler]) => [path, hanging(handler)])),
   });
   for (const [name, value] of Object.entries(page)) {

@@ -19,7 +19,7 @@ import { authUserGet } from "./auth/user-get.ts";
 import { authUserGrantRole } from "./auth/user-grant-role.ts";
 import { authUserList } from "./auth/user-list.ts";
 import { authUserRevokeRole } from "./auth/user-revoke-role.ts";
-import { checkedBefore } from "./authorize.ts";
+import { preauthorized } from "./authorize.ts";
 import { downgradeInfoSet } from "./cluster/downgrade-info-set.ts";
 import { downgradeVersionTest } from "./cluster/downgrade-version-test.ts";
 import { clusterMemberAttrSet } from "./cluster/member-attr-set.ts";
@@ -88,7 +88,7 @@ const unknownKind = (field: number): RequestKind<undefined, never> => ({
   decode: () => undefined,
   touchesData: false,
   addedBytes: addsNothing,
-  authorize: checkedBefore,
+  authorize: preauthorized,
   apply({ logger }, _request, { index }) {
     logger.warn("ignored a request that this version does not know", { field, index });
     throw errors.notCapable();

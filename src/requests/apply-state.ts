@@ -15,7 +15,7 @@ export interface ApplyState extends MembershipState {
   readonly auth: {
     readonly state: AuthState;
     /** Called when authentication is enabled. */
-    turnedOn(): void;
+    onEnabled(): void;
     /** Closes the open streams that the current users and roles no longer permit. */
     readonly streams: { recheck(): void };
     readonly tokens: {

@@ -10,23 +10,23 @@ export function rootOnly({ auth }: ApplyState, _request: unknown, caller: Caller
 }
 
 /** For requests that were authorized before they were proposed, or that only members propose. */
-export const checkedBefore = (): undefined => undefined;
+export const preauthorized = (): undefined => undefined;
 
 /** For requests that need no authentication. */
-export const open = (): undefined => undefined;
+export const allowAnyone = (): undefined => undefined;
 
 /**
  * Requires write permission on every key attached to `leases`. Otherwise a caller could attach to or revoke a
  * lease and so delete keys that it may not delete directly.
  */
-export function keysOfLeases(
+export function authorizeLeaseKeys(
   state: ApplyState,
   caller: Caller | undefined,
   leases: Iterable<LeaseId>,
 ): Steps<void> | undefined {
   if (isAdmin(state.auth.state, caller)) return undefined;
-  const known = [...leases].filter((id) => state.lessor.has(id));
-  return known.length === 0 ? undefined : checkKeys(state, caller, known);
+  const existing = [...leases].filter((id) => state.lessor.has(id));
+  return existing.length === 0 ? undefined : checkKeys(state, caller, existing);
 }
 
 function* checkKeys(

@@ -6,13 +6,13 @@
 /** Longer texts are truncated. */
 const textCharsMax = 4096;
 
-interface Describing<Request> {
+interface Describable<Request> {
   readonly name: string;
   describe(request: Request): string;
 }
 
 /** Formats a request, for example `put:<key:"a" value_size:1>`. */
-export function textOf<Request>(kind: Describing<Request>, request: Request): string {
+export function textOf<Request>(kind: Describable<Request>, request: Request): string {
   const name = kind.name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
   const text = `${name}:<${kind.describe(request)}>`;
   return text.length <= textCharsMax ? text : `${text.slice(0, textCharsMax)}...`;
@@ -34,7 +34,7 @@ export const describesNothing = (): string => "";
 export const hexId = (id: bigint): string => BigInt.asUintN(64, id).toString(16).padStart(16, "0");
 
 /** An enum value name, printed without quotes. */
-class Word {
+class EnumName {
   readonly text: string;
   constructor(text: string) {
     this.text = text;
@@ -42,24 +42,24 @@ class Word {
 }
 
 /** Returns the name of an enum value. The first value is the default and is omitted from the output. */
-export const word = (words: readonly string[], index: number): Word | number =>
-  index === 0 ? 0 : new Word(words[index] ?? String(index));
+export const enumName = (names: readonly string[], index: number): EnumName | number =>
+  index === 0 ? 0 : new EnumName(names[index] ?? String(index));
 
 /** Formats fields as protobuf text, omitting default values. */
 export function fieldsText(
-  all: Readonly<Record<string, Uint8Array | Word | number | bigint | boolean>>,
+  fields: Readonly<Record<string, Uint8Array | EnumName | number | bigint | boolean>>,
 ): string {
-  const shown: string[] = [];
-  for (const [name, value] of Object.entries(all)) {
+  const formatted: string[] = [];
+  for (const [name, value] of Object.entries(fields)) {
     if (value instanceof Uint8Array) {
-      if (value.length > 0) shown.push(`${name}:${bytesText(value)}`);
-    } else if (value instanceof Word) shown.push(`${name}:${value.text}`);
-    else if (value !== false && value !== 0 && value !== 0n) shown.push(`${name}:${value}`);
+      if (value.length > 0) formatted.push(`${name}:${bytesText(value)}`);
+    } else if (value instanceof EnumName) formatted.push(`${name}:${value.text}`);
+    else if (value !== false && value !== 0 && value !== 0n) formatted.push(`${name}:${value}`);
   }
-  return shown.join(" ");
+  return formatted.join(" ");
 }
 
-const named: Readonly<Record<number, string>> = {
+const escapes: Readonly<Record<number, string>> = {
   10: "\\n",
   13: "\\r",
   9: "\\t",
@@ -72,7 +72,7 @@ const named: Readonly<Record<number, string>> = {
 function bytesText(bytes: Uint8Array): string {
   let text = "";
   for (const byte of bytes.subarray(0, textCharsMax)) {
-    if (byte in named) text += named[byte];
+    if (byte in escapes) text += escapes[byte];
     else if (byte >= 0x20 && byte < 0x7f) text += String.fromCharCode(byte);
     else text += `\\${byte.toString(8).padStart(3, "0")}`;
   }

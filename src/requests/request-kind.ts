@@ -73,19 +73,19 @@ export type EntryPosition = Pick<Entry, "index" | "term">;
 export type Outcome<Result> =
   | { readonly result: Result }
   | { readonly error: EtcdError; readonly result?: Result }
-  | { readonly steps: Steps<Result>; readonly instead?: EtcdError | undefined };
+  | { readonly steps: Steps<Result>; readonly errorAfterSteps?: EtcdError | undefined };
 
 /** Log or span attributes of a request. Store keys are given as bytes. */
-export type RequestFacts = Readonly<Record<string, string | number | boolean | Uint8Array>>;
+export type RequestAttributes = Readonly<Record<string, string | number | boolean | Uint8Array>>;
 
 export interface SlowTrace {
   readonly operation: string;
-  readonly fields: RequestFacts;
+  readonly fields: RequestAttributes;
 }
 
 export interface RequestSpan {
   readonly name: string;
-  readonly attributes: RequestFacts;
+  readonly attributes: RequestAttributes;
   /** Whether the request is read-only and therefore need not be replicated. */
   readonly isRead?: boolean;
 }
@@ -101,7 +101,7 @@ export interface ProposedRequest<Request = unknown, Result = unknown> {
    */
   readonly caller?: Caller | undefined;
   /** The originating call, for the audit log; undefined for requests that the member initiates. */
-  readonly by?: RequestOrigin | undefined;
+  readonly origin?: RequestOrigin | undefined;
   /** The call that waits for the result. Set for requests whose result can be expensive to build. */
   readonly waiter?: { readonly cancelled: boolean } | undefined;
 }
@@ -111,7 +111,7 @@ export interface RequestOrigin {
   /** `/package.Service/Method`. */
   readonly path: string;
   /** Path of the parent call, if this is an internal call made on its behalf. */
-  readonly madeFor?: string | undefined;
+  readonly parentPath?: string | undefined;
   readonly peer: { readonly address: string; readonly certificateCommonName?: string | undefined };
   readonly metadata: { get(name: string): string | undefined };
 }

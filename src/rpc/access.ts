@@ -10,7 +10,7 @@ import { type AuthSource, withCaller } from "./caller.ts";
  * Access levels that the guard checks before the handler runs: any authenticated user, or a user with the
  * root role.
  */
-export type Guarded = "user" | "root";
+export type GuardedAccess = "user" | "root";
 
 /**
  * Where a call is authorized when authentication is enabled:
@@ -22,8 +22,8 @@ export type Guarded = "user" | "root";
  */
 export type Access =
   | "anyone"
-  | Guarded
-  | ((message: Uint8Array) => Guarded)
+  | GuardedAccess
+  | ((message: Uint8Array) => GuardedAccess)
   | "at apply"
   | "in the handler"
   | "in its own calls";
@@ -40,7 +40,7 @@ export function guardAccess(
 
 function guarded(
   server: AuthSource,
-  neededFor: (message: Uint8Array) => Guarded,
+  requiredAccess: (message: Uint8Array) => GuardedAccess,
   handler: SingleRequestHandler,
 ): SingleRequestHandler {
   return {
@@ -51,7 +51,7 @@ function guarded(
         return;
       }
       withCaller(server, call, (caller) => {
-        if (neededFor(message) === "root") checkAdmin(server.auth.state, caller);
+        if (requiredAccess(message) === "root") checkAdmin(server.auth.state, caller);
         else checkUser(server.auth.state, caller);
         server.audit?.identified(call, caller?.username);
         handler.onRequest(call, message);

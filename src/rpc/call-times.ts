@@ -29,22 +29,22 @@ export interface CallTimesOptions {
 export function callTimes(options: CallTimesOptions): CallTimes {
   const { metrics, logger, now, wallMs, extensive, warnAfterMs } = options;
   const labels = methodLabels();
-  const tellsAll = logger.enabled("debug");
+  const logsAllCalls = logger.enabled("debug");
   return {
     now,
     histogramOf(path) {
-      const of = labels.get(path);
-      if (!extensive || of === undefined) return undefined;
+      const methodLabelSet = labels.get(path);
+      if (!extensive || methodLabelSet === undefined) return undefined;
       const help =
         "Histogram of response latency (seconds) of gRPC that had been application-level handled by the server.";
-      return metrics.histogram("grpc_server_handling_seconds", help, secondsBounds, of);
+      return metrics.histogram("grpc_server_handling_seconds", help, secondsBounds, methodLabelSet);
     },
     // At debug level, etcd logs every call.
-    slowMs: tellsAll ? -1 : warnAfterMs,
+    slowMs: logsAllCalls ? -1 : warnAfterMs,
     onSlow(call) {
       if (labels.get(call.path)?.["grpc_type"] !== "unary") return;
       const fields = requestStats(call, wallMs() - call.tookMs);
-      if (tellsAll) logger.debug("request stats", fields);
+      if (logsAllCalls) logger.debug("request stats", fields);
       else logger.warn("request stats", fields);
     },
   };
@@ -89,15 +89,15 @@ function sizesOf({ path, request, response }: EndedCall): Sizes {
   try {
     switch (path.slice("/etcdserverpb.KV/".length)) {
       case "Range":
-        return sizes(0, numberIn(response.at(-1), 4), range.describe(range.decode(request)));
+        return sizes(0, readUintField(response.at(-1), 4), range.describe(range.decode(request)));
       case "Put":
         return sizes(1, 0, put.describe(put.decode(request)));
       case "DeleteRange":
-        return sizes(0, numberIn(response[0], 2), deleteRange.describe(deleteRange.decode(request)));
+        return sizes(0, readUintField(response[0], 2), deleteRange.describe(deleteRange.decode(request)));
       case "Txn": {
-        const asked = txn.decode(request);
-        const { length } = numberIn(response[0], 2) === 1 ? asked.success : asked.failure;
-        return sizes(length, 0, txn.describe(asked));
+        const decoded = txn.decode(request);
+        const { length } = readUintField(response[0], 2) === 1 ? decoded.success : decoded.failure;
+        return sizes(length, 0, txn.describe(decoded));
       }
       default:
         return unknownSizes;
@@ -109,7 +109,7 @@ function sizesOf({ path, request, response }: EndedCall): Sizes {
 }
 
 /** Returns the value of a varint field in a message or message chunk, or 0 if it is absent. */
-function numberIn(message: Uint8Array | undefined, field: number): number {
+function readUintField(message: Uint8Array | undefined, field: number): number {
   if (message === undefined || message.length > countBytesMax) return 0;
   const reader = new Reader(message);
   let value = 0;

@@ -6,7 +6,7 @@ import { errors } from "../errors/table.ts";
 import { requestKinds } from "../requests/all-kinds.ts";
 import type { ProposalDone } from "../requests/request-kind.ts";
 import type { GrpcCall } from "../transport/grpc.ts";
-import { type AuthSource, asCaller, callerOf, proposeFor, streamBegun, withCaller } from "./caller.ts";
+import { type AuthSource, asCaller, callerOf, pinStreamStart, proposeFor, withCaller } from "./caller.ts";
 
 /** A server whose users and roles change before each of the first `changes` requests is applied. */
 function changing(changes: number, speaksOf: "now" | "then" = "now") {
@@ -88,7 +88,7 @@ describe("a request that a change of users and roles overtakes", () => {
 describe("a stream of ours", () => {
   it("is that of the user it acts for", () => {
     const { server } = changing(0);
-    const stream = streamBegun(server, { ...call(), actsFor: "bob" });
+    const stream = pinStreamStart(server, { ...call(), actsFor: "bob" });
     assert.deepEqual(callerOf(server, stream), { username: "bob", authRevision: 5 });
   });
 });

@@ -13,7 +13,7 @@ import type { GrpcCall } from "../transport/grpc.ts";
 import { statusOf } from "./status-of.ts";
 
 /** Errors that deny a call because of the caller's identity, regardless of the request. */
-const refusals: ReadonlySet<string> = new Set(
+const denialMessages: ReadonlySet<string> = new Set(
   [
     errors.permissionDenied,
     errors.invalidAuthToken,
@@ -33,7 +33,7 @@ interface CallerSource extends Pick<GrpcCall, "path" | "metadata" | "peer" | "re
   /** The already identified user on whose behalf an internal call is made. Never set for external calls. */
   readonly actsFor?: string | undefined;
   /** Wall-clock start time of a stream; see `pinStreamStart`. */
-  readonly beganMs?: number | undefined;
+  readonly startedMs?: number | undefined;
 }
 
 /** A call that does work on behalf of its caller. */
@@ -42,13 +42,13 @@ export type CallerCall = CallerSource & Pick<GrpcCall, "cancelled" | "fail">;
 /**
  * Wraps a stream that starts now. The functions below then always validate its token as of this start time.
  */
-export function streamBegun({ auth }: AuthSource, call: CallerCall, actsFor = call.actsFor): CallerCall {
+export function pinStreamStart({ auth }: AuthSource, call: CallerCall, actsFor = call.actsFor): CallerCall {
   return {
     path: call.path,
     metadata: call.metadata,
     peer: call.peer,
     actsFor,
-    beganMs: auth.wallMs(),
+    startedMs: auth.wallMs(),
     get cancelled() {
       return call.cancelled;
     },
@@ -63,7 +63,7 @@ export function streamBegun({ auth }: AuthSource, call: CallerCall, actsFor = ca
  */
 export function callerOf(
   server: AuthSource,
-  { metadata, peer, actsFor, beganMs }: CallerSource,
+  { metadata, peer, actsFor, startedMs }: CallerSource,
 ): Caller | undefined | Promise<Caller | undefined> {
   if (!server.auth.enabled) return undefined;
   if (actsFor !== undefined) return { username: actsFor, authRevision: server.auth.state.revision };
@@ -72,7 +72,7 @@ export function callerOf(
   return server.auth.identify({
     token: tokenOf(metadata),
     commonName: isProxied ? undefined : peer.certificateCommonName,
-    beganMs,
+    beganMs: startedMs,
   });
 }
 
@@ -85,17 +85,17 @@ export function tokenOf(metadata: GrpcCall["metadata"]): string | undefined {
 }
 
 /** Writes an audit record for a failed call if `error` is an authentication or permission error. */
-export function tellRefusal(
+export function auditDenial(
   { auth, audit }: AuthSource,
   call: CallerSource,
   username: string | undefined,
   error: EtcdError,
 ): void {
   if (audit === undefined) return;
-  const isNobody =
+  const isUnknownUser =
     (error.message === errors.userEmpty.text && !username) ||
     (error.message === errors.userNotFound.text && !auth.state.user(username ?? ""));
-  if (isNobody || refusals.has(error.message)) audit.refused(call, username, error);
+  if (isUnknownUser || denialMessages.has(error.message)) audit.refused(call, username, error);
 }
 
 type Failed = (error: EtcdError) => void;
@@ -114,43 +114,37 @@ export function withCaller(
   then: (caller: Caller | undefined, failed: Failed) => void,
   failed: Failed = (error) => call.fail(error),
 ): void {
-  const begin = (refusedRevision?: number) => {
-    const identified = (caller: Caller | undefined) => {
-      if (refusedRevision !== undefined && caller?.authRevision === refusedRevision) {
-        refuse(server, call, failed, errors.authOldRevision(), caller);
+  const attempt = (staleRevision?: number) => {
+    const onIdentified = (caller: Caller | undefined) => {
+      if (staleRevision !== undefined && caller?.authRevision === staleRevision) {
+        deny(server, call, failed, errors.authOldRevision(), caller);
         return;
       }
-      const refused = (error: EtcdError) => {
-        const isOld = caller !== undefined && error.message === errors.authOldRevision.text;
-        if (isOld && !call.cancelled) begin(caller.authRevision);
-        else refuse(server, call, failed, error, caller);
+      const onError = (error: EtcdError) => {
+        const isStale = caller !== undefined && error.message === errors.authOldRevision.text;
+        if (isStale && !call.cancelled) attempt(caller.authRevision);
+        else deny(server, call, failed, error, caller);
       };
       try {
-        then(caller, refused);
+        then(caller, onError);
       } catch (error) {
-        refused(statusOf(error));
+        onError(statusOf(error));
       }
     };
     try {
       const caller = callerOf(server, call);
       if (caller instanceof Promise)
-        caller.then(identified, (error: unknown) => refuse(server, call, failed, statusOf(error)));
-      else identified(caller);
+        caller.then(onIdentified, (error: unknown) => deny(server, call, failed, statusOf(error)));
+      else onIdentified(caller);
     } catch (error) {
-      refuse(server, call, failed, statusOf(error));
+      deny(server, call, failed, statusOf(error));
     }
   };
-  begin();
+  attempt();
 }
 
-function refuse(
-  server: AuthSource,
-  call: CallerCall,
-  failed: Failed,
-  error: EtcdError,
-  caller?: Caller,
-): void {
-  tellRefusal(server, call, caller?.username, error);
+function deny(server: AuthSource, call: CallerCall, failed: Failed, error: EtcdError, caller?: Caller): void {
+  auditDenial(server, call, caller?.username, error);
   failed(error);
 }
 
@@ -161,9 +155,9 @@ export function asCaller<T>(
   work: (caller: Caller | undefined) => Promise<T>,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
-    const begin = (caller: Caller | undefined, failed: Failed) =>
+    const attempt = (caller: Caller | undefined, failed: Failed) =>
       void work(caller).then(resolve, (error: unknown) => failed(statusOf(error)));
-    withCaller(server, call, begin, reject);
+    withCaller(server, call, attempt, reject);
   });
 }
 
@@ -175,7 +169,7 @@ export function checkNotStale({ auth }: AuthSource, caller: Caller | undefined):
   if (caller !== undefined && caller.authRevision !== auth.state.revision) throw errors.authOldRevision();
 }
 
-interface Proposing extends AuthSource {
+interface Proposer extends AuthSource {
   propose<Request, Result>(
     request: ProposedRequest<Request, Result>,
     done: ProposalDone<Result>,
@@ -185,18 +179,18 @@ interface Proposing extends AuthSource {
 
 /** Proposes a request on behalf of the caller of `call`. */
 export function proposeFor<Request, Result>(
-  server: Proposing,
+  server: Proposer,
   call: GrpcCall,
   request: ProposedRequest<Request, Result>,
   done: ProposalDone<Result>,
 ): void {
   if (!server.auth.enabled) {
-    server.propose(server.audit === undefined ? request : { ...request, by: call }, done, call);
+    server.propose(server.audit === undefined ? request : { ...request, origin: call }, done, call);
     return;
   }
   const propose = (caller: Caller | undefined, failed: Failed) =>
     server.propose(
-      { ...request, caller, by: call },
+      { ...request, caller, origin: call },
       (error, result) => (error ? failed(error) : done(undefined, result)),
       call,
     );
@@ -205,7 +199,7 @@ export function proposeFor<Request, Result>(
 
 /** Promise version of `proposeFor`. */
 export function proposedFor<Request, Result>(
-  server: Proposing,
+  server: Proposer,
   call: GrpcCall,
   request: ProposedRequest<Request, Result>,
 ): Promise<Result> {
@@ -218,8 +212,8 @@ export function proposedFor<Request, Result>(
  * Returns the context of a password job: the client address, for fair queuing, and a signal that aborts when
  * the call is cancelled.
  */
-export function askingOf(call: GrpcCall): Asking {
-  const gone = new AbortController();
-  call.onCancel(() => gone.abort());
-  return { source: call.peer.address.replace(/:\d+$/, ""), signal: gone.signal };
+export function passwordJobContext(call: GrpcCall): Asking {
+  const controller = new AbortController();
+  call.onCancel(() => controller.abort());
+  return { source: call.peer.address.replace(/:\d+$/, ""), signal: controller.signal };
 }

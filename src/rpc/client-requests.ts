@@ -11,7 +11,7 @@ export type Kind = "unary" | "stream";
 export class ClientRequests {
   readonly #metrics: Metrics;
   /** Keyed by the version that the client reported. */
-  readonly #known = { unary: new Map<string, Counter>(), stream: new Map<string, Counter>() };
+  readonly #counters = { unary: new Map<string, Counter>(), stream: new Map<string, Counter>() };
   readonly #versions = new Set<string>();
   /**
    * Caches the last lookup. Consecutive requests usually come from one connection and share their metadata.
@@ -37,21 +37,21 @@ export class ClientRequests {
 
   /** Slow path, taken by every call with a deadline, because each has its own metadata object. */
   #counterFor(metadata: Metadata, kind: Kind): Counter {
-    const said = metadata.get("client-api-version") ?? "unknown";
-    return this.#known[kind].get(said) ?? this.#counterOf(said, kind);
+    const reported = metadata.get("client-api-version") ?? "unknown";
+    return this.#counters[kind].get(reported) ?? this.#counterOf(reported, kind);
   }
 
-  #counterOf(said: string, kind: Kind): Counter {
-    const isPlain = said.length <= versionCharsMax && /^[\x20-\x7e]*$/.test(said);
-    const isRoom = this.#versions.has(said) || this.#versions.size < versionsMax;
-    const version = isPlain && isRoom ? said : "other";
+  #counterOf(reported: string, kind: Kind): Counter {
+    const isPrintable = reported.length <= versionCharsMax && /^[\x20-\x7e]*$/.test(reported);
+    const isWithinLimit = this.#versions.has(reported) || this.#versions.size < versionsMax;
+    const version = isPrintable && isWithinLimit ? reported : "other";
     this.#versions.add(version);
     const counter = this.#metrics.counter(
       "etcd_server_client_requests_total",
       "The total number of client requests per client version.",
       { type: kind, client_api_version: version },
     );
-    if (version === said) this.#known[kind].set(said, counter);
+    if (version === reported) this.#counters[kind].set(reported, counter);
     return counter;
   }
 }

@@ -6,9 +6,9 @@ import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import type { Timer } from "../lib/clock.ts";
 import type { GrpcCall, GrpcHandler, SingleRequestHandler, StreamRequestHandler } from "../transport/grpc.ts";
-import { beginLater } from "./answer-room.ts";
 import type { ClientRequests, Kind } from "./client-requests.ts";
 import type { LearnerServes } from "./method.ts";
+import { startWhenBudgetAllows } from "./response-gate.ts";
 
 export interface GuardedServer {
   /**
@@ -30,9 +30,9 @@ export class RouteGuard {
   readonly #server: GuardedServer;
   readonly #requests: ClientRequests;
   /** Streams whose clients require a leader. */
-  readonly #requiring = new Set<GrpcCall>();
+  readonly #streamsRequiringLeader = new Set<GrpcCall>();
   #watching = false;
-  #looksWithoutLeader = 0;
+  #pollsWithoutLeader = 0;
 
   constructor(server: GuardedServer, requests: ClientRequests) {
     this.#server = server;
@@ -41,7 +41,7 @@ export class RouteGuard {
 
   /** Number of monitored streams. */
   get watched(): number {
-    return this.#requiring.size;
+    return this.#streamsRequiringLeader.size;
   }
 
   /**
@@ -59,7 +59,7 @@ export class RouteGuard {
     kind: Kind,
   ): SingleRequestHandler {
     const server = this.#server;
-    const begin = (call: GrpcCall, message: Uint8Array) => {
+    const dispatch = (call: GrpcCall, message: Uint8Array) => {
       if (server.servesAll) handler.onRequest(call, message);
       else if (server.auth.isAwaited) call.fail(errors.unhealthy());
       else if (server.isLearner && !serves(learnerServes, message))
@@ -71,8 +71,8 @@ export class RouteGuard {
       kind: "single",
       onRequest: (call, message) => {
         this.#requests.count(call, kind);
-        if (call.peer.room?.isCrowded === true) beginLater(call, message, begin);
-        else begin(call, message);
+        if (call.peer.room?.isCrowded === true) startWhenBudgetAllows(call, message, dispatch);
+        else dispatch(call, message);
       },
     };
   }
@@ -82,9 +82,9 @@ export class RouteGuard {
       kind: "stream",
       open: (call) => {
         this.#requests.count(call, "stream");
-        const refusal = this.#streamRefusal(call, learnerServes);
-        if (refusal !== undefined) {
-          call.fail(refusal);
+        const rejection = this.#streamRejection(call, learnerServes);
+        if (rejection !== undefined) {
+          call.fail(rejection);
           return { onMessage() {}, onHalfClose() {} };
         }
         if (requiresLeader(call)) this.#watch(call);
@@ -93,7 +93,7 @@ export class RouteGuard {
     };
   }
 
-  #streamRefusal(call: GrpcCall, learnerServes: LearnerServes): EtcdError | undefined {
+  #streamRejection(call: GrpcCall, learnerServes: LearnerServes): EtcdError | undefined {
     const { isLearner, hasLeader, auth } = this.#server;
     if (auth.isAwaited) return errors.unhealthy();
     if (isLearner && learnerServes === "none") return errors.notSupportedForLearner();
@@ -101,25 +101,25 @@ export class RouteGuard {
   }
 
   #watch(call: GrpcCall): void {
-    this.#requiring.add(call);
-    call.onCancel(() => this.#requiring.delete(call));
+    this.#streamsRequiringLeader.add(call);
+    call.onCancel(() => this.#streamsRequiringLeader.delete(call));
     if (this.#watching) return;
     this.#watching = true;
-    this.#looksWithoutLeader = 0;
-    this.#lookLater();
+    this.#pollsWithoutLeader = 0;
+    this.#schedulePoll();
   }
 
-  #lookLater(): void {
+  #schedulePoll(): void {
     this.#server.after(this.#server.electionTimeoutMs, () => {
-      for (const call of this.#requiring) {
-        if (call.cancelled || call.isOver) this.#requiring.delete(call);
+      for (const call of this.#streamsRequiringLeader) {
+        if (call.cancelled || call.isOver) this.#streamsRequiringLeader.delete(call);
       }
-      this.#looksWithoutLeader = this.#server.hasLeader ? 0 : this.#looksWithoutLeader + 1;
-      if (this.#looksWithoutLeader >= timeoutsWithoutLeader) {
-        for (const call of this.#requiring) call.fail(errors.noLeader());
-        this.#requiring.clear();
+      this.#pollsWithoutLeader = this.#server.hasLeader ? 0 : this.#pollsWithoutLeader + 1;
+      if (this.#pollsWithoutLeader >= timeoutsWithoutLeader) {
+        for (const call of this.#streamsRequiringLeader) call.fail(errors.noLeader());
+        this.#streamsRequiringLeader.clear();
       }
-      if (this.#requiring.size > 0) this.#lookLater();
+      if (this.#streamsRequiringLeader.size > 0) this.#schedulePoll();
       else this.#watching = false;
     });
   }

@@ -20,7 +20,7 @@ export function unary(handle: (call: GrpcCall, message: Uint8Array) => void): Si
  * Like `unary`, for server-streaming methods. As in grpc-go, a malformed request gets the error text used for
  * streams.
  */
-export function answeringStream(handle: (call: GrpcCall, message: Uint8Array) => void): SingleRequestHandler {
+export function serverStreaming(handle: (call: GrpcCall, message: Uint8Array) => void): SingleRequestHandler {
   return singleRequest(handle, statusOfStream);
 }
 
@@ -110,10 +110,10 @@ export function respondInSteps(server: RpcServer, call: GrpcCall, parts: Steps<U
 /** Promise version of `server.propose`. */
 export function proposed<Request, Result>(
   server: RpcServer,
-  asked: ProposedRequest<Request, Result>,
+  request: ProposedRequest<Request, Result>,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
-    server.propose(asked, (error, result) => (error ? reject(error) : resolve(result as Result)));
+    server.propose(request, (error, result) => (error ? reject(error) : resolve(result as Result)));
   });
 }
 

@@ -3,7 +3,7 @@ import type { Caller } from "../auth/caller.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import type { GrpcCall } from "../transport/grpc.ts";
-import { type AuthSource, callerOf, tellRefusal } from "./caller.ts";
+import { type AuthSource, auditDenial, callerOf } from "./caller.ts";
 import { statusOf } from "./status-of.ts";
 
 /** Throws or rejects with etcd's error if `caller` may no longer continue the call. */
@@ -26,7 +26,7 @@ export function keepAuthorized(
   let username = caller?.username;
   const deny = (cause: unknown) => {
     const error = statusOf(cause);
-    tellRefusal(server, call, username, error);
+    auditDenial(server, call, username, error);
     call.fail(error);
   };
   const recheck = () => {

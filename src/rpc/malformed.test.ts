@@ -6,7 +6,7 @@ import { observeMethod } from "./election/observe.ts";
 import { rangeMethod } from "./kv/range.ts";
 import { rangeStreamMethod } from "./kv/range-stream.ts";
 import { snapshotMethod } from "./maintenance/snapshot.ts";
-import type { RpcMethod, ServiceParts } from "./method.ts";
+import type { RpcMethod, ServiceDependencies } from "./method.ts";
 import type { MaintenanceSource } from "./rpc-server.ts";
 
 /** A field of a length that the message does not have. */
@@ -16,7 +16,7 @@ const server = {} as MaintenanceSource;
 function refusal(method: RpcMethod<MaintenanceSource>): EtcdError {
   const errors: EtcdError[] = [];
   const call = { fail: (error: EtcdError) => errors.push(error) };
-  method.handler(server, {} as ServiceParts).onRequest(call as unknown as GrpcCall, malformed);
+  method.handler(server, {} as ServiceDependencies).onRequest(call as unknown as GrpcCall, malformed);
   assert.equal(errors.length, 1);
   return errors[0]!;
 }

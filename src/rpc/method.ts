@@ -2,15 +2,15 @@
 import type { SingleRequestHandler, StreamRequestHandler } from "../transport/grpc.ts";
 import type { Access } from "./access.ts";
 import type { HealthStatus } from "./health/health-status.ts";
-import type { Places } from "./places/places.ts";
 import type { RpcServer } from "./rpc-server.ts";
+import type { WaiterQueue } from "./waiters/waiter-queue.ts";
 
 /** Which requests of a method a learner serves: all, none, or those that match a predicate. */
 export type LearnerServes = "all" | "none" | ((message: Uint8Array) => boolean);
 
 /** Dependencies, other than the server, that several services share. */
-export interface ServiceParts {
-  readonly places: Places;
+export interface ServiceDependencies {
+  readonly waiters: WaiterQueue;
   readonly health: HealthStatus;
 }
 
@@ -21,7 +21,7 @@ export interface RpcMethod<Server = RpcServer> {
   /** Required, so that no method is open to everyone by omission. */
   readonly access: Access;
   readonly learnerServes: LearnerServes;
-  readonly handler: (server: Server, parts: ServiceParts) => SingleRequestHandler;
+  readonly handler: (server: Server, dependencies: ServiceDependencies) => SingleRequestHandler;
 }
 
 /**
@@ -31,5 +31,5 @@ export interface RpcStreamMethod<Server = RpcServer> {
   readonly path: string;
   readonly access: "anyone" | "in the handler";
   readonly learnerServes: "all" | "none";
-  readonly handler: (server: Server, parts: ServiceParts) => StreamRequestHandler;
+  readonly handler: (server: Server, dependencies: ServiceDependencies) => StreamRequestHandler;
 }

@@ -3,12 +3,12 @@ import { describe, it } from "node:test";
 import { methodsOf } from "../codec/message-table.ts";
 import { putMethod } from "./kv/put.ts";
 import type { RpcMethod, RpcStreamMethod } from "./method.ts";
-import { methods, ownServices, services } from "./services.ts";
+import { extensionServices, methods, services } from "./services.ts";
 import { watchMethod } from "./watch/watch.ts";
 
 describe("The methods that a server serves", () => {
   it("are all that its services have, each once", () => {
-    const described = [...services, ...ownServices].flatMap(methodsOf).map(({ path }) => path);
+    const described = [...services, ...extensionServices].flatMap(methodsOf).map(({ path }) => path);
     assert.deepEqual(methods.map(({ path }) => path).toSorted(), described.toSorted());
   });
 });

@@ -74,8 +74,8 @@ import { moveLeaderMethod } from "./maintenance/move-leader.ts";
 import { snapshotMethod } from "./maintenance/snapshot.ts";
 import { statusMethod } from "./maintenance/status.ts";
 import type { RpcMethod, RpcStreamMethod } from "./method.ts";
-import { Places } from "./places/places.ts";
 import type { LeaseSource, MaintenanceSource, MembersService, WatchService } from "./rpc-server.ts";
+import { WaiterQueue } from "./waiters/waiter-queue.ts";
 import { watchMethod } from "./watch/watch.ts";
 
 /** Descriptors of all etcd services, whether or not they are served. */
@@ -92,11 +92,11 @@ export const services: readonly ServiceTable[] = [
 ];
 
 /** etclite's extension services. */
-export const ownServices: readonly ServiceTable[] = [Explore];
+export const extensionServices: readonly ServiceTable[] = [Explore];
 
-type ServerOfAll = MaintenanceSource & LeaseSource & WatchService & MembersService & GuardedServer;
+type FullServer = MaintenanceSource & LeaseSource & WatchService & MembersService & GuardedServer;
 
-export const methods: readonly (RpcMethod<ServerOfAll> | RpcStreamMethod<ServerOfAll>)[] = [
+export const methods: readonly (RpcMethod<FullServer> | RpcStreamMethod<FullServer>)[] = [
   rangeMethod,
   rangeStreamMethod,
   putMethod,
@@ -169,13 +169,13 @@ export async function authenticateCall(server: AuthSource, call: GrpcCall): Prom
 }
 
 export function createRoutes(
-  server: ServerOfAll,
+  server: FullServer,
   health: HealthStatus,
   metrics: Metrics = new Metrics(),
 ): Map<string, GrpcHandler> {
   const routes = new Map<string, GrpcHandler>();
   // Internal Lock and Election calls use the same routes, and so the same checks, as external calls.
-  const places = new Places(server, routes);
+  const waiters = new WaiterQueue(server, routes);
   const guard = new RouteGuard(server, new ClientRequests(metrics));
   const unaryPaths = new Set(
     services
@@ -183,7 +183,7 @@ export function createRoutes(
       .flatMap(({ path, kind }) => (kind === "unary" ? [path] : [])),
   );
   for (const { path, access, learnerServes, handler: handlerFor } of methods) {
-    const handler = handlerFor(server, { places, health });
+    const handler = handlerFor(server, { waiters, health });
     const guarded = handler.kind === "single" ? guardAccess(server, access, handler) : handler;
     routes.set(path, guard.guard(guarded, learnerServes, unaryPaths.has(path) ? "unary" : "stream"));
   }

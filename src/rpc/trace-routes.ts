@@ -34,7 +34,7 @@ export interface CallTracer {
    * Starts a call's span as a child of the client's `traceparent`. Returns undefined if the call is not
    * sampled.
    */
-  begin(name: string, traceparent: string | undefined, attributes: SpanAttributes): CallSpan | undefined;
+  startSpan(name: string, traceparent: string | undefined, attributes: SpanAttributes): CallSpan | undefined;
 }
 
 export function traceRoutes(routes: GrpcRoutes, tracer: CallTracer): GrpcRoutes {
@@ -43,8 +43,8 @@ export function traceRoutes(routes: GrpcRoutes, tracer: CallTracer): GrpcRoutes 
 
 function traced(path: string, handler: GrpcHandler, tracer: CallTracer): GrpcHandler {
   const labels = { "rpc.system.name": "grpc", "rpc.method": path.slice(1) };
-  const begin = (call: GrpcCall) =>
-    tracer.begin(path.slice(1), call.metadata.get("traceparent"), {
+  const startSpan = (call: GrpcCall) =>
+    tracer.startSpan(path.slice(1), call.metadata.get("traceparent"), {
       ...labels,
       "network.peer.address": call.peer.address,
     });
@@ -52,7 +52,7 @@ function traced(path: string, handler: GrpcHandler, tracer: CallTracer): GrpcHan
     return {
       kind: "stream",
       open(call) {
-        const span = begin(call);
+        const span = startSpan(call);
         if (!span) return handler.open(call);
         const tracedCall = new TracedCall(call, span, undefined);
         const requests = handler.open(tracedCall);
@@ -63,7 +63,7 @@ function traced(path: string, handler: GrpcHandler, tracer: CallTracer): GrpcHan
   return {
     kind: "single",
     onRequest(call, message) {
-      const span = begin(call);
+      const span = startSpan(call);
       if (!span) {
         handler.onRequest(call, message);
         return;
@@ -85,8 +85,9 @@ function tracedWatches(requests: StreamRequests, call: TracedCall): StreamReques
   let count = 0;
   return {
     onMessage(message) {
-      const asked = attempt(() => decodeWatchRequest(message));
-      if (asked?.kind === "create" && ++count <= tracedWatchesMax) call.begin("watch", watchOf(asked.create));
+      const request = attempt(() => decodeWatchRequest(message));
+      if (request?.kind === "create" && ++count <= tracedWatchesMax)
+        call.startSpan("watch", watchOf(request.create));
       requests.onMessage(message);
     },
     onHalfClose: () => requests.onHalfClose(),
@@ -143,12 +144,12 @@ function operationOf(path: string, message: Uint8Array): Operation | undefined {
   const span = kind?.span(kind.decode(message));
   if (!span) return undefined;
   const { name, attributes, isRead } = span;
-  const shown = Object.entries(attributes).map(
+  const entries = Object.entries(attributes).map(
     ([key, value]) => [key, value instanceof Uint8Array ? text(value) : value] as const,
   );
   return {
     name: path.endsWith("/RangeStream") ? "range_streaming" : name,
-    attributes: Object.fromEntries(shown),
+    attributes: Object.fromEntries(entries),
     isProposed: isRead !== true,
   };
 }
@@ -159,8 +160,8 @@ class TracedCall implements GrpcCall {
   readonly #span: CallSpan;
   readonly #operation: CallSpan | undefined;
   readonly #isProposed: boolean;
-  readonly #begun: CallSpan[] = [];
-  #isOver = false;
+  readonly #children: CallSpan[] = [];
+  #isEnded = false;
 
   constructor(call: GrpcCall, span: CallSpan, operation: CallSpan | undefined, isProposed = false) {
     this.#call = call;
@@ -171,18 +172,18 @@ class TracedCall implements GrpcCall {
   }
 
   #end(code: number, message?: string): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isEnded) return;
+    this.#isEnded = true;
     if (this.#isProposed && code === GrpcCode.ok)
       (this.#operation ?? this.#span).event("Receive raft result");
     this.#operation?.end();
-    for (const span of this.#begun) span.end();
+    for (const span of this.#children) span.end();
     this.#span.end(code, message);
   }
 
   /** Starts a child span that ends with the call. */
-  begin(name: string, attributes: SpanAttributes): void {
-    if (!this.#isOver) this.#begun.push(this.#span.child(name, attributes));
+  startSpan(name: string, attributes: SpanAttributes): void {
+    if (!this.#isEnded) this.#children.push(this.#span.child(name, attributes));
   }
 
   get path(): string {

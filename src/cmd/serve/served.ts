@@ -11,7 +11,7 @@ import type { Metrics } from "../../lib/metrics.ts";
 import { formatId } from "../../membership/member.ts";
 import { callTimes } from "../../rpc/call-times.ts";
 import { HealthStatus } from "../../rpc/health/health-status.ts";
-import { authenticateCall, createRoutes, ownServices, services } from "../../rpc/services.ts";
+import { authenticateCall, createRoutes, extensionServices, services } from "../../rpc/services.ts";
 import { type CallTracer, traceRoutes } from "../../rpc/trace-routes.ts";
 import { registerWatchMetrics } from "../../rpc/watch/watch-metrics.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
@@ -65,7 +65,7 @@ export function makeServed({ config, logger, server, room, metrics, tracer, moni
   });
   const records = new CallRecords(routes.keys(), times);
   const http = {
-    services: [...services, ...ownServices],
+    services: [...services, ...extensionServices],
     routes,
     records,
     isAuthEnabled: () => server.auth.enabled,
@@ -153,12 +153,12 @@ function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
 
 /** Who asks while the server begins waits for it, as at an etcd, but no longer than a request may take. */
 function onceBegun(server: EtcdServer, health: HealthStatus): Status | Promise<Status> {
-  if (health.now !== Status.UNKNOWN) return health.now;
+  if (health.current !== Status.UNKNOWN) return health.current;
   return new Promise((resolve) => {
     const end = () => {
       timer.cancel();
       unwatch();
-      resolve(health.now);
+      resolve(health.current);
     };
     const timer = server.after(server.requestTimeoutMs, end);
     const unwatch = health.watch(end);

@@ -6,7 +6,7 @@ import {
   AlarmType,
 } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { MemberId } from "../../lib/ids.ts";
-import { checkedBefore } from "../authorize.ts";
+import { preauthorized } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
 import { messageKind, proposalOf } from "../message-kind.ts";
 import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
@@ -18,7 +18,7 @@ export const alarm = messageKind({
   schema: AlarmRequestSchema,
   touchesData: false,
   addedBytes: addsNothing,
-  authorize: checkedBefore,
+  authorize: preauthorized,
   apply({ alarms, store, logger }, request, { index, term }): Outcome<AlarmMember[]> {
     const { action, alarm: type } = request;
     const memberId = request.memberID as MemberId;

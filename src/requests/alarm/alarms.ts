@@ -31,8 +31,8 @@ export class Alarms {
   raise(memberID: MemberId, alarm: AlarmType): { member: AlarmMember; changes: MetaChange[] } {
     const member = create(AlarmMemberSchema, { memberID, alarm });
     const key = toBinaryKey(toBinary(AlarmMemberSchema, member));
-    const known = this.#raised.get(key);
-    if (known) return { member: known, changes: [] };
+    const existing = this.#raised.get(key);
+    if (existing) return { member: existing, changes: [] };
     this.#raised.set(key, member);
     return { member, changes: [{ bucket: alarmBucket, key, value: new Uint8Array(0) }] };
   }

@@ -11,12 +11,12 @@ import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
 /** `describe` is empty so that passwords and password hashes never reach the server log. */
 const common = { touchesData: false, addedBytes: addsNothing, describe: describesNothing, ...untraced };
 
-type Named<Desc extends DescMessage> = Pick<
+type KindDefinition<Desc extends DescMessage> = Pick<
   MessageKind<Desc, unknown>,
   "field" | "name" | "schema" | "secretFields" | "authorize"
 >;
 
-interface AuthRead<Desc extends DescMessage, Result> extends Named<Desc> {
+interface AuthRead<Desc extends DescMessage, Result> extends KindDefinition<Desc> {
   /** @throws EtcdError if the request is rejected. */
   read(state: AuthState, request: MessageShape<Desc>): Result;
 }
@@ -24,11 +24,11 @@ interface AuthRead<Desc extends DescMessage, Result> extends Named<Desc> {
 /** Defines an auth query. Queries are replicated too, which makes their results linearizable. */
 export function authRead<Desc extends DescMessage, Result>({
   read,
-  ...named
+  ...definition
 }: AuthRead<Desc, Result>): MessageKind<Desc, Result> {
   return messageKind({
     ...common,
-    ...named,
+    ...definition,
     apply({ auth, store }, request: MessageShape<Desc>, { index, term }): Outcome<Result> {
       const result = read(auth.state, request);
       store.applyNothing(index, term);
@@ -37,7 +37,7 @@ export function authRead<Desc extends DescMessage, Result>({
   });
 }
 
-interface AuthChange<Desc extends DescMessage> extends Named<Desc> {
+interface AuthChange<Desc extends DescMessage> extends KindDefinition<Desc> {
   /**
    * Returns the rows to write; none if the state already matches.
    * @throws EtcdError if the request is rejected.
@@ -46,29 +46,29 @@ interface AuthChange<Desc extends DescMessage> extends Named<Desc> {
   /**
    * Applies the side effects of the change, such as invalidating tokens. Called only if something changed.
    */
-  changed?(auth: ApplyState["auth"], request: MessageShape<Desc>): void;
+  onChanged?(auth: ApplyState["auth"], request: MessageShape<Desc>): void;
   /** etcd's log message for this change. */
-  readonly done: string;
+  readonly logMessage: string;
   /** Log fields: user and role names only. */
   fields(request: MessageShape<Desc>): LogFields;
 }
 
 export function authChange<Desc extends DescMessage>({
   change,
-  changed,
-  done,
+  onChanged,
+  logMessage,
   fields,
-  ...named
+  ...definition
 }: AuthChange<Desc>): MessageKind<Desc, void> {
   return messageKind({
     ...common,
-    ...named,
+    ...definition,
     apply({ auth, store, logger }, request: MessageShape<Desc>, { index, term }): Outcome<void> {
       const changes = change(auth.state, request);
       store.applyMeta(changes, index, term);
       if (changes.length > 0) {
-        logger.at("requests/auth/auth-kinds.ts").info(done, fields(request));
-        changed?.(auth, request);
+        logger.at("requests/auth/auth-kinds.ts").info(logMessage, fields(request));
+        onChanged?.(auth, request);
         auth.streams.recheck();
       }
       return { result: undefined };

@@ -4,7 +4,7 @@
  */
 import { errors } from "../../errors/table.ts";
 import { InternalAuthenticateRequestSchema } from "../../gen/tables/etcdserverpb/raft_internal.ts";
-import { open } from "../authorize.ts";
+import { allowAnyone } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
 import { messageKind } from "../message-kind.ts";
 import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
@@ -30,7 +30,7 @@ export const authenticate = messageKind({
   secretFields: ["password", "simpleToken"],
   touchesData: false,
   addedBytes: addsNothing,
-  authorize: open,
+  authorize: allowAnyone,
   apply({ auth, store }, { name, simpleToken }, { index, term }): Outcome<TokenGrant> {
     const { state, tokens } = auth;
     if (!state.enabled) throw errors.authNotEnabled();

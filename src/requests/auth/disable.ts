@@ -9,7 +9,7 @@ export const authDisable = authChange({
   schema: AuthDisableRequestSchema,
   authorize: rootOnly,
   change: disableAuth,
-  changed: ({ tokens }) => tokens.disable(),
-  done: "disabled authentication",
+  onChanged: ({ tokens }) => tokens.disable(),
+  logMessage: "disabled authentication",
   fields: () => ({}),
 });

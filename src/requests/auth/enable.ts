@@ -9,7 +9,7 @@ export const authEnable = authChange({
   schema: AuthEnableRequestSchema,
   authorize: rootOnly,
   change: enableAuth,
-  changed: (auth) => auth.turnedOn(),
-  done: "enabled authentication",
+  onChanged: (auth) => auth.onEnabled(),
+  logMessage: "enabled authentication",
   fields: () => ({}),
 });

@@ -9,6 +9,6 @@ export const authRoleAdd = authChange({
   schema: AuthRoleAddRequestSchema,
   authorize: rootOnly,
   change: (state, { name }) => addRole(state, name),
-  done: "created a role",
+  logMessage: "created a role",
   fields: ({ name }) => ({ "role-name": name }),
 });

@@ -9,6 +9,6 @@ export const authRoleDelete = authChange({
   schema: AuthRoleDeleteRequestSchema,
   authorize: rootOnly,
   change: (state, { role }) => deleteRole(state, role),
-  done: "deleted a role",
+  logMessage: "deleted a role",
   fields: ({ role }) => ({ "role-name": role }),
 });

@@ -10,6 +10,6 @@ export const authRoleGrantPermission = authChange({
   authorize: rootOnly,
   change: (state, { name, perm }) =>
     grantPermission(state, name, perm && { type: perm.permType, key: perm.key, rangeEnd: perm.rangeEnd }),
-  done: "granted/updated a permission to a user",
+  logMessage: "granted/updated a permission to a user",
   fields: ({ name }) => ({ "role-name": name }),
 });

@@ -9,6 +9,6 @@ export const authRoleRevokePermission = authChange({
   schema: AuthRoleRevokePermissionRequestSchema,
   authorize: rootOnly,
   change: (state, { role, key, rangeEnd }) => revokePermission(state, role, { key, rangeEnd }),
-  done: "revoked a permission on range",
+  logMessage: "revoked a permission on range",
   fields: ({ role }) => ({ "role-name": role }),
 });

@@ -1,5 +1,5 @@
 import { AuthStatusRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
-import { open } from "../authorize.ts";
+import { allowAnyone } from "../authorize.ts";
 import { authRead } from "./auth-kinds.ts";
 
 export const authStatus = authRead({
@@ -7,6 +7,6 @@ export const authStatus = authRead({
   name: "authStatus",
   schema: AuthStatusRequestSchema,
   // Open to everyone, because a client must be able to find out whether it has to authenticate.
-  authorize: open,
+  authorize: allowAnyone,
   read: ({ enabled, revision }) => ({ enabled, revision }),
 });

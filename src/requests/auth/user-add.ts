@@ -11,6 +11,6 @@ export const authUserAdd = authChange({
   authorize: rootOnly,
   change: (state, { name, hashedPassword, options }) =>
     addUser(state, { name, hashedPassword, noPassword: options?.noPassword ?? false }),
-  done: "added a user",
+  logMessage: "added a user",
   fields: ({ name }) => ({ "user-name": name }),
 });

@@ -9,7 +9,7 @@ export const authUserDelete = authChange({
   schema: AuthUserDeleteRequestSchema,
   authorize: rootOnly,
   change: (state, { name }) => deleteUser(state, name),
-  changed: ({ tokens }, { name }) => tokens.forgetUser(name),
-  done: "deleted a user",
+  onChanged: ({ tokens }, { name }) => tokens.forgetUser(name),
+  logMessage: "deleted a user",
   fields: ({ name }) => ({ "user-name": name }),
 });

@@ -9,6 +9,6 @@ export const authUserGrantRole = authChange({
   schema: AuthUserGrantRoleRequestSchema,
   authorize: rootOnly,
   change: (state, { user, role }) => grantRole(state, user, role),
-  done: "granted a role to a user",
+  logMessage: "granted a role to a user",
   fields: ({ user, role }) => ({ "user-name": user, "role-name": role }),
 });

@@ -9,6 +9,6 @@ export const authUserRevokeRole = authChange({
   schema: AuthUserRevokeRoleRequestSchema,
   authorize: rootOnly,
   change: (state, { name, role }) => revokeRole(state, name, role),
-  done: "revoked a role from a user",
+  logMessage: "revoked a role from a user",
   fields: ({ name, role }) => ({ "user-name": name, "role-name": role }),
 });

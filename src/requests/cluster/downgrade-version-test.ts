@@ -1,6 +1,6 @@
 /** A no-op that etcd's tests propose to check how members of other versions handle it. */
 import { DowngradeVersionTestRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
-import { checkedBefore } from "../authorize.ts";
+import { preauthorized } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
 import { messageKind } from "../message-kind.ts";
 import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
@@ -11,7 +11,7 @@ export const downgradeVersionTest = messageKind({
   schema: DowngradeVersionTestRequestSchema,
   touchesData: false,
   addedBytes: addsNothing,
-  authorize: checkedBefore,
+  authorize: preauthorized,
   apply({ store }, _request, { index, term }): Outcome<void> {
     store.applyNothing(index, term);
     return { result: undefined };

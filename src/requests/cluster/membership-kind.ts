@@ -2,7 +2,7 @@
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import type { MetaChange } from "../../backend/backend.ts";
 import type { MembershipState } from "../apply-state.ts";
-import { checkedBefore } from "../authorize.ts";
+import { preauthorized } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
 import { type MessageKind, messageKind } from "../message-kind.ts";
 import { addsNothing, type Outcome, untraced } from "../request-kind.ts";
@@ -14,13 +14,13 @@ interface MembershipRequest<Desc extends DescMessage>
 
 export function membershipKind<Desc extends DescMessage>({
   change,
-  ...named
+  ...definition
 }: MembershipRequest<Desc>): MessageKind<Desc, void, MembershipState> {
   return messageKind({
-    ...named,
+    ...definition,
     touchesData: false,
     addedBytes: addsNothing,
-    authorize: checkedBefore,
+    authorize: preauthorized,
     apply(state: MembershipState, request: MessageShape<Desc>, { index, term }): Outcome<void> {
       state.store.applyMeta(change(state, request), index, term);
       state.onMembershipChange();

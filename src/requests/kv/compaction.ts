@@ -1,7 +1,7 @@
 import { decodeCompactionRequest } from "../../codec/compaction.ts";
 import type { CompactionRequest } from "../../codec/kv.ts";
 import type { Revision } from "../../lib/ids.ts";
-import { checkedBefore } from "../authorize.ts";
+import { preauthorized } from "../authorize.ts";
 import { fieldsText } from "../describe.ts";
 import { addsNothing, type RequestKind } from "../request-kind.ts";
 
@@ -11,7 +11,7 @@ export const compaction: RequestKind<CompactionRequest, void> = {
   decode: decodeCompactionRequest,
   touchesData: true,
   addedBytes: addsNothing,
-  authorize: checkedBefore,
+  authorize: preauthorized,
   apply({ store, onCompaction }, request, { index, term }) {
     const revision = request.revision as Revision;
     const previous = store.compactRevision;

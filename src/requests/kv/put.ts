@@ -4,7 +4,7 @@ import { decodePutRequest } from "../../codec/put.ts";
 import { errors } from "../../errors/table.ts";
 import { noLease } from "../../lib/ids.ts";
 import { withoutPrevKv } from "../../mvcc/write/apply-put.ts";
-import { keysOfLeases } from "../authorize.ts";
+import { authorizeLeaseKeys } from "../authorize.ts";
 import { fieldsText } from "../describe.ts";
 import type { OperationCounts } from "../operation-counts.ts";
 import type { RequestKind } from "../request-kind.ts";
@@ -17,7 +17,7 @@ export const put: RequestKind<PutRequest, PutResponse> = {
   addedBytes: putBytes,
   authorize(state, request, caller) {
     checkPut(state.auth.state, caller, request);
-    return request.lease === noLease ? undefined : keysOfLeases(state, caller, [request.lease]);
+    return request.lease === noLease ? undefined : authorizeLeaseKeys(state, caller, [request.lease]);
   },
   apply(state, request, { index, term }, isAwaited) {
     // A member that is over its quota applies the entry like its peers, but returns ErrNoSpace to the client.
@@ -34,10 +34,10 @@ export const put: RequestKind<PutRequest, PutResponse> = {
 };
 
 /** etcd's estimate of the storage overhead per version, excluding key and value. */
-const versionBytes = 256;
+const versionOverheadBytes = 256;
 
 export function putBytes({ key, value }: PutRequest): number {
-  return versionBytes + key.length + value.length;
+  return versionOverheadBytes + key.length + value.length;
 }
 
 /** Whether etcd reads the current version of the key for this put, which it counts as a range. */

@@ -4,7 +4,7 @@ import type { RangeRequest, RangeResponse } from "../../codec/kv.ts";
 import { decodeRangeRequest } from "../../codec/range.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { ApplyState } from "../apply-state.ts";
-import { fieldsText, word } from "../describe.ts";
+import { enumName, fieldsText } from "../describe.ts";
 import { addsNothing, type EntryPosition, type RequestKind } from "../request-kind.ts";
 
 export const range: RequestKind<RangeRequest, RangeResponse> = {
@@ -17,14 +17,14 @@ export const range: RequestKind<RangeRequest, RangeResponse> = {
     checkRange(auth.state, caller, key, rangeEnd);
     return undefined;
   },
-  apply: (state, request, entry) => ({ steps: readThroughLog(state, request, entry) }),
+  apply: (state, request, entry) => ({ steps: applyRange(state, request, entry) }),
   count: ({ ranges }) => ranges.inc(),
   describe: rangeText,
   trace: () => undefined,
-  span: (request) => ({ name: "range", attributes: rangeFacts(request), isRead: true }),
+  span: (request) => ({ name: "range", attributes: rangeAttributes(request), isRead: true }),
 };
 
-function* readThroughLog(
+function* applyRange(
   { store }: ApplyState,
   request: RangeRequest,
   { index, term }: EntryPosition,
@@ -43,8 +43,8 @@ export function rangeText(request: RangeRequest): string {
     range_end: request.rangeEnd,
     limit: request.limit,
     revision: request.revision,
-    sort_order: word(sortOrders, request.sortOrder),
-    sort_target: word(sortTargets, request.sortTarget),
+    sort_order: enumName(sortOrders, request.sortOrder),
+    sort_target: enumName(sortTargets, request.sortTarget),
     serializable: request.serializable,
     keys_only: request.keysOnly,
     count_only: request.countOnly,
@@ -55,7 +55,7 @@ export function rangeText(request: RangeRequest): string {
   });
 }
 
-const rangeFacts = ({ key, rangeEnd, revision, limit, countOnly, keysOnly }: RangeRequest) => ({
+const rangeAttributes = ({ key, rangeEnd, revision, limit, countOnly, keysOnly }: RangeRequest) => ({
   range_begin: key,
   range_end: rangeEnd,
   rev: revision,

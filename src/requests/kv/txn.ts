@@ -2,8 +2,8 @@ import { checkTxn, leasesOfPuts } from "../../auth/permission.ts";
 import type { Compare, RequestOp, TxnRequest, TxnResponse } from "../../codec/kv.ts";
 import { decodeTxnRequest } from "../../codec/txn-request.ts";
 import { errors } from "../../errors/table.ts";
-import { keysOfLeases } from "../authorize.ts";
-import { fieldsText, listText, word } from "../describe.ts";
+import { authorizeLeaseKeys } from "../authorize.ts";
+import { enumName, fieldsText, listText } from "../describe.ts";
 import type { OperationCounts } from "../operation-counts.ts";
 import type { RequestKind } from "../request-kind.ts";
 import { countDeleteRange, deleteRangeText } from "./delete-range.ts";
@@ -18,12 +18,12 @@ export const txn: RequestKind<TxnRequest, TxnResponse> = {
   addedBytes: txnBytes,
   authorize(state, request, caller) {
     checkTxn(state.auth.state, caller, request);
-    return keysOfLeases(state, caller, leasesOfPuts(request));
+    return authorizeLeaseKeys(state, caller, leasesOfPuts(request));
   },
   apply(state, request, { index, term }, isAwaited) {
     const bytes = txnBytes(request);
-    const instead = bytes > 0 && !state.hasSpaceFor(bytes) ? errors.noSpace() : undefined;
-    return { steps: state.store.applyTxn(request, index, term, !isAwaited), instead };
+    const errorAfterSteps = bytes > 0 && !state.hasSpaceFor(bytes) ? errors.noSpace() : undefined;
+    return { steps: state.store.applyTxn(request, index, term, !isAwaited), errorAfterSteps };
   },
   count: countTxn,
   describe: txnText,
@@ -47,8 +47,8 @@ export const txn: RequestKind<TxnRequest, TxnResponse> = {
 };
 
 /** Whether `predicate` is true for every operation, including those of nested transactions. */
-export function everyOp(request: TxnRequest, holds: (op: RequestOp) => boolean): boolean {
-  const check = (op: RequestOp): boolean => (op.kind === "txn" ? everyOp(op.txn, holds) : holds(op));
+export function everyOp(request: TxnRequest, predicate: (op: RequestOp) => boolean): boolean {
+  const check = (op: RequestOp): boolean => (op.kind === "txn" ? everyOp(op.txn, predicate) : predicate(op));
   return request.success.every(check) && request.failure.every(check);
 }
 
@@ -131,12 +131,12 @@ const compareTargets = ["VERSION", "CREATE", "MOD", "VALUE", "LEASE"];
 const operandNames = ["version", "create_revision", "mod_revision", "value_size", "lease"];
 
 function compareText({ result, target, key, rangeEnd, operand }: Compare): string {
-  const shown = operand instanceof Uint8Array ? operand.length : (operand ?? 0);
+  const operandValue = operand instanceof Uint8Array ? operand.length : (operand ?? 0);
   return fieldsText({
-    result: word(compareResults, result),
-    target: word(compareTargets, target),
+    result: enumName(compareResults, result),
+    target: enumName(compareTargets, target),
     key,
-    [operandNames[target] ?? "operand"]: shown,
+    [operandNames[target] ?? "operand"]: operandValue,
     range_end: rangeEnd,
   });
 }

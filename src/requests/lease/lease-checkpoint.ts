@@ -1,5 +1,5 @@
 import { decodeLeaseCheckpointRequest, type LeaseCheckpoint } from "../../codec/lease.ts";
-import { checkedBefore } from "../authorize.ts";
+import { preauthorized } from "../authorize.ts";
 import { describesNothing } from "../describe.ts";
 import { addsNothing, type RequestKind, untraced } from "../request-kind.ts";
 
@@ -13,7 +13,7 @@ export const leaseCheckpoint: RequestKind<readonly LeaseCheckpoint[], void> = {
   decode: decodeLeaseCheckpointRequest,
   touchesData: false,
   addedBytes: addsNothing,
-  authorize: checkedBefore,
+  authorize: preauthorized,
   apply({ store, lessor }, checkpoints, { index, term }) {
     store.applyMeta(lessor.checkpoint(checkpoints), index, term);
     return { result: undefined };

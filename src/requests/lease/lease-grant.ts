@@ -1,6 +1,6 @@
 import { decodeLeaseGrantRequest, type LeaseGrantRequest } from "../../codec/lease.ts";
 import { errors } from "../../errors/table.ts";
-import { checkedBefore } from "../authorize.ts";
+import { preauthorized } from "../authorize.ts";
 import { hexId } from "../describe.ts";
 import type { RequestKind } from "../request-kind.ts";
 
@@ -14,7 +14,7 @@ export const leaseGrant: RequestKind<LeaseGrantRequest, LeaseGrantRequest> = {
   decode: decodeLeaseGrantRequest,
   touchesData: true,
   addedBytes: () => leaseBytes,
-  authorize: checkedBefore,
+  authorize: preauthorized,
   apply({ store, lessor, hasSpaceFor, leaseClockMs }, request, { index, term }) {
     const hasSpace = hasSpaceFor(leaseBytes);
     const { row, ...granted } = lessor.grant(request, leaseClockMs());

@@ -3,7 +3,7 @@ import { errors } from "../../errors/table.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { ApplyState } from "../apply-state.ts";
-import { keysOfLeases } from "../authorize.ts";
+import { authorizeLeaseKeys } from "../authorize.ts";
 import { hexId } from "../describe.ts";
 import { addsNothing, type EntryPosition, type RequestKind } from "../request-kind.ts";
 
@@ -14,7 +14,7 @@ export const leaseRevoke: RequestKind<LeaseId, readonly string[]> = {
   decode: decodeLeaseId,
   touchesData: true,
   addedBytes: addsNothing,
-  authorize: (state, id, caller) => keysOfLeases(state, caller, [id]),
+  authorize: (state, id, caller) => authorizeLeaseKeys(state, caller, [id]),
   apply: (state, id, entry) => ({ steps: revoke(state, id, entry) }),
   count({ leasesRevoked, deletes, txns }, _id, keys) {
     leasesRevoked.inc();

@@ -3,11 +3,11 @@
 import { AuthDisableResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { authDisable } from "../../requests/auth/disable.ts";
 import type { RpcMethod } from "../method.ts";
-import { throughLog } from "./through-log.ts";
+import { proposingHandler } from "./proposing-handler.ts";
 
 export const authDisableMethod: RpcMethod = {
   path: "/etcdserverpb.Auth/AuthDisable",
   access: "at apply",
   learnerServes: "none",
-  handler: throughLog(authDisable, AuthDisableResponseSchema),
+  handler: proposingHandler(authDisable, AuthDisableResponseSchema),
 };

@@ -6,13 +6,13 @@
 import { AuthStatusResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { authStatus } from "../../requests/auth/status.ts";
 import type { RpcMethod } from "../method.ts";
-import { throughLog } from "./through-log.ts";
+import { proposingHandler } from "./proposing-handler.ts";
 
 export const authStatusMethod: RpcMethod = {
   path: "/etcdserverpb.Auth/AuthStatus",
   access: "anyone",
   learnerServes: "none",
-  handler: throughLog(authStatus, AuthStatusResponseSchema, ({ enabled, revision }) => ({
+  handler: proposingHandler(authStatus, AuthStatusResponseSchema, ({ enabled, revision }) => ({
     enabled,
     authRevision: BigInt(revision),
   })),

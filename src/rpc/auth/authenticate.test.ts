@@ -16,7 +16,7 @@ import {
   AuthUserGrantRoleResponseSchema,
 } from "../../gen/etcdserverpb/rpc_pb.ts";
 import { FakeTokens, fakeAuthentication } from "../../server/auth/testing/fake-tokens.ts";
-import { PlaceWorld } from "../places/testing/place-world.ts";
+import { PlaceWorld } from "../waiters/testing/place-world.ts";
 
 const service = `/${Auth.typeName}`;
 

@@ -9,7 +9,7 @@ import { AuthenticateRequestSchema, AuthenticateResponseSchema } from "../../gen
 import { authenticate } from "../../requests/auth/authenticate.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
-import { askingOf, tellRefusal } from "../caller.ts";
+import { auditDenial, passwordJobContext } from "../caller.ts";
 import { linearized, proposed, unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import { responseHeader } from "../response-header.ts";
@@ -32,21 +32,21 @@ function authenticateHandler(server: RpcServer): SingleRequestHandler {
     async ({ name, password }, call) => {
       await linearized(server);
       const { auth } = server;
-      const asking = askingOf(call);
+      const jobContext = passwordJobContext(call);
       /** The hash that the password has already been verified against. */
-      let knownHash: string | undefined;
+      let verifiedHash: string | undefined;
       for (let attempt = 0; attempt < attemptsMax && !call.cancelled; attempt++) {
         const hash = hashOf(server, call, name);
-        if (hash !== knownHash) {
-          if (!(await auth.hasher.matches(password, hash, asking)))
-            refuse(server, call, name, errors.authFailed());
-          knownHash = hash;
+        if (hash !== verifiedHash) {
+          if (!(await auth.hasher.matches(password, hash, jobContext)))
+            deny(server, call, name, errors.authFailed());
+          verifiedHash = hash;
           // The password may have changed while the check was queued.
           if (hashOf(server, call, name) !== hash) continue;
         }
         const { revision } = auth.state;
-        const login = proposalOf(authenticate, { name, simpleToken: auth.tokens.newPrefix() });
-        const grant = await proposed(server, login);
+        const proposal = proposalOf(authenticate, { name, simpleToken: auth.tokens.newPrefix() });
+        const grant = await proposed(server, proposal);
         // After a revision change, the user may have been recreated or the password changed.
         if (grant.authRevision === revision && auth.state.revision === revision) {
           return { header: responseHeader(server), token: await auth.tokens.issue(grant) };
@@ -66,13 +66,13 @@ function hashOf(server: RpcServer, call: GrpcCall, name: string): string {
   const { auth } = server;
   if (!auth.enabled) throw errors.authNotEnabled();
   const user = auth.state.user(name);
-  if (!user) return refuse(server, call, name, errors.authFailed());
-  if (user.options?.noPassword) return refuse(server, call, name, errors.noPasswordUser());
+  if (!user) return deny(server, call, name, errors.authFailed());
+  if (user.options?.noPassword) return deny(server, call, name, errors.noPasswordUser());
   return String.fromCharCode(...user.password);
 }
 
-function refuse(server: RpcServer, call: GrpcCall, name: string, error: EtcdError): never {
-  tellRefusal(server, call, name, error);
+function deny(server: RpcServer, call: GrpcCall, name: string, error: EtcdError): never {
+  auditDenial(server, call, name, error);
   server.auth.logger.warn("invalid authentication was requested", { user: name, error: error.message });
   throw error;
 }

@@ -3,11 +3,11 @@
 import { AuthRoleListResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { authRoleList } from "../../requests/auth/role-list.ts";
 import type { RpcMethod } from "../method.ts";
-import { throughLog } from "./through-log.ts";
+import { proposingHandler } from "./proposing-handler.ts";
 
 export const roleListMethod: RpcMethod = {
   path: "/etcdserverpb.Auth/RoleList",
   access: "at apply",
   learnerServes: "none",
-  handler: throughLog(authRoleList, AuthRoleListResponseSchema, (roles) => ({ roles })),
+  handler: proposingHandler(authRoleList, AuthRoleListResponseSchema, (roles) => ({ roles })),
 };

@@ -10,7 +10,7 @@ import type { RpcMethod } from "../method.ts";
 import { responseHeader } from "../response-header.ts";
 import type { RpcServer } from "../rpc-server.ts";
 import { checkName } from "./check-name.ts";
-import { hashFor } from "./hash-for.ts";
+import { hashPasswordAsAdmin } from "./hash-password.ts";
 
 export const userAddMethod: RpcMethod = {
   path: "/etcdserverpb.Auth/UserAdd",
@@ -20,11 +20,11 @@ export const userAddMethod: RpcMethod = {
 };
 
 function userAddHandler(server: RpcServer): SingleRequestHandler {
-  return unaryMessages(AuthUserAddRequestSchema, AuthUserAddResponseSchema, async (asked, call) => {
-    const { name, password, options } = asked;
+  return unaryMessages(AuthUserAddRequestSchema, AuthUserAddResponseSchema, async (request, call) => {
+    const { name, password, options } = request;
     checkName("user", name);
     // As in etcd, a hash supplied by the client is ignored.
-    const hashedPassword = options?.noPassword ? "" : await hashFor(server, call, password);
+    const hashedPassword = options?.noPassword ? "" : await hashPasswordAsAdmin(server, call, password);
     await proposedFor(server, call, proposalOf(authUserAdd, { name, options, hashedPassword }));
     return { header: responseHeader(server) };
   });

@@ -12,7 +12,7 @@ import { unaryMessages } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
 import { responseHeader } from "../response-header.ts";
 import type { RpcServer } from "../rpc-server.ts";
-import { hashFor } from "./hash-for.ts";
+import { hashPasswordAsAdmin } from "./hash-password.ts";
 
 export const userChangePasswordMethod: RpcMethod = {
   path: "/etcdserverpb.Auth/UserChangePassword",
@@ -26,7 +26,7 @@ function userChangePasswordHandler(server: RpcServer): SingleRequestHandler {
     AuthUserChangePasswordRequestSchema,
     AuthUserChangePasswordResponseSchema,
     async ({ name, password, hashedPassword: given }, call) => {
-      const hashedPassword = password === "" ? given : await hashFor(server, call, password);
+      const hashedPassword = password === "" ? given : await hashPasswordAsAdmin(server, call, password);
       await proposedFor(server, call, proposalOf(authUserChangePassword, { name, hashedPassword }));
       return { header: responseHeader(server) };
     },

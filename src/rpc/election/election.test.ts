@@ -10,7 +10,7 @@ import {
   ResignRequestSchema,
   ResignResponseSchema,
 } from "../../gen/v3electionpb/v3election_pb.ts";
-import { bytes, PlaceWorld, type StreamCall, text } from "../places/testing/place-world.ts";
+import { bytes, PlaceWorld, type StreamCall, text } from "../waiters/testing/place-world.ts";
 
 const notLeader = "election: not leader";
 

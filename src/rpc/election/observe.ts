@@ -7,31 +7,31 @@ import type { KeyValue } from "../../gen/plain/mvccpb/kv.ts";
 import { LeaderRequestSchema, LeaderResponseSchema } from "../../gen/tables/v3electionpb/v3election.ts";
 import type { StoreEvent } from "../../mvcc/types.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
-import { answeringStream } from "../handler.ts";
+import { serverStreaming } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
-import type { KeyWatch } from "../places/key-watch.ts";
-import type { OwnClient } from "../places/own-client.ts";
-import { firstOf } from "../places/place.ts";
-import { asUnknown, type Places } from "../places/places.ts";
 import type { ClusterSource } from "../rpc-server.ts";
+import type { InternalClient } from "../waiters/internal-client.ts";
+import type { KeyWatch } from "../waiters/key-watch.ts";
+import { firstOf } from "../waiters/waiter.ts";
+import { asUnknown, type WaiterQueue } from "../waiters/waiter-queue.ts";
 
 export const observeMethod: RpcMethod<ClusterSource> = {
   path: "/v3electionpb.Election/Observe",
   access: "in its own calls",
   learnerServes: "none",
-  handler: (server, { places }) => observeHandler(server, places),
+  handler: (server, { waiters }) => observeHandler(server, waiters),
 };
 
-function observeHandler(server: ClusterSource, places: Places): SingleRequestHandler {
-  return answeringStream((call, message) => {
+function observeHandler(server: ClusterSource, waiters: WaiterQueue): SingleRequestHandler {
+  return serverStreaming((call, message) => {
     const { name } = decode(LeaderRequestSchema, message);
-    new Observer(server, places, call, prefixOf(name)).run().catch((error: unknown) => {
+    new Observer(server, waiters, call, prefixOf(name)).run().catch((error: unknown) => {
       call.fail(asUnknown(error));
     });
   });
 }
 
-interface Leading {
+interface ObservedLeader {
   readonly header: ResponseHeader;
   readonly kv: KeyValue;
   /** The key has been observed up to this revision. */
@@ -40,19 +40,19 @@ interface Leading {
 
 class Observer {
   readonly #server: ClusterSource;
-  readonly #places: Places;
+  readonly #waiters: WaiterQueue;
   readonly #call: GrpcCall;
   readonly #prefix: Uint8Array;
   readonly #watch: KeyWatch;
-  #client: OwnClient | undefined;
+  #client: InternalClient | undefined;
   #drained = () => {};
 
-  constructor(server: ClusterSource, places: Places, call: GrpcCall, prefix: Uint8Array) {
+  constructor(server: ClusterSource, waiters: WaiterQueue, call: GrpcCall, prefix: Uint8Array) {
     this.#server = server;
-    this.#places = places;
+    this.#waiters = waiters;
     this.#call = call;
     this.#prefix = prefix;
-    this.#watch = places.watchFor(call);
+    this.#watch = waiters.watchFor(call);
     call.onDrain(() => this.#drained());
     call.onCancel(() => this.#drained());
   }
@@ -60,8 +60,8 @@ class Observer {
   async run(): Promise<void> {
     try {
       while (!this.#call.cancelled) {
-        const leading = await this.#nextLeader();
-        if (leading) await this.#follow(leading);
+        const leader = await this.#nextLeader();
+        if (leader) await this.#follow(leader);
       }
     } finally {
       this.#watch.close();
@@ -72,11 +72,11 @@ class Observer {
    * Returns the current leader, or waits for the first candidate. Undefined means that the caller should
    * retry.
    */
-  async #nextLeader(): Promise<Leading | undefined> {
+  async #nextLeader(): Promise<ObservedLeader | undefined> {
     const prefix = this.#prefix;
-    const client = this.#client ?? this.#places.clientFor(this.#call);
+    const client = this.#client ?? this.#waiters.clientFor(this.#call);
     const { responses, header } = await client.txn({ success: [{ request_range: oldest(prefix) }] });
-    this.#client ??= (await this.#places.lastingClientFor(this.#call, prefix)).client;
+    this.#client ??= (await this.#waiters.pinnedClientFor(this.#call, prefix)).client;
     const revision = Number(header!.revision);
     const kv = firstOf(responses[0]);
     if (kv) return { header: header!, kv, revision };
@@ -85,25 +85,25 @@ class Observer {
       { key: prefix, rangeEnd: prefixEnd(prefix), startRevision: revision + 1, noDelete: true },
     ]);
     const first = (await this.#watch.next())?.events[0];
-    return first && this.#leadingBy(first, first.modRevision);
+    return first && this.#leaderFromEvent(first, first.modRevision);
   }
 
   /** Streams this leader's values until its key is deleted or the watch is lost. */
-  async #follow(leading: Leading): Promise<void> {
-    await this.#tell(leading);
+  async #follow(leader: ObservedLeader): Promise<void> {
+    await this.#send(leader);
     if (this.#call.cancelled) return;
-    this.#watch.watch([{ key: leading.kv.key, startRevision: leading.revision + 1 }]);
+    this.#watch.watch([{ key: leader.kv.key, startRevision: leader.revision + 1 }]);
     for (;;) {
-      const happened = await this.#watch.next();
-      if (!happened) return;
-      for (const event of happened.events) {
+      const batch = await this.#watch.next();
+      if (!batch) return;
+      for (const event of batch.events) {
         if (event.kind === "delete") return;
-        await this.#tell(this.#leadingBy(event, happened.revision));
+        await this.#send(this.#leaderFromEvent(event, batch.revision));
       }
     }
   }
 
-  #leadingBy({ kv, modRevision }: StoreEvent, revision: number): Leading {
+  #leaderFromEvent({ kv, modRevision }: StoreEvent, revision: number): ObservedLeader {
     const { cluster } = this.#server;
     const header = {
       cluster_id: cluster.id,
@@ -115,7 +115,7 @@ class Observer {
   }
 
   /** Sends a response and resolves when the stream can accept another. */
-  async #tell({ header, kv }: Leading): Promise<void> {
+  async #send({ header, kv }: ObservedLeader): Promise<void> {
     const message = encode(LeaderResponseSchema, { header, kv });
     if (this.#call.cancelled || this.#call.write(message)) return;
     await new Promise<void>((resolve) => {

@@ -3,22 +3,22 @@ import { createdAt } from "../../client/concurrency/place.ts";
 import { ResignRequestSchema, ResignResponseSchema } from "../../gen/tables/v3electionpb/v3election.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import type { RpcMethod } from "../method.ts";
-import { placeMethod } from "../places/handler.ts";
-import type { Places } from "../places/places.ts";
+import { concurrencyHandler } from "../waiters/handler.ts";
+import type { WaiterQueue } from "../waiters/waiter-queue.ts";
 import { missingLeaderKey } from "./errors.ts";
 
 export const resignMethod: RpcMethod = {
   path: "/v3electionpb.Election/Resign",
   access: "in its own calls",
   learnerServes: "none",
-  handler: (_server, { places }) => resignHandler(places),
+  handler: (_server, { waiters }) => resignHandler(waiters),
 };
 
-function resignHandler(places: Places): SingleRequestHandler {
-  return placeMethod(ResignRequestSchema, ResignResponseSchema, async ({ leader }, call) => {
+function resignHandler(waiters: WaiterQueue): SingleRequestHandler {
+  return concurrencyHandler(ResignRequestSchema, ResignResponseSchema, async ({ leader }, call) => {
     if (!leader) throw missingLeaderKey();
     const { key, rev } = leader;
-    const { header } = await places.clientFor(call).txn({
+    const { header } = await waiters.clientFor(call).txn({
       compare: [createdAt(key, rev)],
       success: [{ request_delete_range: { key } }],
     });

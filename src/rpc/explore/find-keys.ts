@@ -17,7 +17,7 @@ import { invalid } from "./invalid.ts";
 
 /** Maximum number of keys returned and scanned per call. */
 const keysMax = 1_000;
-const lookedAtMax = 100_000;
+const scannedMax = 100_000;
 
 export const findKeysMethod: RpcMethod = {
   path: "/etclitepb.Explore/FindKeys",
@@ -33,15 +33,15 @@ function findKeysHandler(server: RpcServer): SingleRequestHandler {
     if (part.length === 0) throw invalid("the search string is empty");
     if (limit < 0n) throw invalid("limit cannot be negative");
     if (!serializable) await linearized(server);
-    const asked = {
+    const query = {
       span: spanOf(toBinaryKey(key), toBinaryKey(rangeEnd)),
       part: toBinaryKey(part),
       limit: Math.min(Number(limit) || keysMax, keysMax),
-      lookedAtMax,
+      lookedAtMax: scannedMax,
     };
     const found = await asCaller(server, call, async (caller) => {
       checkRange(server.auth.state, caller, key, rangeEnd);
-      const read = await stepped(server, call, server.store.findKeys(asked));
+      const read = await stepped(server, call, server.store.findKeys(query));
       checkNotStale(server, caller);
       return read;
     });

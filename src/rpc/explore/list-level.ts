@@ -30,7 +30,7 @@ function listLevelHandler(server: RpcServer): SingleRequestHandler {
     if (separator.length === 0) throw invalid("the separator is empty");
     if (prefixLength < 0n || limit < 0n) throw invalid("prefix_length and limit cannot be negative");
     if (!serializable) await linearized(server);
-    const asked: LevelRequest = {
+    const query: LevelRequest = {
       span: spanOf(toBinaryKey(key), toBinaryKey(rangeEnd)),
       prefixLength: Number(prefixLength),
       separator: toBinaryKey(separator),
@@ -39,7 +39,7 @@ function listLevelHandler(server: RpcServer): SingleRequestHandler {
     };
     const level = await asCaller(server, call, async (caller) => {
       checkRange(server.auth.state, caller, key, rangeEnd);
-      const read = await stepped(server, call, server.store.listLevel(asked, Number(revision)));
+      const read = await stepped(server, call, server.store.listLevel(query, Number(revision)));
       checkNotStale(server, caller);
       return read;
     });

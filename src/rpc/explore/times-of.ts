@@ -24,8 +24,8 @@ function timesOfHandler(server: RpcServer): SingleRequestHandler {
       throw invalid(`too many revisions: ${revisions.length}, at most ${revisionsMax} are allowed`);
     }
     if (!serializable) await linearized(server);
-    const asked = revisions.map((revision) => Number(revision) as Revision);
-    const times = await stepped(server, call, server.timesOf(asked));
+    const query = revisions.map((revision) => Number(revision) as Revision);
+    const times = await stepped(server, call, server.timesOf(query));
     return {
       header: responseHeader(server, server.store.revision),
       times: times.map(({ revision, timeMs, isUncertain }) => ({

@@ -20,6 +20,6 @@ export const healthCheckMethod: RpcMethod = {
 function checkHandler(health: HealthStatus): SingleRequestHandler {
   return unaryMessages(HealthCheckRequestSchema, HealthCheckResponseSchema, async ({ service }) => {
     if (service !== "") throw new EtcdError(GrpcCode.notFound, "unknown service");
-    return { status: health.now };
+    return { status: health.current };
   });
 }

@@ -14,15 +14,15 @@ export class HealthStatus {
     const status = serving ? Status.SERVING : Status.NOT_SERVING;
     if (status === this.#status) return;
     this.#status = status;
-    for (const tell of this.#watchers) tell(status);
+    for (const listener of this.#watchers) listener(status);
   }
 
-  get now(): Status {
+  get current(): Status {
     return this.#status;
   }
 
-  watch(tell: (status: Status) => void): () => void {
-    this.#watchers.add(tell);
-    return () => this.#watchers.delete(tell);
+  watch(listener: (status: Status) => void): () => void {
+    this.#watchers.add(listener);
+    return () => this.#watchers.delete(listener);
   }
 }

@@ -6,14 +6,14 @@ import {
   HealthCheckResponse_ServingStatus as Status,
 } from "../../gen/grpc/health/v1/health_pb.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
-import type { ServiceParts } from "../method.ts";
+import type { ServiceDependencies } from "../method.ts";
 import type { RpcServer } from "../rpc-server.ts";
 import { HealthStatus } from "./health-status.ts";
 import { healthListMethod } from "./list.ts";
 
 it("lists the server as a whole, serving or not", () => {
   const health = new HealthStatus();
-  const handler = healthListMethod.handler({} as RpcServer, { health } as ServiceParts);
+  const handler = healthListMethod.handler({} as RpcServer, { health } as ServiceDependencies);
   const list = () => {
     let answer: Uint8Array | undefined;
     const call = { respond: (bytes: Uint8Array) => (answer = bytes) } as unknown as GrpcCall;

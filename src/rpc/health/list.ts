@@ -19,7 +19,7 @@ export const healthListMethod: RpcMethod = {
 function listHandler(health: HealthStatus): SingleRequestHandler {
   return unary((call, message) => {
     parse(HealthListRequestSchema, message);
-    const response = create(HealthCheckResponseSchema, { status: health.now });
+    const response = create(HealthCheckResponseSchema, { status: health.current });
     call.respond(listOfOne(toBinary(HealthCheckResponseSchema, response)));
   });
 }

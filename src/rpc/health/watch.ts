@@ -21,7 +21,7 @@ function watchHandler(health: HealthStatus): SingleRequestHandler {
   return unary((call, message) => {
     const { service } = parse(HealthCheckRequestSchema, message);
     if (service !== "") return sendStatus(call, Status.SERVICE_UNKNOWN);
-    sendStatus(call, health.now);
+    sendStatus(call, health.current);
     call.onCancel(health.watch((status) => sendStatus(call, status)));
   });
 }

@@ -18,7 +18,7 @@ function compactHandler(server: RpcServer): SingleRequestHandler {
   return unary((call, message) => {
     const request = decodeCompactionRequest(message);
     const startMs = server.readTimes.now();
-    server.propose({ kind: compaction, request, bytes: message, by: call }, (error) => {
+    server.propose({ kind: compaction, request, bytes: message, origin: call }, (error) => {
       const appliedMs = server.readTimes.now();
       const respond = (endMs: number) => {
         server.slowTraces.compaction(request.revision, { startMs, appliedMs, endMs });

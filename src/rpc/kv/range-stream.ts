@@ -13,15 +13,15 @@ import { decodeRangeRequest, encodeRangeStreamEnd, encodeRangeStreamRows } from 
 import type { Revision } from "../../lib/ids.ts";
 import { checkRangeStream } from "../../mvcc/check/check-request.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
-import { AnswerGate, runRead } from "../answer-room.ts";
 import { withCaller } from "../caller.ts";
-import { answeringStream, statusOf } from "../handler.ts";
+import { serverStreaming, statusOf } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcMethod } from "../method.ts";
+import { ResponseGate, runRead } from "../response-gate.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
 /** Return value of an aborted read. */
-const nothing = { count: 0, more: false, revision: 0 as Revision };
+const abortedResult = { count: 0, more: false, revision: 0 as Revision };
 const noRows = new Uint8Array(0);
 const batchRows = 1024;
 const batchBytes = 256 * 1024;
@@ -36,13 +36,13 @@ export const rangeStreamMethod: RpcMethod = {
 };
 
 function rangeStreamHandler(server: RpcServer): SingleRequestHandler {
-  return answeringStream((call, message) => {
+  return serverStreaming((call, message) => {
     const request = decodeRangeRequest(message);
     checkRangeStream(request);
     const start = () =>
       withCaller(server, call, (caller) => {
-        const check = (asking: Caller | undefined) =>
-          checkRange(server.auth.state, asking, request.key, request.rangeEnd);
+        const check = (current: Caller | undefined) =>
+          checkRange(server.auth.state, current, request.key, request.rangeEnd);
         check(caller);
         streamRows(server, call, request, keepAuthorized(server, call, caller, check));
       });
@@ -53,7 +53,7 @@ function rangeStreamHandler(server: RpcServer): SingleRequestHandler {
 
 function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, release: () => void): void {
   const readMs = server.readTimes.now();
-  const gate = new AnswerGate(call, request.key.length + request.rangeEnd.length);
+  const gate = new ResponseGate(call, request.key.length + request.rangeEnd.length);
   const batches = server.store.encodedRange(request, batchRows, batchBytes, (bytes) => gate.add(bytes), true);
   /** Rows that are held back because they may belong to the final chunk. */
   let waiting: Uint8Array = noRows;
@@ -94,6 +94,6 @@ function streamRows(server: RpcServer, call: GrpcCall, request: RangeRequest, re
     });
   };
   call.onDrain(run);
-  call.onCancel(() => batches.return(nothing));
+  call.onCancel(() => batches.return(abortedResult));
   run();
 }

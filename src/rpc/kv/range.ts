@@ -9,14 +9,14 @@ import type { Revision } from "../../lib/ids.ts";
 import { checkRange } from "../../mvcc/check/check-request.ts";
 import type { RangeSize } from "../../server/metrics/read-times.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
-import { type AnswerGate, runWholeRead } from "../answer-room.ts";
 import { checkNotStale, withCaller } from "../caller.ts";
 import { statusOf, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
+import { type ResponseGate, runUnaryRead } from "../response-gate.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
 /** Return value of an aborted read. */
-const nothing = { count: 0, more: false, revision: 0 as Revision };
+const abortedResult = { count: 0, more: false, revision: 0 as Revision };
 /** Rows are read and encoded in batches of about this size. */
 const batchRows = 256;
 const batchBytes = 256 * 1024;
@@ -110,7 +110,7 @@ class RangeCall {
 
   #readRows(caller: Caller | undefined, failed: (error: EtcdError) => void): void {
     let parts: Uint8Array[];
-    runWholeRead(this.#server, {
+    runUnaryRead(this.#server, {
       call: this.#call,
       requestBytes: this.#request.key.length + this.#request.rangeEnd.length,
       steps: (gate) => {
@@ -118,14 +118,14 @@ class RangeCall {
         return encodeRows(this.#server, this.#request, caller, { parts, gate });
       },
       done: (rows) => {
-        this.#hasRead({ rows, bytes: parts.reduce((sum, part) => sum + part.length, 0) });
+        this.#recordRead({ rows, bytes: parts.reduce((sum, part) => sum + part.length, 0) });
         this.#call.respondParts(parts);
       },
       failed,
     });
   }
 
-  #hasRead(size: RangeSize): void {
+  #recordRead(size: RangeSize): void {
     this.#server.readTimes.range(this.#request, this.#startMs, this.#readMs, size);
   }
 }
@@ -151,7 +151,7 @@ function* encodeRows(
   server: RpcServer,
   request: RangeRequest,
   caller: Caller | undefined,
-  { parts, gate }: { readonly parts: Uint8Array[]; readonly gate: AnswerGate },
+  { parts, gate }: { readonly parts: Uint8Array[]; readonly gate: ResponseGate },
 ): Generator<undefined, number, undefined> {
   let rows = 0;
   const batches = server.store.encodedRange(request, batchRows, batchBytes, (bytes) => gate.add(bytes));
@@ -173,6 +173,6 @@ function* encodeRows(
       yield undefined;
     }
   } finally {
-    batches.return(nothing);
+    batches.return(abortedResult);
   }
 }

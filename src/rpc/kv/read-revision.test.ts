@@ -17,7 +17,7 @@ import { finish, type Steps } from "../../lib/steps.ts";
 import { storeFixture } from "../../mvcc/testing/fixture.ts";
 import { OpenStreams } from "../../server/auth/open-streams.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
-import type { RpcMethod, ServiceParts } from "../method.ts";
+import type { RpcMethod, ServiceDependencies } from "../method.ts";
 import type { RpcServer } from "../rpc-server.ts";
 import { rangeMethod } from "./range.ts";
 import { rangeStreamMethod } from "./range-stream.ts";
@@ -74,7 +74,7 @@ function answerOfLateRead(
     onDrain: () => {},
     onCancel: () => {},
   };
-  const handler = method.handler(server as unknown as RpcServer, {} as ServiceParts);
+  const handler = method.handler(server as unknown as RpcServer, {} as ServiceDependencies);
   handler.onRequest(call as unknown as GrpcCall, everything);
   put("c");
   meanwhile();

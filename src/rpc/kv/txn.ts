@@ -10,10 +10,10 @@ import { checkTxnInSteps } from "../../mvcc/check/check-txn.ts";
 import { mayExceedResponseLimit } from "../../mvcc/read/txn-reads.ts";
 import { everyOp, txn } from "../../requests/kv/txn.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
-import { type AnswerGate, runRead, runWholeRead } from "../answer-room.ts";
 import { checkNotStale, proposeFor, withCaller } from "../caller.ts";
 import { respondInSteps, unary } from "../handler.ts";
 import type { RpcMethod } from "../method.ts";
+import { type ResponseGate, runRead, runUnaryRead } from "../response-gate.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
 export const txnMethod: RpcMethod = {
@@ -47,20 +47,20 @@ function executeTxn(server: RpcServer, call: GrpcCall, request: TxnRequest, mess
       server.readTimes.txn(request, startMs, error);
       call.fail(error);
     };
-    const readFor = (caller: Caller | undefined, refused: typeof failed) =>
+    const readFor = (caller: Caller | undefined, onDenied: typeof failed) =>
       readTxn(server, call, {
         request,
         requestBytes: message.length,
         caller,
         startMs,
-        failed: refused,
+        failed: onDenied,
       });
     const read = () => withCaller(server, call, readFor, failed);
     if (isSerializable(request)) read();
     else server.linearizable(read, failed);
     return;
   }
-  const propose = (gate?: AnswerGate) => proposeTxn(server, call, { request, bytes: message, gate });
+  const propose = (gate?: ResponseGate) => proposeTxn(server, call, { request, bytes: message, gate });
   if (mayExceedResponseLimit(request, server.maxRequestBytes)) {
     checkResponseSize(server, call, { request, bytes: message }, propose);
   } else propose();
@@ -70,7 +70,7 @@ interface TxnWrite {
   readonly request: TxnRequest;
   readonly bytes: Uint8Array;
   /** Holds the send budget that the size check reserved, until the response is queued. */
-  readonly gate?: AnswerGate | undefined;
+  readonly gate?: ResponseGate | undefined;
 }
 
 function proposeTxn(server: RpcServer, call: GrpcCall, { request, bytes, gate }: TxnWrite): void {
@@ -96,7 +96,7 @@ function checkResponseSize(
   server: RpcServer,
   call: GrpcCall,
   { request, bytes }: TxnWrite,
-  propose: (gate?: AnswerGate) => void,
+  propose: (gate?: ResponseGate) => void,
 ): void {
   const check = (caller: Caller | undefined) => {
     try {
@@ -105,7 +105,7 @@ function checkResponseSize(
       propose();
       return;
     }
-    runWholeRead(server, {
+    runUnaryRead(server, {
       call,
       requestBytes: bytes.length,
       steps: (gate) => server.store.checkTxnResponseSize(request, (size) => gate.add(size)),
@@ -134,7 +134,7 @@ interface TxnRead {
 function readTxn(server: RpcServer, call: GrpcCall, read: TxnRead): void {
   const { request, caller, startMs, failed } = read;
   checkTxnPermission(server.auth.state, caller, request);
-  runWholeRead(server, {
+  runUnaryRead(server, {
     call,
     requestBytes: read.requestBytes,
     steps: (gate) => readAllowed(server, request, caller, gate),
@@ -154,7 +154,7 @@ function* readAllowed(
   server: RpcServer,
   request: TxnRequest,
   caller: Caller | undefined,
-  gate: AnswerGate,
+  gate: ResponseGate,
 ): Steps<TxnResponse> {
   const response = yield* server.store.readTxn(request, (bytes) => gate.add(bytes));
   checkNotStale(server, caller);

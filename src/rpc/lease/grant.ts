@@ -22,13 +22,13 @@ export const grantMethod: RpcMethod<LeaseSource> = {
 
 function grantHandler(server: LeaseSource): SingleRequestHandler {
   return unary((call, message) => {
-    const asked = decodeLeaseGrantRequest(message);
+    const decoded = decodeLeaseGrantRequest(message);
     // The ID must be in the entry so that every member grants the same lease.
-    const request = asked.id === noLease ? { ...asked, id: server.newLeaseId() } : asked;
-    const bytes = request === asked ? message : encodeLeaseGrantRequest(request);
+    const request = decoded.id === noLease ? { ...decoded, id: server.newLeaseId() } : decoded;
+    const bytes = request === decoded ? message : encodeLeaseGrantRequest(request);
     withCaller(server, call, (caller) => {
       checkUser(server.auth.state, caller);
-      server.propose({ kind: leaseGrant, request, bytes, caller, by: call }, (error, granted) => {
+      server.propose({ kind: leaseGrant, request, bytes, caller, origin: call }, (error, granted) => {
         if (error) call.fail(error);
         else call.respond(encodeLeaseGrantResponse(server.header(), granted!));
       });

@@ -7,11 +7,11 @@ import { errors } from "../../errors/table.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../transport/grpc.ts";
-import { StreamRoom } from "../answer-room.ts";
-import { streamBegun } from "../caller.ts";
+import { pinStreamStart } from "../caller.ts";
 import { statusOf, statusOfStream } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcStreamMethod } from "../method.ts";
+import { StreamBudget } from "../response-gate.ts";
 import type { LeaseSource } from "../rpc-server.ts";
 import { checkLeases, checkWritable } from "./check-keys.ts";
 
@@ -50,8 +50,8 @@ class KeepAliveStream {
   readonly #call: GrpcCall;
   /** Counts the server's streams that have renewals in flight. */
   readonly #active: { streams: number };
-  readonly #begun: ReturnType<typeof streamBegun>;
-  readonly #room: StreamRoom;
+  readonly #pinnedCall: ReturnType<typeof pinStreamStart>;
+  readonly #budget: StreamBudget;
   #queued: LeaseId[] = [];
   /** The number of leading `#queued` requests that have passed the permission check. */
   #authorized = 0;
@@ -75,8 +75,8 @@ class KeepAliveStream {
     this.#server = server;
     this.#call = call;
     this.#active = active;
-    this.#begun = streamBegun(server, call);
-    this.#room = new StreamRoom(call, () => this.#pump(), { hasSmallResponses: true });
+    this.#pinnedCall = pinStreamStart(server, call);
+    this.#budget = new StreamBudget(call, () => this.#pump(), { hasSmallResponses: true });
     call.onDrain(() => {
       this.#isFull = false;
       this.#pump();
@@ -148,7 +148,7 @@ class KeepAliveStream {
   #start(): boolean {
     if (this.#queued.length === 0 || this.#isFull || this.#isAuthorizing || !this.#isOpen) return false;
     const window = Math.min(streamWindow, serverWindow / Math.max(1, this.#active.streams));
-    if (this.#inFlight >= window || !this.#room.hasRoom) return false;
+    if (this.#inFlight >= window || !this.#budget.hasCapacity) return false;
     if (this.#authorized > 0) {
       this.#authorized--;
     } else if (this.#server.auth.enabled) {
@@ -179,7 +179,7 @@ class KeepAliveStream {
     let permitted = ids.length;
     this.#isAuthorizing = true;
     try {
-      const caller = await checkLeases(server, this.#begun, function* (current) {
+      const caller = await checkLeases(server, this.#pinnedCall, function* (current) {
         permitted = yield* countWritable(server, current, ids);
       });
       // A signed token outlives its user. A certificate may name a user that never existed, which etcd
@@ -205,7 +205,7 @@ class KeepAliveStream {
     this.#release = keepAuthorized(server, this.#call, caller, async ({ username }) => {
       // Queued requests were checked against the previous permissions.
       this.#authorized = 0;
-      const call = streamBegun(server, this.#call, username);
+      const call = pinStreamStart(server, this.#call, username);
       await checkLeases(server, call, (current) => checkWritable(server, current, this.#latestId!));
     });
   }

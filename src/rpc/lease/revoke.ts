@@ -22,7 +22,7 @@ function revokeHandler(server: LeaseSource): SingleRequestHandler {
     const request = decodeLeaseId(message);
     withCaller(server, call, (caller, failed) => {
       checkUser(server.auth.state, caller);
-      server.propose({ kind: leaseRevoke, request, bytes: message, caller, by: call }, (error) => {
+      server.propose({ kind: leaseRevoke, request, bytes: message, caller, origin: call }, (error) => {
         if (error) failed(error);
         else call.respond(encodeHeader(server.header()));
       });

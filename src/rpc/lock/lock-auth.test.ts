@@ -14,7 +14,7 @@ import {
   AuthUserGrantRoleResponseSchema,
 } from "../../gen/etcdserverpb/rpc_pb.ts";
 import { FakeTokens, fakeAuthentication } from "../../server/auth/testing/fake-tokens.ts";
-import { bytes, held, PlaceWorld } from "../places/testing/place-world.ts";
+import { bytes, held, PlaceWorld } from "../waiters/testing/place-world.ts";
 
 const denied = "etcdserver: permission denied";
 

@@ -4,7 +4,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { errors } from "../../errors/table.ts";
 import { LeaseKeepAliveResponseSchema } from "../../gen/etcdserverpb/rpc_pb.ts";
 import { LockRequestSchema, LockResponseSchema } from "../../gen/v3lockpb/v3lock_pb.ts";
-import { bytes, held, PlaceWorld } from "../places/testing/place-world.ts";
+import { bytes, held, PlaceWorld } from "../waiters/testing/place-world.ts";
 
 const txnPath = "/etcdserverpb.KV/Txn";
 const expired = "mutex: session is expired";

@@ -3,8 +3,8 @@ import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { LockRequestSchema, LockResponseSchema } from "../../gen/tables/v3lockpb/v3lock.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import type { RpcMethod } from "../method.ts";
-import { placeMethod } from "../places/handler.ts";
-import type { Places } from "../places/places.ts";
+import { concurrencyHandler } from "../waiters/handler.ts";
+import type { WaiterQueue } from "../waiters/waiter-queue.ts";
 
 const sessionExpired = () => new EtcdError(GrpcCode.unknown, "mutex: session is expired");
 
@@ -12,12 +12,12 @@ export const lockMethod: RpcMethod = {
   path: "/v3lockpb.Lock/Lock",
   access: "in its own calls",
   learnerServes: "none",
-  handler: (_server, { places }) => lockHandler(places),
+  handler: (_server, { waiters }) => lockHandler(waiters),
 };
 
-function lockHandler(places: Places): SingleRequestHandler {
-  return placeMethod(LockRequestSchema, LockResponseSchema, async ({ name, lease }, call) => {
-    const { place, header } = await places.turn(call, { name, lease, value: undefined }, sessionExpired);
-    return { header, key: place.key };
+function lockHandler(waiters: WaiterQueue): SingleRequestHandler {
+  return concurrencyHandler(LockRequestSchema, LockResponseSchema, async ({ name, lease }, call) => {
+    const { waiter, header } = await waiters.acquire(call, { name, lease, value: undefined }, sessionExpired);
+    return { header, key: waiter.key };
   });
 }

@@ -35,7 +35,7 @@ function isList(message: Uint8Array): boolean {
 
 function alarmHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages(AlarmRequestSchema, AlarmResponseSchema, async (request, call, bytes) => {
-    const alarms = await proposed(server, { kind: alarm, request, bytes, by: call });
+    const alarms = await proposed(server, { kind: alarm, request, bytes, origin: call });
     if (request.action === AlarmRequest_AlarmAction.DEACTIVATE) {
       const local = server.alarms().filter((raised) => isSame(raised, request));
       server.disarmLocal(request);
@@ -44,9 +44,9 @@ function alarmHandler(server: MaintenanceSource): SingleRequestHandler {
     }
     if (request.action !== AlarmRequest_AlarmAction.GET) return { header: responseHeader(server), alarms };
     // Local alarms that have not been replicated.
-    const own = server.alarms().filter((raised) => !alarms.some((known) => isSame(known, raised)));
-    const isAskedFor = (raised: AlarmMember) =>
+    const localOnly = server.alarms().filter((raised) => !alarms.some((known) => isSame(known, raised)));
+    const matchesFilter = (raised: AlarmMember) =>
       request.alarm === AlarmType.NONE || request.alarm === raised.alarm;
-    return { header: responseHeader(server), alarms: [...alarms, ...own.filter(isAskedFor)] };
+    return { header: responseHeader(server), alarms: [...alarms, ...localOnly.filter(matchesFilter)] };
   });
 }

@@ -15,12 +15,12 @@ export const hashKvMethod: RpcMethod<MaintenanceSource> = {
 
 function hashKvHandler(server: MaintenanceSource): SingleRequestHandler {
   return unaryMessages(HashKVRequestSchema, HashKVResponseSchema, async (request, call) => {
-    const answer = await stepped(server, call, server.hashKv(Number(request.revision)));
+    const result = await stepped(server, call, server.hashKv(Number(request.revision)));
     return {
-      header: responseHeader(server, answer.currentRevision),
-      hash: answer.hash,
-      compactRevision: BigInt(answer.compactRevision),
-      hashRevision: BigInt(answer.hashRevision),
+      header: responseHeader(server, result.currentRevision),
+      hash: result.hash,
+      compactRevision: BigInt(result.compactRevision),
+      hashRevision: BigInt(result.hashRevision),
     };
   });
 }

@@ -11,11 +11,11 @@ import { finish, type Steps } from "../../lib/steps.ts";
 import { OpenStreams } from "../../server/auth/open-streams.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../../server/snapshot/database-snapshot.ts";
 import type { GrpcCall } from "../../transport/grpc.ts";
-import type { ServiceParts } from "../method.ts";
+import type { ServiceDependencies } from "../method.ts";
 import type { MaintenanceSource } from "../rpc-server.ts";
 import { snapshotMethod } from "./snapshot.ts";
 
-const noParts = {} as ServiceParts;
+const noParts = {} as ServiceDependencies;
 
 /** A call whose peer takes only so many messages before it must be asked again. */
 class TestCall {

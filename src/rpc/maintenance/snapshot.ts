@@ -13,11 +13,11 @@ import type { Logger } from "../../lib/logger.ts";
 import { type DiskSteps, isPause } from "../../lib/steps.ts";
 import type { DatabaseSnapshot } from "../../server/snapshot/database-snapshot.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
-import { AnswerGate, runRead } from "../answer-room.ts";
 import { withCaller } from "../caller.ts";
-import { answeringStream, parse, statusOf } from "../handler.ts";
+import { parse, serverStreaming, statusOf } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcMethod } from "../method.ts";
+import { ResponseGate, runRead } from "../response-gate.ts";
 import type { MaintenanceSource } from "../rpc-server.ts";
 
 export const snapshotMethod: RpcMethod<MaintenanceSource> = {
@@ -28,7 +28,7 @@ export const snapshotMethod: RpcMethod<MaintenanceSource> = {
 };
 
 function snapshotHandler(server: MaintenanceSource): SingleRequestHandler {
-  return answeringStream((call, message) => {
+  return serverStreaming((call, message) => {
     parse(SnapshotRequestSchema, message);
     const reader = {
       isCancelled: () => call.cancelled,
@@ -53,7 +53,7 @@ class SnapshotCall {
   readonly #version: Uint8Array;
   readonly #hash = createHash("sha256");
   readonly #startMs: number;
-  readonly #gate: AnswerGate;
+  readonly #gate: ResponseGate;
   readonly #release: () => void;
   #sentBytes = 0;
   #running = false;
@@ -63,7 +63,7 @@ class SnapshotCall {
     this.#release = release;
     this.#server = server;
     this.#call = call;
-    this.#gate = new AnswerGate(call, 0);
+    this.#gate = new ResponseGate(call, 0);
     this.#snapshot = snapshot;
     this.#version = encodeUtf8(server.versions.storage);
     this.#startMs = server.monotonicMs();

@@ -10,7 +10,7 @@ import type { Revision } from "../../lib/ids.ts";
 import type { EventBatch } from "../../mvcc/watch/event-batch.ts";
 import { noWatchId, type WatcherInfo, type WatchSink } from "../../mvcc/watch/types.ts";
 import { type GrpcCall, grpcOverheadBytes } from "../../transport/grpc.ts";
-import { StreamRoom } from "../answer-room.ts";
+import { StreamBudget } from "../response-gate.ts";
 import type { WatchService } from "../rpc-server.ts";
 
 /** The responses of one watcher to one batch. They are shared with other watchers and only get a header when written. */
@@ -29,7 +29,7 @@ type Output = EventResponses | Uint8Array;
 export class WatchResponseWriter implements WatchSink {
   readonly #server: WatchService;
   readonly #call: GrpcCall;
-  readonly #sendBudget: StreamRoom;
+  readonly #sendBudget: StreamBudget;
   /** The call's send buffer is above its high-water mark. */
   isFull = false;
   #queue: Output[] = [];
@@ -40,11 +40,11 @@ export class WatchResponseWriter implements WatchSink {
   constructor(server: WatchService, call: GrpcCall, onCapacity: () => void) {
     this.#server = server;
     this.#call = call;
-    this.#sendBudget = new StreamRoom(call, onCapacity);
+    this.#sendBudget = new StreamBudget(call, onCapacity);
   }
 
   hasRoom(): boolean {
-    return this.#sendBudget.hasRoom;
+    return this.#sendBudget.hasCapacity;
   }
 
   keeps(batch: EventBatch): boolean {

@@ -9,7 +9,7 @@ import { WatchRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Timer } from "../../lib/clock.ts";
 import type { WatchStream } from "../../mvcc/watch/watch-stream.ts";
 import type { GrpcCall, StreamRequestHandler } from "../../transport/grpc.ts";
-import { callerOf, streamBegun, tellRefusal } from "../caller.ts";
+import { auditDenial, callerOf, pinStreamStart } from "../caller.ts";
 import { statusOfStream } from "../handler.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
 import type { RpcStreamMethod } from "../method.ts";
@@ -44,7 +44,7 @@ const refusals: ReadonlySet<string> = new Set([
 class WatchHandler {
   readonly #server: WatchService;
   readonly #call: GrpcCall;
-  readonly #begun: ReturnType<typeof streamBegun>;
+  readonly #begun: ReturnType<typeof pinStreamStart>;
   readonly #responses: WatchResponseWriter;
   readonly #stream: WatchStream;
   /** Who asked for the latest watch, for the audit log. */
@@ -58,7 +58,7 @@ class WatchHandler {
   constructor(server: WatchService, call: GrpcCall) {
     this.#server = server;
     this.#call = call;
-    this.#begun = streamBegun(server, call);
+    this.#begun = pinStreamStart(server, call);
     const resume = () => {
       if (!this.#responses.flush()) return;
       call.resume();
@@ -169,7 +169,7 @@ class WatchHandler {
     if (this.#server.audit === undefined) return;
     const { path, metadata, peer } = this.#call;
     const request = encode(WatchRequestSchema, { create_request: { key, range_end: rangeEnd } });
-    tellRefusal(this.#server, { path, metadata, peer, request }, this.#username, EtcdError.from(error));
+    auditDenial(this.#server, { path, metadata, peer, request }, this.#username, EtcdError.from(error));
   }
 
   #refuse(create: WatchCreateRequest, error: unknown): void {

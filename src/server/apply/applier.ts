@@ -243,5 +243,7 @@ type Unfinished = Extract<Outcome<unknown>, { steps: Steps<unknown> }>;
 function stepOf(unfinished: Unfinished): Outcome<unknown> {
   const step = unfinished.steps.next();
   if (!step.done) return unfinished;
-  return unfinished.instead ? { error: unfinished.instead, result: step.value } : { result: step.value };
+  return unfinished.errorAfterSteps
+    ? { error: unfinished.errorAfterSteps, result: step.value }
+    : { result: step.value };
 }

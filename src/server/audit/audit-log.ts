@@ -130,11 +130,11 @@ export class AuditLog {
     revision: number,
     isPermitted: (request: ProposedRequest) => boolean = () => true,
   ): void {
-    const { kind, by } = asked;
+    const { kind, origin } = asked;
     // What was applied and answered with an error has a result, too.
     if (error !== undefined && result === undefined) {
-      if (by === undefined || !isUncertain(error) || unspoken.has(kind.name)) return;
-      const who = this.#who(by, asked.caller?.username);
+      if (origin === undefined || !isUncertain(error) || unspoken.has(kind.name)) return;
+      const who = this.#who(origin, asked.caller?.username);
       const request = requestText(schemaOf(kind), asked.bytes);
       // The request may have been applied, or may still be.
       const outcome = `,"uncertain":${textJson(error.message)}`;
@@ -144,7 +144,9 @@ export class AuditLog {
     }
     const what = whatChanged(asked, result);
     if (what === undefined) return;
-    const who = by ? this.#who(by, asked.caller?.username) : `"cause":"${causes[kind.name] ?? "the server"}"`;
+    const who = origin
+      ? this.#who(origin, asked.caller?.username)
+      : `"cause":"${causes[kind.name] ?? "the server"}"`;
     this.#write(`${who}${what},"revision":${revision}`);
   }
 
@@ -199,7 +201,7 @@ export class AuditLog {
   }
 }
 
-function whoAsked({ path, madeFor, peer, metadata }: RequestOrigin, username: string | undefined): string {
+function whoAsked({ path, parentPath, peer, metadata }: RequestOrigin, username: string | undefined): string {
   const { address, certificateCommonName } = peer;
   // Said by a proxy in between, or by anybody: nothing vouches for it.
   const forwardedFor = metadata.get("x-forwarded-for");
@@ -207,7 +209,7 @@ function whoAsked({ path, madeFor, peer, metadata }: RequestOrigin, username: st
   if (certificateCommonName) text += `"certificate":${textJson(certificateCommonName)},`;
   text += `"address":${textJson(address)},`;
   if (forwardedFor !== undefined) text += `"forwarded_for":${textJson(forwardedFor)},`;
-  return `${text}"call":"${madeFor ?? path}"`;
+  return `${text}"call":"${parentPath ?? path}"`;
 }
 
 /** `,"changes":[…]` or `,"request":{…}`; undefined for what changes nothing that anybody asks about. */

@@ -10,7 +10,7 @@ import type { RangeRequest, TxnResponse } from "../../codec/kv.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { ProposedRequest, RequestFacts } from "../../requests/request-kind.ts";
+import type { ProposedRequest, RequestAttributes } from "../../requests/request-kind.ts";
 
 /** etcd's threshold, which is not configurable. */
 export const traceAfterMs = 100;
@@ -31,7 +31,7 @@ export interface TracedRequest {
   readonly operation: string;
   readonly startMs: number;
   readonly endMs: number;
-  readonly fields: RequestFacts;
+  readonly fields: RequestAttributes;
   readonly steps: readonly TraceStep[];
 }
 
@@ -160,13 +160,13 @@ function longSteps(steps: readonly TraceStep[], startMs: number, thresholdMs: nu
   return shown;
 }
 
-function detailOf(fields: RequestFacts): string {
+function detailOf(fields: RequestAttributes): string {
   const shown = Object.entries(fields).map(([name, value]) => `${name}:${textOf(value)}; `);
   return `{${shown.join("")}}`;
 }
 
 const decoder = new TextDecoder();
-const textOf = (value: RequestFacts[string]): string =>
+const textOf = (value: RequestAttributes[string]): string =>
   value instanceof Uint8Array ? decoder.decode(value.subarray(0, keyBytesMax)) : String(value);
 
 /** Microsecond precision, like all timestamps in the server log. */

@@ -7,7 +7,7 @@ import { PutRequestSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { createHttpHandler } from "../../../src/http/app.ts";
 import { testHttpOptions } from "../../../src/http/testing/test-app.ts";
 import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
-import { createRoutes, ownServices, services } from "../../../src/rpc/services.ts";
+import { createRoutes, extensionServices, services } from "../../../src/rpc/services.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
 import { newLog, startTestServer, type TestServer } from "../../../src/server/testing/test-server.ts";
 import type { FetchHandler, GrpcRoutes, Peer } from "../../../src/transport/grpc.ts";
@@ -49,7 +49,7 @@ export class LiveServer {
     this.routes = createRoutes(this.#running.server, new HealthStatus());
     this.fetch = createHttpHandler({
       ...testHttpOptions(this.routes),
-      services: [...services, ...ownServices],
+      services: [...services, ...extensionServices],
     });
   }
 

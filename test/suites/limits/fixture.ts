@@ -1,13 +1,15 @@
 /** The data that makes responses large, and the client that sets up each case. */
 import { methodsOf, type PlainTable, type TableMethod } from "../../../src/codec/message-table.ts";
 import { decode } from "../../../src/codec/messages.ts";
-import { ownServices, services } from "../../../src/rpc/services.ts";
+import { extensionServices, services } from "../../../src/rpc/services.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
 import { requestBytesMax, toProtobuf } from "./protocols.ts";
 
 /** Every method of the server, by `Service/Method`. */
 export const methods: ReadonlyMap<string, TableMethod> = new Map(
-  [...services, ...ownServices].flatMap(methodsOf).map((method) => [method.path.split(".").at(-1)!, method]),
+  [...services, ...extensionServices]
+    .flatMap(methodsOf)
+    .map((method) => [method.path.split(".").at(-1)!, method]),
 );
 
 /** The size of a field that fills a request. */

@@ -4,9 +4,9 @@ import { decode, encode } from "../../codec/messages.ts";
 import type { PlainInit } from "../../codec/plain-init.ts";
 import type { GrpcCall, SingleRequestHandler } from "../../transport/grpc.ts";
 import { unary } from "../handler.ts";
-import { asUnknown } from "./places.ts";
+import { asUnknown } from "./waiter-queue.ts";
 
-export function placeMethod<Request, Response>(
+export function concurrencyHandler<Request, Response>(
   input: PlainTable<Request>,
   output: PlainTable<Response>,
   handle: (request: Request, call: GrpcCall) => Promise<PlainInit<Response>>,

@@ -7,9 +7,9 @@ import type { PlainInit } from "../../codec/plain-init.ts";
 import type { RequestOp, ResponseHeader, ResponseOp } from "../../gen/plain/etcdserverpb/rpc.ts";
 import type { KeyValue } from "../../gen/plain/mvccpb/kv.ts";
 import { Compare_CompareResult, Compare_CompareTarget } from "../../gen/tables/etcdserverpb/rpc.ts";
-import type { OwnClient } from "./own-client.ts";
+import type { InternalClient } from "./internal-client.ts";
 
-export interface Place {
+export interface Waiter {
   readonly prefix: Uint8Array;
   readonly key: Uint8Array;
   readonly lease: bigint;
@@ -35,11 +35,11 @@ export const firstOf = (response: ResponseOp | undefined): KeyValue | undefined 
   response?.response_range?.kvs[0];
 
 /** Creates or rewrites the waiter's key. Without `value`, an existing key keeps its value. */
-export async function takePlace(
-  client: OwnClient,
-  asked: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array | undefined },
-): Promise<Place> {
-  const { name, lease, value } = asked;
+export async function enqueueWaiter(
+  client: InternalClient,
+  request: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array | undefined },
+): Promise<Waiter> {
+  const { name, lease, value } = request;
   const prefix = prefixOf(name);
   const key = keyOf(prefix, lease);
   const head = { request_range: oldest(prefix) };
@@ -64,7 +64,7 @@ export async function takePlace(
 }
 
 /** Deletes the waiter's key, unless it is already gone or a later call has rewritten it. */
-export async function leavePlace(client: OwnClient, { key, modRevision }: Place): Promise<void> {
+export async function removeWaiter(client: InternalClient, { key, modRevision }: Waiter): Promise<void> {
   const { EQUAL: result } = Compare_CompareResult;
   await client.txn({
     compare: [{ key, result, target: Compare_CompareTarget.MOD, mod_revision: modRevision }],

@@ -6,7 +6,7 @@ import type { WatchOptions, WatchSink } from "../../mvcc/watch/types.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { WatchStream } from "../../mvcc/watch/watch-stream.ts";
 
-export interface Happened {
+export interface WatchedEvents {
   readonly events: readonly StoreEvent[];
   /** The watched key has been observed up to this revision. */
   readonly revision: Revision;
@@ -15,7 +15,7 @@ export interface Happened {
 export class KeyWatch implements WatchSink {
   readonly #stream: WatchStream;
   #watched: bigint[] = [];
-  #happened: Happened[] = [];
+  #pending: WatchedEvents[] = [];
   #lost = false;
   #wake = () => {};
 
@@ -25,7 +25,7 @@ export class KeyWatch implements WatchSink {
 
   /** Replaces the set of watched keys. */
   watch(keys: readonly WatchOptions[]): void {
-    this.#forget();
+    this.#reset();
     for (const key of keys) {
       const created = this.#stream.create(key);
       if ("id" in created) this.#watched.push(created.id);
@@ -34,33 +34,33 @@ export class KeyWatch implements WatchSink {
   }
 
   /** Resolves to the next events, or to undefined if the watch was compacted, cancelled or closed. */
-  async next(): Promise<Happened | undefined> {
-    while (this.#happened.length === 0 && !this.#lost && !this.#stream.closed) {
+  async next(): Promise<WatchedEvents | undefined> {
+    while (this.#pending.length === 0 && !this.#lost && !this.#stream.closed) {
       const woken = new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
       this.#stream.drained();
       await woken;
     }
-    return this.#happened.shift();
+    return this.#pending.shift();
   }
 
   close(): void {
-    this.#forget();
+    this.#reset();
     this.#stream.close();
     this.#wake();
   }
 
-  #forget(): void {
+  #reset(): void {
     for (const id of this.#watched.splice(0)) this.#stream.cancel(id);
-    this.#happened = [];
+    this.#pending = [];
     this.#lost = false;
   }
 
   // `WatchSink` implementation, called by the hub.
 
   events(_watcher: unknown, { events }: EventBatch, revision: Revision): boolean {
-    this.#happened.push({ events, revision });
+    this.#pending.push({ events, revision });
     this.#wake();
     return false;
   }

@@ -15,51 +15,51 @@ import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 import type { GrpcCall, GrpcRoutes } from "../../transport/grpc.ts";
 import { type AuthSource, callerOf } from "../caller.ts";
 import { keepAuthorized } from "../keep-authorized.ts";
+import { InternalClient } from "./internal-client.ts";
 import { KeyWatch } from "./key-watch.ts";
-import { OwnClient } from "./own-client.ts";
-import { firstOf, leavePlace, type Place, read, takePlace } from "./place.ts";
+import { enqueueWaiter, firstOf, read, removeWaiter, type Waiter } from "./waiter.ts";
 
 /** Maximum number of waiting calls. */
 const waitingMax = 10_000;
 /** TTL of the lease granted to callers that supply none, as in etcd. */
-const ownLeaseSeconds = 60;
+const defaultLeaseSeconds = 60;
 /** An abandoned waiter blocks all later ones, so its removal is retried. */
-const leaveAttemptsMax = 60;
-const leaveAgainMs = 1_000;
+const removeAttemptsMax = 60;
+const removeRetryMs = 1_000;
 
 /** The server interface that the Lock and Election services need. */
-export interface PlacesServer extends AuthSource {
+export interface WaiterQueueServer extends AuthSource {
   readonly watchHub: WatchHub;
   readonly logger: Logger;
   after(delayMs: number, callback: () => void): Timer;
 }
 
-export interface Turn {
-  readonly place: Place;
+export interface Acquisition {
+  readonly waiter: Waiter;
   /** Header of the request that confirmed the acquisition. */
   readonly header: ResponseHeader;
 }
 
-export interface Lasting {
-  readonly client: OwnClient;
+export interface PinnedClient {
+  readonly client: InternalClient;
   release(): void;
 }
 
 /** The peer that the audit log shows when the server cleans up after a caller. */
 const internalPeer = { address: "internal", secure: true };
 
-export class Places {
-  readonly #server: PlacesServer;
+export class WaiterQueue {
+  readonly #server: WaiterQueueServer;
   readonly #routes: GrpcRoutes;
   #waiting = 0;
 
-  constructor(server: PlacesServer, routes: GrpcRoutes) {
+  constructor(server: WaiterQueueServer, routes: GrpcRoutes) {
     this.#server = server;
     this.#routes = routes;
   }
 
-  clientFor(call: GrpcCall): OwnClient {
-    return new OwnClient(this.#routes, call);
+  clientFor(call: GrpcCall): InternalClient {
+    return new InternalClient(this.#routes, call);
   }
 
   /**
@@ -70,7 +70,7 @@ export class Places {
    * Until `release` is called, `call` fails as soon as its user may no longer read `prefix` or write
    * `ownKey`.
    */
-  async lastingClientFor(call: GrpcCall, prefix: Uint8Array, ownKey?: Uint8Array): Promise<Lasting> {
+  async pinnedClientFor(call: GrpcCall, prefix: Uint8Array, ownKey?: Uint8Array): Promise<PinnedClient> {
     const server = this.#server;
     const { state } = server.auth;
     const caller = await callerOf(server, call);
@@ -80,7 +80,7 @@ export class Places {
     };
     // Permissions may have changed since the call's first request.
     check(caller && { ...caller, authRevision: state.revision });
-    const client = new OwnClient(this.#routes, call, caller?.username);
+    const client = new InternalClient(this.#routes, call, caller?.username);
     return { client, release: keepAuthorized(server, call, caller, check) };
   }
 
@@ -95,54 +95,58 @@ export class Places {
    * `createLostError` creates the error for a waiter whose key is deleted first. The waiter is removed if the
    * call fails or is cancelled.
    */
-  async turn(
+  async acquire(
     call: GrpcCall,
-    asked: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array | undefined },
-    ended: () => EtcdError,
-  ): Promise<Turn> {
+    request: { readonly name: Uint8Array; readonly lease: bigint; readonly value: Uint8Array | undefined },
+    createLostError: () => EtcdError,
+  ): Promise<Acquisition> {
     const client = this.clientFor(call);
-    const isOwnLease = asked.lease === 0n;
-    const lease = isOwnLease ? (await client.grant(ownLeaseSeconds)).ID : asked.lease;
+    const isImplicitLease = request.lease === 0n;
+    const lease = isImplicitLease ? (await client.grant(defaultLeaseSeconds)).ID : request.lease;
     // Renew the lease, as etcd does. If it does not exist, the enqueuing transaction reports that.
-    if (!isOwnLease) await client.keepAlive(lease).catch(() => {});
+    if (!isImplicitLease) await client.keepAlive(lease).catch(() => {});
     // Not aborted on cancellation: the result is needed to undo the transaction.
-    const place = await takePlace(client, { ...asked, lease });
-    let lasting: Lasting | undefined;
+    const waiter = await enqueueWaiter(client, { ...request, lease });
+    let pinned: PinnedClient | undefined;
     try {
-      if (!place.isFirst || call.cancelled)
-        lasting = await this.lastingClientFor(call, place.prefix, place.key);
+      if (!waiter.isFirst || call.cancelled)
+        pinned = await this.pinnedClientFor(call, waiter.prefix, waiter.key);
       const header =
-        lasting && !place.isFirst ? await this.#wait(lasting.client, call, place, ended) : place.header;
+        pinned && !waiter.isFirst
+          ? await this.#wait(pinned.client, call, waiter, createLostError)
+          : waiter.header;
       if (call.cancelled) throw errors.contextCanceled();
-      return { place, header };
+      return { waiter, header };
     } catch (error) {
       // An existing key at the head of the queue is a lock held by an earlier call, and must stay.
-      if (isOwnLease || place.isNew || !place.isFirst) {
-        const own = lasting?.client ?? client;
+      if (isImplicitLease || waiter.isNew || !waiter.isFirst) {
+        const userClient = pinned?.client ?? client;
         // A caller that has lost its permissions cannot remove its key, which would block every later waiter.
-        const root = new OwnClient(
+        const root = new InternalClient(
           this.#routes,
           { path: call.path, metadata: new Map(), peer: internalPeer },
           rootName,
         );
-        const leave = () =>
-          (isOwnLease ? own.revoke(lease) : leavePlace(own, place)).catch((cause: unknown) => {
-            if (EtcdError.from(cause).code === GrpcCode.unavailable) throw cause;
-            return leavePlace(root, place);
-          });
-        void this.#undo(leave);
+        const remove = () =>
+          (isImplicitLease ? userClient.revoke(lease) : removeWaiter(userClient, waiter)).catch(
+            (cause: unknown) => {
+              if (EtcdError.from(cause).code === GrpcCode.unavailable) throw cause;
+              return removeWaiter(root, waiter);
+            },
+          );
+        void this.#retryRemoval(remove);
       }
       throw error;
     } finally {
-      lasting?.release();
+      pinned?.release();
     }
   }
 
   async #wait(
-    client: OwnClient,
+    client: InternalClient,
     call: GrpcCall,
-    place: Place,
-    ended: () => EtcdError,
+    waiter: Waiter,
+    createLostError: () => EtcdError,
   ): Promise<ResponseHeader> {
     if (this.#waiting >= waitingMax) throw errors.tooManyRequests();
     this.#waiting++;
@@ -151,16 +155,16 @@ export class Places {
       for (;;) {
         // A single transaction checks atomically that the key still exists and has no predecessor.
         const { responses, header } = await client.txn({
-          success: [read(place.key), { request_range: before(place.prefix, place.createRevision) }],
+          success: [read(waiter.key), { request_range: before(waiter.prefix, waiter.createRevision) }],
         });
-        if (firstOf(responses[0])?.create_revision !== place.createRevision) throw ended();
-        const inFront = firstOf(responses[1]);
-        if (!inFront) return await this.#certain(client, place, header!, ended);
+        if (firstOf(responses[0])?.create_revision !== waiter.createRevision) throw createLostError();
+        const predecessor = firstOf(responses[1]);
+        if (!predecessor) return await this.#confirm(client, waiter, header!, createLostError);
         if (call.cancelled) throw errors.contextCanceled();
         const startRevision = Number(header!.revision) + 1;
         watch.watch([
-          { key: inFront.key, startRevision, noPut: true },
-          { key: place.key, startRevision, noPut: true },
+          { key: predecessor.key, startRevision, noPut: true },
+          { key: waiter.key, startRevision, noPut: true },
         ]);
         await watch.next();
         if (call.cancelled) throw errors.contextCanceled();
@@ -175,27 +179,28 @@ export class Places {
    * Confirms an acquisition. The key of an expired lease exists until the revocation is applied, so this
    * renews the lease on the leader and then reads the key again.
    */
-  async #certain(
-    client: OwnClient,
-    place: Place,
+  async #confirm(
+    client: InternalClient,
+    waiter: Waiter,
     header: ResponseHeader,
-    ended: () => EtcdError,
+    createLostError: () => EtcdError,
   ): Promise<ResponseHeader> {
     // Undefined if the caller may use the lease but not renew it.
-    const renewed = await client.keepAlive(place.lease).catch(() => undefined);
+    const renewed = await client.keepAlive(waiter.lease).catch(() => undefined);
     if (renewed === undefined) return header;
-    if (renewed.TTL <= 0n) throw ended();
-    const again = await client.txn({ success: [read(place.key)] });
-    if (firstOf(again.responses[0])?.create_revision !== place.createRevision) throw ended();
-    return again.header!;
+    if (renewed.TTL <= 0n) throw createLostError();
+    const reread = await client.txn({ success: [read(waiter.key)] });
+    if (firstOf(reread.responses[0])?.create_revision !== waiter.createRevision) throw createLostError();
+    return reread.header!;
   }
 
-  async #undo(attempt: () => Promise<unknown>, left = leaveAttemptsMax): Promise<void> {
+  async #retryRemoval(attempt: () => Promise<unknown>, attemptsLeft = removeAttemptsMax): Promise<void> {
     try {
       await attempt();
     } catch (error) {
       const { message } = EtcdError.from(error);
-      if (left > 1) this.#server.after(leaveAgainMs, () => void this.#undo(attempt, left - 1));
+      if (attemptsLeft > 1)
+        this.#server.after(removeRetryMs, () => void this.#retryRemoval(attempt, attemptsLeft - 1));
       else this.#server.logger.warn("failed to remove lock or election waiter", { error: message });
     }
   }

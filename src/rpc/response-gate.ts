@@ -14,12 +14,12 @@ import { statusOf } from "./status-of.ts";
  * Tracks the bytes that one call has buffered, and pauses its read when the send budget is exhausted.
  * In-process calls are not limited.
  */
-export class AnswerGate implements Gate {
+export class ResponseGate implements Gate {
   readonly #call: GrpcCall;
   readonly #requestBytes: number;
-  #reading: Reading | undefined;
+  #reservation: Reading | undefined;
   #bytes = 0;
-  #isOver = false;
+  #isEnded = false;
   #isIdle = false;
 
   /** @param requestBytes Memory that the call holds while it waits. */
@@ -31,7 +31,7 @@ export class AnswerGate implements Gate {
   /** Accounts for `bytes` more that stay buffered until the response is queued. */
   add(bytes: number): void {
     this.#bytes += bytes;
-    this.#reading?.add(bytes);
+    this.#reservation?.add(bytes);
   }
 
   /** Total bytes read for the call. */
@@ -43,40 +43,41 @@ export class AnswerGate implements Gate {
    * Reserves send budget for a read that continues in a later event-loop iteration. Most reads finish earlier
    * and never need a reservation.
    */
-  goOnLater(): void {
+  reserve(): void {
     const { room } = this.#call.peer;
-    if (this.#isOver || this.#reading !== undefined || room === undefined || this.#call.cancelled) return;
-    const reading = room.begin(this.#requestBytes);
-    this.#reading = reading;
-    reading.isIdle = this.#isIdle;
-    reading.add(this.#bytes);
-    this.#call.onCancel(() => reading.end());
+    if (this.#isEnded || this.#reservation !== undefined || room === undefined || this.#call.cancelled)
+      return;
+    const reservation = room.begin(this.#requestBytes);
+    this.#reservation = reservation;
+    reservation.isIdle = this.#isIdle;
+    reservation.add(this.#bytes);
+    this.#call.onCancel(() => reservation.end());
   }
 
   /** Marks a streaming read as waiting for its client, or as running again. */
   setIdle(isIdle: boolean): void {
-    if (this.#reading !== undefined) this.#reading.isIdle = isIdle;
+    if (this.#reservation !== undefined) this.#reservation.isIdle = isIdle;
     this.#isIdle = isIdle;
   }
 
   mayGoOn(): boolean {
-    return this.#reading === undefined || this.#reading.mayGoOn();
+    return this.#reservation === undefined || this.#reservation.mayGoOn();
   }
 
   wait(resume: () => void): void {
-    this.#reading!.wait(resume);
+    this.#reservation!.wait(resume);
   }
 
   /** Releases the reservation, after the response is queued or the read has failed. */
   end(): void {
-    this.#isOver = true;
-    this.#reading?.end();
+    this.#isEnded = true;
+    this.#reservation?.end();
   }
 }
 
 export interface Read<T> {
   readonly call: GrpcCall;
-  readonly gate: AnswerGate;
+  readonly gate: ResponseGate;
   /** The steps must report the bytes that they buffer to `gate`. */
   readonly steps: DiskSteps<T>;
   /** Queues the response. Returns true if the call continues with the same gate. */
@@ -101,16 +102,16 @@ export function runRead<T>(server: Pick<RpcServer, "runSteps">, read: Read<T>): 
     () => call.cancelled,
     gate,
   );
-  gate.goOnLater();
+  gate.reserve();
 }
 
 /** A read that produces a single response. */
-export interface WholeRead<T> extends Omit<Read<T>, "gate" | "steps" | "done"> {
+export interface UnaryRead<T> extends Omit<Read<T>, "gate" | "steps" | "done"> {
   /** Size of the request. */
   readonly requestBytes: number;
   /** May be called more than once; each call restarts the read. */
-  readonly steps: (gate: AnswerGate) => Steps<T>;
-  readonly done: (value: T, gate: AnswerGate) => unknown;
+  readonly steps: (gate: ResponseGate) => Steps<T>;
+  readonly done: (value: T, gate: ResponseGate) => unknown;
 }
 
 /** A read counts as small if it stays within this many bytes and steps. */
@@ -122,12 +123,12 @@ const smallReadSteps = 4;
  * whether a read is small, it is run for a few steps; if it is not, the partial result is discarded and the
  * read restarts.
  */
-export function runWholeRead<T>(server: Pick<RpcServer, "runSteps">, read: WholeRead<T>): void {
+export function runUnaryRead<T>(server: Pick<RpcServer, "runSteps">, read: UnaryRead<T>): void {
   const { call, requestBytes, failed } = read;
   const { room } = call.peer;
   const run = () => {
-    const gate = new AnswerGate(call, requestBytes);
-    if (room?.isCrowdedForReads === true) gate.goOnLater();
+    const gate = new ResponseGate(call, requestBytes);
+    if (room?.isCrowdedForReads === true) gate.reserve();
     const done = (value: T) => read.done(value, gate);
     runRead(server, { call, gate, steps: read.steps(gate), done, failed });
   };
@@ -135,9 +136,9 @@ export function runWholeRead<T>(server: Pick<RpcServer, "runSteps">, read: Whole
     run();
     return;
   }
-  const gate = new AnswerGate(call, requestBytes);
+  const gate = new ResponseGate(call, requestBytes);
   server.runSteps(
-    ifSmall(read.steps(gate), gate),
+    trySmallRead(read.steps(gate), gate),
     (small) => {
       if (small === undefined) return run();
       // The remaining work for a small response must not wait for budget either, even in a later event-loop
@@ -150,7 +151,7 @@ export function runWholeRead<T>(server: Pick<RpcServer, "runSteps">, read: Whole
   );
 }
 
-function* ifSmall<T>(steps: Steps<T>, gate: AnswerGate): Steps<{ readonly value: T } | undefined> {
+function* trySmallRead<T>(steps: Steps<T>, gate: ResponseGate): Steps<{ readonly value: T } | undefined> {
   try {
     for (let count = 0; count < smallReadSteps && gate.bytes <= smallReadBytes; count++) {
       const step = steps.next();
@@ -167,14 +168,14 @@ function* ifSmall<T>(steps: Steps<T>, gate: AnswerGate): Steps<{ readonly value:
  * Defers a call whose connection has unread responses. Calls `start` once send budget is available, unless
  * the call has ended by then.
  */
-export function beginLater(
+export function startWhenBudgetAllows(
   call: GrpcCall,
   message: Uint8Array,
-  begin: (call: GrpcCall, message: Uint8Array) => void,
+  start: (call: GrpcCall, message: Uint8Array) => void,
 ): void {
   deferCall(call, message.length, () => {
     try {
-      begin(call, message);
+      start(call, message);
     } catch (error) {
       call.fail(statusOf(error));
     }
@@ -185,30 +186,30 @@ export function beginLater(
  * Send budget check for response streams. After `hasCapacity` returns false, `onCapacity` or the call's
  * `onDrain` runs when the stream can continue.
  */
-export class StreamRoom {
+export class StreamBudget {
   readonly #call: GrpcCall;
-  readonly #onRoom: () => void;
+  readonly #onCapacity: () => void;
   readonly #hasSmallResponses: boolean;
   /** Removes the stream from the wait queue. Set while it waits. */
-  #leave: (() => void) | undefined;
+  #cancelWait: (() => void) | undefined;
   #hasWaited = false;
 
   /** `hasSmallResponses`: the stream continues whenever a unary call could start, even at the server's limit. */
-  constructor(call: GrpcCall, onRoom: () => void, { hasSmallResponses = false } = {}) {
+  constructor(call: GrpcCall, onCapacity: () => void, { hasSmallResponses = false } = {}) {
     this.#hasSmallResponses = hasSmallResponses;
     this.#call = call;
-    this.#onRoom = onRoom;
+    this.#onCapacity = onCapacity;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     const { room } = this.#call.peer;
-    if (this.#leave !== undefined || this.#call.waitIfUnread?.() === true) return false;
+    if (this.#cancelWait !== undefined || this.#call.waitIfUnread?.() === true) return false;
     if (room?.isFull !== true || (this.#hasSmallResponses && !room.isCrowded)) return true;
-    this.#leave = room.waitForStream(() => {
-      this.#leave = undefined;
-      this.#onRoom();
+    this.#cancelWait = room.waitForStream(() => {
+      this.#cancelWait = undefined;
+      this.#onCapacity();
     });
-    if (!this.#hasWaited) this.#call.onCancel(() => this.#leave?.());
+    if (!this.#hasWaited) this.#call.onCancel(() => this.#cancelWait?.());
     this.#hasWaited = true;
     return false;
   }

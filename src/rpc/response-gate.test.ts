@@ -3,7 +3,7 @@ import { it } from "node:test";
 import { AnswerMemory } from "../lib/answer-memory.ts";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
 import type { GrpcCall } from "../transport/grpc.ts";
-import { runRead, runWholeRead } from "./answer-room.ts";
+import { runRead, runUnaryRead } from "./response-gate.ts";
 import type { RpcServer } from "./rpc-server.ts";
 
 /** Runs nothing in the turn in which it is asked to, as on a machine that is busy. */
@@ -39,7 +39,7 @@ it("a small read passes larger ones to its end, however many turns it takes", ()
   const { server, runAll } = busyServer();
   const failed = assert.fail;
   const answers: string[] = [];
-  runWholeRead(server, {
+  runUnaryRead(server, {
     call,
     requestBytes: 1,
     steps: oneStep,

@@ -13,7 +13,7 @@ import type { TxnRequest } from "../../gen/plain/etcdserverpb/rpc.ts";
 import type { GrpcCall, GrpcRoutes } from "../../transport/grpc.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 
-export class OwnClient {
+export class InternalClient {
   readonly #routes: GrpcRoutes;
   readonly #caller: Pick<GrpcCall, "path" | "metadata" | "peer">;
   readonly #actsFor: string | undefined;
@@ -55,9 +55,9 @@ export class OwnClient {
     try {
       await call.send(encode(input, request));
       call.halfClose();
-      const answer = await call.next();
-      if (answer === undefined) throw errors.contextCanceled();
-      return decode(output, joinParts(answer));
+      const response = await call.next();
+      if (response === undefined) throw errors.contextCanceled();
+      return decode(output, joinParts(response));
     } finally {
       // A stream stays open until its client closes it.
       call.cancel();

@@ -9,15 +9,15 @@ import { responseHeader } from "../response-header.ts";
 import type { RpcServer } from "../rpc-server.ts";
 
 /** `toFields` converts the apply result to the response fields other than the header. */
-export function throughLog<Input extends DescMessage, Output extends DescMessage, Result>(
+export function proposingHandler<Input extends DescMessage, Output extends DescMessage, Result>(
   kind: MessageKind<Input, Result>,
   output: MessageTable<Output>,
-  more: (result: Result) => object = () => ({}),
+  toFields: (result: Result) => object = () => ({}),
 ): (server: RpcServer) => SingleRequestHandler {
   return (server) =>
     unaryList(server, kind.schema, output, async (request, call, bytes) => {
       const result = await proposedFor(server, call, { kind, request, bytes });
       // Every Auth response has the header as field 1, which the types cannot express.
-      return { header: responseHeader(server), ...more(result) } as unknown as MessageInitShape<Output>;
+      return { header: responseHeader(server), ...toFields(result) } as unknown as MessageInitShape<Output>;
     });
 }

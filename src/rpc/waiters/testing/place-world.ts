@@ -97,8 +97,8 @@ export class PlaceWorld {
     const call = new LocalCall(this.routes, { path, ...this.#caller() });
     void call.send(toBinary(input, create(input, request)));
     let outcome: MessageShape<Output> | string | undefined;
-    const answer = call.next().then((parts) => fromBinary(output, joinParts(parts!)));
-    answer.then(
+    const response = call.next().then((parts) => fromBinary(output, joinParts(parts!)));
+    response.then(
       (message) => {
         outcome = message;
       },
@@ -106,7 +106,7 @@ export class PlaceWorld {
         outcome = error.message;
       },
     );
-    return { answer, outcome: () => outcome, cancel: () => call.cancel() };
+    return { answer: response, outcome: () => outcome, cancel: () => call.cancel() };
   }
 
   /** The same, when everything has happened that can happen now. */
