@@ -1,23 +1,22 @@
 /**
- * The contract between `mvcc` and whatever keeps the data: SQLite, memory, or a third of your own. DESIGN.md beside
- * this file tells how to write one; `contract.test.ts` is the suite that every implementation has to pass.
+ * The interface between `mvcc` and a storage engine (SQLite or memory). DESIGN.md explains how to add one;
+ * every implementation must pass `testing/contract-suite.ts`.
  *
- * A backend holds what has been written to it and nothing newer. `mvcc` keeps the newest changes in an overlay of
- * generations, answers from overlay and backend together, and hands each full generation over with `write`. All reads
- * are synchronous and bounded by their `limit`; all writes happen elsewhere (a worker) and end in a promise.
+ * `mvcc` buffers recent changes in an overlay of generations, serves reads from the overlay and the backend
+ * together, and flushes each full generation with `write`. Reads are synchronous and bounded by their
+ * `limit`. Writes are asynchronous.
  *
- * A generation becomes readable at some moment between the call of `write` and the end of its promise: even two reads
- * of one turn may see the states before and after it. A reader that must not notice asks for a revision that is not
- * newer than `position.revision`; answers for those do not change (`newestHead` and `keysOfLease` have no revision:
- * for keys in a generation that is still being written, ask the overlay first).
+ * A generation becomes readable at any time between the call to `write` and the resolution of its promise,
+ * even between two reads in one event-loop iteration. Reads at or below `position.revision` are stable.
+ * `newestHead` and `keysOfLease` take no revision, so callers must check the overlay first for keys that are
+ * being flushed.
  *
- * Reads are right for revisions at or above the newest `compactRevision` that was handed over. Below it they may or
- * may not still find what was there.
+ * Reads are correct at or above the latest `compactRevision` written. Below it, versions may be missing.
  *
- * Damage is found when it is read, and is thrown as a BackendCorruptError (errors.ts); it is never served.
+ * Corrupt data is never returned: the read throws BackendCorruptError.
  *
- * Keys are "binary strings": one UTF-16 unit (0..255) a byte, so that comparing strings compares bytes, and a key can
- * be a Map's key. `lib/binary-key.ts` converts.
+ * Keys are binary strings with one UTF-16 code unit (0..255) per byte, so they compare bytewise and can be
+ * Map keys. See `lib/binary-key.ts`.
  */
 
 import type { LeaseId, RaftIndex, Revision, Term } from "../lib/ids.ts";
@@ -26,10 +25,10 @@ import type { BackendCorruptError } from "./errors.ts";
 /** A key as a binary string. */
 export type BinaryKey = string;
 
-/** What is known of a key's version without its value. */
+/** The metadata of one version of a key. */
 export interface VersionHead {
   readonly key: BinaryKey;
-  /** The revision of the transaction that wrote it, and its place in that transaction. */
+  /** The revision of the writing transaction; `sub` is the index of the change within it. */
   readonly modRevision: Revision;
   readonly sub: number;
   /** 0 for a tombstone, like `version` and `lease`. */
@@ -43,7 +42,7 @@ export interface Version extends VersionHead {
   readonly value: Uint8Array;
 }
 
-/** A version by its lengths in bytes. */
+/** A version with byte lengths instead of its key and value. */
 export interface VersionSize extends Omit<VersionHead, "key"> {
   readonly keyBytes: number;
   readonly valueBytes: number;
@@ -55,35 +54,37 @@ export function sizeOfVersion(version: Version): VersionSize {
   return { ...head, keyBytes: key.length, valueBytes: value.length };
 }
 
-/** Keys from `from` (included) to `to` (left out); `to` undefined means to the end of all keys. */
+/** The key range [from, to). An undefined `to` means no upper bound. */
 export interface KeySpan {
   readonly from: BinaryKey;
   readonly to: BinaryKey | undefined;
 }
 
-/** A small durable table beside the keys: leases, alarms, members, users. Names are etcd's bucket names. */
+/** A change to a metadata bucket (leases, alarms, members, users). Buckets have etcd's names. */
 export interface MetaChange {
   readonly bucket: string;
   readonly key: BinaryKey;
-  /** Undefined deletes. */
+  /** Undefined deletes the row. */
   readonly value: Uint8Array | undefined;
 }
 
-/** How far the data of a backend reaches. */
+/** The revisions and applied index that a backend has reached. */
 export interface BackendPosition {
-  /** The newest revision written. 1 when empty, as in etcd. */
+  /** The latest revision written. 1 when empty, as in etcd. */
   readonly revision: Revision;
-  /** The last log entry whose effects are all in; the log is replayed from the next one. 0 when empty. */
+  /** The last log entry that is fully applied; replay starts at the next one. 0 when empty. */
   readonly appliedIndex: RaftIndex;
   readonly appliedTerm: Term;
-  /** Versions superseded at or before this revision may be gone (logically compacted). 0 or -1: never. */
+  /** Versions superseded at or before this revision are logically compacted. 0 or -1 if never compacted. */
   readonly compactRevision: Revision;
-  /** The physical part of compaction is finished up to this revision. */
+  /** Physical compaction is complete up to this revision. */
   readonly compactedRevision: Revision;
 }
 
-/** One overlay generation: applied in one durable-together transaction, all or nothing. The arrays and the bytes in
- * them may be read until the promise of `write` ends, so they must not change before. */
+/**
+ * A batch of changes that is written atomically. The caller must not modify the arrays or their bytes until
+ * `write` settles.
+ */
 export interface Generation {
   /** In order of (modRevision, sub), each newer than everything written before. */
   readonly versions: readonly Version[];
@@ -92,55 +93,60 @@ export interface Generation {
   readonly appliedTerm: Term;
   readonly revision: Revision;
   readonly compactRevision: Revision;
-  /** True for versions that another store has kept, after it removed compacted ones: a key that is not known here may
-   * begin with any version. */
+  /** The versions come from another, possibly compacted, store, so a new key may start at any version. */
   readonly isImport?: boolean;
-  /** More of the import follows. What was imported need not be readable before a generation without this, and then is as
-   * a whole. */
+  /**
+   * More import generations follow. The imported data may be unreadable until a generation without this flag
+   * is written.
+   */
   readonly importGoesOn?: boolean;
 }
 
 export interface ScanOptions {
-  /** See the keys as they were right after this revision. */
+  /** The revision to read at. */
   readonly atRevision: Revision;
-  /** The most rows to give. Tombstones are not given. */
+  /** Maximum number of rows. Tombstones are never returned. */
   readonly limit: number;
-  /** From the span's end to its beginning. */
+  /** Scan in descending key order. */
   readonly descending?: boolean;
-  /** Leave values empty. */
+  /** Return empty values. */
   readonly keysOnly?: boolean;
 }
 
 export interface ScanPartOptions extends ScanOptions {
-  /** Stop after the row with which the keys and values read take this many bytes. Default: no limit. */
+  /** Stop once the keys and values read total this many bytes. Default: no limit. */
   readonly bytes?: number;
-  /** Stop after this many keys, so that a call is short over any data. Dead keys (deleted, or not yet there at
-   * `atRevision`) count too. Default: 5,000. */
+  /**
+   * Maximum number of keys to visit, including those that do not exist at `atRevision`. Bounds the duration
+   * of a call. Default: 5,000.
+   */
   readonly visits?: number;
 }
 
 export interface ScanPart {
   readonly rows: Version[];
-  /** What is left of the span, or undefined when it is exhausted. Not every part has a row. */
+  /** The remainder of the span, or undefined if it is exhausted. `rows` may be empty even if keys remain. */
   readonly rest: KeySpan | undefined;
 }
 
-/** A place in the history: right after the change `sub` of a revision. */
+/** The position in the history just after change `sub` of `revision`. */
 export interface Place {
   readonly revision: Revision;
   readonly sub: number;
 }
 
-/** Has the history read from the disk by another thread, before it is asked for. */
+/** Prefetches history from disk on another thread. */
 export interface HistoryAhead {
-  /** What to wait for before `history` is asked for what follows `place`, or else the disk may hold up everything. Never
-   * rejects. */
+  /**
+   * Await this before reading the history after `position`, so that the read does not block on disk I/O.
+   * Never rejects.
+   */
   before(place: Place): Promise<void> | undefined;
 }
 
-/** How much of a compaction is done in one go, and what comes between two of them. */
+/** Throttles a compaction. */
 export interface CompactionPace {
-  /** Versions removed before each rest. A backend may count others that it looks at. */
+  /** Versions to remove between pauses. A backend may also count versions that it only scans. */
   readonly batchRows: number;
   /** Not called after the last batch. */
   readonly rest: () => Promise<void>;
@@ -176,67 +182,81 @@ export interface Backend {
   readonly corruptionJournal?: CorruptionJournal | undefined;
   /** Sets the function that receives every corruption error before the caller does, including the last one so far. */
   onCorruption?(listener: (error: BackendCorruptError) => void): void;
-  /** What is readable for certain. */
+  /** The position that is guaranteed to be readable. */
   readonly position: BackendPosition;
-  /** What survives a loss of power: at or behind `position`. A log whose entries are all at or before
-   * `durable.appliedIndex` is no longer needed for a start. */
+  /**
+   * The position that survives a power failure; never ahead of `position`. Log entries up to
+   * `durable.appliedIndex` are not needed for recovery.
+   */
   readonly durable: BackendPosition;
 
-  /** The newest version of a key with modRevision <= atRevision, tombstones included; undefined if there is none. */
+  /**
+   * Returns the latest version with modRevision <= atRevision, which may be a tombstone, or undefined if
+   * there is none.
+   */
   versionAt(key: BinaryKey, atRevision: Revision): Version | undefined;
-  /** The same without the value, and only for the newest: the read that every put of a known key needs. */
+  /** Returns the latest version without its value. Every put of an existing key needs this read. */
   newestHead(key: BinaryKey): VersionHead | undefined;
   /**
-   * For each key of the span in key order its newest version with modRevision <= atRevision, but only those keys
-   * whose answer is not a tombstone. A shorter answer than `limit` means that the span is exhausted. Goes over any
-   * number of dead keys to fill the limit and reads any number of bytes: `scanPart` is for spans of unknown size.
+   * Returns the keys that are live at `atRevision`, in key order. Fewer than `limit` rows means that the span
+   * is exhausted. Neither deleted keys skipped nor bytes read are bounded: use `scanPart` for spans of
+   * unknown size.
    */
   scan(span: KeySpan, options: ScanOptions): Version[];
-  /** A bounded piece of a scan; go on with `rest` as the span. */
+  /** Scans a bounded part of the span. Pass the returned `rest` to continue. */
   scanPart(span: KeySpan, options: ScanPartOptions): ScanPart;
   /**
-   * How many keys of the span live at `atRevision`, going over at most `limit` rows (fewer when answers for them lie
-   * in the past and are dearer). `next` is where to go on, or undefined at the end.
+   * Counts the keys that are live at `atRevision`, visiting at most `limit` rows (fewer if they need costly
+   * historical lookups). `next` is the key to resume at, or undefined at the end.
    */
   count(span: KeySpan, atRevision: Revision, limit: number): { count: number; next: BinaryKey | undefined };
-  /** All versions, tombstones included, in order of (modRevision, sub), strictly after (revision, sub), at most
-   * `limit` rows, ending with the row that brings keys and values to `bytes` bytes: what a watcher that starts in the
-   * past reads. Nothing newer than `position.revision` at the time of the call. An empty answer is the end.
-   * With `isLenient`, a corrupt value yields a `CorruptVersion`, and other corruption is thrown only if no intact row precedes it. */
+  /**
+   * Returns the versions strictly after `after` and up to `position.revision`, including tombstones, in
+   * (modRevision, sub) order. Stops at `limit` rows or once keys and values total `bytes`. An empty result
+   * marks the end. With `isLenient`, a corrupt value yields a `CorruptVersion`, and other corruption is
+   * thrown only if no intact row precedes it.
+   */
   history(after: Place, limit: number, bytes: number, isLenient?: boolean): Version[];
-  /** The lengths of what `history` gives. Keys and values are not read, so damage to them is not noticed: only for who reads
-   * them too before anybody relies on it. */
+  /**
+   * Like `history`, but returns only sizes. Corrupt keys and values go undetected, so the caller must also
+   * read them before relying on the result.
+   */
   historySizes(after: Place, limit: number): VersionSize[];
-  /** For who goes over a long history from its beginning with `history`, or without values with `historySizes`. Undefined if
-   * that is never read from a disk. */
+  /**
+   * Creates a prefetcher for a full scan with `history` (`withValues`) or `historySizes`. Absent if the
+   * backend does not read from disk.
+   */
   historyAhead?(withValues: boolean): HistoryAhead;
-  /** Keys whose newest version is live and attached to `lease`, in key order, strictly after `after`. */
+  /** Returns the live keys attached to `lease`, in key order, strictly after `after`. */
   keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[];
 
   /** The rows of a bucket in key order, strictly after `after`. */
   meta(bucket: string, after: BinaryKey | undefined, limit: number): { key: BinaryKey; value: Uint8Array }[];
 
-  /** Hands a generation over; calls may follow each other without waiting, and are done in their order. Resolves when
-   * it is readable here; after a rejection nothing more is written. Only when the disk was full
-   * (`isStoreFull`) the same generation may be handed over again, and it has to come before any other. */
+  /**
+   * Writes a generation and resolves when it is readable. Calls may be pipelined and run in order. After a
+   * failure nothing more is written, except when the disk was full (`isStoreFull`): the caller may then retry
+   * the same generation, before any other.
+   */
   write(generation: Generation): Promise<void>;
-  /** Makes `durable` catch up with what `position` is now. */
+  /** Makes everything up to the current `position` durable. */
   sync(): Promise<void>;
   /**
-   * Physically removes versions superseded at or before `revision`, and tombstones before it, in the background, in
-   * small transactions. A tombstone at that very revision stays, as in etcd, for a watch may start there. Call only after a generation with that compactRevision was written. Calls
-   * follow each other; one that was aborted or cut off by a crash goes on where it was when compact is called again.
+   * Physically removes versions superseded at or before `revision`, and tombstones before it, in small
+   * background transactions. A tombstone at `revision` is kept, as in etcd, because a watch may start there.
+   * A generation with this compactRevision must have been written first. Calls run sequentially; an aborted
+   * or crashed compaction resumes on the next call.
    */
   compact(
     revision: Revision,
     signal?: { readonly aborted: boolean },
     pace?: CompactionPace,
   ): Promise<CompactionProgress>;
-  /** Gives free pages back to the file system while reads and writes go on. */
+  /** Returns free pages to the file system without blocking reads or writes. */
   defragment(signal?: { readonly aborted: boolean }): Promise<void>;
 
   /** Allocated size on disk (etcd's db size), and the part in use, in bytes. May be a few seconds old. */
   sizes(): { totalBytes: number; inUseBytes: number };
-  /** Waits for what was handed over, then closes. */
+  /** Waits for pending writes, then closes the backend. */
   close(): Promise<void>;
 }

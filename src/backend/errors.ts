@@ -1,10 +1,9 @@
-/** The errors of a backend. */
 import { CorruptionError } from "../errors/etcd-error.ts";
 
 /** The database is corrupt. `message` names the file and the row or page. docs/corruption.md describes what the server does. */
 export class BackendCorruptError extends CorruptionError {
   readonly file: string;
-  /** Which row, page or rule: "log row 17", "key \\"a\\" in cur". */
+  /** The affected row, page or invariant, for example "log row 17". */
   readonly place: string;
 
   constructor(file: string, place: string, what: string, cause?: unknown) {
@@ -28,7 +27,7 @@ export function unlessCorrupt<T>(read: () => T): T | undefined {
   }
 }
 
-/** The operating system refused: disk full, read error, no permission. */
+/** An I/O failure: disk full, read error or permission denied. */
 export class BackendIoError extends Error {
   readonly file: string;
   /** True when the disk, or a quota on it, is full. */
@@ -42,7 +41,7 @@ export class BackendIoError extends Error {
   }
 }
 
-/** Whether a write can be repeated once the disk has room: nothing of it was kept. */
+/** Whether a write failed on a full disk. It was rolled back and can be retried. */
 export const isStoreFull = (error: unknown): error is BackendIoError =>
   error instanceof BackendIoError && error.diskFull;
 

@@ -1,4 +1,3 @@
-/** Opens the backend that a configuration asks for. */
 import type { Backend } from "./backend.ts";
 import type { MemoryBackendOptions } from "./memory/memory-backend.ts";
 import type { SqliteBackendOptions } from "./sqlite/sqlite-backend.ts";
@@ -7,7 +6,10 @@ export type BackendOptions =
   | ({ readonly kind: "sqlite" } & SqliteBackendOptions)
   | ({ readonly kind: "memory" } & MemoryBackendOptions);
 
-/** Loads only the one that is asked for. Rejects with the errors of errors.ts. */
+/**
+ * Loads and opens the configured backend.
+ * @throws BackendCorruptError or BackendIoError if the store cannot be opened.
+ */
 export async function openBackend(options: BackendOptions): Promise<Backend> {
   if (options.kind === "sqlite") {
     const { openSqliteBackend } = await import("./sqlite/sqlite-backend.ts");

@@ -1,6 +1,6 @@
 /**
- * All versions in order of (modRevision, sub), in blocks: appending is cheap, a place is found by two binary searches,
- * and removing versions from the middle rewrites only the blocks they were in.
+ * All versions in (modRevision, sub) order, stored in blocks. Appends are cheap, a lookup takes two binary
+ * searches, and a removal rewrites only the affected blocks.
  */
 import type { Version } from "../backend.ts";
 
@@ -10,7 +10,7 @@ function isAfter(version: Version, revision: number, sub: number): boolean {
   return version.modRevision > revision || (version.modRevision === revision && version.sub > sub);
 }
 
-/** The first position whose item is wanted, when all that follow are too. */
+/** Binary search for the first item that satisfies a monotonic predicate. */
 function firstWhere<T>(items: readonly T[], wanted: (item: T) => boolean): number {
   let low = 0;
   let high = items.length;
@@ -23,7 +23,7 @@ function firstWhere<T>(items: readonly T[], wanted: (item: T) => boolean): numbe
 }
 
 export class History {
-  /** None is empty. */
+  /** No block is empty. */
   #blocks: Version[][] = [];
 
   append(version: Version): void {
@@ -32,14 +32,14 @@ export class History {
     else this.#blocks.push([version]);
   }
 
-  /** Versions strictly after (revision, sub), at most a block of them; empty at the end. */
+  /** Returns at most one block of versions strictly after (revision, sub); empty at the end. */
   after(revision: number, sub: number): readonly Version[] {
     const block = this.#blocks[firstWhere(this.#blocks, (b) => isAfter(b.at(-1)!, revision, sub))];
     if (!block) return [];
     return block.slice(firstWhere(block, (version) => isAfter(version, revision, sub)));
   }
 
-  /** Takes out versions that are in it. */
+  /** Removes the given versions, all of which must be present. */
   remove(versions: ReadonlySet<Version>): void {
     const touched = new Set<number>();
     for (const { modRevision, sub } of versions) {
@@ -52,7 +52,7 @@ export class History {
   }
 }
 
-/** True when (revision, sub) is after all of the block. */
+/** Whether (revision, sub) follows the last version of the block. */
 function isAfterLast(block: readonly Version[], revision: number, sub: number): boolean {
   const last = block.at(-1)!;
   return last.modRevision < revision || (last.modRevision === revision && last.sub < sub);

@@ -1,7 +1,6 @@
 /**
- * The backend in memory: for tests, for simulation, and for who wants an etcd that forgets. The same contract as on
- * SQLite, except that nothing survives the process; `durable` is what `position` is, so that the log does not grow for
- * the sake of a store that could not use it.
+ * An in-memory backend for tests, simulation and ephemeral servers. Nothing survives a restart. `durable`
+ * always equals `position`, so that the log is not retained for a store that cannot recover from it.
  */
 import { assert } from "../../lib/assert.ts";
 import { type LeaseId, noLease, type RaftIndex, type Revision, type Term } from "../../lib/ids.ts";
@@ -26,17 +25,17 @@ import { BackendClosedError } from "../errors.ts";
 import { History } from "./history.ts";
 
 export interface MemoryBackendOptions {
-  /** Lets others run between two pieces of work; default: a turn of the event loop. A simulation passes its own. */
+  /** Yields between batches. Default: one event-loop iteration. Simulations supply their own. */
   readonly pause?: () => Promise<void>;
 }
 
-/** Versions written, or looked at by compaction, between two pauses: about 2 ms. */
+/** Versions written or scanned between pauses (about 2 ms). */
 const rowsPerPiece = 1000;
 const visitsDefault = 5000;
-/** What a version takes beside its key and value, roughly. */
+/** Approximate memory per version, excluding key and value. */
 const versionOverheadBytes = 120;
 
-/** A database without data has its first pages, and etcdctl divides by the size. */
+/** The size reported for an empty store. It must be nonzero because etcdctl divides by it. */
 const emptyBytes = 4096;
 const noBytes = new Uint8Array(0);
 
@@ -55,7 +54,7 @@ export class MemoryBackend implements Backend {
     compactRevision: 0 as Revision,
     compactedRevision: 0 as Revision,
   };
-  /** Compaction has been over all versions up to this one. */
+  /** Compaction has scanned all versions up to this one. */
   #compacted = { revision: 0, sub: 0 };
   #bytesInUse = 0;
   #bytesTotal = 0;
@@ -167,7 +166,7 @@ export class MemoryBackend implements Backend {
 
   write(generation: Generation): Promise<void> {
     if (this.#closed) return Promise.reject(new BackendClosedError());
-    // After one that failed all that follow fail too, with its error.
+    // After a failure, all later writes fail with the same error.
     const written = this.#writes.then(() => this.#write(generation));
     this.#writes = written;
     return written;
@@ -202,7 +201,7 @@ export class MemoryBackend implements Backend {
   }
 
   async #write(generation: Generation): Promise<void> {
-    // Not at once even for a small one: a caller must not be able to rely on it.
+    // Always yield first, so that callers cannot depend on small writes being synchronous.
     await this.#pause();
     const { versions, meta, revision, appliedIndex, appliedTerm, compactRevision } = generation;
     let last: { modRevision: number; sub: number } = {
@@ -276,7 +275,7 @@ export class MemoryBackend implements Backend {
       removed += gone.size;
       const end = batch.at(-1);
       if (end) at = { revision: end.modRevision, sub: end.sub };
-      // Tombstones at the revision itself stay: the next compaction has to look at them again.
+      // Tombstones at `revision` are kept, so the next compaction must revisit them.
       const last = batch.findLast((version) => version.modRevision < revision);
       if (last) this.#compacted = { revision: last.modRevision, sub: last.sub };
       if (done >= 0 || block.length === 0) {
@@ -318,9 +317,9 @@ export class MemoryBackend implements Backend {
   }
 }
 
-/** How many of a key's versions are at or before `revision`. */
+/** Counts the versions at or before `revision`. */
 function countUntil(versions: readonly Version[], revision: number): number {
-  // Most reads ask for the newest.
+  // Fast path: most reads are for the latest version.
   if (versions[versions.length - 1]!.modRevision <= revision) return versions.length;
   let low = 0;
   let high = versions.length - 1;
@@ -355,7 +354,10 @@ function take<V, T>(
   return taken;
 }
 
-/** A value that is a small part of a large buffer (a socket's chunk, say) would keep all of it alive. */
+/**
+ * Copies a value that is a small view of a large buffer (such as a socket chunk), so that the buffer can be
+ * freed.
+ */
 function own(version: Version): Version {
   const { value } = version;
   return value.byteLength * 2 >= value.buffer.byteLength ? version : { ...version, value: value.slice() };

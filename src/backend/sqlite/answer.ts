@@ -1,4 +1,4 @@
-/** Does what a request asks of the writer. */
+/** Dispatches worker requests to the writer. */
 import type { Reply, Request, Standing } from "./protocol.ts";
 import type { SqliteWriter } from "./writer.ts";
 

@@ -1,8 +1,8 @@
 /**
- * Writes one generation inside a transaction that the caller has begun.
+ * Writes one generation inside the caller's transaction.
  *
- * Rows enter the log in their order, at its end. `cur` is touched once for each key, however often the generation
- * writes it, and in key order: neighbours share pages, and that is what makes scattered writes cheap.
+ * Rows are appended to `log` in order. `cur` is updated once per key, in key order: adjacent keys share
+ * pages, which keeps scattered writes cheap.
  */
 import { assert } from "../../lib/assert.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
@@ -23,7 +23,7 @@ export class GenerationWriter {
   readonly #file: string;
   readonly #keys: KeyCollector;
   readonly #importKeysMax: number;
-  /** While an import goes on. */
+  /** Set during an import. */
   #import: ImportWriter | undefined;
   readonly #insertLog: SqliteStatement;
   readonly #findCur: SqliteStatement<CurRow>;
@@ -70,12 +70,11 @@ export class GenerationWriter {
     return this.#import !== undefined;
   }
 
-  /** Returns the state after the generation; the caller writes it. `rest` is called now and then when much is written
-   * at once. */
+  /** Returns the new state, which the caller must store. Calls `rest` periodically during bulk writes. */
   apply(generation: GenerationReader, state: State, rest: () => void): State {
     const { rowCount } = generation;
     checkOrder(generation, state);
-    // What is gathered during an import is only right for a table that was empty.
+    // Buffering heads during an import is only correct if the table started empty.
     if (generation.importGoesOn && state.next_seq === 1) {
       this.#import ??= new ImportWriter(this.#db, this.#file, this.#importKeysMax);
     }
@@ -125,7 +124,9 @@ export class GenerationWriter {
     this.#import = undefined;
   }
 
-  /** Links the rows of one key to each other and to what is stored, and brings its row in `cur` up to date. */
+  /**
+   * Links the new versions of one key to each other and to the stored version, and updates its row in `cur`.
+   */
   #applyKey(work: Work, lastRow: number): void {
     const { generation, before, firstSeq, prev, chain } = work;
     // Oldest first, for the links.
@@ -134,7 +135,7 @@ export class GenerationWriter {
     rows.reverse();
     const key = generation.key(lastRow);
     const creates = generation.version(rows[0]!) === 1;
-    // A created key is most often a new one: try that first, it is one statement and not two.
+    // A created key usually has no row yet. Trying the insert first saves a statement.
     const mayBeNew = creates || generation.isImport;
     const isNew = mayBeNew && this.#putCur(this.#insertCur, work, lastRow, rows.length - 1) > 0;
     if (isNew) this.#keys.add(key);
@@ -164,8 +165,10 @@ export class GenerationWriter {
     if (to !== null) this.#insertLeased.run(to, key, leasedCheck(to, key));
   }
 
-  /** The row of `cur` that a generation goes on from. `creates`, unless anything may follow: whether the next version
-   * is the first since a deletion. */
+  /**
+   * Reads and verifies the key's row in `cur`. `creates` states whether that row must be a tombstone;
+   * undefined skips the check.
+   */
   #stored(key: Uint8Array, creates: boolean | undefined): CurRow {
     const row = this.#findCur.get(key);
     const place = `key ${keyName(key)}`;
@@ -196,10 +199,10 @@ export class GenerationWriter {
   }
 }
 
-/** One generation, with what is worked out for its rows before they are written. */
+/** A generation and the links computed for its rows. */
 interface Work {
   readonly generation: GenerationReader;
-  /** For each row, the number of the row before it that has the same key; -1 if there is none. */
+  /** For each row, the index of the previous row with the same key, or -1. */
   readonly before: Int32Array;
   /** The seq of row 0. */
   readonly firstSeq: number;
@@ -236,10 +239,10 @@ function checkOrder(generation: GenerationReader, state: State): void {
 }
 
 interface Grouped {
-  /** Each key once, in order. */
+  /** The distinct keys, sorted. */
   readonly keys: string[];
   readonly lastRowOf: ReadonlyMap<string, number>;
-  /** For each row, the number of the row before it that has the same key; -1 if there is none. */
+  /** For each row, the index of the previous row with the same key, or -1. */
   readonly before: Int32Array;
 }
 

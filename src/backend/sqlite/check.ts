@@ -1,6 +1,6 @@
 /**
- * Looks a whole store over: SQLite's own structure, every checksum, and that log, cur, milestones and state tell the
- * same story. For a store that is not open elsewhere, and for tests. Reads everything; changes nothing.
+ * Read-only check of an entire store: SQLite's structure, every checksum, and the consistency of `log`,
+ * `cur`, `milestone` and `state`. Intended for stores that are not open elsewhere, and for tests.
  */
 import { existsSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -31,7 +31,7 @@ import { readState, type State } from "./state.ts";
 import { keyName } from "./verify-row.ts";
 
 export interface StoreReport {
-  /** What is wrong, in words; empty if all is well. At most 100. */
+  /** Up to 100 problem descriptions; empty if the store is intact. */
   readonly problems: readonly string[];
   /** Whether rows that fail their checksums explain the problems. A mix of pages from different times has no such rows. */
   readonly hasOnlyCorruptRows?: boolean;
@@ -39,17 +39,17 @@ export interface StoreReport {
   readonly keys: number;
   /** Undefined if it could not be read. */
   readonly state: State | undefined;
-  /** The rows of each bucket: whether they make sense is for the modules to say whose they are. */
+  /** The rows of each bucket. The modules that own the buckets validate their contents. */
   readonly meta: ReadonlyMap<string, Map<BinaryKey, Uint8Array>>;
 }
 
 const problemsMax = 100;
 const cacheBytes = 16 * 1024 * 1024;
 
-/** Thrown to end a check that has found enough. */
+/** Aborts a check that has reached `problemsMax`. */
 class Enough extends Error {}
 
-/** Called now and then: what is looked at, how much of it is done, and of how much (0 for unknown). */
+/** Called periodically with the current phase and its progress. `total` is 0 if unknown. */
 export type OnCheckProgress = (what: string, done: number, total: number) => void;
 
 const rowsPerReport = 4096;
@@ -95,7 +95,8 @@ export async function verifyIfCopied(file: string, driver: SqliteDriverName | un
   try {
     await verifyCopy(file, driver, walBytes);
   } finally {
-    // A read-only connection leaves these files behind, and the next start would take them for the remains of a crash.
+    // A read-only connection leaves these files behind, and the next start would treat them as evidence of a
+    // crash.
     if (walBytes === undefined) for (const suffix of ["-wal", "-shm"]) rmSync(file + suffix, { force: true });
   }
 }
@@ -139,7 +140,7 @@ class StoreCheck {
   readonly meta = new Map<string, Map<BinaryKey, Uint8Array>>();
   versions = 0;
   keys = 0;
-  /** Rows of the log that another row names as the one before it. */
+  /** Rows of `log` that another row references as `prev`. */
   #linked = 0;
   /** Sum, modulo 2^32, of the seqs in `log` less those that `cur` or a link refers to. Each row has exactly one reference. */
   #unreferenced = 0;
@@ -199,7 +200,7 @@ class StoreCheck {
     if (this.#problems.length >= problemsMax) throw new Enough();
   }
 
-  /** Also compares the index with its table. */
+  /** Also checks the index against its table. */
   #checkStructure(): void {
     const rows = this.#db
       .prepare<{ integrity_check: string }>(`PRAGMA integrity_check(${problemsMax})`)
@@ -221,7 +222,7 @@ class StoreCheck {
 
   #checkLog(state: State): void {
     let before: LogRow | undefined;
-    // The first row of the log that compaction may not have touched.
+    // The first row of `log` that compaction must not have removed.
     const firstKept = this.#db
       .prepare<{ seq: number }>("SELECT seq FROM log WHERE main > +? ORDER BY seq LIMIT 1")
       .get(state.compact_revision)?.seq;
@@ -261,7 +262,7 @@ class StoreCheck {
     }
   }
 
-  /** `prev` and `chain` of a row, its milestone, and what compaction should have removed. */
+  /** Checks a row's `prev`, `chain` and milestone, and that compaction removed what it should have. */
   #checkLink(row: LogRow, state: State, firstKept: number): void {
     const name = `log row ${row.seq}`;
     if ((row.chain === 0) !== (row.prev === 0) || row.prev >= row.seq) this.#wrong(`${name}: a wrong link`);
@@ -286,7 +287,7 @@ class StoreCheck {
 
   #checkCur(state: State): void {
     for (const row of this.#db.prepare<CurRow>("SELECT * FROM cur ORDER BY key").iterate()) {
-      // What has no versions is no key: there are at most so many.
+      // Every key has a version, so the version count is an upper bound.
       if (++this.keys % rowsPerReport === 0) this.#onProgress("keys", this.keys, this.versions);
       const name = `cur ${keyName(row.key)}`;
       if (headCheck(row, curRow, row.key) !== row.head_check)

@@ -1,10 +1,9 @@
 /**
- * The checksums in the rows. SQLite does not notice a flipped bit in a row, so every row carries a CRC-32 over all of
- * its columns and the key it belongs to. (zlib's, because it is native code on every runtime: 0.05 to 0.2 us for a
- * row. CRC-32C has no native implementation in JavaScript.)
+ * Row checksums. SQLite does not detect bit flips, so every row carries a CRC-32 of its columns and key.
+ * zlib's CRC-32 is native on every runtime (0.05 to 0.2 us per row); CRC-32C is not.
  *
- * A row of `log` has two: one over head and key, and one over the value that starts from the first, so that heads can
- * be verified without their values and a value cannot belong to another head.
+ * A `log` row has two checksums: one for the head and key, and one for the value, seeded with the first.
+ * Heads can therefore be verified without values, and a value is bound to its head.
  */
 import { endianness } from "node:os";
 import { crc32 } from "node:zlib";
@@ -13,25 +12,25 @@ import type { StateRow } from "./schema.ts";
 
 assert(endianness() === "LE", "the checksums are defined on little-endian numbers");
 
-/** Seven numbers, then the lease, then the key. */
+/** Checksum input layout: seven float64 values, the lease, the key. */
 const numbersCount = 7;
 const leaseAt = numbersCount * 8;
 const keyAt = leaseAt + 8;
-/** Longer keys get a buffer of their own. */
+/** Longer keys are not copied into `scratch`. */
 const keyLengthMax = 512;
 
 const scratch = new Uint8Array(keyAt + keyLengthMax);
 const numbers = new Float64Array(scratch.buffer, 0, numbersCount);
-/** scratch's beginnings by key length: making a view costs as much as the checksum. */
+/** Cached prefixes of `scratch`, by key length. Creating a view costs as much as the checksum. */
 const beginnings: Uint8Array[] = [];
 
-/** Stands for `prev` in the checksum of a row of `cur`, so that it cannot be taken for one of `log`. */
+/** Replaces `prev` in the checksum of a `cur` row, to distinguish it from a `log` row. */
 export const curRow = -1;
 
-/** What no stored checksum is equal to: for rows with columns of the wrong type, which damage can make. */
+/** Never equals a stored checksum. Returned when corruption has changed a column's type. */
 export const noCheck = Number.NaN;
 
-/** A checksum as SQLite stores it in four bytes: signed. */
+/** Returns the checksum of a head and key as a signed 32-bit integer, which SQLite stores in four bytes. */
 export function headCheck(
   row: {
     readonly seq: number;
@@ -46,7 +45,7 @@ export function headCheck(
   key: Uint8Array,
 ): number {
   const { seq, main, sub, create_rev, version, chain, lease } = row;
-  // A null or an empty blob would become a zero below.
+  // A null or an empty blob would be coerced to zero below.
   if (typeof seq !== "number" || typeof main !== "number" || typeof sub !== "number") return noCheck;
   if (typeof create_rev !== "number" || typeof version !== "number") return noCheck;
   if (typeof chain !== "number" || typeof prev !== "number" || !(key instanceof Uint8Array)) return noCheck;
@@ -71,13 +70,13 @@ function beginning(keyLength: number): Uint8Array {
   return beginnings[keyLength]!;
 }
 
-/** The checksum of a value that belongs to the row whose head has the checksum `head`. */
+/** Returns the checksum of a value, seeded with the checksum of its head. */
 export function valueCheck(value: Uint8Array, head: number): number {
   if (!(value instanceof Uint8Array)) return noCheck;
   return crc32(value, head >>> 0) | 0;
 }
 
-/** Leases have eight bytes: a byte that moves from lease to key is a change too. */
+/** The lease must be eight bytes long, so that a shifted boundary between lease and key is detected. */
 export function leasedCheck(lease: Uint8Array, key: Uint8Array): number {
   if (!(lease instanceof Uint8Array) || lease.length !== 8 || !(key instanceof Uint8Array)) return noCheck;
   return crc32(key, crc32(lease)) | 0;
@@ -87,7 +86,7 @@ const encoder = new TextEncoder();
 
 export function metaCheck(bucket: string, key: Uint8Array, value: Uint8Array): number {
   if (!(key instanceof Uint8Array) || !(value instanceof Uint8Array)) return noCheck;
-  // The length of the key first: moving a byte from it to the value is a change.
+  // Include the key length, so that a shifted boundary between key and value is detected.
   const head = encoder.encode(`${bucket}\0${key.length}\0`);
   return crc32(value, crc32(key, crc32(head))) | 0;
 }

@@ -1,34 +1,33 @@
 /**
- * The physical part of compaction, a slice at a time.
+ * Physical compaction, in time slices.
  *
- * Every version n at or before the compact revision has superseded the one before it: `prev` is deleted. If n is a
- * tombstone from before that revision it goes too, and with it the key's row in `cur` unless the key lives again. So one
- * walk over the log from where the last compaction ended does it all, and what no compaction will ever remove is never
- * looked at twice, but for the versions of the compact revision itself: the next compaction begins with them.
+ * Each version at or before the compact revision supersedes its `prev`, which is deleted. A tombstone before
+ * that revision is deleted too, along with the key's row in `cur` unless the key was recreated. One pass over
+ * `log`, starting where the last compaction ended, is therefore enough. Only the versions at the compact
+ * revision are scanned again by the next compaction.
  *
- * What is superseded lies anywhere in the file. So a round of compaction first gathers what has to go and then removes it
- * in the order of the log: versions that share a page go together, and that page is written once. `compact_seq` moves when
- * a round is over. Until then a version goes after those that it has superseded, so a round that a crash has cut short can
- * be done again from its beginning.
+ * Superseded versions are scattered across the file, so each round first collects them and then deletes them
+ * in `seq` order, which writes each page once. `compact_seq` advances when a round completes. A version is
+ * always deleted after those it superseded, so a round interrupted by a crash can be repeated.
  *
- * No read at or above the compact revision needs a row that is deleted here, so reads may go on at every moment.
+ * Reads at or above the compact revision never need a deleted row and can run concurrently.
  */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { isMilestone, type LogHeadRow } from "./schema.ts";
 import type { State } from "./state.ts";
 import { isWholeHead, verifyLogHead } from "./verify-row.ts";
 
-/** Rows looked at between two looks at the clock. */
+/** Rows processed between clock checks. */
 const rowsPerBatch = 200;
 
-/** Versions that a round removes, about. */
+/** Approximate number of versions removed per round. */
 const roundRows = 1_000_000;
 
 /** One slice of a compaction. */
 export interface CompactRequest {
   readonly revision: number;
   readonly budgetMs: number;
-  /** Versions to remove, at most. */
+  /** Maximum number of versions to remove. */
   readonly rowsMax: number;
 }
 
@@ -40,17 +39,17 @@ export interface CompactionSlice {
 
 interface Round {
   readonly revision: number;
-  /** Where the versions to look at go on. */
+  /** The seq after which the scan resumes. */
   at: number;
-  /** The state's `compact_seq` when the round is over. */
+  /** The value of `compact_seq` once the round completes. */
   compactSeq: number;
-  /** Whether no version is left to look at after this round. */
+  /** Whether this round reaches the compact revision. */
   isLast: boolean;
-  /** Places in the log that have to go. */
+  /** The seqs to delete. */
   doomed: number[];
-  /** The same in their order, once all are known. */
+  /** The same seqs, sorted, once the scan is complete. */
   ordered: Float64Array | undefined;
-  /** How many of them are gone. */
+  /** The number of entries of `ordered` already processed. */
   done: number;
 }
 
@@ -66,7 +65,7 @@ export class Compactor {
   readonly #deleteLog: SqliteStatement;
   readonly #deleteCur: SqliteStatement;
   readonly #deleteMilestone: SqliteStatement;
-  /** The same without a key, for which they go over the whole table. */
+  /** Variants for an unknown key. They scan the entire table. */
   readonly #deleteCurOf: SqliteStatement;
   readonly #deleteMilestoneOf: SqliteStatement;
 
@@ -83,8 +82,8 @@ export class Compactor {
   }
 
   /**
-   * Works for about `budgetMs`, or until it has removed `rowsMax` versions, inside a transaction that the caller has
-   * begun. The caller writes the state.
+   * Compacts for about `budgetMs` or until `rowsMax` versions are removed, inside the caller's transaction.
+   * The caller must store the returned state.
    */
   slice(state: State, { revision, budgetMs, rowsMax }: CompactRequest): CompactionSlice {
     const start = performance.now();
@@ -110,16 +109,16 @@ export class Compactor {
     };
   }
 
-  /** The last slice was taken back. */
+  /** Discards the current round after a rollback. */
   startOver(): void {
     this.#round = undefined;
   }
 
-  /** Looks at the next versions. */
+  /** Scans the next batch for versions to delete. */
   #gather(round: Round): void {
     const { revision, doomed } = round;
     let looked = 0;
-    // `main` grows with `seq`, which SQLite does not know: ending at the first row that is too new is up to us.
+    // SQLite does not know that `main` increases with `seq`, so the loop stops at the first newer row itself.
     for (const row of this.#next.iterate(round.at, rowsPerBatch)) {
       if (row.main > revision) break;
       verifyLogHead(row, this.#file);
@@ -136,7 +135,7 @@ export class Compactor {
     round.doomed = [];
   }
 
-  /** Removes the next versions, `limit` at most, with what other tables have of them. Returns how many were still there. */
+  /** Deletes up to `limit` versions and their rows in other tables. Returns how many still existed. */
   #remove(round: Round, limit: number): number {
     const seqs = round.ordered!.subarray(round.done, round.done + limit);
     round.done += seqs.length;
@@ -147,7 +146,7 @@ export class Compactor {
       this.#deleteLog.run(seq);
       removed++;
       if (!isWholeHead(row)) {
-        // Nobody needs the version any more, so it may be damaged. But then its key is not known.
+        // Corruption in an obsolete version is harmless, but its key cannot be trusted.
         this.#deleteCurOf.run(seq);
         this.#deleteMilestoneOf.run(seq);
         continue;

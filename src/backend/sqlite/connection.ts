@@ -1,8 +1,8 @@
 /**
- * Opening the file: the one connection that writes and the one that reads.
+ * Opens the read-write and read-only connections.
  *
- * Nothing else in the process may open and close the database file or the -shm file: closing any descriptor of a file
- * drops all of a process's POSIX locks on it, SQLite's too.
+ * No other code in the process may open and close the database file or the -shm file: closing any descriptor
+ * of a file releases all of the process's POSIX locks on it, including SQLite's.
  */
 import { closeSync, fdatasyncSync, fsyncSync, openSync, statfsSync, statSync } from "node:fs";
 import { dirname } from "node:path";
@@ -14,27 +14,28 @@ import { applicationId, schema, schemaVersion } from "./schema.ts";
 import { emptyState, insertState } from "./state.ts";
 
 export interface ConnectionOptions {
-  /** Only when the file is made. A power of two from 512 to 65536. */
+  /** Applies only to a new file. A power of two from 512 to 65536. */
   readonly pageSize: number;
-  /** Of this connection's page cache. */
+  /** Size of this connection's page cache. */
   readonly cacheBytes: number;
-  /** False: SQLite never waits for the disk (`--unsafe-no-fsync`). */
+  /** False disables fsync (`--unsafe-no-fsync`). */
   readonly sync: boolean;
   /** A limit on the file's size in pages; 0 for none. */
   readonly pagesMax: number;
-  /** The file is new, and is thrown away if anything happens before it is whole: no journal. */
+  /** Disables the journal, for a new file that is discarded unless it is completed. */
   readonly isFilling: boolean;
 }
 
-/** Makes or opens the file for writing, brings its -wal file home and looks it over. */
+/** Creates or opens the database for writing, checkpoints its WAL and validates it. */
 export function openWriter(driver: SqliteDriver, file: string, options: ConnectionOptions): SqliteDatabase {
   const length = statSync(file, { throwIfNoEntry: false })?.size;
   const isNew = length === undefined;
-  // SQLite takes less than its header for an empty file and would start anew.
+  // SQLite would treat a file shorter than its header as empty and reinitialize it.
   if (length !== undefined && length > 0 && length < 512) {
     throw new BackendCorruptError(file, `offset ${length}`, "the file is cut off in its header");
   }
-  // SQLite gives the files beside it the rights of the database file. It is not open yet, so closing it is harmless.
+  // SQLite copies the database file's permissions to the -wal and -shm files. No locks are held yet, so
+  // closing is safe.
   if (isNew) closeSync(openSync(file, "a", 0o600));
   requireDiskSpace(file);
   const db = driver.open(file, { readOnly: false });
@@ -56,8 +57,8 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
     pragma("temp_store = MEMORY");
     if (options.pagesMax > 0) pragma(`max_page_count = ${options.pagesMax}`);
     if (pragma("schema_version") === 0) create(db, file);
-    // After a crash the -wal file holds transactions. They go into the database now: from here on what is in it
-    // survives, and the file's length can be compared with what its header says.
+    // Checkpoint any transactions left in the WAL by a crash. This makes them durable and allows the file
+    // length to be checked against the header.
     const isHome = bringHome(db, file, options.sync);
     verify(db, file);
     if (isHome) verifyLength(db, file);
@@ -69,7 +70,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
   }
 }
 
-/** SQLite maps the -shm file into memory. Where the disk has no room for it, the process is killed at the first touch. */
+/** SQLite memory-maps the -shm file. If the disk has no space for it, the first access kills the process. */
 const sharedBytesMin = 128 * 1024;
 
 export function requireDiskSpace(file: string): void {
@@ -84,7 +85,7 @@ export function requireDiskSpace(file: string): void {
   }
 }
 
-/** Undefined where the system does not say. */
+/** Returns undefined if the file system does not report free space. */
 function availableBytes(file: string): number | undefined {
   try {
     const { bavail, bsize, blocks } = statfsSync(dirname(file));
@@ -94,10 +95,10 @@ function availableBytes(file: string): number | undefined {
   }
 }
 
-/** What a growing database leaves free on its disk: the raft log needs it more. */
+/** Disk space that a growing database leaves free for the Raft log. */
 const leftBytes = 1024 * 1024;
 
-/** Whether the disk has room for the database as it will be with all of the -wal file. That gives its own room back only then. */
+/** Whether the disk can hold the database after a checkpoint. The WAL's space is only freed afterwards. */
 export function mayBringHome(db: SqliteDatabase, file: string): boolean {
   const pages = Number(pragmaValue(db, "page_count"));
   const growthBytes = pages * Number(pragmaValue(db, "page_size")) - statSync(file).size;
@@ -106,7 +107,7 @@ export function mayBringHome(db: SqliteDatabase, file: string): boolean {
   return left === undefined || left >= growthBytes + leftBytes;
 }
 
-/** False when the disk is full: then the -wal file stays as it is, and is made durable itself. */
+/** Checkpoints and truncates the WAL. If the disk is full, syncs the WAL instead and returns false. */
 function bringHome(db: SqliteDatabase, file: string, sync: boolean): boolean {
   try {
     if (mayBringHome(db, file)) {
@@ -121,8 +122,8 @@ function bringHome(db: SqliteDatabase, file: string, sync: boolean): boolean {
 }
 
 /**
- * Brings the -wal file to the disk. Its committed frames are what SQLite recovers after a loss of power: syncing that file is
- * enough, and quicker than bringing it home. Nobody holds a lock on it, so it may be opened beside SQLite.
+ * Syncs the -wal file. SQLite recovers its committed frames after a power failure, so this is sufficient, and
+ * faster than a checkpoint. SQLite holds no locks on this file, so opening it is safe.
  */
 export function syncLogAhead(file: string): void {
   const descriptor = openSync(`${file}-wal`, "r+");
@@ -133,7 +134,7 @@ export function syncLogAhead(file: string): void {
   }
 }
 
-/** From now on commits go to the -wal file. */
+/** Switches the database to WAL mode. */
 export function logAhead(db: SqliteDatabase, file: string, sync: boolean): void {
   if (pragmaValue(db, "journal_mode = WAL") !== "wal") {
     throw new BackendIoError(file, "the file system cannot do write-ahead logging (no shared memory)", false);
@@ -142,7 +143,7 @@ export function logAhead(db: SqliteDatabase, file: string, sync: boolean): void 
   pragmaValue(db, "wal_autocheckpoint = 0");
 }
 
-/** Opens the file, which the writer has open, for reading. */
+/** Opens a read-only connection. */
 export function openReader(driver: SqliteDriver, file: string, cacheBytes: number): SqliteDatabase {
   const db = driver.open(file, { readOnly: true });
   try {
@@ -176,7 +177,7 @@ function create(db: SqliteDatabase, file: string): void {
   db.exec("COMMIT");
 }
 
-/** Refuses a file that is not ours, or is of another format. */
+/** Throws unless the file is an etclite database with the expected format and schema. */
 export function verify(db: SqliteDatabase, file: string): void {
   const id = pragmaValue(db, "application_id");
   const version = pragmaValue(db, "user_version");
@@ -190,7 +191,7 @@ export function verify(db: SqliteDatabase, file: string): void {
       false,
     );
   }
-  // Names too: SQLite does not mind a letter of another case, and a damaged one is the beginning of something.
+  // Compare names too: SQLite ignores their case, so it would not notice such corruption.
   const select = "SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE sql IS NOT NULL";
   const found = db.prepare<SchemaRow>(select).all();
   const wanted = new Set(schema.map((sql) => describe(schemaRow(sql))));
@@ -199,7 +200,7 @@ export function verify(db: SqliteDatabase, file: string): void {
   }
 }
 
-/** What SQLite keeps of a table or an index. */
+/** A row of `sqlite_schema`. */
 interface SchemaRow {
   readonly type: string;
   readonly name: string;
@@ -207,7 +208,7 @@ interface SchemaRow {
   readonly sql: string;
 }
 
-/** The row of a statement of the schema. */
+/** Returns the `sqlite_schema` row that a CREATE statement produces. */
 function schemaRow(sql: string): SchemaRow {
   const [, type = "", name = "", table = name] = /^CREATE (TABLE|INDEX) (\w+)(?: ON (\w+))?/.exec(sql) ?? [];
   return { type: type.toLowerCase(), name, tbl_name: table, sql };
@@ -215,7 +216,10 @@ function schemaRow(sql: string): SchemaRow {
 
 const describe = ({ type, name, tbl_name, sql }: SchemaRow): string => [type, name, tbl_name, sql].join("\0");
 
-/** Refuses a file that is shorter than its header says. Only once the -wal file is home: before, it may hold the rest. */
+/**
+ * Throws if the file is shorter than its header specifies. Call only after a checkpoint, because the WAL may
+ * hold the missing pages.
+ */
 function verifyLength(db: SqliteDatabase, file: string): void {
   const pages = Number(pragmaValue(db, "page_count"));
   const expected = pages * Number(pragmaValue(db, "page_size"));
@@ -229,7 +233,10 @@ function verifyLength(db: SqliteDatabase, file: string): void {
   }
 }
 
-/** A file's name is only safe once its folder is on the disk. Whoever made the file may have been killed before. */
+/**
+ * Makes the file's directory entry durable. The process that created the file may have crashed before doing
+ * so.
+ */
 function syncDir(dir: string): void {
   if (process.platform === "win32") return;
   const descriptor = openSync(dir, "r");
