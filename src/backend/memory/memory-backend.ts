@@ -217,9 +217,9 @@ export class MemoryBackend implements Backend {
       this.#append(version);
       last = version;
     }
-    assert(revision >= last.modRevision, `revision ${revision} is behind its versions`);
-    assert(appliedIndex >= this.#position.appliedIndex, "the applied index goes back");
-    assert(compactRevision >= this.#position.compactRevision, "the compact revision goes back");
+    assert(revision >= last.modRevision, `revision ${revision} is older than its versions`);
+    assert(appliedIndex >= this.#position.appliedIndex, "applied index decreased");
+    assert(compactRevision >= this.#position.compactRevision, "compact revision decreased");
     for (const { bucket, key, value } of meta) {
       let rows = this.#meta.get(bucket);
       if (!rows) {

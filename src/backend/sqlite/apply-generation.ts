@@ -113,7 +113,7 @@ export class GenerationWriter {
   }
 
   #importRows(heads: ImportWriter, generation: GenerationReader, firstSeq: number, rest: () => void): void {
-    assert(generation.isImport, "sqlite: an import has not ended");
+    assert(generation.isImport, "sqlite: regular write during an unfinished import");
     for (let row = 0; row < generation.rowCount; row++) {
       if (heads.isFull) heads.flush(rest);
       const seq = firstSeq + row;
@@ -233,9 +233,9 @@ function checkOrder(generation: GenerationReader, state: State): void {
     main = rowMain;
     sub = rowSub;
   }
-  assert(generation.revision >= main, `revision ${generation.revision} is behind its versions`);
-  assert(generation.appliedIndex >= state.applied_index, "the applied index goes back");
-  assert(generation.compactRevision >= state.compact_revision, "the compact revision goes back");
+  assert(generation.revision >= main, `revision ${generation.revision} is older than its versions`);
+  assert(generation.appliedIndex >= state.applied_index, "applied index decreased");
+  assert(generation.compactRevision >= state.compact_revision, "compact revision decreased");
 }
 
 interface Grouped {

@@ -10,7 +10,7 @@ import { crc32 } from "node:zlib";
 import { assert } from "../../lib/assert.ts";
 import type { StateRow } from "./schema.ts";
 
-assert(endianness() === "LE", "the checksums are defined on little-endian numbers");
+assert(endianness() === "LE", "checksums require a little-endian host");
 
 /** Checksum input layout: seven float64 values, the lease, the key. */
 const numbersCount = 7;

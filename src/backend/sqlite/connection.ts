@@ -45,7 +45,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
     // Both only take effect in an empty file.
     pragma(`page_size = ${options.pageSize}`);
     pragma("auto_vacuum = INCREMENTAL");
-    assert(isNew || !options.isFilling, "sqlite: a store that is filled was there before");
+    assert(isNew || !options.isFilling, "sqlite: bulk load requires a new database");
     if (options.isFilling) {
       pragma("journal_mode = OFF");
       pragma("synchronous = OFF");
