@@ -130,18 +130,18 @@ export interface ScanPart {
 }
 
 /** The position in the history just after change `sub` of `revision`. */
-export interface Place {
+export interface HistoryPosition {
   readonly revision: Revision;
   readonly sub: number;
 }
 
 /** Prefetches history from disk on another thread. */
-export interface HistoryAhead {
+export interface HistoryPrefetcher {
   /**
    * Await this before reading the history after `position`, so that the read does not block on disk I/O.
    * Never rejects.
    */
-  before(place: Place): Promise<void> | undefined;
+  before(position: HistoryPosition): Promise<void> | undefined;
 }
 
 /** Throttles a compaction. */
@@ -216,17 +216,17 @@ export interface Backend {
    * marks the end. With `isLenient`, a corrupt value yields a `CorruptVersion`, and other corruption is
    * thrown only if no intact row precedes it.
    */
-  history(after: Place, limit: number, bytes: number, isLenient?: boolean): Version[];
+  history(after: HistoryPosition, limit: number, bytes: number, isLenient?: boolean): Version[];
   /**
    * Like `history`, but returns only sizes. Corrupt keys and values go undetected, so the caller must also
    * read them before relying on the result.
    */
-  historySizes(after: Place, limit: number): VersionSize[];
+  historySizes(after: HistoryPosition, limit: number): VersionSize[];
   /**
    * Creates a prefetcher for a full scan with `history` (`withValues`) or `historySizes`. Absent if the
    * backend does not read from disk.
    */
-  historyAhead?(withValues: boolean): HistoryAhead;
+  historyAhead?(withValues: boolean): HistoryPrefetcher;
   /** Returns the live keys attached to `lease`, in key order, strictly after `after`. */
   keysOfLease(lease: LeaseId, after: BinaryKey | undefined, limit: number): BinaryKey[];
 

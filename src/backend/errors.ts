@@ -4,13 +4,13 @@ import { CorruptionError } from "../errors/etcd-error.ts";
 export class BackendCorruptError extends CorruptionError {
   readonly file: string;
   /** The affected row, page or invariant, for example "log row 17". */
-  readonly place: string;
+  readonly location: string;
 
-  constructor(file: string, place: string, what: string, cause?: unknown) {
-    super(`backend: ${what} (${place}) in ${file}`, cause === undefined ? undefined : { cause });
+  constructor(file: string, location: string, what: string, cause?: unknown) {
+    super(`backend: ${what} (${location}) in ${file}`, cause === undefined ? undefined : { cause });
     this.name = "BackendCorruptError";
     this.file = file;
-    this.place = place;
+    this.location = location;
   }
 }
 

@@ -11,12 +11,12 @@ function isAfter(version: Version, revision: number, sub: number): boolean {
 }
 
 /** Binary search for the first item that satisfies a monotonic predicate. */
-function firstWhere<T>(items: readonly T[], wanted: (item: T) => boolean): number {
+function firstWhere<T>(items: readonly T[], predicate: (item: T) => boolean): number {
   let low = 0;
   let high = items.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (wanted(items[middle]!)) high = middle;
+    if (predicate(items[middle]!)) high = middle;
     else low = middle + 1;
   }
   return low;

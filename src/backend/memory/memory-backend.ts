@@ -30,7 +30,7 @@ export interface MemoryBackendOptions {
 }
 
 /** Versions written or scanned between pauses (about 2 ms). */
-const rowsPerPiece = 1000;
+const rowsPerBatch = 1000;
 const visitsDefault = 5000;
 /** Approximate memory per version, excluding key and value. */
 const versionOverheadBytes = 120;
@@ -99,7 +99,7 @@ export class MemoryBackend implements Backend {
     let size = 0;
     let visited = 0;
     for (
-      let more = begin(cursor, span, descending);
+      let more = seekToStart(cursor, span, descending);
       more;
       more = descending ? cursor.previous() : cursor.next()
     ) {
@@ -209,7 +209,7 @@ export class MemoryBackend implements Backend {
       sub: Number.POSITIVE_INFINITY,
     };
     for (let i = 0; i < versions.length; i++) {
-      if (i > 0 && i % rowsPerPiece === 0) await this.#pause();
+      if (i > 0 && i % rowsPerBatch === 0) await this.#pause();
       const version = versions[i]!;
       const { modRevision, sub } = version;
       const isNewer = modRevision > last.modRevision || (modRevision === last.modRevision && sub > last.sub);
@@ -233,9 +233,9 @@ export class MemoryBackend implements Backend {
     this.#position = { ...this.#position, revision, appliedIndex, appliedTerm, compactRevision };
   }
 
-  #append(given: Version): void {
-    const { key } = given;
-    const version = own(given);
+  #append(input: Version): void {
+    const { key } = input;
+    const version = detachValue(input);
     const versions = this.#keys.get(key);
     this.#moveLease(key, versions?.at(-1)?.lease ?? noLease, version.lease);
     if (versions) versions.push(version);
@@ -262,17 +262,17 @@ export class MemoryBackend implements Backend {
     pace?: CompactionPace,
   ): Promise<CompactionProgress> {
     let removed = 0;
-    let looked = 0;
+    let scanned = 0;
     let at = this.#compacted;
     while (!this.#closed && !signal?.aborted) {
       await this.#pause();
       const block = this.#history.after(at.revision, at.sub);
       const done = block.findIndex((version) => version.modRevision > revision);
       const batch = done < 0 ? block : block.slice(0, done);
-      const gone = new Set<Version>();
-      for (const { key } of batch) this.#trim(key, revision, gone);
-      this.#history.remove(gone);
-      removed += gone.size;
+      const obsolete = new Set<Version>();
+      for (const { key } of batch) this.#trim(key, revision, obsolete);
+      this.#history.remove(obsolete);
+      removed += obsolete.size;
       const end = batch.at(-1);
       if (end) at = { revision: end.modRevision, sub: end.sub };
       // Tombstones at `revision` are kept, so the next compaction must revisit them.
@@ -283,15 +283,15 @@ export class MemoryBackend implements Backend {
         this.#position = { ...this.#position, compactedRevision };
         break;
       }
-      looked += batch.length;
-      if (pace === undefined || looked < pace.batchRows) continue;
-      looked = 0;
+      scanned += batch.length;
+      if (pace === undefined || scanned < pace.batchRows) continue;
+      scanned = 0;
       await pace.rest();
     }
     return { removed };
   }
 
-  #trim(key: BinaryKey, revision: Revision, gone: Set<Version>): void {
+  #trim(key: BinaryKey, revision: Revision, obsolete: Set<Version>): void {
     const versions = this.#keys.get(key);
     if (!versions) return;
     let keep = countUntil(versions, revision) - 1;
@@ -299,7 +299,7 @@ export class MemoryBackend implements Backend {
     if (last?.version === 0 && last.modRevision < revision) keep++;
     if (keep <= 0) return;
     for (const version of versions.splice(0, keep)) {
-      gone.add(version);
+      obsolete.add(version);
       this.#bytesInUse -= bytesOf(version);
     }
     if (versions.length === 0) this.#keys.delete(key);
@@ -335,7 +335,7 @@ function newestAt(versions: readonly Version[], revision: number): Version | und
   return versions[countUntil(versions, revision) - 1];
 }
 
-function begin(cursor: Cursor<Version[]>, span: KeySpan, descending: boolean): boolean {
+function seekToStart(cursor: Cursor<Version[]>, span: KeySpan, descending: boolean): boolean {
   if (!descending) return cursor.seek(span.from);
   return span.to === undefined ? cursor.seekLast() : cursor.seekBelow(span.to);
 }
@@ -358,7 +358,7 @@ function take<V, T>(
  * Copies a value that is a small view of a large buffer (such as a socket chunk), so that the buffer can be
  * freed.
  */
-function own(version: Version): Version {
+function detachValue(version: Version): Version {
   const { value } = version;
   return value.byteLength * 2 >= value.buffer.byteLength ? version : { ...version, value: value.slice() };
 }

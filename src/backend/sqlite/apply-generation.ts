@@ -171,11 +171,15 @@ export class GenerationWriter {
    */
   #stored(key: Uint8Array, creates: boolean | undefined): CurRow {
     const row = this.#findCur.get(key);
-    const place = `key ${keyName(key)}`;
-    if (!row) throw new BackendCorruptError(this.#file, place, "a known key has no entry in cur");
+    const location = `key ${keyName(key)}`;
+    if (!row) throw new BackendCorruptError(this.#file, location, "a known key has no entry in cur");
     verifyCur(row, key, this.#file);
     if (creates !== undefined && creates !== (row.version === 0)) {
-      throw new BackendCorruptError(this.#file, place, "a new version does not follow from the stored one");
+      throw new BackendCorruptError(
+        this.#file,
+        location,
+        "a new version does not follow from the stored one",
+      );
     }
     return row;
   }

@@ -47,7 +47,7 @@ const problemsMax = 100;
 const cacheBytes = 16 * 1024 * 1024;
 
 /** Aborts a check that has reached `problemsMax`. */
-class Enough extends Error {}
+class ProblemLimitReached extends Error {}
 
 /** Called periodically with the current phase and its progress. `total` is 0 if unknown. */
 export type OnCheckProgress = (what: string, done: number, total: number) => void;
@@ -77,7 +77,7 @@ export async function checkStore(
       db.close();
     }
   } catch (error) {
-    if (!(error instanceof Enough)) problems.push(toBackendError(error, file).message);
+    if (!(error instanceof ProblemLimitReached)) problems.push(toBackendError(error, file).message);
   }
   const { versions = 0, keys = 0, state, meta = new Map() } = check ?? {};
   return { problems, hasOnlyCorruptRows, versions, keys, state, meta };
@@ -182,22 +182,22 @@ class StoreCheck {
     this.#checkMeta();
     if (this.versions !== this.keys + this.#linked) {
       const extra = this.versions - this.keys - this.#linked;
-      this.#wrong(`log: ${Math.abs(extra)} rows ${extra > 0 ? "belong to no key" : "are linked twice"}`);
+      this.#report(`log: ${Math.abs(extra)} rows ${extra > 0 ? "belong to no key" : "are linked twice"}`);
     } else if (this.#unreferenced !== 0 && this.#problems.length === this.#corruptValues) {
-      this.#wrong("cur: a key points to a superseded version");
+      this.#report("cur: a key points to a superseded version");
     }
     if (this.#problems.length > this.#corruptValues) return;
-    for (const problem of sealProblems(this.#db, this.#file, state)) this.#wrong(problem);
+    for (const problem of sealProblems(this.#db, this.#file, state)) this.#report(problem);
   }
 
   #corruptHead(problem: string): void {
     this.#corruptHeads++;
-    this.#wrong(problem);
+    this.#report(problem);
   }
 
-  #wrong(problem: string): void {
+  #report(problem: string): void {
     this.#problems.push(problem);
-    if (this.#problems.length >= problemsMax) throw new Enough();
+    if (this.#problems.length >= problemsMax) throw new ProblemLimitReached();
   }
 
   /** Also checks the index against its table. */
@@ -209,15 +209,15 @@ class StoreCheck {
       if (problem === "ok") continue;
       // A corrupt key is out of order, or missing from its index.
       this.#hasCorruptPages ||= !/PRIMARY KEY order|index cur_tombstone/.test(problem);
-      this.#wrong(`sqlite: ${problem}`);
+      this.#report(`sqlite: ${problem}`);
     }
   }
 
   #checkState(state: State): void {
     const { revision, compact_revision, compacted_revision, compact_seq, next_seq } = state;
-    if (compact_revision > revision) this.#wrong("state: the compact revision is beyond the revision");
-    if (compacted_revision > compact_revision) this.#wrong("state: more is compacted than was asked for");
-    if (compact_seq >= next_seq) this.#wrong("state: compaction is beyond the log");
+    if (compact_revision > revision) this.#report("state: the compact revision is beyond the revision");
+    if (compacted_revision > compact_revision) this.#report("state: more is compacted than was asked for");
+    if (compact_seq >= next_seq) this.#report("state: compaction is beyond the log");
   }
 
   #checkLog(state: State): void {
@@ -235,7 +235,7 @@ class StoreCheck {
     }
     const newest = before?.main ?? 1;
     if (newest > state.compact_revision && (before?.seq ?? 0) + 1 !== state.next_seq) {
-      this.#wrong(`log: ends at row ${before?.seq}, but row ${state.next_seq} is next`);
+      this.#report(`log: ends at row ${before?.seq}, but row ${state.next_seq} is next`);
     }
   }
 
@@ -245,44 +245,44 @@ class StoreCheck {
       this.#corruptHead(`${name}: the head fails its checksum`);
     if (valueCheck(row.value, row.head_check) !== row.value_check) {
       this.#corruptValues++;
-      this.#wrong(`${name}: the value fails its checksum`);
+      this.#report(`${name}: the value fails its checksum`);
     }
-    if (row.main > state.revision) this.#wrong(`${name}: revision ${row.main} is beyond ${state.revision}`);
-    if (row.seq >= state.next_seq) this.#wrong(`${name}: beyond the next row ${state.next_seq}`);
-    if (row.create_rev > row.main) this.#wrong(`${name}: created after it was written`);
+    if (row.main > state.revision) this.#report(`${name}: revision ${row.main} is beyond ${state.revision}`);
+    if (row.seq >= state.next_seq) this.#report(`${name}: beyond the next row ${state.next_seq}`);
+    if (row.create_rev > row.main) this.#report(`${name}: created after it was written`);
     if (row.version === 0 && (row.create_rev !== 0 || row.lease !== null || row.value.length > 0)) {
-      this.#wrong(`${name}: a tombstone with fields of a live version`);
+      this.#report(`${name}: a tombstone with fields of a live version`);
     }
     if (!before) return;
     if (row.main < before.main || (row.main === before.main && row.sub <= before.sub)) {
-      this.#wrong(`${name}: revision ${row.main}.${row.sub} after ${before.main}.${before.sub}`);
+      this.#report(`${name}: revision ${row.main}.${row.sub} after ${before.main}.${before.sub}`);
     }
     if (before.main > state.compact_revision && row.seq !== before.seq + 1) {
-      this.#wrong(`log: rows ${before.seq + 1} to ${row.seq - 1} are missing`);
+      this.#report(`log: rows ${before.seq + 1} to ${row.seq - 1} are missing`);
     }
   }
 
   /** Checks a row's `prev`, `chain` and milestone, and that compaction removed what it should have. */
   #checkLink(row: LogRow, state: State, firstKept: number): void {
     const name = `log row ${row.seq}`;
-    if ((row.chain === 0) !== (row.prev === 0) || row.prev >= row.seq) this.#wrong(`${name}: a wrong link`);
+    if ((row.chain === 0) !== (row.prev === 0) || row.prev >= row.seq) this.#report(`${name}: a wrong link`);
     if (isMilestone(row.chain)) {
       this.#milestones++;
-      if (!this.#milestone.get(row.key, row.seq)) this.#wrong(`${name}: its milestone is missing`);
+      if (!this.#milestone.get(row.key, row.seq)) this.#report(`${name}: its milestone is missing`);
     }
     const wasVisited = row.seq <= state.compact_seq;
-    if (wasVisited && row.version === 0) this.#wrong(`${name}: a tombstone that compaction left behind`);
+    if (wasVisited && row.version === 0) this.#report(`${name}: a tombstone that compaction left behind`);
     if (row.prev === 0) return;
     const previous = this.#logHead.get(row.prev);
     if (!previous) {
-      if (row.prev >= firstKept) this.#wrong(`${name}: the version before it, row ${row.prev}, is missing`);
+      if (row.prev >= firstKept) this.#report(`${name}: the version before it, row ${row.prev}, is missing`);
       return;
     }
     this.#linked++;
     this.#unreferenced = (this.#unreferenced - row.prev) >>> 0;
-    if (wasVisited) this.#wrong(`log row ${row.prev}: a superseded version that compaction left behind`);
-    if (Buffer.compare(previous.key, row.key) !== 0) this.#wrong(`${name}: linked to another key's version`);
-    if (previous.chain !== row.chain - 1) this.#wrong(`${name}: its place in the chain does not follow`);
+    if (wasVisited) this.#report(`log row ${row.prev}: a superseded version that compaction left behind`);
+    if (Buffer.compare(previous.key, row.key) !== 0) this.#report(`${name}: linked to another key's version`);
+    if (previous.chain !== row.chain - 1) this.#report(`${name}: its place in the chain does not follow`);
   }
 
   #checkCur(state: State): void {
@@ -294,16 +294,16 @@ class StoreCheck {
         this.#corruptHead(`${name}: fails its checksum`);
       this.#unreferenced = (this.#unreferenced - row.seq) >>> 0;
       if (row.lease !== null) this.#leased++;
-      if (row.seq >= state.next_seq) this.#wrong(`${name}: points beyond the log`);
+      if (row.seq >= state.next_seq) this.#report(`${name}: points beyond the log`);
       const version = this.#logHead.get(row.seq);
-      if (!version) this.#wrong(`${name}: points to log row ${row.seq}, which is missing`);
-      else if (!sameHead(row, version)) this.#wrong(`${name}: differs from log row ${row.seq}`);
+      if (!version) this.#report(`${name}: points to log row ${row.seq}, which is missing`);
+      else if (!sameHead(row, version)) this.#report(`${name}: differs from log row ${row.seq}`);
     }
   }
 
   #checkMilestones(): void {
     const stored = this.#db.prepare<{ n: number }>("SELECT count(*) AS n FROM milestone").get()!.n;
-    if (stored !== this.#milestones) this.#wrong(`milestone: ${stored} rows, ${this.#milestones} expected`);
+    if (stored !== this.#milestones) this.#report(`milestone: ${stored} rows, ${this.#milestones} expected`);
   }
 
   #checkLeased(): void {
@@ -314,15 +314,15 @@ class StoreCheck {
       const name = `leased ${keyName(row.key)}`;
       if (leasedCheck(row.lease, row.key) !== row.row_check) this.#corruptHead(`${name}: fails its checksum`);
       const lease = find.get(row.key)?.lease;
-      if (!lease || Buffer.compare(lease, row.lease) !== 0) this.#wrong(`${name}: not the lease of the key`);
+      if (!lease || Buffer.compare(lease, row.lease) !== 0) this.#report(`${name}: not the lease of the key`);
     }
-    if (stored !== this.#leased) this.#wrong(`leased: ${stored} rows, ${this.#leased} expected`);
+    if (stored !== this.#leased) this.#report(`leased: ${stored} rows, ${this.#leased} expected`);
   }
 
   #checkMeta(): void {
     for (const row of this.#db.prepare<MetaRow & { bucket: string }>("SELECT * FROM meta").iterate()) {
       if (metaCheck(row.bucket, row.key, row.value) !== row.row_check) {
-        this.#wrong(`meta ${row.bucket} ${keyName(row.key)}: fails its checksum`);
+        this.#report(`meta ${row.bucket} ${keyName(row.key)}: fails its checksum`);
         continue;
       }
       if (row.bucket === sealBucket) continue;

@@ -14,15 +14,15 @@ assert(endianness() === "LE", "checksums require a little-endian host");
 
 /** Checksum input layout: seven float64 values, the lease, the key. */
 const numbersCount = 7;
-const leaseAt = numbersCount * 8;
-const keyAt = leaseAt + 8;
+const leaseOffset = numbersCount * 8;
+const keyOffset = leaseOffset + 8;
 /** Longer keys are not copied into `scratch`. */
 const keyLengthMax = 512;
 
-const scratch = new Uint8Array(keyAt + keyLengthMax);
+const scratch = new Uint8Array(keyOffset + keyLengthMax);
 const numbers = new Float64Array(scratch.buffer, 0, numbersCount);
 /** Cached prefixes of `scratch`, by key length. Creating a view costs as much as the checksum. */
-const beginnings: Uint8Array[] = [];
+const prefixes: Uint8Array[] = [];
 
 /** Replaces `prev` in the checksum of a `cur` row, to distinguish it from a `log` row. */
 export const curRow = -1;
@@ -56,18 +56,18 @@ export function headCheck(
   numbers[4] = version;
   numbers[5] = chain;
   numbers[6] = prev;
-  if (lease === null) scratch.fill(0, leaseAt, keyAt);
+  if (lease === null) scratch.fill(0, leaseOffset, keyOffset);
   else if (!(lease instanceof Uint8Array) || lease.length !== 8) return noCheck;
-  else for (let i = 0; i < 8; i++) scratch[leaseAt + i] = lease[i]!;
+  else for (let i = 0; i < 8; i++) scratch[leaseOffset + i] = lease[i]!;
   const { length } = key;
-  if (length > keyLengthMax) return crc32(key, crc32(beginning(0))) | 0;
-  for (let i = 0; i < length; i++) scratch[keyAt + i] = key[i]!;
-  return crc32(beginning(length)) | 0;
+  if (length > keyLengthMax) return crc32(key, crc32(scratchPrefix(0))) | 0;
+  for (let i = 0; i < length; i++) scratch[keyOffset + i] = key[i]!;
+  return crc32(scratchPrefix(length)) | 0;
 }
 
-function beginning(keyLength: number): Uint8Array {
-  beginnings[keyLength] ??= scratch.subarray(0, keyAt + keyLength);
-  return beginnings[keyLength]!;
+function scratchPrefix(keyLength: number): Uint8Array {
+  prefixes[keyLength] ??= scratch.subarray(0, keyOffset + keyLength);
+  return prefixes[keyLength]!;
 }
 
 /** Returns the checksum of a value, seeded with the checksum of its head. */

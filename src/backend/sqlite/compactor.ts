@@ -46,7 +46,7 @@ interface Round {
   /** Whether this round reaches the compact revision. */
   isLast: boolean;
   /** The seqs to delete. */
-  doomed: number[];
+  obsolete: number[];
   /** The same seqs, sorted, once the scan is complete. */
   ordered: Float64Array | undefined;
   /** The number of entries of `ordered` already processed. */
@@ -54,7 +54,7 @@ interface Round {
 }
 
 function newRound(revision: number, at: number, compactSeq: number): Round {
-  return { revision, at, compactSeq, isLast: false, doomed: [], ordered: undefined, done: 0 };
+  return { revision, at, compactSeq, isLast: false, obsolete: [], ordered: undefined, done: 0 };
 }
 
 export class Compactor {
@@ -93,7 +93,7 @@ export class Compactor {
       if (this.#round?.revision !== revision) this.#round = newRound(revision, compact_seq, compact_seq);
       const round = this.#round;
       if (round.ordered === undefined) {
-        this.#gather(round);
+        this.#collect(round);
       } else if (round.done < round.ordered.length) {
         removed += this.#remove(round, Math.min(rowsPerBatch, rowsMax - removed));
       } else {
@@ -110,29 +110,29 @@ export class Compactor {
   }
 
   /** Discards the current round after a rollback. */
-  startOver(): void {
+  resetRound(): void {
     this.#round = undefined;
   }
 
   /** Scans the next batch for versions to delete. */
-  #gather(round: Round): void {
-    const { revision, doomed } = round;
-    let looked = 0;
+  #collect(round: Round): void {
+    const { revision, obsolete } = round;
+    let scanned = 0;
     // SQLite does not know that `main` increases with `seq`, so the loop stops at the first newer row itself.
     for (const row of this.#next.iterate(round.at, rowsPerBatch)) {
       if (row.main > revision) break;
       verifyLogHead(row, this.#file);
-      looked++;
+      scanned++;
       round.at = row.seq;
-      if (row.chain > 0) doomed.push(row.prev);
+      if (row.chain > 0) obsolete.push(row.prev);
       if (row.main === revision) continue;
       round.compactSeq = row.seq;
-      if (row.version === 0) doomed.push(row.seq);
+      if (row.version === 0) obsolete.push(row.seq);
     }
-    round.isLast = looked < rowsPerBatch;
-    if (!round.isLast && doomed.length < roundRows) return;
-    round.ordered = Float64Array.from(doomed).sort();
-    round.doomed = [];
+    round.isLast = scanned < rowsPerBatch;
+    if (!round.isLast && obsolete.length < roundRows) return;
+    round.ordered = Float64Array.from(obsolete).sort();
+    round.obsolete = [];
   }
 
   /** Deletes up to `limit` versions and their rows in other tables. Returns how many still existed. */

@@ -50,7 +50,7 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
       pragma("journal_mode = OFF");
       pragma("synchronous = OFF");
     } else {
-      logAhead(db, file, options.sync);
+      enableWal(db, file, options.sync);
     }
     pragma(`cache_size = ${-Math.ceil(options.cacheBytes / 1024)}`);
     pragma("cell_size_check = ON");
@@ -59,9 +59,9 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
     if (pragma("schema_version") === 0) create(db, file);
     // Checkpoint any transactions left in the WAL by a crash. This makes them durable and allows the file
     // length to be checked against the header.
-    const isHome = bringHome(db, file, options.sync);
+    const isCheckpointed = tryCheckpoint(db, file, options.sync);
     verify(db, file);
-    if (isHome) verifyLength(db, file);
+    if (isCheckpointed) verifyLength(db, file);
     syncDir(dirname(file));
     return db;
   } catch (error) {
@@ -74,12 +74,12 @@ export function openWriter(driver: SqliteDriver, file: string, options: Connecti
 const sharedBytesMin = 128 * 1024;
 
 export function requireDiskSpace(file: string): void {
-  const isThere = (statSync(`${file}-shm`, { throwIfNoEntry: false })?.size ?? 0) > 0;
-  const left = isThere ? undefined : availableBytes(file);
-  if (left !== undefined && left < sharedBytesMin) {
+  const shmExists = (statSync(`${file}-shm`, { throwIfNoEntry: false })?.size ?? 0) > 0;
+  const freeBytes = shmExists ? undefined : availableBytes(file);
+  if (freeBytes !== undefined && freeBytes < sharedBytesMin) {
     throw new BackendIoError(
       file,
-      `no space left on the disk (${left} bytes), too little to open the database`,
+      `no space left on the disk (${freeBytes} bytes), too little to open the database`,
       true,
     );
   }
@@ -96,28 +96,28 @@ function availableBytes(file: string): number | undefined {
 }
 
 /** Disk space that a growing database leaves free for the Raft log. */
-const leftBytes = 1024 * 1024;
+const reservedBytes = 1024 * 1024;
 
 /** Whether the disk can hold the database after a checkpoint. The WAL's space is only freed afterwards. */
-export function mayBringHome(db: SqliteDatabase, file: string): boolean {
+export function hasSpaceForCheckpoint(db: SqliteDatabase, file: string): boolean {
   const pages = Number(pragmaValue(db, "page_count"));
   const growthBytes = pages * Number(pragmaValue(db, "page_size")) - statSync(file).size;
   if (growthBytes <= 0) return true;
-  const left = availableBytes(file);
-  return left === undefined || left >= growthBytes + leftBytes;
+  const freeBytes = availableBytes(file);
+  return freeBytes === undefined || freeBytes >= growthBytes + reservedBytes;
 }
 
 /** Checkpoints and truncates the WAL. If the disk is full, syncs the WAL instead and returns false. */
-function bringHome(db: SqliteDatabase, file: string, sync: boolean): boolean {
+function tryCheckpoint(db: SqliteDatabase, file: string, sync: boolean): boolean {
   try {
-    if (mayBringHome(db, file)) {
+    if (hasSpaceForCheckpoint(db, file)) {
       db.prepare("PRAGMA wal_checkpoint(TRUNCATE)").all();
       return true;
     }
   } catch (error) {
     if (!isDiskFull(error)) throw error;
   }
-  if (sync) syncLogAhead(file);
+  if (sync) syncWal(file);
   return false;
 }
 
@@ -125,7 +125,7 @@ function bringHome(db: SqliteDatabase, file: string, sync: boolean): boolean {
  * Syncs the -wal file. SQLite recovers its committed frames after a power failure, so this is sufficient, and
  * faster than a checkpoint. SQLite holds no locks on this file, so opening it is safe.
  */
-export function syncLogAhead(file: string): void {
+export function syncWal(file: string): void {
   const descriptor = openSync(`${file}-wal`, "r+");
   try {
     fdatasyncSync(descriptor);
@@ -135,7 +135,7 @@ export function syncLogAhead(file: string): void {
 }
 
 /** Switches the database to WAL mode. */
-export function logAhead(db: SqliteDatabase, file: string, sync: boolean): void {
+export function enableWal(db: SqliteDatabase, file: string, sync: boolean): void {
   if (pragmaValue(db, "journal_mode = WAL") !== "wal") {
     throw new BackendIoError(file, "the file system cannot do write-ahead logging (no shared memory)", false);
   }
@@ -194,8 +194,8 @@ export function verify(db: SqliteDatabase, file: string): void {
   // Compare names too: SQLite ignores their case, so it would not notice such corruption.
   const select = "SELECT type, name, tbl_name, sql FROM sqlite_schema WHERE sql IS NOT NULL";
   const found = db.prepare<SchemaRow>(select).all();
-  const wanted = new Set(schema.map((sql) => describe(schemaRow(sql))));
-  if (found.length !== wanted.size || !found.every((row) => wanted.has(describe(row)))) {
+  const expected = new Set(schema.map((sql) => describe(schemaRow(sql))));
+  if (found.length !== expected.size || !found.every((row) => expected.has(describe(row)))) {
     throw new BackendCorruptError(file, "sqlite_schema", "the tables are not the ones this program made");
   }
 }

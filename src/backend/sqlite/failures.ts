@@ -56,7 +56,7 @@ export function toFailure(error: Error): Failure {
   const base = { message: error.message, stack: error.stack, file: "", place: "", diskFull: false };
   if (error instanceof BackendCorruptError) {
     const kind = error instanceof BackendCopyError ? "copy" : "corrupt";
-    return { ...base, kind, file: error.file, place: error.place };
+    return { ...base, kind, file: error.file, place: error.location };
   }
   if (error instanceof BackendIoError) {
     return { ...base, kind: "io", file: error.file, diskFull: error.diskFull };

@@ -2,7 +2,7 @@
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
-import type { BinaryKey, CorruptVersion, Place, Version, VersionSize } from "../backend.ts";
+import type { BinaryKey, CorruptVersion, HistoryPosition, Version, VersionSize } from "../backend.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { leaseBytes, leaseOf, noBytes, versionFrom } from "./heads.ts";
 import type { Horizon } from "./horizon.ts";
@@ -53,7 +53,12 @@ export class ListReader {
   }
 
   /** With `onCorruption`, the read is lenient (see `Backend.history`) and reports the errors that it does not throw. */
-  history(after: Place, limit: number, bytes: number, onCorruption?: (error: unknown) => void): Version[] {
+  history(
+    after: HistoryPosition,
+    limit: number,
+    bytes: number,
+    onCorruption?: (error: unknown) => void,
+  ): Version[] {
     const versions: Version[] = [];
     try {
       this.#readHistory(versions, after, { limit, bytes }, onCorruption);
@@ -66,7 +71,7 @@ export class ListReader {
 
   #readHistory(
     versions: Version[],
-    after: Place,
+    after: HistoryPosition,
     { limit, bytes }: { readonly limit: number; readonly bytes: number },
     onCorruption: ((error: unknown) => void) | undefined,
   ): void {

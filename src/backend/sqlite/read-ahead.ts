@@ -3,7 +3,7 @@
  * disk took up to 140 ms for them. So the writer's thread reads them first, and the main thread finds them in memory.
  */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
-import type { HistoryAhead, Place } from "../backend.ts";
+import type { HistoryPosition, HistoryPrefetcher } from "../backend.ts";
 import { pragmaValue } from "./connection.ts";
 
 /** Rows between two looks at the clock: fewer of them where values are long. What is asked of the history at a time must not be
@@ -81,7 +81,7 @@ export class LogToucher {
 }
 
 /** In the main thread: it has the next stretch of the log read while the one before is gone over. */
-export class LogAhead implements HistoryAhead {
+export class LogAhead implements HistoryPrefetcher {
   /** Has the rows after a seq read. */
   readonly #read: (seq: number) => Promise<Touched | undefined>;
   /** Where the newest stretch begins. */
@@ -96,7 +96,7 @@ export class LogAhead implements HistoryAhead {
     this.#read = read;
   }
 
-  before(place: Place): Promise<void> | undefined {
+  before(place: HistoryPosition): Promise<void> | undefined {
     if (this.#to === undefined) return undefined;
     if (compare(place, this.#from) >= 0) this.#reading ??= this.#goOn(this.#to);
     return compare(place, this.#safe) > 0 ? this.#reading : undefined;
@@ -112,6 +112,6 @@ export class LogAhead implements HistoryAhead {
   }
 }
 
-function compare({ revision, sub }: Place, { main, sub: ofMain }: LogPlace): number {
+function compare({ revision, sub }: HistoryPosition, { main, sub: ofMain }: LogPlace): number {
   return revision - main || sub - ofMain;
 }

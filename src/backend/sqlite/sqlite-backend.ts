@@ -17,9 +17,9 @@ import type {
   CompactionProgress,
   CorruptionJournal,
   Generation,
-  HistoryAhead,
+  HistoryPosition,
+  HistoryPrefetcher,
   KeySpan,
-  Place,
   ScanOptions,
   ScanPart,
   ScanPartOptions,
@@ -180,16 +180,16 @@ export class SqliteBackend implements Backend {
     return this.#read(() => this.#counts.count(span, atRevision, limit));
   }
 
-  history(after: Place, limit: number, bytes: number, isLenient = false): Version[] {
+  history(after: HistoryPosition, limit: number, bytes: number, isLenient = false): Version[] {
     const onSkipped = isLenient ? (error: unknown) => this.#report(error) : undefined;
     return this.#read(() => this.#lists.history(after, limit, bytes, onSkipped));
   }
 
-  historySizes(after: Place, limit: number): VersionSize[] {
+  historySizes(after: HistoryPosition, limit: number): VersionSize[] {
     return this.#read(() => this.#lists.historySizes(after, limit));
   }
 
-  historyAhead(withValues: boolean): HistoryAhead {
+  historyAhead(withValues: boolean): HistoryPrefetcher {
     return new LogAhead(async (seq) => {
       return (await this.#client.request({ kind: "touch", seq, withValues })).touched;
     });

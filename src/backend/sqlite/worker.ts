@@ -2,9 +2,9 @@
 import { parentPort, workerData } from "node:worker_threads";
 import { collectNow } from "../../runtime/garbage.ts";
 import { sqliteDriver } from "../../runtime/sqlite.ts";
-import { answer, standingOf } from "./answer.ts";
 import { verifyIfCopied } from "./check.ts";
 import { toBackendError, toFailure } from "./failures.ts";
+import { handleRequest, statusOf } from "./handle-request.ts";
 import type { Reply, Request, WorkerStart } from "./protocol.ts";
 import { SqliteWriter } from "./writer.ts";
 
@@ -42,7 +42,7 @@ function handle(request: Request): void {
   // Before the buffer goes back with the answer.
   const writtenBytes = request.kind === "write" ? request.buffer.byteLength : 0;
   try {
-    send(answer(writer, request));
+    send(handleRequest(writer, request));
   } catch (error) {
     send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
   }
@@ -91,7 +91,7 @@ sqliteDriver(start.driver).then(
       send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
       return;
     }
-    send({ ok: true, standing: standingOf(writer), removed: 0, looked: 0, done: true });
+    send({ ok: true, standing: statusOf(writer), removed: 0, looked: 0, done: true });
     for (const request of early.splice(0)) handle(request);
   },
   (error: unknown) => {

@@ -9,11 +9,11 @@ import { GenerationWriter } from "./apply-generation.ts";
 import { Compactor, type CompactRequest } from "./compactor.ts";
 import {
   type ConnectionOptions,
-  logAhead,
-  mayBringHome,
+  enableWal,
+  hasSpaceForCheckpoint,
   openWriter,
   pragmaValue,
-  syncLogAhead,
+  syncWal,
 } from "./connection.ts";
 import { isDiskFull, toBackendError } from "./failures.ts";
 import { Filling } from "./filling.ts";
@@ -173,7 +173,7 @@ export class SqliteWriter {
   }
 
   #sealAndCheckpoint(occasion: SealOccasion): void {
-    if (this.#broken || !mayBringHome(this.#db, this.file)) return;
+    if (this.#broken || !hasSpaceForCheckpoint(this.#db, this.file)) return;
     this.#guard(() => {
       this.#announceCheckpoint(occasion);
       try {
@@ -199,7 +199,7 @@ export class SqliteWriter {
     this.#endFilling();
     if (this.#durable === this.#state) return;
     if (this.#options.sync) {
-      this.#guard(() => syncLogAhead(this.file));
+      this.#guard(() => syncWal(this.file));
     }
     this.#durable = this.#state;
   }
@@ -249,7 +249,7 @@ export class SqliteWriter {
     if (filling === undefined) return;
     this.#guard(() => {
       filling.sync();
-      logAhead(this.#db, this.file, this.#options.sync);
+      enableWal(this.#db, this.file, this.#options.sync);
       // The header says now how the file is written to.
       filling.sync();
       filling.close();
@@ -296,7 +296,7 @@ export class SqliteWriter {
         this.giveUp(error);
         throw this.#broken;
       }
-      this.#compactor.startOver();
+      this.#compactor.resetRound();
       // Old versions of the same pages may be what takes the room.
       if (isDiskFull(error)) this.checkpoint();
       throw toBackendError(error, this.file);

@@ -2,10 +2,10 @@
 import { join } from "node:path";
 import { type SqliteDriver, sqliteDriver } from "../../runtime/sqlite.ts";
 import type { Generation } from "../backend.ts";
-import { answer, standingOf } from "../sqlite/answer.ts";
 import { openReader } from "../sqlite/connection.ts";
 import { toBackendError } from "../sqlite/failures.ts";
 import { encodeGeneration } from "../sqlite/generation-buffer.ts";
+import { handleRequest, statusOf } from "../sqlite/handle-request.ts";
 import type { Request, Standing } from "../sqlite/protocol.ts";
 import { fileName } from "../sqlite/schema.ts";
 import { SqliteBackend } from "../sqlite/sqlite-backend.ts";
@@ -18,7 +18,7 @@ class LocalClient implements WriterClient {
 
   constructor(writer: SqliteWriter) {
     this.#writer = writer;
-    this.standing = standingOf(writer);
+    this.standing = statusOf(writer);
   }
 
   write(generation: Generation): Promise<Answer> {
@@ -26,7 +26,7 @@ class LocalClient implements WriterClient {
   }
 
   async request(request: Request): Promise<Answer> {
-    const reply = answer(this.#writer, request);
+    const reply = handleRequest(this.#writer, request);
     this.standing = reply.standing;
     return reply;
   }

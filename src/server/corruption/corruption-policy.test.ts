@@ -9,10 +9,10 @@ import { CorruptionPolicy } from "./corruption-policy.ts";
 
 const badRow = new BackendCorruptError("db", "row 3", "a value fails its checksum");
 const badPage = new BackendCorruptError("db", "malformed", "corrupt page", new Error("SQLITE_CORRUPT"));
-const rejectedAt = (index: number, { place }: BackendCorruptError): CorruptionRecord => ({
+const rejectedAt = (index: number, { location }: BackendCorruptError): CorruptionRecord => ({
   event: "rejected",
   index,
-  location: place,
+  location,
 });
 
 /** A policy for member 1, whose WAL ended at index 10 when it started. */

@@ -94,10 +94,10 @@ export class CorruptionPolicy implements EntryRejections {
     // A replayed entry that is not in the journal may have been acknowledged before the row became corrupt. If the row had
     // already caused a rejection, the entry cannot have succeeded: the previous process was killed before it rejected it.
     // This does not hold for errors from SQLite, which name no row and need not recur.
-    const wasKnown = error.cause === undefined && (this.#causes.get(error.place) ?? index) < index;
+    const wasKnown = error.cause === undefined && (this.#causes.get(error.location) ?? index) < index;
     const mayBeAcknowledged = index <= this.#options.replayedIndex && !wasKnown;
     if (!this.isSingleMember || mayBeAcknowledged) throw error;
-    const record = { event: "rejected", index, location: error.place } as const;
+    const record = { event: "rejected", index, location: error.location } as const;
     this.#load(record);
     return new Promise((resolve) => {
       (this.#journal?.append(record) ?? Promise.resolve()).then(resolve, () => this.#options.halt(error));

@@ -3,7 +3,14 @@
  * does not change up to a revision. All other rows do change, so they are copied first.
  */
 import { authBuckets, authRevisionKey, authRevisionRow, firstAuthRevision } from "../../auth/auth-state.ts";
-import type { Backend, BinaryKey, HistoryAhead, Place, Version, VersionSize } from "../../backend/backend.ts";
+import type {
+  Backend,
+  BinaryKey,
+  HistoryPosition,
+  HistoryPrefetcher,
+  Version,
+  VersionSize,
+} from "../../backend/backend.ts";
 import type { Batches, BucketSource, Row, RowSize } from "../../bbolt/database-source.ts";
 import { encodeKeyValue, sizeOfKeyValue } from "../../codec/key-value.ts";
 import type { KeyValue } from "../../codec/kv.ts";
@@ -160,7 +167,7 @@ function historyBucket(backend: SnapshotBackend, revision: Revision): BucketSour
     },
     rows: () => {
       const ahead = backend.historyAhead?.(true);
-      const read = (after: Place) => backend.history(after, historyRows, historyBytes);
+      const read = (after: HistoryPosition) => backend.history(after, historyRows, historyBytes);
       return historyPages(revision, ahead, read, rowOf);
     },
   };
@@ -169,8 +176,8 @@ function historyBucket(backend: SnapshotBackend, revision: Revision): BucketSour
 /** Goes over all versions up to `revision`. */
 function* historyPages<Found extends VersionSize | Version, T>(
   revision: Revision,
-  ahead: HistoryAhead | undefined,
-  read: (after: Place) => Found[],
+  ahead: HistoryPrefetcher | undefined,
+  read: (after: HistoryPosition) => Found[],
   convert: (found: Found) => T,
 ): Batches<T> {
   let after = { revision: 0 as Revision, sub: 0 };

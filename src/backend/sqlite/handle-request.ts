@@ -2,28 +2,28 @@
 import type { Reply, Request, Standing } from "./protocol.ts";
 import type { SqliteWriter } from "./writer.ts";
 
-export function standingOf(writer: SqliteWriter): Standing {
+export function statusOf(writer: SqliteWriter): Standing {
   return { state: writer.state, durable: writer.durable, sizes: writer.sizes() };
 }
 
-export function answer(writer: SqliteWriter, request: Request): Extract<Reply, { ok: true }> {
+export function handleRequest(writer: SqliteWriter, request: Request): Extract<Reply, { ok: true }> {
   let removed = 0;
-  let looked = 0;
+  let scanned = 0;
   let done = true;
   switch (request.kind) {
     case "write":
       writer.write(request.buffer);
-      return { ok: true, standing: standingOf(writer), removed, looked, done, buffer: request.buffer };
+      return { ok: true, standing: statusOf(writer), removed, looked: scanned, done, buffer: request.buffer };
     case "compact":
       ({ removed, done } = writer.compact(request));
       break;
     case "keys":
       if (request.memory) writer.beginKeys(request.memory);
-      ({ looked, done } = writer.collectKeys(request.budgetMs));
+      ({ looked: scanned, done } = writer.collectKeys(request.budgetMs));
       break;
     case "touch": {
       const touched = writer.touch(request.seq, request.withValues);
-      return { ok: true, standing: standingOf(writer), removed, looked, done, touched };
+      return { ok: true, standing: statusOf(writer), removed, looked: scanned, done, touched };
     }
     case "vacuum":
       done = writer.vacuum(request.budgetMs);
@@ -35,10 +35,10 @@ export function answer(writer: SqliteWriter, request: Request): Extract<Reply, {
       writer.sync();
       break;
     case "close": {
-      const last = standingOf(writer);
+      const last = statusOf(writer);
       writer.close();
-      return { ok: true, standing: last, removed, looked, done };
+      return { ok: true, standing: last, removed, looked: scanned, done };
     }
   }
-  return { ok: true, standing: standingOf(writer), removed, looked, done };
+  return { ok: true, standing: statusOf(writer), removed, looked: scanned, done };
 }
