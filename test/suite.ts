@@ -1,4 +1,7 @@
-/** `npm run suite -- NAME [options]` runs a suite; without a name it says which there are. README.md beside this says more. */
+/**
+ * `npm run suite -- NAME [options]` runs a suite, or lists the suites if NAME is omitted. See README.md in
+ * this directory.
+ */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -12,7 +15,7 @@ const programs = new Map(
   ),
 );
 
-// The suite reads the options that are left.
+// Remove the name from argv; the suite parses the remaining options.
 const [name = ""] = process.argv.splice(2, 1);
 const program = programs.get(name);
 if (program === undefined) {

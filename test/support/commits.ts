@@ -1,4 +1,4 @@
-/** What was found out about files holds for as long as they are the same. A commit says how they were. */
+/** Git helpers for deciding whether a result recorded at a commit still applies to the current files. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { repository } from "./paths.ts";
 
@@ -7,10 +7,13 @@ const git = (...args: string[]): string =>
 
 export const lastCommit = (): string => git("rev-parse", "--short=9", "HEAD");
 
-/** Whether files are as they were in a commit. Paths are git's, so they may be folders and patterns. False if git has no such commit. */
+/**
+ * Whether the files are unchanged since `commit`. `paths` are git pathspecs. Returns false if the commit does
+ * not exist.
+ */
 export const areAsIn = (commit: string, paths: readonly string[]): boolean =>
   spawnSync("git", ["diff", "--quiet", commit, "--", ...paths], { cwd: repository }).status === 0;
 
-/** Whether there are changes or new files that no commit has. */
+/** Whether `paths` contain uncommitted changes or untracked files. */
 export const haveChanges = (paths: readonly string[]): boolean =>
   git("status", "--porcelain", "--", ...paths) !== "";

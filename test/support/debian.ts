@@ -1,4 +1,4 @@
-/** A fresh Debian in a folder, for programs that think they have the machine to themselves. */
+/** A fresh Debian chroot, for software that expects to own the host. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, renameSync } from "node:fs";
@@ -20,7 +20,7 @@ export class Debian {
     this.root = root;
   }
 
-  /** Copies the smallest Debian into a new folder `root`. It is downloaded the first time only. */
+  /** Copies a minimal Debian into the new directory `root`. The download is cached. */
   static async make(root: string): Promise<Debian> {
     const kept = join(toolsDir, `debian-${release}`);
     if (!existsSync(kept)) {
@@ -34,36 +34,39 @@ export class Debian {
     return new Debian(root);
   }
 
-  /** `variables` come on top of a few that every machine has. What the program leaves running ends with it. */
+  /**
+   * Runs a command with `variables` added to a minimal environment. Its child processes are killed when it
+   * exits.
+   */
   run(words: readonly string[], variables: NodeJS.ProcessEnv = {}): Promise<ExecResult> {
     const env = { ...environment, ...variables };
     return exec("unshare", this.#arguments(words), { env, timeoutMs: 600_000 });
   }
 
-  /** Starts a program that goes on until `stop`. */
+  /** Starts a command that runs until `stop` is called. */
   start(words: readonly string[]): ChildProcess {
     const child = spawn("unshare", this.#arguments(words), { env: environment, stdio: "ignore" });
     tie(child);
     return child;
   }
 
-  /** Sends SIGTERM to what `start` has started, and waits for its end. */
+  /** Sends SIGTERM to a command started by `start` and waits for it to exit. */
   async stop(child: ChildProcess): Promise<void> {
     if (child.exitCode !== null) return;
     const ended = once(child, "exit");
-    // `unshare` itself does not hand signals on.
+    // `unshare` does not forward signals.
     const inner = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
     process.kill(Number(inner), "SIGTERM");
     await ended;
   }
 
-  /** With processes and mounts of its own, which end with it. */
+  /** Arguments for `unshare`: the command gets its own PID and mount namespaces. */
   #arguments(words: readonly string[]): string[] {
     const own = ["--pid", "--fork", "--kill-child", "--mount", `--mount-proc=${join(this.root, "proc")}`];
     return [...own, "chroot", this.root, ...words];
   }
 
-  /** As `run`, but anything other than status 0 is an error. Resolves to what the program printed. */
+  /** Like `run`, but resolves to stdout and rejects on a non-zero exit status. */
   async must(words: readonly string[]): Promise<string> {
     const { status, stdout, stderr } = await this.run(words);
     if (status !== 0) throw new Error(`${words.join(" ")} ended with status ${status}\n${stderr}${stdout}`);

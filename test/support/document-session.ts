@@ -1,11 +1,12 @@
-/** A document, or a section of it, as one shell session: what somebody gets who copies its code blocks from top to bottom. */
+/** Turns a document or section into the shell session of a reader who pastes its code blocks in order. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "./paths.ts";
 
 /**
- * The script of a document, or of its section under the heading `## SECTION`. A block of `sh` stands in it as it is. Any other block has to name a file in its first line,
- * as a comment (`# hello.py`), and is written to that file. Throws if a block does neither, so that none goes untried.
+ * Returns the script for a document, or for its section `## SECTION`. `sh` blocks are included verbatim. Any
+ * other block must name a file in a first-line comment (`# hello.py`) and is written to that file.
+ * @throws Error if a block is neither, so that no block goes untested.
  */
 export function sessionOf(path: string, section?: string): string {
   const whole = readFileSync(join(repository, path), "utf8");
@@ -21,7 +22,7 @@ export function sessionOf(path: string, section?: string): string {
 
 function commandsFor(path: string, language: string, lines: string): string {
   if (language === "sh") {
-    // Who pastes a line into zsh, the shell of macOS, gives the words of a comment to the command.
+    // Interactive zsh, the default shell on macOS, passes a pasted comment to the command as arguments.
     const comment = /^.*(?:^|\s)#\s.*$/m.exec(lines);
     if (comment !== null) throw new Error(`${path}: a comment among commands: ${comment[0]}`);
     return lines;

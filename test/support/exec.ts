@@ -1,21 +1,21 @@
-/** Runs other programs and waits for their end. */
+/** Runs child processes to completion. */
 import { type ChildProcess, spawn } from "node:child_process";
 
 export interface ExecOptions {
   readonly cwd?: string;
-  /** Replaces the whole environment. */
+  /** Replaces the entire environment. */
   readonly env?: NodeJS.ProcessEnv;
   readonly input?: string | Uint8Array;
-  /** The program is killed after this long. Default 60 s. */
+  /** The process is killed after this timeout. Default: 60 s. */
   readonly timeoutMs?: number;
-  /** Also shows what the program prints, on standard error. */
+  /** Also copies the process's output to stderr. */
   readonly echo?: boolean;
-  /** Called for every full line of standard output. */
+  /** Called for each line of stdout. */
   readonly onLine?: (line: string) => void;
 }
 
 export interface ExecResult {
-  /** The exit status; -1 when a signal ended it. */
+  /** The exit status, or -1 if the process was killed by a signal. */
   readonly status: number;
   readonly stdout: string;
   readonly stderr: string;
@@ -26,23 +26,25 @@ export interface ExecResult {
 const running = new Set<ChildProcess>();
 process.once("exit", killChildren);
 
-/** A check that fails leaves its servers, and they would keep this process from ending. */
+/**
+ * Kills all tracked children. A failed check can leave servers running, which would keep this process alive.
+ */
 export function killChildren(): void {
   for (const child of running) child.kill("SIGKILL");
 }
 
-/** Ties a child to this process: it is killed when this process exits. */
+/** Registers a child to be killed when this process exits. */
 export function tie(child: ChildProcess): void {
   running.add(child);
   child.once("exit", () => running.delete(child));
 }
 
-/** Ctrl-C and a CI's time limit end the suite in the ordinary way, so that the children end with it. */
+/** Exit normally on Ctrl-C or a CI timeout, so that the exit handler kills the children. */
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
   process.once(signal, () => process.exit(130));
 }
 
-/** Runs `program`, collects its output. Rejects only if it cannot be started. */
+/** Runs a command and collects its output. Rejects only if the command cannot be started. */
 export function exec(
   program: string,
   args: readonly string[],
@@ -92,7 +94,7 @@ export function exec(
   });
 }
 
-/** As `exec`, but anything other than status 0 is an error that shows what the program said. */
+/** Like `exec`, but rejects with the command's output on a non-zero exit status. */
 export async function mustExec(
   program: string,
   args: readonly string[],
@@ -104,7 +106,7 @@ export async function mustExec(
   throw new Error(`${program} ${args.join(" ")} ${why}\n${result.stderr}${result.stdout}`);
 }
 
-/** Cuts chunks into lines. */
+/** Splits a stream of chunks into lines. */
 export function lineSplitter(onLine: (line: string) => void): { push(chunk: Buffer): void; end(): void } {
   const decoder = new TextDecoder();
   let rest = "";

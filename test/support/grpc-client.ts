@@ -1,11 +1,11 @@
 /**
- * A small gRPC client over node:http2, for suites that kill the server. It never retries and never reconnects by
- * itself: after an error the caller must know that the outcome of a call is not known.
+ * A minimal gRPC client over node:http2 for suites that kill the server. It never retries or reconnects,
+ * because the caller must know when the outcome of a call is indeterminate.
  */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
 import type { SecureContextOptions } from "node:tls";
 
-/** gRPC's status codes that a suite asks for. */
+/** gRPC status codes that the suites check for. */
 export const unavailable = 14;
 export const deadlineExceeded = 4;
 
@@ -18,12 +18,15 @@ export class GrpcError extends Error {
   }
 }
 
-/** Before each message: whether it is compressed, and its length. */
+/** Size of the message prefix: a compression flag and a 4-byte length. */
 const prefixBytes = 5;
 
-/** One connection. */
+/** A gRPC client with a single connection. */
 export class GrpcClient {
-  /** Resolves when there is a connection; rejects when there will be none. Only then can a call have had an effect. */
+  /**
+   * Resolves once connected and rejects if connecting fails. A call can only have taken effect if this
+   * resolved.
+   */
   readonly connected: Promise<void>;
   readonly #session: ClientHttp2Session;
   readonly #authority: string;
@@ -32,7 +35,7 @@ export class GrpcClient {
 
   constructor(url: string, tls: SecureContextOptions = {}) {
     this.#authority = new URL(url).host;
-    // Not setLocalWindowSize: after it Bun 1.4.5 never opens the connection's window again.
+    // Avoid setLocalWindowSize: after it, Bun 1.4.5 never reopens the connection window.
     this.#session = connect(url, { settings: { initialWindowSize: 16 * 1024 * 1024 }, ...tls });
     this.#session.setMaxListeners(0);
     this.connected = new Promise((resolve, reject) => {
@@ -40,7 +43,7 @@ export class GrpcClient {
       this.#session.once("error", reject);
       this.#session.once("close", () => reject(new GrpcError(unavailable, "the connection is closed")));
     });
-    this.connected.catch(() => undefined); // whoever awaits it gets it; nobody has to
+    this.connected.catch(() => undefined); // awaiting this promise is optional
     this.#session.on("error", (error) => this.#break(error.message));
     this.#session.on("goaway", () => this.#break("the server is going away"));
     this.#session.on("close", () => this.#break("the connection is closed"));
@@ -51,7 +54,7 @@ export class GrpcClient {
     for (const call of [...this.#calls]) call.fail(this.#broken);
   }
 
-  /** Opens a call. `onMessage` gets each message of the answer. */
+  /** Starts a call. `onMessage` receives each response message. */
   call(
     path: string,
     onMessage: (message: Uint8Array) => void,
@@ -71,7 +74,7 @@ export class GrpcClient {
     return call;
   }
 
-  /** One message there, one back. Rejects with a `GrpcError`, at the latest after `timeoutMs`. */
+  /** Makes a unary call. Rejects with a `GrpcError` on failure or after `timeoutMs`. */
   async unary(
     path: string,
     message: Uint8Array,
@@ -108,12 +111,15 @@ export class GrpcClient {
   }
 }
 
-/** One call. `ended` resolves when the server ends it with status 0, and rejects with its error otherwise. */
+/**
+ * A call in progress. `ended` resolves if the server finishes it with status 0 and rejects with the error
+ * otherwise.
+ */
 export class GrpcCall {
   readonly ended: Promise<void>;
   #settle!: (error: GrpcError | undefined) => void;
   #stream: ClientHttp2Stream | undefined;
-  /** What came and is not yet a whole message, how many bytes that are, and the message's length once it is known. */
+  /** The incomplete message: its chunks, their total size in bytes, and the message length once known. */
   #chunks: Buffer[] = [];
   #waiting = 0;
   #length: number | undefined;
@@ -132,7 +138,7 @@ export class GrpcCall {
         else resolve();
       };
     });
-    this.ended.catch(() => undefined); // whoever awaits it gets it; nobody has to
+    this.ended.catch(() => undefined); // awaiting this promise is optional
     stream?.on("response", (headers) => Object.assign(this.#trailers, headers));
     stream?.on("trailers", (headers) => Object.assign(this.#trailers, headers));
     stream?.on("data", (chunk: Buffer) => this.#read(chunk, onMessage));
@@ -159,17 +165,17 @@ export class GrpcCall {
     this.#stream.write(frame);
   }
 
-  /** No more messages will be sent. */
+  /** Half-closes the stream. */
   end(): void {
     this.#stream?.end();
   }
 
-  /** Ends the call from this side, whatever the server would still send. */
+  /** Cancels the call and discards any further responses. */
   cancel(): void {
     this.fail(new GrpcError(1, "cancelled by the client"));
   }
 
-  /** Gives the call up. */
+  /** Aborts the call with `error`. */
   fail(error: GrpcError): void {
     this.#settle(error);
     this.#stream?.destroy();
@@ -180,7 +186,7 @@ export class GrpcCall {
     this.#chunks.push(chunk);
     this.#waiting += chunk.length;
     while (this.#waiting >= prefixBytes + (this.#length ?? 0)) {
-      const all = Buffer.concat(this.#chunks); // once for a prefix and once for a message, however many chunks
+      const all = Buffer.concat(this.#chunks); // runs once per prefix and once per message, regardless of the number of chunks
       this.#length ??= all.readUInt32BE(1);
       const end = prefixBytes + this.#length;
       this.#chunks = [all];

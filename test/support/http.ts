@@ -1,6 +1,6 @@
 /**
- * The smallest possible HTTP/1.1 client: one connection a request, nothing kept. A pooled client would remember the
- * connections of a server that was killed.
+ * A minimal HTTP/1.1 client with one connection per request. A pooled client would reuse connections to a
+ * killed server.
  */
 import { connect } from "node:net";
 
@@ -13,7 +13,7 @@ export interface HttpAnswer {
 export const httpGet = (port: number, path: string, timeoutMs = 30_000): Promise<HttpAnswer> =>
   request(port, `GET ${path} HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\nConnection: close\r\n\r\n`, timeoutMs);
 
-/** Posts JSON: the gateway's `/v3/kv/put` and so on. */
+/** Posts a JSON text, for example to the gateway's `/v3/kv/put`. */
 export function httpPost(
   port: number,
   path: string,
@@ -32,7 +32,10 @@ export function httpPost(
   return request(port, `${head.join("\r\n")}\r\n\r\n${text}`, timeoutMs);
 }
 
-/** Posts JSON to the gateway, which must answer well. */
+/**
+ * Posts JSON to the gateway and returns the parsed response.
+ * @throws Error if the status is not 200.
+ */
 export async function postJson<T = Record<string, unknown>>(
   port: number,
   path: string,
@@ -72,7 +75,10 @@ function parse(text: string): HttpAnswer {
   return { status, headers, body: chunked ? dechunk(rest) : rest };
 }
 
-/** Sizes count bytes; answers here are ASCII (JSON, base64), so characters are bytes. */
+/**
+ * Decodes a chunked body. Chunk sizes count bytes, which equal characters here because the responses are
+ * ASCII.
+ */
 function dechunk(text: string): string {
   let body = "";
   let at = 0;

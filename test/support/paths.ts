@@ -1,14 +1,14 @@
-/** Where things are, worked out from where this file is. */
+/** Repository paths, derived from the location of this file. */
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** The folder of package.json. */
+/** The directory that contains package.json. */
 export const repository = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
-/** Programs built or fetched for the slow suites: `ETCLITE_TOOLS`, or a folder that git ignores. */
+/** Cache of tools built or downloaded for the slow suites: `ETCLITE_TOOLS`, or a git-ignored directory. */
 export const toolsDir = resolve(process.env["ETCLITE_TOOLS"] ?? join(repository, ".scratch", "tools"));
 
-/** The compiled program: what every suite tests unless `--server` names another. */
+/** The compiled binary, which suites test unless `--server` is given. */
 export const compiledProgram = join(
   repository,
   "dist",

@@ -1,7 +1,10 @@
-/** Documents use etcd's ports, 2379 and 2380, and for several members the same with 1, 2 and so on before them. */
+/**
+ * Substitutes free ports for those in the documentation: 2379 and 2380, prefixed with 1, 2 and so on for
+ * multiple members.
+ */
 import { createConnection } from "node:net";
 
-/** What takes the place of `2379` and `2380`: numbers of four digits that are free, also behind a 1, 2, 3 or 4. */
+/** Four-digit replacements for `2379` and `2380` that are also free when prefixed with 1, 2, 3 or 4. */
 export interface PortNames {
   readonly client: string;
   readonly peer: string;
@@ -9,7 +12,7 @@ export interface PortNames {
 
 let next = 2400 + 2 * (process.pid % 150);
 
-/** Each call gives others. */
+/** Returns a different pair on each call. */
 export async function freePortNames(): Promise<PortNames> {
   for (; next < 2760; next += 2) {
     const all = [0, 1, 2, 3, 4].flatMap((member) => [member * 10_000 + next, member * 10_000 + next + 1]);
@@ -22,7 +25,9 @@ export async function freePortNames(): Promise<PortNames> {
   throw new Error("no free ports");
 }
 
-/** A document's commands with these ports. A server that is started without addresses gets some. */
+/**
+ * Rewrites a documentation script to use these ports, adding address flags to servers started without them.
+ */
 export function withPorts(script: string, { client, peer }: PortNames): string {
   const [clientUrl, peerUrl] = [`http://127.0.0.1:${client}`, `http://127.0.0.1:${peer}`];
   const flags =

@@ -1,11 +1,11 @@
 /**
- * Ports for servers under test. They come from below the range that operating systems give to outgoing connections:
- * a client that redials a dead server on a port from that range can connect to itself and then wait for ever.
+ * Allocates ports for servers under test, below the ephemeral range. A client that redials a dead server on
+ * an ephemeral port can connect to itself and hang.
  */
 import { createSocket } from "node:dgram";
 import { createServer } from "node:net";
 
-/** `ETCLITE_TEST_PORTS=38000-38199` keeps a run inside a range of its own. */
+/** `ETCLITE_TEST_PORTS=38000-38199` restricts a run to that range. */
 const [first, last] = (process.env["ETCLITE_TEST_PORTS"] ?? "21000-29999").split("-").map(Number) as [
   number,
   number,
@@ -13,7 +13,10 @@ const [first, last] = (process.env["ETCLITE_TEST_PORTS"] ?? "21000-29999").split
 const size = last - first + 1;
 let next = process.pid % size;
 
-/** A port of 127.0.0.1 that nobody listens on now, and that no process that asked here will be given while this one lives. */
+/**
+ * Returns a free port on 127.0.0.1. No other process that uses this module gets the same port until this
+ * process exits.
+ */
 export async function freePort(): Promise<number> {
   for (let attempt = 0; attempt < size; attempt++) {
     const port = first + (next++ % size);
@@ -23,8 +26,8 @@ export async function freePort(): Promise<number> {
 }
 
 /**
- * Test files run side by side, each in a process, and between the choice of a port and its use there is the start of a
- * server. The UDP port of the same number, which nobody else wants, is the mark that it is taken.
+ * Reserves a TCP port by binding the UDP port with the same number. Test files run in parallel processes, and
+ * a server binds its port some time after the port was chosen.
  */
 function claim(port: number): Promise<boolean> {
   return new Promise((resolve) => {

@@ -1,4 +1,4 @@
-/** Random numbers from a seed, so that a failed run can be repeated. */
+/** A seeded random number generator, so that a failed run can be reproduced. */
 
 export class Random {
   readonly seed: number;
@@ -9,7 +9,7 @@ export class Random {
     this.#a = this.seed;
   }
 
-  /** A 32-bit number (mulberry32). */
+  /** Returns an unsigned 32-bit integer (mulberry32). */
   next(): number {
     this.#a = (this.#a + 0x6d2b79f5) | 0;
     let t = Math.imul(this.#a ^ (this.#a >>> 15), 1 | this.#a);
@@ -17,12 +17,12 @@ export class Random {
     return (t ^ (t >>> 14)) >>> 0;
   }
 
-  /** From 0 up to, but without, `bound`. */
+  /** Returns an integer in [0, bound). */
   below(bound: number): number {
     return Math.floor((this.next() / 2 ** 32) * bound);
   }
 
-  /** From `low` to `high`, both possible. */
+  /** Returns an integer in [low, high]. */
   between(low: number, high: number): number {
     return low + this.below(high - low + 1);
   }
@@ -41,13 +41,13 @@ export class Random {
     return bytes;
   }
 
-  /** A generator of its own for one part of a run, so that the parts do not disturb each other. */
+  /** Returns an independent generator, so that parts of a run do not affect each other's sequences. */
   fork(): Random {
     return new Random(this.next());
   }
 }
 
-/** The seed from the command line, or a fresh one. */
+/** Parses the `--seed` option, or generates a seed if it is absent. */
 export function seedFrom(option: string | undefined): number {
   if (option === undefined) return (Date.now() ^ (process.pid << 16)) >>> 0;
   const seed = Number(option);

@@ -1,4 +1,4 @@
-/** How a suite begins that tests a file of a release, as root, with programs from Debian's packages. */
+/** Setup for suites that test a release artifact. They run as root and need tools from Debian packages. */
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -9,21 +9,21 @@ import { scratchDir } from "./scratch.ts";
 export interface ReleaseSuite {
   /** The path of the file under test. */
   readonly file: string;
-  /** Is removed when the process ends, unless `--keep` was given. */
+  /** Temporary directory, removed on exit unless `--keep` is given. */
   readonly folder: string;
 }
 
 export interface ReleaseSuiteNeeds {
-  /** How the file's name ends in dist/release; the first that is there counts. */
+  /** File name suffixes to look for in dist/release. The first match is used. */
   readonly endings: readonly string[];
-  /** Each with the name of its package. */
+  /** Required commands. Each has the same name as its Debian package. */
   readonly programs: readonly string[];
 }
 
-/** This machine's processor, as the files of a release name it. */
+/** The host's architecture as it appears in release file names. */
 export const processor = process.arch === "x64" ? "amd64" : process.arch;
 
-/** Reads the command line. `--help`, and anything that is missing, ends the process with a clear word. */
+/** Parses the command line. Prints a message and exits on `--help` or if a prerequisite is missing. */
 export function beginReleaseSuite(name: string, { endings, programs }: ReleaseSuiteNeeds): ReleaseSuite {
   const { values } = parseArgs({
     options: {

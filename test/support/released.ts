@@ -1,17 +1,17 @@
-/** Versions that were released, built from the commits that they were made of. */
+/** Builds released versions of etclite from their commits. */
 import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { exec, mustExec } from "./exec.ts";
 import { repository, toolsDir } from "./paths.ts";
 
-/** By version, the commit that stands for it as long as there is no tag, as in "v0.1.0". */
+/** The commit of each version, used if its tag (such as "v0.1.0") does not exist. */
 const commits = { "0.1.0": "53d7a32eda019aa12a7f828ac5ec25ac1a421992" } as const;
 
 export type Released = keyof typeof commits;
 
 export const releasedVersions = Object.keys(commits) as readonly Released[];
 
-/** The path of its executable, which is compiled the first time. */
+/** Returns the path of a released version's binary, compiling it on first use. */
 export async function releasedProgram(version: Released): Promise<string> {
   const commit = await commitOf(version);
   const dir = join(toolsDir, `etclite-${version}-${commit.slice(0, 12)}`);

@@ -1,20 +1,20 @@
-/** What a suite prints: a line for each check, and at its end `N passed, N failed`. */
+/** Suite output: one line per check, followed by `N passed, N failed`. */
 import { killChildren } from "./exec.ts";
 
-/** Thrown by `skip`; a check that throws it is neither passed nor failed. */
+/** Thrown by `skip`. The check counts as neither passed nor failed. */
 class Skipped extends Error {}
 
-/** Leaves a check because what it needs is not there. A suite says so in its output, and CI counts it. */
+/** Skips the current check because a prerequisite is missing. The skip is printed and counted by CI. */
 export function skip(why: string): never {
   throw new Skipped(why);
 }
 
 export interface ReportOptions {
-  /** Comes before each name. */
+  /** Prepended to each check's name. */
   readonly prefix?: string;
-  /** Which checks run. */
+  /** Only checks whose prefixed name matches are run. */
   readonly filter?: RegExp | undefined;
-  /** Checks, by name with prefix, whose failure counts as left out, each with the reason. */
+  /** Known failures, which count as skipped. Maps the prefixed name to the reason. */
   readonly mayFail?: ReadonlyMap<string, string>;
 }
 
@@ -52,7 +52,7 @@ export class Report {
     console.log(`SKIP ${this.#prefix}${name}  ${why}`);
   }
 
-  /** Runs one check. It fails if `body` throws or does not end within `timeoutMs`. */
+  /** Runs one check, which fails if `body` throws or exceeds `timeoutMs`. */
   async check(name: string, body: () => unknown, timeoutMs = 60_000): Promise<void> {
     if (this.#filter && !this.#filter.test(this.#prefix + name)) return;
     const started = performance.now();
@@ -65,7 +65,7 @@ export class Report {
     }
   }
 
-  /** Counts lines of another program: `PASS name`, `FAIL name: why`. Anything else is ignored. */
+  /** Counts a `PASS name` or `FAIL name: reason` line from another process. Other lines are ignored. */
   countLine(line: string): void {
     const match = /^(PASS|FAIL) (\S.*)$/.exec(line);
     if (!match) return;
@@ -74,7 +74,7 @@ export class Report {
     else this.fail(name, detail.join(": ").replaceAll("\\n", "\n"));
   }
 
-  /** Takes over what others counted. */
+  /** Adds the counts of other reports to this one. */
   addAll(reports: readonly Report[]): void {
     for (const report of reports) {
       this.#passed += report.#passed;
@@ -83,7 +83,10 @@ export class Report {
     }
   }
 
-  /** Prints the last lines, sets the exit status, and ends what was left running. A suite in which nothing ran has failed. */
+  /**
+   * Prints the summary, sets the exit status and kills remaining children. A suite with no passed checks
+   * fails.
+   */
   finish(): void {
     for (const failure of this.failures) console.log(`failed: ${failure}`);
     if (this.#skipped > 0) console.log(`${this.#skipped} skipped`);
@@ -93,7 +96,7 @@ export class Report {
   }
 }
 
-/** Rejects if `promise` takes longer than that. */
+/** Rejects if `promise` does not settle within `timeoutMs`. */
 export async function withTimeout<T>(promise: Promise<T>, timeoutMs: number, what = "it"): Promise<T> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const late = new Promise<never>((_, reject) => {
@@ -106,7 +109,7 @@ export async function withTimeout<T>(promise: Promise<T>, timeoutMs: number, wha
   }
 }
 
-/** Waits until `condition` holds, looking again every `everyMs`. */
+/** Polls every `everyMs` until `condition` is true. */
 export async function eventually(
   what: string,
   condition: () => boolean | Promise<boolean>,

@@ -1,11 +1,14 @@
-/** Programs from npm, in fixed versions, into the tools folder, when they are first wanted: runtimes besides the one that runs, and a registry. */
+/**
+ * Installs pinned npm tools into the tools directory on first use: other JavaScript runtimes and a registry
+ * server.
+ */
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { mustExec } from "./exec.ts";
 import { toolsDir } from "./paths.ts";
 
 export interface NpmProgram {
-  /** Of the package, and of the program in it. */
+  /** The name of both the package and its executable. */
   readonly name: "deno" | "node" | "verdaccio";
   readonly version: string;
 }
@@ -14,7 +17,7 @@ export const deno: NpmProgram = { name: "deno", version: "2.9.6" };
 export const node: NpmProgram = { name: "node", version: "24.21.0" };
 export const verdaccio: NpmProgram = { name: "verdaccio", version: "6.8.0" };
 
-/** The path of the program. */
+/** Returns the path of the executable, installing it if necessary. */
 export async function fetchProgram({ name, version }: NpmProgram): Promise<string> {
   const dir = join(toolsDir, `${name}-${version}`);
   const program = join(dir, "node_modules", ".bin", name);
@@ -23,7 +26,7 @@ export async function fetchProgram({ name, version }: NpmProgram): Promise<strin
   const wanted = {
     private: true,
     dependencies: { [name]: version },
-    allowScripts: { [name]: true }, // runtimes fetch the executable for this machine in an install script
+    allowScripts: { [name]: true }, // the runtimes download their platform's executable in an install script
   };
   writeFileSync(join(dir, "package.json"), JSON.stringify(wanted));
   console.error(`fetching ${name} ${version}`);

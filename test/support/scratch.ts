@@ -1,4 +1,4 @@
-/** A temporary folder for a run, and the options that every suite takes. */
+/** Temporary directories and the options common to all suites. */
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -15,7 +15,7 @@ export const commonHelp = `  --server PATH   the server program (default: dist/e
   --dir PATH      where the temporary folder goes (default: the system's)
   --keep          leave the temporary folder`;
 
-/** The program to test; ends the run with a clear word if it is not there. */
+/** Returns the path of the binary under test. Prints an error and exits if it does not exist. */
 export function serverProgram(option: string | undefined): string {
   const program = resolve(option ?? compiledProgram);
   if (existsSync(program)) return program;
@@ -23,7 +23,7 @@ export function serverProgram(option: string | undefined): string {
   process.exit(2);
 }
 
-/** Makes a folder that is removed at the end of the process, unless `keep`. */
+/** Creates a temporary directory that is removed on exit unless `keep` is set. */
 export function scratchDir(
   name: string,
   options: { readonly keep?: boolean | undefined; readonly dir?: string | undefined } = {},
@@ -39,7 +39,7 @@ export function scratchDir(
 
 let keep = false;
 
-/** Leaves the folders where they are, because a run has failed and somebody will want to look. */
+/** Keeps the temporary directories so that a failed run can be inspected. */
 export function keepScratchDirs(): void {
   keep = true;
 }

@@ -1,11 +1,11 @@
-/** Commands out of documents, and a shell that runs them. */
+/** Extracts commands from the documentation and runs them in a shell. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { closeSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "./paths.ts";
 
-/** The lines of a document's code blocks between `<!-- NAME: begin -->` and `<!-- NAME: end -->`. */
+/** Returns the contents of the `sh` blocks between `<!-- NAME: begin -->` and `<!-- NAME: end -->`. */
 export function commandsOf(path: string, name: string): string {
   const text = readFileSync(join(repository, path), "utf8");
   const marked = text.split(`<!-- ${name}: begin -->`)[1]?.split(`<!-- ${name}: end -->`)[0];
@@ -21,13 +21,13 @@ interface ScriptEnd {
   readonly tookMs: number;
 }
 
-/** A shell that stops at the first error, in a process group with the servers that it starts. */
+/** Runs a script with `sh -e` in its own process group, which includes the servers that the script starts. */
 export class ScriptRun {
   readonly ended: Promise<ScriptEnd>;
   readonly #child: ReturnType<typeof spawn>;
   readonly #onExit = () => this.#kill("SIGKILL");
 
-  /** `env` is all of its environment. */
+  /** `env` replaces the entire environment. */
   constructor(script: string, cwd: string, env: NodeJS.ProcessEnv) {
     const log = join(cwd, "output.log");
     const output = openSync(log, "w");
@@ -43,7 +43,8 @@ export class ScriptRun {
     process.once("exit", this.#onExit);
     this.ended = new Promise((resolve, reject) => {
       child.once("error", reject);
-      // Not "close": the servers go on, and hold the output open. What the shell wrote is in the file.
+      // "close" would not fire, because the servers keep the output open. The shell's output is already in
+      // the file.
       child.once("exit", (status) => {
         resolve({ status, output: readFileSync(log, "utf8"), tookMs: performance.now() - startedMs });
       });
@@ -61,7 +62,7 @@ export class ScriptRun {
     }
   }
 
-  /** Whether there was anything to send the signal to. */
+  /** Signals the process group. Returns false if it no longer exists. */
   #kill(signal: NodeJS.Signals | 0): boolean {
     try {
       process.kill(-this.#child.pid!, signal);

@@ -1,6 +1,6 @@
 /**
- * A server program in a process of its own: ours, or another that takes etcd's flags. Its data, and what it prints,
- * live in a folder of the caller's.
+ * Runs etclite, or any server that accepts etcd's flags, as a child process. Its data and output are stored
+ * in a directory that the caller provides.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from "node:fs";
@@ -11,15 +11,15 @@ import { freePort } from "./ports.ts";
 
 export interface ServerOptions {
   readonly program: string;
-  /** Words before the flags: for a runtime, what it is to run. */
+  /** Arguments that precede the flags, such as the script for a JavaScript runtime. */
   readonly words?: readonly string[];
-  /** Holds `data` and `log`. Made if missing. */
+  /** Directory for `data` and `log`. Created if missing. */
   readonly folder: string;
-  /** Chosen if not given. Give them when a server starts again, so that its clients find it. */
+  /** Allocated if omitted. Pass the same ports on restart so that clients can reconnect. */
   readonly clientPort?: number;
   readonly peerPort?: number;
   readonly flags?: readonly string[];
-  /** Stands in for all flags of this module's own; names the same ports and `data` in the folder as its data. */
+  /** Replaces the default flags. The file must specify the same ports and the `data` subdirectory. */
   readonly configFile?: string;
   readonly env?: NodeJS.ProcessEnv;
 }
@@ -35,7 +35,7 @@ export class ServerProcess {
   readonly url: string;
   readonly dataFolder: string;
   readonly logFile: string;
-  /** `performance.now()` at the start. */
+  /** `performance.now()` when the process was spawned. */
   readonly startedAt: number;
   readonly exited: Promise<ServerExit>;
   exit: ServerExit | undefined;
@@ -72,7 +72,7 @@ export class ServerProcess {
     return new ServerProcess({ ...options, clientPort, peerPort });
   }
 
-  /** Starts one and waits until it is healthy. */
+  /** Starts a server and waits until it is healthy. */
   static async ready(options: ServerOptions): Promise<ServerProcess> {
     const server = await ServerProcess.start(options);
     await server.ready();
@@ -102,8 +102,8 @@ export class ServerProcess {
   }
 
   /**
-   * Waits until /health says so, for `timeoutMs` from now on. Milliseconds since the start. Rejects if the program ends,
-   * or with its log.
+   * Polls /health and resolves to the milliseconds since the process was spawned. Rejects with the tail of
+   * the log if the server exits or `timeoutMs` elapses.
    */
   async ready(timeoutMs = 60_000, everyMs = 1): Promise<number> {
     const sinceMs = performance.now();
@@ -120,7 +120,10 @@ export class ServerProcess {
     throw new Error(`the server ended (${describeExit(this.exit)}) before it was healthy\n${this.logTail()}`);
   }
 
-  /** Waits until the log has what matches. Rejects if the program ends before, or with its log. */
+  /**
+   * Waits until the server log matches `pattern`. Rejects with the tail of the log if the server exits or
+   * `timeoutMs` elapses.
+   */
   async logged(pattern: RegExp, timeoutMs = 60_000): Promise<void> {
     const sinceMs = performance.now();
     while (!pattern.test(this.log())) {
@@ -135,13 +138,16 @@ export class ServerProcess {
     this.#child.kill(name);
   }
 
-  /** SIGKILL, and waits for the end. */
+  /** Sends SIGKILL and waits for the process to exit. */
   async kill(): Promise<void> {
     this.#child.kill("SIGKILL");
     await this.exited;
   }
 
-  /** SIGTERM, then SIGKILL after `timeoutMs`. Resolves to the milliseconds it took; rejects if it had to be killed. */
+  /**
+   * Sends SIGTERM and resolves to the shutdown time in milliseconds. After `timeoutMs`, sends SIGKILL and
+   * rejects.
+   */
   async stop(timeoutMs = 20_000): Promise<number> {
     const started = performance.now();
     this.#child.kill("SIGTERM");
@@ -153,12 +159,15 @@ export class ServerProcess {
     return performance.now() - started;
   }
 
-  /** Bytes of memory held (Linux). */
+  /** Resident set size in bytes (Linux only). */
   residentBytes(): number {
     return this.#memory("VmRSS");
   }
 
-  /** The same without pages of files, the program's own among them, which the kernel can drop and read again (Linux). */
+  /**
+   * Resident bytes excluding file-backed pages, such as the binary's, which the kernel can evict (Linux
+   * only).
+   */
   anonymousBytes(): number {
     return this.#memory("RssAnon");
   }
@@ -171,7 +180,7 @@ export class ServerProcess {
     return Number(match[1]) * 1024;
   }
 
-  /** Seconds of processor time used so far, in all threads (Linux, 100 ticks a second). */
+  /** CPU time of all threads in seconds (Linux only; assumes 100 ticks per second). */
   cpuSeconds(): number {
     const stat = readFileSync(`/proc/${this.pid}/stat`, "utf8");
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
@@ -187,7 +196,7 @@ export class ServerProcess {
   }
 }
 
-/** This process's environment without what a server or etcdctl would take for settings. */
+/** Returns this process's environment without the variables that configure etcd or etcdctl. */
 export function cleanEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(ETCD|ETCDCTL)_/.test(name)));
 }

@@ -1,7 +1,7 @@
-/** Measures how long others take, without the time in which the machine let nobody run. */
+/** Measures elapsed time, excluding periods in which the host was stalled. */
 
 const tickMs = 10;
-/** A tick that comes later than that counts as this much: the machine was paused, or busy with something else. */
+/** A late tick counts as at most this long, because the host was paused or overloaded. */
 const tickMsMax = 20;
 
 export class Stopwatch {
@@ -15,7 +15,7 @@ export class Stopwatch {
     this.#lastMs = nowMs;
   }
 
-  /** Milliseconds since it was made. */
+  /** Stops the stopwatch and returns the milliseconds counted since construction. */
   stop(): number {
     clearInterval(this.#timer);
     this.#count();

@@ -1,25 +1,25 @@
-/** How each suite begins: what it was told, the program that it tests, and a folder for its files. */
+/** Common suite setup: command-line options, the binary under test and a temporary directory. */
 import { type ParseArgsConfig, parseArgs } from "node:util";
 import { commonHelp, commonOptions, scratchDir, serverProgram } from "./scratch.ts";
 
 type Options = NonNullable<ParseArgsConfig["options"]>;
 
-/** The values of the options that every suite takes and of those in `Own`. */
+/** The parsed values of the common options and of the suite's `Own` options. */
 type Values<Own extends Options> = ReturnType<
   typeof parseArgs<{ options: typeof commonOptions & Own }>
 >["values"];
 
 export interface Suite<Own extends Options> {
   readonly options: Values<Own>;
-  /** The path of the server program. */
+  /** The path of the server binary. */
   readonly program: string;
-  /** Is removed when the process ends, unless `--keep` was given. */
+  /** Temporary directory, removed on exit unless `--keep` is given. */
   readonly folder: string;
 }
 
 /**
- * Reads the command line. `--help` prints `help`, the lines on the suite's own options, and ends the process. So does a
- * server program that is not there, with status 2.
+ * Parses the command line. On `--help`, prints the usage followed by `help`, which describes the suite's own
+ * options, and exits. Exits with status 2 if the server binary does not exist.
  */
 export function beginSuite<const Own extends Options = Record<never, never>>(
   name: string,

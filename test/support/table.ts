@@ -1,4 +1,4 @@
-/** Tables as Markdown, with columns that line up: readable in a terminal and in an issue. */
+/** Formats Markdown tables with aligned columns, readable both in a terminal and in an issue. */
 
 export type Cell = string | number;
 

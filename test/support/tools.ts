@@ -1,7 +1,7 @@
 /**
- * Programs that the slow suites need: etcd's own, h2spec, and the Go programs of this repository. Each is built by
- * the `go` on the path, from versions pinned by a go.mod and go.sum, into the tools folder, under a name that holds a
- * hash of what it was built from: so a change builds it again and nothing is ever stale.
+ * Builds the tools that the slow suites need: etcd's binaries, h2spec and this repository's Go programs. Each
+ * is built with the `go` on PATH from versions pinned in go.mod and go.sum. The output path contains a hash
+ * of the sources, so any change triggers a rebuild.
  */
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
@@ -11,7 +11,7 @@ import { repository, toolsDir } from "./paths.ts";
 
 const goPackages = {
   etcd: ["etcd", "go.etcd.io/etcd/server/v3"],
-  /** 3.4.13, 3.5.16 and 3.6.6: their data are not like those of later ones. */
+  /** 3.4.13, 3.5.16 and 3.6.6, whose data formats differ from those of later versions. */
   "etcd-3.4": ["etcd-3.4", "go.etcd.io/etcd"],
   "etcd-3.5": ["etcd-3.5", "go.etcd.io/etcd/server/v3"],
   "etcd-3.6": ["etcd-3.6", "go.etcd.io/etcd/server/v3"],
@@ -20,20 +20,20 @@ const goPackages = {
   "etcd-benchmark": ["etcd-benchmark", "go.etcd.io/etcd/v3/tools/benchmark"],
   h2spec: ["h2spec", "github.com/summerwind/h2spec/cmd/h2spec"],
   helm: ["helm", "helm.sh/helm/v4/cmd/helm"],
-  /** 0.17.6, with SQLite, which needs a C compiler. */
+  /** 0.17.6 with SQLite, which requires a C compiler. */
   kine: ["kine", "github.com/k3s-io/kine"],
   "kube-apiserver": ["kubernetes", "k8s.io/kubernetes/cmd/kube-apiserver"],
   "kube-controller-manager": ["kubernetes", "k8s.io/kubernetes/cmd/kube-controller-manager"],
   "kube-scheduler": ["kubernetes", "k8s.io/kubernetes/cmd/kube-scheduler"],
   kubectl: ["kubernetes", "k8s.io/kubernetes/cmd/kubectl"],
-  /** SeaweedFS, a server of S3. */
+  /** SeaweedFS, an S3 server. */
   weed: ["seaweedfs", "github.com/seaweedfs/seaweedfs/weed"],
   "kubeadm-etcd-member": ["kubernetes", "./etcd-member"],
 } as const;
 
 export type ToolName = keyof typeof goPackages;
 
-/** The path of a tool, building it if need be. Those of one set lie in one folder, under their plain names. */
+/** Returns the path of a tool, building it if necessary. Tools from the same Go module share a directory. */
 export async function tool(name: ToolName): Promise<string> {
   const [set, pkg] = goPackages[name];
   const source = join(repository, "test", "tools", set);
@@ -42,7 +42,7 @@ export async function tool(name: ToolName): Promise<string> {
   return join(dir, name);
 }
 
-/** The version of Kubernetes that test/tools/kubernetes pins: `v1.37.3`. */
+/** Returns the Kubernetes version pinned in test/tools/kubernetes, such as `v1.37.3`. */
 export function kubernetesVersion(): string {
   const text = readFileSync(join(repository, "test", "tools", "kubernetes", "go.mod"), "utf8");
   const match = /^(?:require |\t)k8s\.io\/kubernetes (v\S+)/m.exec(text);
@@ -50,7 +50,7 @@ export function kubernetesVersion(): string {
   return match[1] as string;
 }
 
-/** Kubernetes' programs learn their version when they are linked; without one they say v0.0.0. */
+/** Kubernetes binaries get their version at link time and otherwise report v0.0.0. */
 function linkFlags(set: string): string[] {
   if (set !== "kubernetes") return [];
   const version = kubernetesVersion();
@@ -63,8 +63,9 @@ function linkFlags(set: string): string[] {
 }
 
 /**
- * The tests of a package of k8s.io/apiserver as a program that runs in `folder`. test/tools/kubernetes-storage stands in
- * for the etcd that they would link: they start the program that ETCD_PROGRAM names.
+ * Builds the tests of a k8s.io/apiserver package and returns the test binary and its working directory.
+ * test/tools/kubernetes-storage replaces the embedded etcd, so the tests start the binary named by
+ * ETCD_PROGRAM.
  */
 export async function kubernetesStorageTests(
   name: string,
@@ -84,14 +85,17 @@ export async function kubernetesStorageTests(
   return { program, folder: join(list.stdout.trim(), pkg) };
 }
 
-/** The folder of a module that the go.mod of `test/tools/SET` names, for the files in it. */
+/** Downloads a module required by the go.mod in `test/tools/SET` and returns its directory. */
 export async function goModule(set: string, module: string): Promise<string> {
   const cwd = join(repository, "test", "tools", set);
   const found = await mustExec("go", ["mod", "download", "-json", module], { cwd, timeoutMs: 300_000 });
   return (JSON.parse(found.stdout) as { Dir: string }).Dir;
 }
 
-/** `adya`, which judges histories of transactions. Built by the `cargo` on the path, without its drivers for databases. */
+/**
+ * Returns the path of `adya`, a checker for transaction histories. It is built with the `cargo` on PATH,
+ * without its database drivers.
+ */
 export async function adya(): Promise<string> {
   const version = "0.1.0";
   const dir = join(toolsDir, `adya-${version}`);
@@ -101,12 +105,15 @@ export async function adya(): Promise<string> {
     const part = `${dir}.${process.pid}`;
     const args = ["install", "adya", "--version", version, "--locked", "--no-default-features"];
     await mustExec("cargo", [...args, "--root", part], { timeoutMs: 1_800_000 });
-    renameSync(part, dir); // another process finds a whole folder or none
+    renameSync(part, dir); // atomic, so other processes never see a partial directory
   }
   return program;
 }
 
-/** The path of a jar from Maven Central, such as `group:name:1.0`, fetched by `mvn` if need be. Another hash is an error. */
+/**
+ * Returns the path of a Maven Central jar such as `group:name:1.0`, downloading it with `mvn` if necessary.
+ * @throws Error if its SHA-256 is not `sha256`.
+ */
 export async function mavenJar(artifact: string, sha256: string): Promise<string> {
   const [, name, version] = artifact.split(":");
   const file = join(toolsDir, `${name}-${version}.jar`);
@@ -124,7 +131,7 @@ export async function mavenJar(artifact: string, sha256: string): Promise<string
   return file;
 }
 
-/** Runs `fill` unless an earlier call has completed `folder`. */
+/** Runs `fill` unless an earlier call has already populated `dir`. */
 export async function prepareOnce(what: string, dir: string, fill: () => Promise<void>): Promise<void> {
   const marker = join(dir, "ready");
   if (existsSync(marker)) return;
@@ -147,7 +154,7 @@ export async function pythonEnvironment(name: string, source: string): Promise<s
   return python;
 }
 
-/** The folder with etcd, etcdctl and etcdutl in it. */
+/** Returns the directory that contains etcd, etcdctl and etcdutl. */
 export async function etcdDir(): Promise<string> {
   const etcd = await tool("etcd");
   await tool("etcdctl");
@@ -155,7 +162,7 @@ export async function etcdDir(): Promise<string> {
   return join(etcd, "..");
 }
 
-/** Builds the Go program whose main package and go.mod are in `folder` (relative to the repository). */
+/** Builds the Go program whose main package and go.mod are in `dir` (relative to the repository). */
 export async function goProgram(dir: string): Promise<string> {
   const source = join(repository, dir);
   const target = join(toolsDir, `${dir.replaceAll(/[\\/]/g, "-")}-${hashOf(source)}`);
@@ -163,10 +170,12 @@ export async function goProgram(dir: string): Promise<string> {
   return target;
 }
 
-/** Packages of etcd's tests that start servers as processes. */
+/** The packages of etcd's test suite that run servers as child processes. */
 export type EtcdSuite = "common" | "e2e";
 
-/** One of them as a test program that starts the servers found in a folder, and its own certificates. */
+/**
+ * Builds one of etcd's test packages. Returns the test binary and the directory of its certificate fixtures.
+ */
 export async function etcdTests(suite: EtcdSuite): Promise<{ program: string; fixtures: string }> {
   const source = join(repository, "test", "tools", "etcd");
   const program = join(toolsDir, `etcd-${hashOf(source)}`, `${suite}.test`);
@@ -183,7 +192,7 @@ export async function etcdTests(suite: EtcdSuite): Promise<{ program: string; fi
   return { program, fixtures: join(list.stdout.trim(), "fixtures") };
 }
 
-/** What is being built, by its path. */
+/** Builds that have been started, keyed by output path. */
 const building = new Map<string, Promise<void>>();
 
 function build(source: string, pkg: string, target: string, more: readonly string[] = []): Promise<void> {
@@ -206,10 +215,10 @@ async function buildAnew(
   const part = `${target}.${process.pid}`;
   const args = ["build", "-trimpath", ...more, "-o", part, pkg];
   await mustExec("go", args, { cwd: source, timeoutMs: 3_600_000 });
-  renameSync(part, target); // another process finds a whole file or none
+  renameSync(part, target); // atomic, so other processes never see a partial file
 }
 
-/** A hash of all the files of a folder: twelve hexadecimal digits. */
+/** Returns a 12-digit hexadecimal hash of the source files in `dir`. */
 export function hashOf(dir: string): string {
   const hash = createHash("sha256");
   for (const name of readdirSync(dir, { recursive: true, encoding: "utf8" }).sort()) {

@@ -1,4 +1,4 @@
-/** Checks the import graph of src/ against the layers. Each function answers with a list of problems. */
+/** Checks the import graph of src/ against the layer table. Each check returns a list of problems. */
 import { layers, sideways } from "./layers.ts";
 import { at, codeOf, inSrc, isTest, isTypeScript, layerDir, type Source } from "./sources.ts";
 
@@ -8,7 +8,7 @@ export interface Import {
   readonly specifier: string;
   /** The imported file, relative to the repository, if the specifier is a path. */
   readonly target: string | undefined;
-  /** Gone when the program runs. */
+  /** The import is erased at run time. */
   readonly isTypeOnly: boolean;
 }
 
@@ -31,7 +31,7 @@ export function importsOf(source: Source): Import[] {
   );
 }
 
-/** `import type …`, or one whose names all have `type` before them. */
+/** Matches `import type …` and imports in which every name has the `type` modifier. */
 function importsTypesOnly(statement: string): boolean {
   if (/^\s*(?:import|export)\s+type\b/.test(statement)) return true;
   const names = /^\s*(?:import|export)\s*\{([^}]*)\}/.exec(statement)?.[1];
@@ -52,7 +52,7 @@ function resolve(from: string, specifier: string): string | undefined {
 
 const rankOf = (dir: string): number => layers.findIndex((line) => line.includes(dir));
 
-/** Imports that point up or along a line, and folders that the table does not know. */
+/** Reports imports from the same or a higher layer, and directories missing from the layer table. */
 export function wrongArrows(sources: readonly Source[]): string[] {
   const problems: string[] = [];
   for (const source of sources.filter((s) => inSrc(s) && isTypeScript(s))) {
@@ -70,7 +70,7 @@ function wrongArrow(source: Source, from: string, found: Import): string | undef
   if (found.target === undefined) return undefined;
   const to = layerDir(found.target);
   if (to === undefined) {
-    // A test may use what the suites share; the product may not reach out of src/.
+    // Tests may import shared test code, but product code must not import from outside src/.
     const allowed = isTest(source) || found.target.endsWith(".json");
     return allowed ? undefined : `src/ must not import ${found.specifier}`;
   }
@@ -81,7 +81,10 @@ function wrongArrow(source: Source, from: string, found: Import): string | undef
   return `${from} must not import ${to}: they are on one line`;
 }
 
-/** Relative imports name the file with its ending, so that every runtime finds it without a build. */
+/**
+ * Reports relative imports without a file extension, which every runtime needs to resolve them without a
+ * build step.
+ */
 export function wrongEndings(sources: readonly Source[]): string[] {
   return sources.filter(isTypeScript).flatMap((source) =>
     importsOf(source)
@@ -91,8 +94,8 @@ export function wrongEndings(sources: readonly Source[]): string[] {
 }
 
 /**
- * Files that import themselves by way of others: each cycle once. Imports of types alone do not count: they are gone at
- * run time, and two halves of one thing (a connection and its streams) may well name each other's types.
+ * Reports each import cycle once. Type-only imports are ignored: they are erased at run time, and closely
+ * related modules (a connection and its streams) may refer to each other's types.
  */
 export function cycles(sources: readonly Source[]): string[] {
   const files = new Map(sources.filter((s) => inSrc(s) && isTypeScript(s)).map((s) => [s.path, s]));

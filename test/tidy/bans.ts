@@ -1,4 +1,4 @@
-/** What must not be written where. Each ban is a pattern, a place and a reason. */
+/** Banned constructs. Each ban has a pattern, a scope and a reason. */
 import { pureDirs } from "./layers.ts";
 import { at, codeOf, inSrc, isGenerated, isTest, isTypeScript, layerDir, type Source } from "./sources.ts";
 
@@ -6,7 +6,10 @@ interface Ban {
   readonly pattern: RegExp;
   readonly why: string;
   readonly where: (source: Source) => boolean;
-  /** What the pattern looks at: code without strings and comments, code without comments, or all of it. */
+  /**
+   * What the pattern is matched against: code without strings and comments, code without comments, or the
+   * full text.
+   */
   readonly in: "code" | "code and strings" | "text";
 }
 
@@ -18,8 +21,8 @@ const productOutsideRuntime = (source: Source): boolean =>
   product(source) && layerDir(source.path) !== "runtime";
 const outsideRuntime = (source: Source): boolean => ours(source) && layerDir(source.path) !== "runtime";
 
-// Written in pieces, so that this file does not hold what it forbids.
-// The user of an image that docs/deploy builds on has a home everywhere.
+// The patterns are split so that this file does not match them. /home/nonroot is allowed because it belongs
+// to the base image used in docs/deploy.
 const machinePaths = new RegExp(
   [
     "(?<![\\w.-])/(?:ro" + "ot|wo" + "rk)/",
@@ -107,7 +110,7 @@ export function broken(sources: readonly Source[]): string[] {
   });
 }
 
-/** Folder names that say nothing about what is in them. */
+/** Reports directories with generic names such as `utils`. */
 export function emptyNames(sources: readonly Source[]): string[] {
   const bad = sources.filter((s) => /(^|\/)(utils?|helpers?|common|misc)\//.test(s.path) && inSrc(s));
   return bad.map((s) => `${s.path}: a folder name that does not say what it holds`);

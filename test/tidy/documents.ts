@@ -1,10 +1,13 @@
-/** What documents say of the sources. */
+/** Checks references from the documentation to source files. */
 import { at, type Source } from "./sources.ts";
 
-/** `lib/steps.ts`, `server/DESIGN.md`: from wherever a reader would begin. */
+/**
+ * Matches a path in backticks, such as `lib/steps.ts` or `server/DESIGN.md`. It may be relative to any
+ * directory.
+ */
 const named = /`([\w.-]+(?:\/[\w.-]+)+\.(?:ts|md|proto|json))`/g;
 
-/** Files that a document names and that are not there (any more). */
+/** Reports files that a document mentions but that do not exist. */
 export function missingFiles(sources: readonly Source[]): string[] {
   const paths = sources.map(({ path }) => `/${path}`);
   return sources

@@ -1,9 +1,9 @@
 /**
- * Which folder of src/ may import which: an arrow only points down, and folders on one line do not import each
- * other. docs/architecture.md draws the same table and says why; a test compares the two.
+ * The layering of src/: a directory may import only from lower layers, not from its own. docs/architecture.md
+ * shows and explains the same table, and a test compares the two.
  */
 
-/** From the top down. */
+/** Highest layer first. */
 export const layers: readonly (readonly string[])[] = [
   ["library"],
   ["cmd"],
@@ -20,13 +20,13 @@ export const layers: readonly (readonly string[])[] = [
   ["errors", "gen", "lib", "codec"],
 ];
 
-/** Arrows along a line that are allowed all the same, each with its reason. */
+/** Permitted imports within a layer, each with its reason. */
 export const sideways: readonly { readonly from: string; readonly to: string; readonly why: string }[] = [
   { from: "codec", to: "lib", why: "the distinct number types (LeaseId and so on) are in lib/ids.ts" },
   { from: "gen", to: "codec", why: "tables of messages are of the type that the codec reads by" },
 ];
 
-/** Folders with no clock, no random numbers, no files, no network and no promises: see tsconfig.pure.json. */
+/** Directories that use no clock, randomness, files, network or promises. See tsconfig.pure.json. */
 export const pureDirs: readonly string[] = [
   "raft",
   "lease",

@@ -1,13 +1,13 @@
-/** Checks the sizes of files and functions. Each function answers with a list of problems. */
+/** Checks the lengths of files and functions. Each check returns a list of problems. */
 import { codeOf, inSrc, isGenerated, isTest, isTypeScript, type Source } from "./sources.ts";
 
 const fileLinesMax = 800;
 const functionLinesMax = 70;
 
-/** The words with which the first comment of a long file gives its reason. */
+/** The phrase with which a long file's first comment justifies its length. */
 export const reasonForLength = /\blong because\b/i;
 
-/** TypeScript files over 800 lines whose first comment does not say "Long because ...". */
+/** Reports TypeScript files over 800 lines whose first comment does not contain "Long because ...". */
 export function longFiles(sources: readonly Source[]): string[] {
   return sources
     .filter((s) => isTypeScript(s) && !isGenerated(s))
@@ -29,8 +29,8 @@ const headers = [
 ];
 
 /**
- * Functions of src/ over 70 lines. Works by indentation, which the formatter makes reliable: a function ends at the
- * first line that closes a brace as far in as its own first line.
+ * Reports functions in src/ over 70 lines. Relies on the formatter's indentation: a function ends at the
+ * first closing brace that is indented like its first line.
  */
 export function longFunctions(sources: readonly Source[]): string[] {
   return sources
@@ -49,7 +49,7 @@ export function longFunctions(sources: readonly Source[]): string[] {
     });
 }
 
-/** 0 if what starts there turns out to be a call and not a function. */
+/** Returns the function's length in lines, or 0 if `start` is a call rather than a definition. */
 function lengthFrom(lines: readonly string[], start: number, indent: number): number {
   for (let i = start + 1; i < lines.length; i++) {
     const line = (lines[i] as string).trimEnd();
@@ -57,7 +57,7 @@ function lengthFrom(lines: readonly string[], start: number, indent: number): nu
     const lineIndent = line.length - line.trimStart().length;
     if (lineIndent > indent) continue;
     if (lineIndent < indent) return 0;
-    if (line.endsWith("{")) continue; // the end of a list of parameters
+    if (line.endsWith("{")) continue; // end of a multi-line parameter list
     return line[indent] === "}" ? i - start + 1 : 0;
   }
   return 0;

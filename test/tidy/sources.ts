@@ -1,4 +1,4 @@
-/** The repository's own files, as the tidy tests see them. */
+/** Loads the repository's files for the tidy tests. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "../support/paths.ts";
@@ -12,7 +12,7 @@ export interface Source {
 const skipped = new Set(["node_modules", ".git", "dist", ".scratch", "target"]);
 const binary = /\.(png|ico|gif|jpg|woff2?|db|crt|key|gz|bin)$/;
 
-/** All text files, without what is fetched or built. */
+/** Returns all text files except downloaded dependencies and build output. */
 export function allSources(): Source[] {
   const found: Source[] = [];
   const walk = (dir: string) => {
@@ -33,18 +33,21 @@ export function allSources(): Source[] {
 export const isTypeScript = (source: Source): boolean => source.path.endsWith(".ts");
 export const isGenerated = (source: Source): boolean => source.path.startsWith("src/gen/");
 export const inSrc = (source: Source): boolean => source.path.startsWith("src/");
-/** Tests, and what only tests import. */
+/** Whether the file is a test or test support code. */
 export const isTest = (source: Source): boolean =>
   /\.test\.ts$|\/(testing|testdata)\//.test(source.path) || source.path.startsWith("test/");
 
-/** The folder of src/ that a path is in; a file directly in src/ belongs to `cmd`: it may import everything. */
+/**
+ * Returns the top-level directory of src/ that contains `path`. Files directly in src/ count as `cmd`, which
+ * may import everything.
+ */
 export function layerDir(path: string): string | undefined {
   const parts = path.split("/");
   if (parts[0] !== "src") return undefined;
   return parts.length === 2 ? "cmd" : parts[1];
 }
 
-/** The text with its comments blanked, and its strings too unless `keepStrings`. Line breaks stay. */
+/** Blanks out comments, and also strings unless `keepStrings` is set. Line breaks are preserved. */
 export function codeOf(text: string, options: { readonly keepStrings: boolean }): string {
   const token = /\/\/[^\n]*|\/\*[\s\S]*?\*\/|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|`(?:\\.|[^`\\])*`/g;
   return text.replace(token, (found) => {
@@ -54,7 +57,7 @@ export function codeOf(text: string, options: { readonly keepStrings: boolean })
   });
 }
 
-/** One line for a list of problems. */
+/** Formats a problem as `path:line: message`. */
 export function at(source: Source, offset: number, what: string): string {
   return `${source.path}:${source.text.slice(0, offset).split("\n").length}: ${what}`;
 }

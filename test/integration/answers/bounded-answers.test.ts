@@ -1,4 +1,6 @@
-/** A client that does not read its answers: what it costs, and that it costs nobody else. */
+/**
+ * Tests that a client that does not read its responses uses bounded memory and does not affect other clients.
+ */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
@@ -29,7 +31,7 @@ function txnMessage(range: RangeInit): Uint8Array {
   return toBinary(TxnRequestSchema, createMessage(TxnRequestSchema, { success }));
 }
 
-/** About 215 KB: more than a large answer, and less than a connection may keep. */
+/** About 215 KB: above the large-response threshold and below the per-connection budget. */
 const rows = 200;
 const answerBytes = 215_000;
 /** 2 MB. */
@@ -52,7 +54,7 @@ describe("answers that nobody reads", () => {
   let bystander: RawClient;
   let nextId = 1;
 
-  /** The rows that somebody else gets meanwhile. */
+  /** Runs a range request on another connection and returns the response size in bytes. */
   async function ask(init: RangeInit): Promise<number> {
     const id = nextId;
     nextId += 2;
@@ -79,12 +81,12 @@ describe("answers that nobody reads", () => {
       await client.sync();
       await server.atRest(path, handledBefore + calls);
       assert.ok(server.ports.answers.waitingCalls > 0, "some wait");
-      // The connection's own, its largest answer, and what the last slice added.
+      // The connection's budget, plus its largest response, plus the output of the last time slice.
       assert.ok(server.usedBytes <= limits.connectionBytes + 3 * answerBytes, `${server.usedBytes} bytes`);
       assert.ok((await ask({ key: text("a000000") })) > 1000);
       assert.ok((await ask(all("a"))) > rows * 1000);
 
-      // Those that are cancelled wait no more.
+      // Cancelled calls leave the queue.
       const waiting = server.ports.answers.waitingCalls;
       for (let i = calls - 10; i < calls; i++) client.reset(2 * i + 1);
       await waitFor("ten calls to be gone", () => server.ports.answers.waitingCalls === waiting - 10);
@@ -124,7 +126,7 @@ describe("answers that nobody reads", () => {
     for (let i = 0; i < calls; i++) client.unary(2 * i + 1, rangePath, rangeMessage(all("l")));
     await waitFor("reads to stand still", () => slices.active > 0 && server.ports.answers.waitingCalls > 0);
     await server.fill("b", 1);
-    // What a compaction does with those who read an older revision for too long.
+    // Compaction does this to readers that hold an old revision for too long.
     store.expireReads(store.revision);
     server.read(client);
     const codes = new Set<string | undefined>();

@@ -1,4 +1,4 @@
-/** A member in this process behind real sockets, where little room is left for answers. */
+/** An in-process member behind real sockets, with small send budgets. */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { PutRequestSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { createHttpHandler } from "../../../src/http/app.ts";
@@ -16,7 +16,7 @@ import { MemoryWal } from "../../../src/wal/memory-wal.ts";
 
 const KiB = 1024;
 
-/** Small enough for a test to reach them. */
+/** Limits small enough for a test to reach. */
 export const limits: AnswerLimits = {
   connectionBytes: 256 * KiB,
   serverBytes: 3 * KiB * KiB,
@@ -65,7 +65,7 @@ export class BoundedServer {
     return this.ports.answers.usedBytes;
   }
 
-  /** A client that takes nothing of an answer's body before it says so. */
+  /** Opens a client whose stream window is 0, so it receives no response data until it opens the window. */
   async unreading(): Promise<RawClient> {
     const client = await RawClient.open(this.port, [[settingInitialWindow, 0]]);
     this.#clients.push(client);
@@ -81,13 +81,13 @@ export class BoundedServer {
     return client;
   }
 
-  /** From now on it takes everything. */
+  /** Opens the client's flow-control windows so that it receives all responses. */
   read(client: RawClient): void {
     client.windowUpdate(0, wideWindow);
     client.settings([[settingInitialWindow, wideWindow]]);
   }
 
-  /** So many keys, `prefix` and a number, with values of so many bytes. */
+  /** Writes `keys` keys, named `prefix` plus a number, each with a value of `valueBytes` bytes. */
   async fill(prefix: string, keys: number, valueBytes = 1000): Promise<void> {
     const client = await this.reading();
     const value = new Uint8Array(valueBytes).fill(0x76);
@@ -100,7 +100,7 @@ export class BoundedServer {
     client.destroy();
   }
 
-  /** Each of so many calls of a method was answered, as far as we are concerned, or waits for room. */
+  /** Waits until each of `calls` calls to `path` has either been handled or is waiting for send budget. */
   async atRest(path: string, calls: number): Promise<void> {
     const { handled } = this.ports.methods.get(path)!.counters;
     await waitFor(`${calls} calls of ${path}`, () => handled[0]! + this.ports.answers.waitingCalls === calls);

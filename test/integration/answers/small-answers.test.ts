@@ -1,4 +1,4 @@
-/** Small answers beside large ones that their client does not read yet, on one connection. */
+/** Tests small responses that share a connection with large, unread ones. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { create, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
@@ -29,7 +29,7 @@ describe("small answers", () => {
   let client: RawClient;
   let nextId = 101;
 
-  /** A stream whose answer is read. */
+  /** Opens a stream whose response the client reads. */
   function open(path: string): number {
     const id = nextId;
     nextId += 2;
@@ -49,7 +49,7 @@ describe("small answers", () => {
   const put = () =>
     ask("/etcdserverpb.KV/Put", toBinary(PutRequestSchema, create(PutRequestSchema, { key: text("k") })));
 
-  /** Waits for so many messages on a stream, and gives the last. */
+  /** Waits for `count` messages on a stream and returns the last one. */
   const messageOf = (id: number, count: number) =>
     client.until(`${count} messages on ${id}`, () => grpcMessages(client.bodyOf(id))[count - 1]);
 

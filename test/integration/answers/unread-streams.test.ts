@@ -1,4 +1,4 @@
-/** Streams that a client does not read, beside calls on the same connection that it does read. */
+/** Tests streams that a client does not read alongside calls on the same connection that it does read. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";

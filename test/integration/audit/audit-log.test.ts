@@ -1,4 +1,7 @@
-/** What the audit log tells, by each way into a server: who changed which keys, who was refused, and never what a value was. */
+/**
+ * Tests that, on every protocol, the audit log records who changed which keys and who was denied, and never
+ * records values.
+ */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import type { DescMethod } from "@bufbuild/protobuf";
@@ -12,7 +15,7 @@ type Line = Readonly<Record<string, unknown>>;
 
 const doors: readonly ((server: SecuredServer) => Door)[] = [grpcDoor, jsonDoor, grpcWebDoor, connectDoor];
 
-/** Passwords take their time on a machine that does other things. */
+/** Password hashing is slow on a loaded host. */
 const slow = { timeout: 120_000 };
 
 describe("an audit log", () => {
@@ -22,7 +25,7 @@ describe("an audit log", () => {
   let server: SecuredServer;
   const tokens: Record<string, string> = {};
 
-  // A test and not a hook, because not every runtime lets a hook take long.
+  // Setup is a test rather than a hook, because some runtimes do not allow long-running hooks.
   it("starts", slow, async () => {
     server = await SecuredServer.start({ trustCertificates: true }, audit);
     await server.addUser("alice");
@@ -34,7 +37,7 @@ describe("an audit log", () => {
   });
   after(() => server?.stop());
 
-  /** The lines that a call makes, without time and address, which all have. */
+  /** Makes a call and returns its audit records, after checking and removing their time and address. */
   async function linesOf(
     method: DescMethod,
     request: object,

@@ -1,4 +1,4 @@
-/** "Who deleted this key?": `history` with the file of `--audit-log`. */
+/** Tests `history` with the `--audit-log` file, which shows who changed or deleted a key. */
 import assert from "node:assert/strict";
 import {
   appendFileSync,
@@ -23,11 +23,11 @@ const dir = mkdtempSync(join(tmpdir(), "etclite-history-"));
 const path = join(dir, "audit.log");
 const older = join(dir, "audit-2026-01-31T12-00-00.000.log");
 
-/** Passwords take their time on a machine that does other things. */
+/** Password hashing is slow on a loaded host. */
 const slow = { timeout: 120_000 };
 
 describe("the history of a key", () => {
-  /** Where lines go: at first into the file that was full before. */
+  /** The file that receives records. Initially this is the rotated file. */
   let file = older;
   const audit = new AuditLog({
     write: (line) => appendFileSync(file, line),
@@ -36,7 +36,7 @@ describe("the history of a key", () => {
   });
   let server: SecuredServer;
 
-  // A test and not a hook, because not every runtime lets a hook take long.
+  // Setup is a test rather than a hook, because some runtimes do not allow long-running hooks.
   it("starts", slow, async () => {
     writeFileSync(path, "");
     server = await SecuredServer.start({}, audit);

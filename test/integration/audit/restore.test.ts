@@ -9,7 +9,7 @@ import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { runUtl } from "../../../src/utl/main.ts";
 import { startFromSource } from "../../support/source-server.ts";
 
-/** The method tells the authors apart. */
+/** Writes a key. The RPC method identifies the writer in the audit log. */
 async function write(url: string, method: "put" | "txn", key = "k"): Promise<void> {
   const put = { key: btoa(key), value: btoa("v") };
   const body = JSON.stringify(method === "put" ? put : { success: [{ request_put: put }] });
@@ -43,7 +43,8 @@ it("history names the authors of the current timeline after a restore", { timeou
     for (const source of [[], ["--audit-log", log]]) {
       const calls = async () =>
         (await run("history", "k", "-w", "json", ...source)).out.match(/KV\/\w+/g) ?? [];
-      // The record is written asynchronously; an abandoned one must never fill in for it.
+      // The record is written asynchronously. A record from the abandoned timeline must never appear in its
+      // place.
       let found = await calls();
       while (found.length < 2) found = await calls();
       assert.deepEqual(found, ["KV/Put", "KV/Txn"]);

@@ -1,4 +1,6 @@
-/** The ways into a server, each as "make this call with this token, and tell how it ended". */
+/**
+ * Clients for each protocol that the server speaks. Each makes a call with a token and reports the outcome.
+ */
 import {
   create,
   type DescMethod,
@@ -15,7 +17,7 @@ import { gatewayPaths } from "../../../src/http/json/paths.ts";
 import { GrpcError } from "../../support/grpc-client.ts";
 import type { SecuredServer } from "./secured-server.ts";
 
-/** How a call ended: "ok", or the text of its error. */
+/** The outcome of a call: "ok" or the error message. */
 export type Ending = string;
 
 export interface Door {
@@ -31,7 +33,7 @@ function messageOf({ input }: DescMethod, request: object): Uint8Array {
   return toBinary(input, create(input, request as never));
 }
 
-/** gRPC, streams included: of an answer that is a stream the first message counts. */
+/** Calls over gRPC. For a streaming response, the first message determines the outcome. */
 export function grpcDoor(server: SecuredServer): Door {
   return {
     name: "gRPC",
@@ -70,10 +72,10 @@ async function streamEnding(
   return cancelReason === "" ? "ok" : withoutCode(cancelReason);
 }
 
-/** An error as Go prints it, without what is in front of its text. */
+/** Strips the "rpc error: code = … desc = " prefix that Go adds to gRPC errors. */
 const withoutCode = (reason: string): string => reason.replace(/^rpc error: code = \w+ desc = /, "");
 
-/** The JSON gateway, with the token where curl would put it. */
+/** Calls through the JSON gateway, with the token in the Authorization header. */
 export function jsonDoor(server: SecuredServer): Door {
   const paths = new Map(Object.entries(gatewayPaths).map(([path, method]) => [method, path]));
   const pathFor = (method: DescMethod) => paths.get(pathOf(method).slice(1));
@@ -111,7 +113,7 @@ async function firstLine(answer: Response): Promise<string> {
   return text.split("\n", 1)[0]!;
 }
 
-/** What browsers use. */
+/** Calls over gRPC-web, as browsers do. */
 export const grpcWebDoor = (server: SecuredServer): Door =>
   browserDoor("gRPC-web", () => createGrpcWebTransport({ baseUrl: server.url }));
 export const connectDoor = (server: SecuredServer): Door =>
@@ -143,7 +145,7 @@ function browserDoor(name: string, makeTransport: () => Transport): Door {
   };
 }
 
-/** A browser sends one request and then listens, whatever the method. */
+/** Browsers cannot stream requests, so every streaming method is called as server-streaming. */
 async function browserStream(
   transport: Transport,
   method: DescMethod,
@@ -155,7 +157,7 @@ async function browserStream(
   const input = (async function* () {
     yield request as never;
   })();
-  // The library's own limit would keep the process alive until it is over.
+  // The library's own timeout would keep the process alive until it fires.
   const signal = AbortSignal.any([given.signal, AbortSignal.timeout(callTimeoutMs)]);
   const answer = await transport.stream(oneRequest, signal, undefined, header, input);
   for await (const message of answer.message) {

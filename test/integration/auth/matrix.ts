@@ -1,6 +1,6 @@
 /**
- * What each call of each service answers to each kind of caller, when authentication is on. The table is the expectation;
- * it was taken from etcd 3.7's own checks.
+ * The expected outcome of every RPC for each kind of caller when authentication is enabled. The expectations
+ * are derived from the permission checks in etcd 3.7.
  */
 import type { DescMethod } from "@bufbuild/protobuf";
 import { errors } from "../../../src/errors/table.ts";
@@ -9,14 +9,17 @@ import { Election } from "../../../src/gen/v3electionpb/v3election_pb.ts";
 import { Lock } from "../../../src/gen/v3lockpb/v3lock_pb.ts";
 import { bytes } from "./secured-server.ts";
 
-/** Nobody; a user without roles; one who may read and write the keys "k…"; the root user; and a token that is none. */
+/**
+ * In order: no token; a user without roles; a user who may read and write keys with the prefix "k"; the root
+ * user; an invalid token.
+ */
 export const callers = ["anonymous", "stranger", "permitted", "root", "impostor"] as const;
 export type CallerKind = (typeof callers)[number];
 export type Endings = Readonly<Record<CallerKind, string>>;
 
 export interface MatrixRow {
   readonly method: DescMethod;
-  /** Which of several rows of a method this is. */
+  /** Distinguishes rows that test the same method. */
   readonly what?: string;
   readonly request: object;
   readonly endings: Endings;
@@ -32,7 +35,7 @@ const open: Endings = { anonymous: ok, stranger: ok, permitted: ok, root: ok, im
 const anyUser: Endings = { ...open, anonymous: nobody };
 const withPermission: Endings = { ...anyUser, stranger: denied };
 const rootOnly: Endings = { ...withPermission, permitted: denied };
-/** The root user gets as far as the error that the request itself deserves. */
+/** Only root passes the permission check, and then gets the error `text` for the request itself. */
 const rootGets = (text: string): Endings => ({ ...rootOnly, root: text });
 
 const key = bytes("k1");
@@ -93,7 +96,7 @@ const watchRows: MatrixRow[] = [
   },
 ];
 
-/** Of leases: 7 has a key that only the root user may write, 8 one that the permitted user may write too. */
+/** Lease 7 has a key that only root may write. Lease 8 has a key that the permitted user may also write. */
 const leaseRows: MatrixRow[] = [
   { method: Lease.method.leaseGrant, request: { TTL: 100n }, endings: anyUser },
   {
@@ -235,15 +238,18 @@ const authRows: MatrixRow[] = [
     request: { role: "none", key },
     endings: rootGets(errors.roleNotFound.text),
   },
-  // Last, because it lets everybody in.
+  // Must be last, because it disables authentication.
   { method: Auth.method.authDisable, request: {}, endings: rootOnly },
 ];
 
-/** They are kept in keys, and are for those who may read and write these; whoever waits renews a lease as well. */
+/**
+ * Locks and elections are stored in keys and require read and write permission on them. A waiter also renews
+ * its lease.
+ */
 const lock = { name: bytes("k1"), lease: 8n };
 const foreignLock = { name: foreign, lease: 7n };
 const campaign = { name: bytes("k2"), lease: 8n, value: bytes("me") };
-/** Of a campaign that was long ago. */
+/** A stale leader key from an earlier campaign. */
 const leader = { name: bytes("k2"), key: bytes("k2/8"), rev: 1n, lease: 8n };
 const foreignLeader = { name: foreign, key: bytes("x/7"), rev: 1n, lease: 7n };
 const placeRows: MatrixRow[] = [

@@ -1,4 +1,4 @@
-/** A member in this process, behind real sockets, with users and roles. */
+/** An in-process member behind real sockets, with users and roles. */
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import type { Permission_Type } from "../../../src/gen/authpb/auth_pb.ts";
 import {
@@ -75,7 +75,7 @@ export class SecuredServer {
     return new SecuredServer(server, routes, ports, `http://127.0.0.1:${port}`, tokens);
   }
 
-  /** A call with one message there and one back. */
+  /** Makes a unary call. */
   async call<Input extends DescMessage, Output extends DescMessage>(
     path: string,
     input: Input,
@@ -88,7 +88,7 @@ export class SecuredServer {
     return fromBinary(output, answer);
   }
 
-  /** A call of the auth service. */
+  /** Calls a method of the Auth service. */
   async auth<Input extends DescMessage>(
     method: string,
     input: Input,
@@ -133,7 +133,7 @@ export class SecuredServer {
     );
   }
 
-  /** With a root user; other users come from the test. */
+  /** Creates the root user and enables authentication. */
   async enable(): Promise<void> {
     await this.addUser("root");
     await this.grantRole("root", "root");

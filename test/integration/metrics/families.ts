@@ -1,4 +1,4 @@
-/** Name, type and label names of the families in a scrape. */
+/** A metric family in a scrape: its name, type and label names. */
 
 export class Family {
   readonly name: string;
@@ -11,7 +11,7 @@ export class Family {
     this.labels = new Set(labels);
   }
 
-  /** As `toString` writes it. */
+  /** Parses the format that `toString` produces. */
   static parse(line: string): Family {
     const [name = "", type = "", labels = ""] = line.split(" ");
     return new Family(name, type, labels === "" ? [] : labels.split(","));
@@ -22,7 +22,10 @@ export class Family {
   }
 }
 
-/** By name. Throws for a series that belongs to none, or that is there twice. */
+/**
+ * Parses a scrape into its families, keyed by name.
+ * @throws Error if a series is duplicated or belongs to no family.
+ */
 export function familiesOf(text: string): Map<string, Family> {
   const families = new Map<string, Family>();
   const seen = new Set<string>();

@@ -1,4 +1,7 @@
-/** Members of a cluster as processes of the program's source, for tests that need more than one and their files. */
+/**
+ * Runs cluster members as child processes from source, for tests that need several members and access to
+ * their files.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,20 +13,20 @@ import { cleanEnvironment } from "../../support/server-process.ts";
 const main = fileURLToPath(new URL("../../../src/cmd/main.ts", import.meta.url));
 const deno = process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
 
-/** How long a test waits for a condition, also on a machine that does other things. */
+/** Timeout for any condition, generous enough for a loaded host. */
 const patienceMs = 90_000;
 
 export interface MemberOptions {
   readonly name: string;
-  /** Holds its data and its log. */
+  /** Directory for the member's data and server log. */
   readonly folder: string;
-  /** Another program than ours, with etcd's flags. */
+  /** An alternative server binary that accepts etcd's flags. */
   readonly program?: string | undefined;
   readonly clientPort: number;
   readonly peerPort: number;
 }
 
-/** One member. Its ports and its folder stay when its process ends. */
+/** A cluster member. It keeps its ports and directory across restarts. */
 export class MemberProcess {
   readonly name: string;
   readonly url: string;
@@ -65,7 +68,7 @@ export class MemberProcess {
     this.#ended = new Promise((resolve) => child.once("exit", (status) => resolve(status)));
   }
 
-  /** The status it ended with, once it has. */
+  /** Resolves to the exit status when the process exits. */
   get ended(): Promise<number | null> {
     return this.#ended;
   }
@@ -75,7 +78,7 @@ export class MemberProcess {
     return await this.#ended;
   }
 
-  /** Sends a signal that should not end it. Not with `kill()` of the child: Deno takes a process for ended after that. */
+  /** Sends a non-fatal signal. Avoids `child.kill()`, after which Deno considers the process exited. */
   signal(signal: NodeJS.Signals): void {
     process.kill(this.#child!.pid!, signal);
   }
@@ -85,8 +88,8 @@ export class MemberProcess {
   }
 
   /**
-   * A call of the JSON gateway, and again while there is no leader, or another one: what a careful client does. Rejects
-   * with the error's text.
+   * Calls the JSON gateway, retrying on timeouts, leader changes and loss of the leader. Rejects with the
+   * server's error message.
    */
   async call<T = Record<string, unknown>>(path: string, body: unknown = {}): Promise<T> {
     const endMs = performance.now() + patienceMs;
@@ -116,7 +119,7 @@ export class MemberProcess {
     return this.call("kv/put", { key: btoa(key), value: btoa(value) });
   }
 
-  /** Resolves when it serves. */
+  /** Resolves when the member is healthy. */
   ready(): Promise<void> {
     return until(`${this.name} is healthy`, async () => {
       const response = await fetch(`${this.url}/health`, { signal: AbortSignal.timeout(10_000) });
@@ -133,7 +136,7 @@ export interface ClusterOptions {
   readonly flags?: readonly string[];
 }
 
-/** Starts a cluster and waits until all its members serve. */
+/** Starts a cluster and waits until all members are healthy. */
 export async function startCluster({
   folder: dir,
   size,
@@ -156,7 +159,7 @@ export function flagsOf(members: readonly MemberProcess[], more: readonly string
   return [`--initial-cluster=${members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",")}`, ...more];
 }
 
-/** Which of them leads. */
+/** Waits for a leader and returns it. */
 export async function leaderOf(members: readonly MemberProcess[]): Promise<MemberProcess> {
   let found: MemberProcess | undefined;
   await until("somebody leads", async () => {
@@ -171,7 +174,7 @@ export async function leaderOf(members: readonly MemberProcess[]): Promise<Membe
   return found!;
 }
 
-/** Waits for a condition; one that throws does not hold yet. */
+/** Polls until a condition is true. An exception counts as false. */
 export async function until(
   what: string,
   holds: () => Promise<boolean> | boolean,

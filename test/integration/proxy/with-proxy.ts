@@ -1,4 +1,4 @@
-/** A server in memory, a proxy before it, and clients of both. */
+/** Test fixture: an in-memory server, a proxy in front of it, and a client for each. */
 import { Client } from "../../../src/client/client.ts";
 import { parseWords } from "../../../src/lib/command-line/flags.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
@@ -9,15 +9,15 @@ import { proxyFlags } from "../../../src/proxy/grpc/settings.ts";
 export interface ProxyTry {
   readonly etcd: Etcd;
   readonly proxy: RunningProxy;
-  /** Through the proxy. */
+  /** Connected to the proxy. */
   readonly client: Client;
-  /** Past the proxy. */
+  /** Connected directly to the server. */
   readonly direct: Client;
-  /** Another client through the proxy, closed at the end. */
+  /** Opens another client of the proxy, which is closed after the test. */
   another(options?: Partial<ConstructorParameters<typeof Client>[0]>): Promise<Client>;
-  /** The value of a metric of the server. */
+  /** Returns the value of a server metric. */
   serverMetric(name: string): number;
-  /** What the proxy answers to GET. */
+  /** Sends a GET request to the proxy. */
   get(path: string): Promise<{ readonly status: number; readonly text: string }>;
 }
 
@@ -67,10 +67,10 @@ export function metricIn(text: string, name: string): number {
   return Number(line.slice(name.length + 1));
 }
 
-/** How long a test waits for a condition, also on a machine that does other things. */
+/** Timeout for any condition, generous enough for a loaded host. */
 const patienceMs = 60_000;
 
-/** Asks again and again until it is so; what cannot be asked is not so. */
+/** Polls until a condition is true. A rejection counts as false. */
 export async function untilSo(what: string, isSo: () => Promise<boolean>): Promise<void> {
   const endMs = performance.now() + patienceMs;
   while (!(await isSo().catch(() => false))) {

@@ -1,4 +1,7 @@
-/** A collector of spans (opentelemetry.proto.collector.trace.v1.TraceService) on our own transport. */
+/**
+ * An OTLP span collector (opentelemetry.proto.collector.trace.v1.TraceService) built on etclite's gRPC
+ * transport.
+ */
 import { Reader } from "../../../src/codec/protowire-read.ts";
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
 

@@ -1,4 +1,4 @@
-/** Calls to one endpoint, each on a connection of its own. */
+/** RPCs to a single endpoint, each on a new connection. */
 import {
   create,
   type DescMessage,
@@ -24,7 +24,7 @@ export interface Status {
   readonly isLearner: boolean;
 }
 
-/** Calls once and hangs up. Rejects with a `GrpcError`. */
+/** Makes one unary call and closes the connection. Rejects with a `GrpcError`. */
 export async function callOnce<In extends DescMessage, Out extends DescMessage>(
   url: string,
   path: string,
@@ -80,7 +80,9 @@ export async function status(url: string, timeoutMs?: number): Promise<Status> {
   };
 }
 
-/** The hash of a member's whole history up to a revision, as text with what it covers. */
+/**
+ * Returns the hash of a member's history up to `revision`, formatted together with the compaction revision.
+ */
 export async function hashKv(url: string, revision: number): Promise<string> {
   const types = { input: rpc.HashKVRequestSchema, output: rpc.HashKVResponseSchema };
   const request = { revision: BigInt(revision) };

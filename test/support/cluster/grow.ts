@@ -1,9 +1,9 @@
-/** Adding members to a cluster of processes, as those who run one should: a learner first, which votes when it has caught up. */
+/** Grows a process cluster the recommended way: add a learner, then promote it once it has caught up. */
 import { eventually } from "../report.ts";
 import { memberAdd, memberPromote, status } from "./calls.ts";
 import type { ProcessCluster } from "./process-cluster.ts";
 
-/** Adds a member, waits until it has caught up, and makes it a voter. */
+/** Adds a learner, waits until it has caught up, and promotes it. */
 export async function grow(cluster: ProcessCluster): Promise<void> {
   const through = cluster.members[0]!.url;
   const member = await cluster.newMember();
@@ -16,7 +16,7 @@ export async function grow(cluster: ProcessCluster): Promise<void> {
   });
 }
 
-/** Tries again until it works. Rejects with the last reason after a minute. */
+/** Retries `attempt` until it succeeds. Rejects with the last error after one minute. */
 export async function untilDone<T>(what: string, attempt: () => Promise<T>): Promise<T> {
   let result: { readonly value: T } | undefined;
   let why: unknown;

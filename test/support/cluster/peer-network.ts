@@ -1,32 +1,33 @@
 /**
- * The network between members that are processes: each member's advertised peer URL is a proxy of this module's on
- * loopback, which tells by the header `X-Server-From` who dialled, and lets bytes through, holds them or breaks the
- * connection, in each direction by itself. Bytes that are held arrive later, as after TCP has sent them again.
+ * A fault-injecting network between member processes. Each member advertises a loopback proxy as its peer
+ * URL. The proxy identifies the dialing member by the `X-Server-From` header and, for each direction
+ * independently, forwards bytes, holds them or resets the connection. Held bytes are delivered later, as
+ * after a TCP retransmission.
  */
 import { createServer, connect as dial, type Server, type Socket } from "node:net";
 
-/** What becomes of bytes and connections on a link that is cut. */
+/** How a partitioned link behaves: it either holds bytes or resets connections. */
 export type CutKind = "hold" | "reset";
 
 const headerPattern = /x-server-from:\s*([0-9a-f]+)/i;
-/** Of a connection whose dialler is not known yet, so many bytes are looked at. */
+/** Maximum number of bytes searched for the header that identifies the dialer. */
 const headBytesMax = 4096;
 
 export class PeerNetwork {
-  /** Directions that are cut, as "from>to". */
+  /** Partitioned directions, keyed by "from>to". */
   readonly #cuts = new Map<string, CutKind>();
   readonly #links = new Set<Link>();
   readonly #servers: Server[] = [];
   readonly #names = new Map<string, string>();
 
-  /** One-way latency that is added to every connection. */
+  /** One-way latency added to every connection. */
   readonly delayMs: number;
 
   constructor(delayMs = 0) {
     this.delayMs = delayMs;
   }
 
-  /** Who has the member id, in hexadecimal. */
+  /** Associates a hexadecimal member ID with a member name. */
   known(id: string, name: string): void {
     this.#names.set(id, name);
   }
@@ -67,7 +68,7 @@ export class PeerNetwork {
     this.#refresh();
   }
 
-  /** Both directions between the two work. */
+  /** Whether `a` and `b` can reach each other in both directions. */
   joins(a: string, b: string): boolean {
     return this.cutOf(a, b) === undefined && this.cutOf(b, a) === undefined;
   }

@@ -1,4 +1,4 @@
-/** Several server processes that form a cluster, each from a YAML file, as users start them. */
+/** A cluster of server processes, each started from a YAML configuration file as in production. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePort } from "../ports.ts";
@@ -12,36 +12,36 @@ export type Settings = Readonly<Record<string, string | number | boolean>>;
 
 export interface ClusterOptions {
   readonly program: string;
-  /** Holds a folder for each member. */
+  /** Parent of the members' directories. */
   readonly folder: string;
   readonly size: number;
-  /** Stands between the members, if given. */
+  /** If set, peer traffic is routed through this network. */
   readonly network?: PeerNetwork;
-  /** Further keys of the YAML files. */
+  /** Additional keys for the YAML files. */
   readonly settings?: Settings;
-  /** Members that run another program, by their names: `n1` is the first. */
+  /** Alternative binaries by member name. Members are named `n1`, `n2` and so on. */
   readonly otherPrograms?: ReadonlyMap<string, string>;
-  /** Gives each member that runs `program` a disk of this size for its data. Needs root. */
+  /** Gives each member that runs the default binary a dedicated file system of this size. Requires root. */
   readonly diskBytes?: number | undefined;
 }
 
 export interface MemberAddress {
   readonly name: string;
   readonly clientPort: number;
-  /** Where it listens for members. */
+  /** The port on which the member listens for peers. */
   readonly peerPort: number;
-  /** What it advertises: the proxy's port, or the same. */
+  /** The advertised peer port: the proxy's port, or `peerPort` if there is no proxy. */
   readonly advertisedPort: number;
 }
 
 export class ClusterMember {
   address: MemberAddress;
-  /** What the next start runs. */
+  /** The binary that the next start runs. */
   program: string;
   readonly #dir: string;
   server: ServerProcess | undefined;
   isPaused = false;
-  /** If its data have one of their own. */
+  /** The dedicated file system for the member's data, if any. */
   readonly disk: SmallDisk | undefined;
 
   constructor(program: string, dir: string, address: MemberAddress, disk?: SmallDisk) {
@@ -63,7 +63,7 @@ export class ClusterMember {
     return `http://127.0.0.1:${this.address.advertisedPort}`;
   }
 
-  /** Its `--data-dir`. */
+  /** The member's `--data-dir`. */
   get dataFolder(): string {
     return join(this.#dir, "data");
   }
@@ -76,7 +76,7 @@ export class ClusterMember {
     return this.isUp && !this.isPaused;
   }
 
-  /** Starts the process. `initialCluster` is used on the first start only, as always. */
+  /** Starts the process. As in etcd, `initialCluster` only matters on the first start. */
   async start(initialCluster: string, state: "new" | "existing", settings: Settings = {}): Promise<void> {
     mkdirSync(this.#dir, { recursive: true });
     const configFile = join(this.#dir, "etcd.yml");
@@ -100,7 +100,7 @@ export class ClusterMember {
     this.server = await ServerProcess.start(options);
   }
 
-  /** SIGKILL, and waits for the end. */
+  /** Sends SIGKILL and waits for the process to exit. */
   async kill(): Promise<void> {
     this.isPaused = false;
     await this.server?.kill();
@@ -136,7 +136,7 @@ export class ProcessCluster {
     return cluster;
   }
 
-  /** Another member, not started and not known to the cluster. */
+  /** Creates a member without starting it or adding it to the cluster. */
   async newMember(): Promise<ClusterMember> {
     const { folder: dir, network, diskBytes } = this.#options;
     const name = `n${++this.#made}`;
@@ -173,14 +173,14 @@ export class ProcessCluster {
     await Promise.all(up.map((member) => member.server!.ready(timeoutMs, 5)));
   }
 
-  /** Tells the network which id is whose. */
+  /** Lists the members and registers their IDs with the peer network. */
   async learnIds(): Promise<MemberInfo[]> {
     const infos = await memberList(this.members.find((member) => member.isServing)!.url);
     for (const { id, name } of infos) this.#options.network?.known(id.toString(16), name);
     return infos;
   }
 
-  /** Who leads, as far as the members agree on it; undefined if nobody seems to. */
+  /** Returns the member that reports itself leader in the highest term, if any. */
   async leader(): Promise<ClusterMember | undefined> {
     const serving = this.members.filter((member) => member.isServing);
     const answers = await Promise.all(serving.map((m) => status(m.url, 500).catch(() => undefined)));
@@ -189,7 +189,7 @@ export class ProcessCluster {
     return serving[at];
   }
 
-  /** Waits until somebody leads. */
+  /** Waits for a leader and returns it. */
   async aLeader(): Promise<ClusterMember> {
     let leader: ClusterMember | undefined;
     const stands = async (): Promise<boolean> => {

@@ -1,11 +1,11 @@
-/** A disk of a size of its own, which can be full: a file system in memory, mounted on a folder. Linux lets only root do that. */
+/** A size-limited tmpfs for disk-full tests. Mounting it requires root on Linux. */
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { open, rm, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import { mustExec } from "../exec.ts";
 
-/** Takes the room away. */
+/** The file that fills the disk. */
 const ballastName = "ballast";
 const chunk = Buffer.alloc(1024 * 1024);
 
@@ -15,18 +15,18 @@ export class SmallDisk {
 
   private constructor(dir: string) {
     this.#dir = dir;
-    // Before the folder that this lies in is removed.
+    // Unmount before the exit handler that removes the parent directory runs.
     process.prependOnceListener("exit", this.#onExit);
   }
 
-  /** Rejects, with what `mount` said, where that is not allowed. */
+  /** Rejects with the output of `mount` if mounting is not permitted. */
   static async mount(dir: string, sizeBytes: number): Promise<SmallDisk> {
     mkdirSync(dir, { recursive: true });
     await mustExec("mount", ["-t", "tmpfs", "-o", `size=${sizeBytes},mode=0700`, "tmpfs", dir]);
     return new SmallDisk(dir);
   }
 
-  /** Leaves room for so many bytes, about: a file system counts pages. */
+  /** Fills the disk until about `leftBytes` are free. The file system allocates whole pages. */
   async fill(leftBytes: number): Promise<void> {
     const ballast = join(this.#dir, ballastName);
     const file = await open(ballast, "w");
@@ -49,7 +49,7 @@ export class SmallDisk {
     await rm(join(this.#dir, ballastName), { force: true });
   }
 
-  /** What is on it lies in the folder afterwards. Nobody may use it any more. */
+  /** Unmounts the disk and leaves its contents in the directory. The disk must no longer be in use. */
   async unmount(): Promise<void> {
     await this.free();
     const copy = `${this.#dir}.copy`;

@@ -1,4 +1,4 @@
-/** What clients did to single keys, when, and what they were told: for the check of linearizability. */
+/** Records client operations on single keys, with timing and results, for linearizability checking. */
 
 /** The state of a key as a client sees it. */
 export interface SeenKey {
@@ -23,9 +23,9 @@ export interface RegisterCall {
   readonly client: number;
   readonly op: RegisterOp;
   readonly startMs: number;
-  /** Infinity while nobody knows whether it was carried out. */
+  /** Infinity while the outcome is unknown. */
   endMs: number;
-  /** Undefined: not known. */
+  /** Undefined if the outcome is unknown. */
   result: RegisterResult | undefined;
 }
 
@@ -46,7 +46,7 @@ export class History {
     return call;
   }
 
-  /** It certainly had no effect, and told nothing. */
+  /** Removes a call that definitely had no effect and returned no information. */
   forget(key: string, call: RegisterCall): void {
     const calls = this.#calls.get(key)!;
     calls.splice(calls.indexOf(call), 1);

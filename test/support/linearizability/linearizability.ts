@@ -1,16 +1,18 @@
 /**
- * Whether calls to one key can have happened one after the other, each at a moment between its beginning and its end, and
- * every client have been told what it was told (Herlihy and Wing). The search is Wing and Gong's, with Lowe's memory of
- * the places where it has been: a set of calls that have happened, and the state that they led to.
+ * Checks that the calls on one key are linearizable (Herlihy and Wing): each call can be assigned an instant
+ * between its start and end such that executing them in that order yields the observed results.
+ *
+ * Uses Wing and Gong's search with Lowe's memoization of visited configurations. A configuration is a set of
+ * linearized calls and the resulting state.
  */
 import type { RegisterCall, RegisterOp, RegisterResult, SeenKey } from "./history.ts";
 
-/** Places after which the search gives up: a history that needs more should have been shorter. */
+/** The search aborts after this many configurations. A history that needs more should be shortened. */
 const placesMax = 2_000_000;
 
 export type Verdict =
   | { readonly kind: "linearizable"; readonly places: number }
-  /** The longest beginning that made sense ended before these calls. */
+  /** `stuck` holds the calls that follow the longest linearizable prefix. */
   | { readonly kind: "impossible"; readonly stuck: readonly RegisterCall[] }
   | { readonly kind: "too long" };
 
@@ -22,9 +24,9 @@ interface Moment {
   readonly atMs: number;
 }
 
-/** `calls` of one key that did not exist before. */
+/** Checks `calls`, which must all be on one key that initially does not exist. */
 export function checkLinearizable(calls: readonly RegisterCall[]): Verdict {
-  // A read that was never answered says nothing.
+  // A read without a response constrains nothing.
   const relevant = calls.filter(({ op, result }) => result !== undefined || op.kind !== "get");
   return new Search(relevant).run();
 }
@@ -32,9 +34,9 @@ export function checkLinearizable(calls: readonly RegisterCall[]): Verdict {
 class Search {
   readonly #calls: readonly RegisterCall[];
   readonly #ops: readonly RegisterOp[];
-  /** For a write without an answer: the one before it that is like it in all that counts. */
+  /** For each write without a response, the previous equivalent write (its twin). */
   readonly #twins: readonly (number | undefined)[];
-  /** Beginnings and ends in the order of time, as a doubly linked list: what is taken out can be put back. */
+  /** Start and end events in time order. They form a doubly linked list so that removal can be undone. */
   readonly #moments: Moment[];
   readonly #next: number[];
   readonly #before: number[];
@@ -50,10 +52,10 @@ class Search {
       { call: i, isEnd: false, atMs: call.startMs },
       { call: i, isEnd: true, atMs: call.endMs },
     ]);
-    // Of one moment, beginnings come first: then the calls count as concurrent.
+    // On equal timestamps, starts sort first so that the calls count as concurrent.
     moments.sort((a, b) => a.atMs - b.atMs || Number(a.isEnd) - Number(b.isEnd));
     this.#moments = moments;
-    // Place 0 is the head of the list.
+    // Index 0 is the list head.
     this.#next = Array.from({ length: moments.length + 1 }, (_, i) => i + 1);
     this.#before = Array.from({ length: moments.length + 2 }, (_, i) => i - 1);
     this.#endOf = new Array<number>(calls.length);
@@ -69,7 +71,7 @@ class Search {
     let longest = 0;
     let stuck: RegisterCall[] = [];
     let at = this.#next[0]!;
-    // Most calls without an answer never happened, so a call with an answer is tried before each of them.
+    // Most calls without a response never took effect, so completed calls are tried first.
     let triesAnswered = true;
     while (certain > 0) {
       const moment = at === end ? undefined : this.#moments[at - 1]!;
@@ -97,7 +99,7 @@ class Search {
         at = this.#next[0]!;
         continue;
       }
-      // Here a call has ended that could not be placed: the last choice was wrong.
+      // Reached the end of a call that could not be linearized: backtrack.
       if (path.length >= longest) {
         longest = path.length;
         stuck = this.#open();
@@ -125,7 +127,9 @@ class Search {
     return open;
   }
 
-  /** Twins are tried in one order only: whenever the later one could happen, the earlier one could as well. */
+  /**
+   * Twins are tried in start order only: wherever the later one can be linearized, so can the earlier one.
+   */
   #isNext(call: number): boolean {
     const twin = this.#twins[call];
     return twin === undefined || (this.#done[twin >>> 5]! & (1 << (twin & 31))) !== 0;
@@ -163,7 +167,10 @@ class Search {
   }
 }
 
-/** What was called, with one name for all values that nobody was told of or asked for: they have the same effect. */
+/**
+ * Returns the operations with all values that were never read or compared replaced by one placeholder, since
+ * they are indistinguishable.
+ */
 function opsThatCount(calls: readonly RegisterCall[]): RegisterOp[] {
   const known = new Set<string | undefined>();
   for (const { op, result } of calls) {
@@ -186,7 +193,7 @@ function twinsAmong(calls: readonly RegisterCall[], ops: readonly RegisterOp[]):
   return twins;
 }
 
-/** The state after a call; undefined if the call cannot have happened in `state` with that result. */
+/** Returns the state after `op`, or undefined if `op` cannot produce `result` in `state`. */
 function advance(
   state: State,
   op: RegisterOp,
