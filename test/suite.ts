@@ -23,7 +23,7 @@ if (program === undefined) {
     `usage: npm run suite -- NAME [options]\n  NAME is one of ${[...programs.keys()].toSorted().join(", ")}`,
   );
   console.error(
-    "  --help after the name shows its options; test/README.md says what each suite proves and needs",
+    "  --help after NAME shows the suite's options; test/README.md describes what each suite verifies and requires",
   );
   process.exit(2);
 }

@@ -24,7 +24,7 @@ export class Debian {
   static async make(root: string): Promise<Debian> {
     const kept = join(toolsDir, `debian-${release}`);
     if (!existsSync(kept)) {
-      console.error("downloading a Debian");
+      console.error("downloading Debian");
       mkdirSync(toolsDir, { recursive: true });
       const part = `${kept}.${process.pid}`;
       await mustExec("debootstrap", ["--variant=minbase", release, part], { timeoutMs: 1_800_000 });
@@ -69,7 +69,7 @@ export class Debian {
   /** Like `run`, but resolves to stdout and rejects on a non-zero exit status. */
   async must(words: readonly string[]): Promise<string> {
     const { status, stdout, stderr } = await this.run(words);
-    if (status !== 0) throw new Error(`${words.join(" ")} ended with status ${status}\n${stderr}${stdout}`);
+    if (status !== 0) throw new Error(`${words.join(" ")} exited with status ${status}\n${stderr}${stdout}`);
     return stdout;
   }
 }

@@ -102,7 +102,7 @@ export async function mustExec(
 ): Promise<ExecResult> {
   const result = await exec(program, args, options);
   if (result.status === 0) return result;
-  const why = result.timedOut ? "ran out of time" : `ended with status ${result.status}`;
+  const why = result.timedOut ? "timed out" : `exited with status ${result.status}`;
   throw new Error(`${program} ${args.join(" ")} ${why}\n${result.stderr}${result.stdout}`);
 }
 

@@ -87,7 +87,7 @@ export class GrpcClient {
     };
     const call = this.call(path, keep, metadata);
     const timer = setTimeout(
-      () => call.fail(new GrpcError(deadlineExceeded, `${path} was not answered`)),
+      () => call.fail(new GrpcError(deadlineExceeded, `${path} timed out`)),
       timeoutMs,
     );
     try {
@@ -97,7 +97,7 @@ export class GrpcClient {
     } finally {
       clearTimeout(timer);
     }
-    if (answer === undefined) throw new GrpcError(13, "an answer without a message");
+    if (answer === undefined) throw new GrpcError(13, "response has no message");
     return answer;
   }
 

@@ -43,7 +43,7 @@ export async function postJson<T = Record<string, unknown>>(
   headers: readonly string[] = [],
 ): Promise<T> {
   const answer = await httpPost(port, path, JSON.stringify(body), undefined, headers);
-  if (answer.status !== 200) throw new Error(`${path} answered ${answer.status}: ${answer.body}`);
+  if (answer.status !== 200) throw new Error(`${path} returned ${answer.status}: ${answer.body}`);
   return JSON.parse(answer.body) as T;
 }
 
@@ -51,7 +51,7 @@ function request(port: number, text: string, timeoutMs: number): Promise<HttpAns
   return new Promise((resolve, reject) => {
     const socket = connect({ port, host: "127.0.0.1" });
     const chunks: Buffer[] = [];
-    socket.setTimeout(timeoutMs, () => socket.destroy(new Error(`no answer within ${timeoutMs} ms`)));
+    socket.setTimeout(timeoutMs, () => socket.destroy(new Error(`no response within ${timeoutMs} ms`)));
     socket.on("connect", () => socket.write(text));
     socket.on("data", (chunk: Buffer) => chunks.push(chunk));
     socket.on("error", reject);
@@ -68,7 +68,7 @@ function request(port: number, text: string, timeoutMs: number): Promise<HttpAns
 function parse(text: string): HttpAnswer {
   const end = text.indexOf("\r\n\r\n");
   const status = Number(/^HTTP\/1\.[01] (\d{3})/.exec(text)?.[1]);
-  if (end < 0 || Number.isNaN(status)) throw new Error("the connection ended without an answer");
+  if (end < 0 || Number.isNaN(status)) throw new Error("connection closed without a response");
   const headers = text.slice(0, end);
   const rest = text.slice(end + 4);
   const chunked = /^transfer-encoding:\s*chunked/im.test(headers);
@@ -85,7 +85,7 @@ function dechunk(text: string): string {
   for (;;) {
     const lineEnd = text.indexOf("\r\n", at);
     const size = Number.parseInt(text.slice(at, lineEnd), 16);
-    if (lineEnd < 0 || Number.isNaN(size)) throw new Error("a broken chunked answer");
+    if (lineEnd < 0 || Number.isNaN(size)) throw new Error("malformed chunked response");
     if (size === 0) return body;
     body += text.slice(lineEnd + 2, lineEnd + 2 + size);
     at = lineEnd + 2 + size + 2;

@@ -51,6 +51,6 @@ export class Random {
 export function seedFrom(option: string | undefined): number {
   if (option === undefined) return (Date.now() ^ (process.pid << 16)) >>> 0;
   const seed = Number(option);
-  if (!Number.isInteger(seed)) throw new Error(`--seed wants a whole number, not ${option}`);
+  if (!Number.isInteger(seed)) throw new Error(`--seed must be an integer, got ${option}`);
   return seed >>> 0;
 }

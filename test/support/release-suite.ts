@@ -35,18 +35,16 @@ export function beginReleaseSuite(name: string, { endings, programs }: ReleaseSu
   if (values.help) {
     const usage = `usage: npm run suite -- ${name} [options]
   --file PATH     what to test (default: *${endings.join(" or *")} in dist/release)
-  --keep          leave the temporary folder`;
+  --keep          keep the temporary directory`;
     end(usage, 0);
   }
   const file = values.file ?? fileOfRelease(endings);
   if (file === undefined || !existsSync(file))
-    end(
-      `there is no ${file ?? `dist/release/*${endings[0]}`}: run npm run release, or name one with --file`,
-      2,
-    );
+    end(`${file ?? `dist/release/*${endings[0]}`} not found: run npm run release, or pass --file`, 2);
   const missing = programs.filter((program) => spawnSync("sh", ["-c", `command -v ${program}`]).status !== 0);
-  if (missing.length > 0) end(`not installed: ${missing.join(", ")} (Debian's packages have these names)`, 2);
-  if (process.getuid?.() !== 0) end(`only root can run the suite ${name}`, 2);
+  if (missing.length > 0)
+    end(`not installed: ${missing.join(", ")} (install the Debian packages with these names)`, 2);
+  if (process.getuid?.() !== 0) end(`suite ${name} must run as root`, 2);
   return { file, folder: scratchDir(name, { keep: values.keep }) };
 }
 

@@ -17,7 +17,7 @@ export async function releasedProgram(version: Released): Promise<string> {
   const dir = join(toolsDir, `etclite-${version}-${commit.slice(0, 12)}`);
   const program = join(dir, "etclite");
   if (existsSync(program)) return program;
-  console.error(`building etclite ${version} of ${commit}`);
+  console.error(`building etclite ${version} from ${commit}`);
   const source = `${dir}.${process.pid}`;
   mkdirSync(dir, { recursive: true });
   try {

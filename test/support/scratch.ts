@@ -11,15 +11,15 @@ export const commonOptions = {
   dir: { type: "string" },
 } as const;
 
-export const commonHelp = `  --server PATH   the server program (default: dist/etclite, made by npm run compile)
-  --dir PATH      where the temporary folder goes (default: the system's)
-  --keep          leave the temporary folder`;
+export const commonHelp = `  --server PATH   the server binary (default: dist/etclite, built by npm run compile)
+  --dir PATH      parent of the temporary directory (default: the system's)
+  --keep          keep the temporary directory`;
 
 /** Returns the path of the binary under test. Prints an error and exits if it does not exist. */
 export function serverProgram(option: string | undefined): string {
   const program = resolve(option ?? compiledProgram);
   if (existsSync(program)) return program;
-  console.error(`there is no ${program}: run npm run compile, or name a server with --server`);
+  console.error(`${program} not found: run npm run compile, or pass --server`);
   process.exit(2);
 }
 

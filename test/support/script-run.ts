@@ -9,7 +9,7 @@ import { repository } from "./paths.ts";
 export function commandsOf(path: string, name: string): string {
   const text = readFileSync(join(repository, path), "utf8");
   const marked = text.split(`<!-- ${name}: begin -->`)[1]?.split(`<!-- ${name}: end -->`)[0];
-  assert.ok(marked, `${path} has no part ${name}`);
+  assert.ok(marked, `${path} has no marked section ${name}`);
   const blocks = [...marked.matchAll(/^```sh\n([\s\S]*?)^```$/gm)].map(([, lines]) => lines);
   assert.ok(blocks.length > 0);
   return blocks.join("\n");

@@ -117,7 +117,9 @@ export class ServerProcess {
       }
       await new Promise((resolve) => setTimeout(resolve, everyMs));
     }
-    throw new Error(`the server ended (${describeExit(this.exit)}) before it was healthy\n${this.logTail()}`);
+    throw new Error(
+      `the server exited (${describeExit(this.exit)}) before it was healthy\n${this.logTail()}`,
+    );
   }
 
   /**
@@ -129,7 +131,7 @@ export class ServerProcess {
     while (!pattern.test(this.log())) {
       const waitedMs = performance.now() - sinceMs;
       if (this.exit !== undefined || waitedMs > timeoutMs)
-        throw new Error(`the log has nothing like ${pattern} after ${waitedMs} ms\n${this.logTail()}`);
+        throw new Error(`the log does not match ${pattern} after ${waitedMs} ms\n${this.logTail()}`);
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
   }
@@ -155,7 +157,7 @@ export class ServerProcess {
     const exit = await this.exited;
     clearTimeout(timer);
     if (exit.signal === "SIGKILL")
-      throw new Error(`the server did not end within ${timeoutMs} ms of SIGTERM`);
+      throw new Error(`the server did not exit within ${timeoutMs} ms of SIGTERM`);
     return performance.now() - started;
   }
 

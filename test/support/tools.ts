@@ -127,7 +127,7 @@ export async function mavenJar(artifact: string, sha256: string): Promise<string
     rmSync(part, { recursive: true });
   }
   const found = createHash("sha256").update(readFileSync(file)).digest("hex");
-  if (found !== sha256) throw new Error(`${file} has the SHA-256 ${found}, and not ${sha256}`);
+  if (found !== sha256) throw new Error(`${file} has SHA-256 ${found}, expected ${sha256}`);
   return file;
 }
 

@@ -57,7 +57,7 @@ export function wrongArrows(sources: readonly Source[]): string[] {
   const problems: string[] = [];
   for (const source of sources.filter((s) => inSrc(s) && isTypeScript(s))) {
     const from = layerDir(source.path) as string;
-    if (rankOf(from) < 0) problems.push(`${source.path}: the layers do not know the folder ${from}`);
+    if (rankOf(from) < 0) problems.push(`${source.path}: directory ${from} is not in the layer table`);
     for (const found of importsOf(source)) {
       const why = wrongArrow(source, from, found);
       if (why) problems.push(at(source, found.offset, why));
@@ -76,9 +76,9 @@ function wrongArrow(source: Source, from: string, found: Import): string | undef
   }
   if (to === from) return undefined;
   if (rankOf(from) < rankOf(to)) return undefined;
-  if (rankOf(from) > rankOf(to)) return `${from} must not import ${to}: that points up`;
+  if (rankOf(from) > rankOf(to)) return `${from} must not import ${to}: it is in a higher layer`;
   if (isTest(source) || sideways.some((s) => s.from === from && s.to === to)) return undefined;
-  return `${from} must not import ${to}: they are on one line`;
+  return `${from} must not import ${to}: they are in the same layer`;
 }
 
 /**
@@ -89,7 +89,7 @@ export function wrongEndings(sources: readonly Source[]): string[] {
   return sources.filter(isTypeScript).flatMap((source) =>
     importsOf(source)
       .filter((found) => found.target !== undefined && !/\.(ts|json|js|mjs)$/.test(found.specifier))
-      .map((found) => at(source, found.offset, `import ${found.specifier} without its ending`)),
+      .map((found) => at(source, found.offset, `import ${found.specifier} has no file extension`)),
   );
 }
 

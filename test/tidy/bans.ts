@@ -39,59 +39,64 @@ const packageHosts = new RegExp(
 export const bans: readonly Ban[] = [
   {
     pattern: /\bDate\.now\b|\bnew Date\(\s*\)/,
-    why: "time comes in as an argument",
+    why: "pass the time as an argument",
     where: pure,
     in: "code",
   },
-  { pattern: /\bperformance\.now\b/, why: "time comes in as an argument", where: pure, in: "code" },
-  { pattern: /\bMath\.random\b/, why: "randomness comes in as an argument", where: pure, in: "code" },
-  { pattern: /"node:/, why: "a pure folder imports no node module", where: pure, in: "code and strings" },
+  { pattern: /\bperformance\.now\b/, why: "pass the time as an argument", where: pure, in: "code" },
+  { pattern: /\bMath\.random\b/, why: "pass randomness as an argument", where: pure, in: "code" },
+  {
+    pattern: /"node:/,
+    why: "pure directories must not import node modules",
+    where: pure,
+    in: "code and strings",
+  },
   {
     pattern: /\basync\b|\bawait\b|\bPromise\b|\bqueueMicrotask\b/,
-    why: "a pure folder has no promises",
+    why: "pure directories must not use promises",
     where: pure,
     in: "code",
   },
-  { pattern: /\bconsole\./, why: "the product logs through its logger", where: product, in: "code" },
-  { pattern: /^[ \t]*export default\b/m, why: "exports have names", where: ours, in: "code" },
+  { pattern: /\bconsole\./, why: "product code must use the logger", where: product, in: "code" },
+  { pattern: /^[ \t]*export default\b/m, why: "use named exports", where: ours, in: "code" },
   {
     pattern: /^[ \t]*(?:export )?(?:declare )?(?:const )?enum \w/m,
-    why: "types are erased, so no enum",
+    why: "enums are not erasable syntax",
     where: ours,
     in: "code",
   },
   {
     pattern: /^[ \t]*(?:export )?(?:declare )?namespace \w/m,
-    why: "types are erased, so no namespace",
+    why: "namespaces are not erasable syntax",
     where: ours,
     in: "code",
   },
   {
     pattern: /^[ \t]*private (?!constructor\b)/m,
-    why: "private members have names with #",
+    why: "use #private members",
     where: ours,
     in: "code",
   },
   {
     pattern: /\b(?:it|test|describe|suite|t)\.(?:only|skip|todo)\b|[{,]\s*(?:only|skip|todo): /,
-    why: "every test runs",
+    why: "tests must not be skipped or focused",
     where: (source) => /\.test\.ts$/.test(source.path),
     in: "code",
   },
   {
     pattern: /\b(?:Bun|Deno)\.[a-z]/,
-    why: "globals of one runtime stay in src/runtime",
+    why: "runtime-specific globals belong in src/runtime",
     where: outsideRuntime,
     in: "code",
   },
   {
     pattern: /\bmkdir(?:Sync)?\(/,
-    why: "a loss of power takes such a folder with all that is in it; nodeDisk.makeDir syncs the folders above",
+    why: "the directory and its contents can be lost on power failure; use nodeDisk.makeDir, which syncs the parents",
     where: productOutsideRuntime,
     in: "code",
   },
-  { pattern: machinePaths, why: "a path of one machine", where: () => true, in: "text" },
-  { pattern: packageHosts, why: "a package host", where: () => true, in: "text" },
+  { pattern: machinePaths, why: "host-specific path", where: () => true, in: "text" },
+  { pattern: packageHosts, why: "hard-coded package registry host", where: () => true, in: "text" },
 ];
 
 export function broken(sources: readonly Source[]): string[] {
@@ -113,5 +118,5 @@ export function broken(sources: readonly Source[]): string[] {
 /** Reports directories with generic names such as `utils`. */
 export function emptyNames(sources: readonly Source[]): string[] {
   const bad = sources.filter((s) => /(^|\/)(utils?|helpers?|common|misc)\//.test(s.path) && inSrc(s));
-  return bad.map((s) => `${s.path}: a folder name that does not say what it holds`);
+  return bad.map((s) => `${s.path}: directory name does not describe its contents`);
 }

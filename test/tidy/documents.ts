@@ -15,6 +15,6 @@ export function missingFiles(sources: readonly Source[]): string[] {
     .flatMap((document) =>
       [...document.text.matchAll(named)]
         .filter(([, file]) => !paths.some((path) => path.endsWith(`/${file}`)))
-        .map(({ index, 1: file }) => at(document, index, `there is no file ${file}`)),
+        .map(({ index, 1: file }) => at(document, index, `file ${file} does not exist`)),
     );
 }

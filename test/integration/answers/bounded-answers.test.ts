@@ -49,7 +49,7 @@ const reads: Record<string, { readonly path: string; readonly message: Uint8Arra
   gets: { path: rangePath, message: rangeMessage({ key: text("a000000") }) },
 };
 
-describe("answers that nobody reads", () => {
+describe("unread responses", () => {
   let server: BoundedServer;
   let bystander: RawClient;
   let nextId = 1;
@@ -73,14 +73,14 @@ describe("answers that nobody reads", () => {
   after(() => server.stop());
 
   for (const [name, { path, message }] of Object.entries(reads)) {
-    it(`are not made for ever: ${name}`, async () => {
+    it(`use bounded memory: ${name}`, async () => {
       const calls = name === "gets" ? 900 : 60;
       const handledBefore = server.ports.methods.get(path)!.counters.handled[0]!;
       const client = await server.unreading();
       for (let i = 0; i < calls; i++) client.unary(2 * i + 1, path, message);
       await client.sync();
       await server.atRest(path, handledBefore + calls);
-      assert.ok(server.ports.answers.waitingCalls > 0, "some wait");
+      assert.ok(server.ports.answers.waitingCalls > 0, "some calls are waiting");
       // The connection's budget, plus its largest response, plus the output of the last time slice.
       assert.ok(server.usedBytes <= limits.connectionBytes + 3 * answerBytes, `${server.usedBytes} bytes`);
       assert.ok((await ask({ key: text("a000000") })) > 1000);
@@ -89,7 +89,7 @@ describe("answers that nobody reads", () => {
       // Cancelled calls leave the queue.
       const waiting = server.ports.answers.waitingCalls;
       for (let i = calls - 10; i < calls; i++) client.reset(2 * i + 1);
-      await waitFor("ten calls to be gone", () => server.ports.answers.waitingCalls === waiting - 10);
+      await waitFor("ten calls to leave the queue", () => server.ports.answers.waitingCalls === waiting - 10);
 
       server.read(client);
       for (let i = 0; i < calls - 10; i++) {
@@ -99,7 +99,10 @@ describe("answers that nobody reads", () => {
         assert.ok(body.length > (name === "gets" ? 1000 : rows * 1000));
       }
       client.destroy();
-      await waitFor("nothing to be kept", () => server.usedBytes === 0 && server.server.slices.active === 0);
+      await waitFor(
+        "all memory to be released",
+        () => server.usedBytes === 0 && server.server.slices.active === 0,
+      );
     });
   }
 
@@ -115,16 +118,19 @@ describe("answers that nobody reads", () => {
     client.data(id, Buffer.concat([prefix, message]), true);
     assert.equal((await client.answer(id)).trailers["grpc-status"], "4");
     client.destroy();
-    await waitFor("nothing to be kept", () => server.usedBytes === 0 && server.server.slices.active === 0);
+    await waitFor(
+      "all memory to be released",
+      () => server.usedBytes === 0 && server.server.slices.active === 0,
+    );
     assert.equal(server.ports.answers.waitingCalls, 0);
   });
 
-  it("do not hold a compaction back", async () => {
+  it("do not block compaction", async () => {
     const { store, slices } = server.server;
     const client = await server.unreading();
     const calls = 20;
     for (let i = 0; i < calls; i++) client.unary(2 * i + 1, rangePath, rangeMessage(all("l")));
-    await waitFor("reads to stand still", () => slices.active > 0 && server.ports.answers.waitingCalls > 0);
+    await waitFor("reads to block", () => slices.active > 0 && server.ports.answers.waitingCalls > 0);
     await server.fill("b", 1);
     // Compaction does this to readers that hold an old revision for too long.
     store.expireReads(store.revision);
@@ -133,10 +139,10 @@ describe("answers that nobody reads", () => {
     for (let i = 0; i < calls; i++) codes.add((await client.answer(2 * i + 1)).trailers["grpc-status"]);
     assert.deepEqual([...codes].sort(), ["0", "11"]);
     client.destroy();
-    await waitFor("nothing to be kept", () => server.usedBytes === 0 && slices.active === 0);
+    await waitFor("all memory to be released", () => server.usedBytes === 0 && slices.active === 0);
   });
 
-  it("are not made for ever: watches", async () => {
+  it("use bounded memory: watches", async () => {
     const path = "/etcdserverpb.Watch/Watch";
     const client = await server.unreading();
     const value = { key: text("w"), rangeEnd: text("x") };
@@ -153,7 +159,7 @@ describe("answers that nobody reads", () => {
     await waitFor("all watches", () => server.server.watchHub.counts.watchers === streams);
     const keys = 400;
     await server.fill("w", keys);
-    await waitFor("watchers to be told", () => !server.server.watchHub.hasWork);
+    await waitFor("watchers to be notified", () => !server.server.watchHub.hasWork);
     assert.ok(server.usedBytes <= 4 * limits.connectionBytes, `${server.usedBytes} bytes`);
     server.read(client);
     await waitFor("all events", () => {
@@ -161,7 +167,7 @@ describe("answers that nobody reads", () => {
       return true;
     });
     client.destroy();
-    await waitFor("nothing to be kept", () => server.usedBytes === 0);
+    await waitFor("all memory to be released", () => server.usedBytes === 0);
   });
 
   const ranges = Array.from({ length: 8 }, () => all("l"));
@@ -180,28 +186,31 @@ describe("answers that nobody reads", () => {
     },
   };
   for (const [name, { path, type, body }] of Object.entries(doors)) {
-    it(`are counted whichever way they go: ${name}`, async () => {
+    it(`count against the budget on every protocol: ${name}`, async () => {
       const socket = connect({ port: server.port, host: "127.0.0.1" });
       socket.on("error", () => {});
       socket.write(`POST ${path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: ${type}\r\n`);
       socket.write(`Content-Length: ${body.length}\r\n\r\n`);
       socket.write(body);
-      await waitFor("the answer to be kept", () => server.usedBytes > 8 * largeRows * largeValueBytes);
+      await waitFor("the response to be buffered", () => server.usedBytes > 8 * largeRows * largeValueBytes);
       socket.destroy();
-      await waitFor("nothing to be kept", () => server.usedBytes === 0);
+      await waitFor("all memory to be released", () => server.usedBytes === 0);
     });
   }
 
-  it("make way when there is no room for others", async () => {
+  it("are reset when other clients need the budget", async () => {
     const greedy = [await server.unreading(), await server.unreading()];
     for (const client of greedy) client.unary(1, rangePath, rangeMessage(all("l")));
-    await waitFor("both to be answered", () => server.usedBytes > limits.serverBytes);
-    assert.ok((await ask({ key: text("a000000") })) > 1000, "a small one goes on");
-    assert.ok((await ask(all("l"))) > largeRows * largeValueBytes, "a large one goes on when there is room");
+    await waitFor("both responses to be buffered", () => server.usedBytes > limits.serverBytes);
+    assert.ok((await ask({ key: text("a000000") })) > 1000, "a small response is not blocked");
+    assert.ok(
+      (await ask(all("l"))) > largeRows * largeValueBytes,
+      "a large response proceeds once budget is available",
+    );
     const resets = () => greedy.flatMap(({ frames }) => frames.filter(({ type }) => type === 3));
     await waitFor("a reset", () => resets().length > 0);
     assert.equal(resets()[0]!.payload.readUInt32BE(0), enhanceYourCalm);
     for (const client of greedy) client.destroy();
-    await waitFor("nothing to be kept", () => server.usedBytes === 0);
+    await waitFor("all memory to be released", () => server.usedBytes === 0);
   });
 });

@@ -24,7 +24,7 @@ const rangePath = "/etcdserverpb.KV/Range";
 const watchMessage = (request: MessageInitShape<typeof WatchRequestSchema>) =>
   grpcMessage(toBinary(WatchRequestSchema, create(WatchRequestSchema, request)));
 
-describe("small answers", () => {
+describe("small responses", () => {
   let server: BoundedServer;
   let client: RawClient;
   let nextId = 101;
@@ -59,11 +59,11 @@ describe("small answers", () => {
     client = await server.unreading();
     const all = create(RangeRequestSchema, { key: text("l"), rangeEnd: text("m") });
     for (let id = 1; id < 41; id += 2) client.unary(id, rangePath, toBinary(RangeRequestSchema, all));
-    await waitFor("reads to stand still", () => server.ports.answers.waitingCalls >= 15);
+    await waitFor("reads to block", () => server.ports.answers.waitingCalls >= 15);
   });
   after(() => server.stop());
 
-  it("pass them when they are those of calls", async () => {
+  it("overtake large ones: unary calls", async () => {
     await put();
     const get = create(RangeRequestSchema, { key: text("l000000") });
     assert.ok((await ask(rangePath, toBinary(RangeRequestSchema, get))).length > 10_000);
@@ -74,7 +74,7 @@ describe("small answers", () => {
     assert.ok((await ask("/etcdserverpb.KV/Txn", toBinary(TxnRequestSchema, txn))).length > 10_000);
   });
 
-  it("pass them when they are events and progress of a watch", async () => {
+  it("overtake large ones: watch events and progress notifications", async () => {
     const id = open("/etcdserverpb.Watch/Watch");
     client.data(
       id,
@@ -91,7 +91,7 @@ describe("small answers", () => {
     assert.equal(fromBinary(WatchResponseSchema, await messageOf(id, 6)).events.length, 0);
   });
 
-  it("pass them when they keep a lease alive", async () => {
+  it("overtake large ones: lease renewals", async () => {
     const grant = toBinary(LeaseGrantRequestSchema, create(LeaseGrantRequestSchema, { TTL: 100n }));
     const { ID } = fromBinary(LeaseGrantResponseSchema, await ask("/etcdserverpb.Lease/LeaseGrant", grant));
     const id = open("/etcdserverpb.Lease/LeaseKeepAlive");
@@ -104,7 +104,7 @@ describe("small answers", () => {
     }
   });
 
-  it("leave the large ones whole", async () => {
+  it("leave the large responses intact", async () => {
     server.read(client);
     for (let id = 1; id < 41; id += 2) {
       const { trailers, body } = await client.answer(id);

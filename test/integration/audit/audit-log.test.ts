@@ -18,7 +18,7 @@ const doors: readonly ((server: SecuredServer) => Door)[] = [grpcDoor, jsonDoor,
 /** Password hashing is slow on a loaded host. */
 const slow = { timeout: 120_000 };
 
-describe("an audit log", () => {
+describe("audit log", () => {
   const texts: string[] = [];
   let nowMs = Date.UTC(2026, 0, 31, 12);
   const audit = new AuditLog({ write: (line) => void texts.push(line), wallMs: () => nowMs });
@@ -58,29 +58,23 @@ describe("an audit log", () => {
   const revision = (): number => server.server.store.revision;
 
   for (const open of doors) {
-    it(
-      `has a line for each change by ${open({} as SecuredServer).name}, and for each refusal`,
-      slow,
-      async () => {
-        nowMs += 1;
-        const door = open(server);
-        const asked = { key: bytes("a1"), value: bytes("a secret value") };
-        const by = { user: "alice", call: "/etcdserverpb.KV/Put" };
-        const changed = await linesOf(KV.method.put, asked, "alice", door);
-        assert.deepEqual(changed, [{ ...by, changes: [{ put: "a1" }], revision: revision() }]);
-        const denied = await linesOf(KV.method.put, { ...asked, key: bytes("x") }, "alice", door);
-        assert.deepEqual(denied, [
-          { ...by, request: { key: "x" }, refused: "etcdserver: permission denied" },
-        ]);
-        const [nobody] = await linesOf(KV.method.range, { key: bytes("a1") }, undefined, door);
-        assert.equal(nobody?.["refused"], "etcdserver: user name is empty");
-        const [impostor] = await linesOf(KV.method.range, { key: bytes("a1") }, "made.1", door);
-        assert.equal(impostor?.["refused"], "etcdserver: invalid auth token");
-      },
-    );
+    it(`records each change and each denial over ${open({} as SecuredServer).name}`, slow, async () => {
+      nowMs += 1;
+      const door = open(server);
+      const asked = { key: bytes("a1"), value: bytes("a secret value") };
+      const by = { user: "alice", call: "/etcdserverpb.KV/Put" };
+      const changed = await linesOf(KV.method.put, asked, "alice", door);
+      assert.deepEqual(changed, [{ ...by, changes: [{ put: "a1" }], revision: revision() }]);
+      const denied = await linesOf(KV.method.put, { ...asked, key: bytes("x") }, "alice", door);
+      assert.deepEqual(denied, [{ ...by, request: { key: "x" }, refused: "etcdserver: permission denied" }]);
+      const [nobody] = await linesOf(KV.method.range, { key: bytes("a1") }, undefined, door);
+      assert.equal(nobody?.["refused"], "etcdserver: user name is empty");
+      const [impostor] = await linesOf(KV.method.range, { key: bytes("a1") }, "made.1", door);
+      assert.equal(impostor?.["refused"], "etcdserver: invalid auth token");
+    });
   }
 
-  it("tells ranges, with how many keys went, and nothing of what changed nothing", slow, async () => {
+  it("records deleted ranges with their key count, and omits calls that change nothing", slow, async () => {
     await linesOf(KV.method.put, { key: bytes("a2") }, "root");
     await linesOf(KV.method.put, { key: bytes("a3") }, "root");
     const all = { key: bytes("a2"), rangeEnd: bytes("b") };
@@ -90,7 +84,7 @@ describe("an audit log", () => {
     assert.deepEqual(await linesOf(KV.method.range, all, "root"), []);
   });
 
-  it("tells what a transaction did, and not what it would have done otherwise", slow, async () => {
+  it("records only the executed branch of a transaction", slow, async () => {
     const put = (key: string) => ({ request: { case: "requestPut", value: { key: bytes(key) } } });
     const remove = (key: string) => ({
       request: { case: "requestDeleteRange", value: { key: bytes(key) } },
@@ -109,14 +103,14 @@ describe("an audit log", () => {
     assert.deepEqual(changes.at(-1), { more: 20 });
   });
 
-  it("names the keys that go with a lease", slow, async () => {
+  it("lists the keys deleted with a lease", slow, async () => {
     await linesOf(Lease.method.leaseGrant, { ID: 255n, TTL: 1000n }, "root");
     await linesOf(KV.method.put, { key: bytes("a8"), lease: 255n }, "root");
     const [line] = await linesOf(Lease.method.leaseRevoke, { ID: 255n }, "root");
     assert.deepEqual([line?.["request"], line?.["changes"]], [{ ID: "ff" }, [{ delete: "a8" }]]);
   });
 
-  it("says why the server itself changed something", slow, async () => {
+  it("records the cause of a change made by the server itself", slow, async () => {
     await linesOf(Lease.method.leaseGrant, { ID: 254n, TTL: 1n }, "root");
     await linesOf(KV.method.put, { key: bytes("a9"), lease: 254n }, "root");
     texts.length = 0;
@@ -130,14 +124,14 @@ describe("an audit log", () => {
     });
   });
 
-  it("names the call that a lock was taken with", slow, async () => {
+  it("records the call that acquired a lock", slow, async () => {
     const lines = await linesOf(Lock.method.lock, { name: bytes("a-lock") }, "root");
     const taken = lines.find((line) => line["changes"] !== undefined);
     assert.equal(taken?.["call"], pathOf(Lock.method.lock));
     assert.match(JSON.stringify(taken?.["changes"]), /^\[\{"put":"a-lock\/[0-9a-f]+"\}\]$/);
   });
 
-  it("tells what administrators do, and who is refused a watch or a login", slow, async () => {
+  it("records administrative calls, denied watches and failed authentication", slow, async () => {
     const tried: [DescMethod, object, string, Line][] = [
       [Maintenance.method.defragment, {}, "root", {}],
       [KV.method.compact, { revision: 3n }, "root", { request: { revision: 3 }, revision: revision() }],
@@ -158,7 +152,7 @@ describe("an audit log", () => {
     assert.match(texts[0]!, /"user":"mallory".*"refused":"etcdserver: authentication failed/);
   });
 
-  it("has neither values nor passwords nor tokens", slow, async () => {
+  it("contains no values, passwords or tokens", slow, async () => {
     const written: string[] = [];
     const push = texts.push.bind(texts);
     texts.push = (...lines: string[]) => written.push(...lines) && push(...lines);

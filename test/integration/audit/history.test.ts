@@ -26,7 +26,7 @@ const older = join(dir, "audit-2026-01-31T12-00-00.000.log");
 /** Password hashing is slow on a loaded host. */
 const slow = { timeout: 120_000 };
 
-describe("the history of a key", () => {
+describe("key history", () => {
   /** The file that receives records. Initially this is the rotated file. */
   let file = older;
   const audit = new AuditLog({
@@ -54,44 +54,48 @@ describe("the history of a key", () => {
   const as = (name: string, ...words: string[]) =>
     ctl([...words, "--user", name, "--password", `${name}'s`, "--endpoints", server.url]);
 
-  it("has times, for root also users, and with the log's files what is compacted", slow, async () => {
-    await as("alice", "put", "a1", "first");
-    await as("alice", "put", "a1", "second");
-    await as("root", "del", "a", "--prefix");
-    file = path;
-    await as("alice", "put", "a1", "third");
-    await as("root", "compact", "4");
-    await as("root", "del", "a1");
-    await as("root", "put", "a2", "other");
-    await as("root", "del", "a", "--prefix");
+  it(
+    "shows times, shows users to root, and reads compacted revisions from the audit log files",
+    slow,
+    async () => {
+      await as("alice", "put", "a1", "first");
+      await as("alice", "put", "a1", "second");
+      await as("root", "del", "a", "--prefix");
+      file = path;
+      await as("alice", "put", "a1", "third");
+      await as("root", "compact", "4");
+      await as("root", "del", "a1");
+      await as("root", "put", "a2", "other");
+      await as("root", "del", "a", "--prefix");
 
-    const time = String.raw`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`;
-    const plain = await as("alice", "history", "a1");
-    assert.match(plain.out, new RegExp(`^ +5 [ ~]${time}  version 1  third\n +6 [ ~]${time}  deleted\n$`));
+      const time = String.raw`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`;
+      const plain = await as("alice", "history", "a1");
+      assert.match(plain.out, new RegExp(`^ +5 [ ~]${time}  version 1  third\n +6 [ ~]${time}  deleted\n$`));
 
-    const from = String.raw`127\.0\.0\.1:\d+ *`;
-    const known = await as("root", "history", "a1");
-    assert.match(
-      known.out,
-      new RegExp(`^ +5  ${time}  alice ${from}  version 1  third\n.* root ${from}  deleted\n$`),
-    );
+      const from = String.raw`127\.0\.0\.1:\d+ *`;
+      const known = await as("root", "history", "a1");
+      assert.match(
+        known.out,
+        new RegExp(`^ +5  ${time}  alice ${from}  version 1  third\n.* root ${from}  deleted\n$`),
+      );
 
-    const { out } = await as("root", "history", "a1", "--audit-log", path);
-    const lines = [
-      `2  ${time}  alice ${from}  put \\(compacted\\)`,
-      `3  ${time}  alice ${from}  put \\(compacted\\)`,
-      `4  ${time}  root ${from}  deleted, if it was there, with a range`,
-      `5  ${time}  alice ${from}  version 1  third`,
-      `6  ${time}  root ${from}  deleted`,
-    ];
-    assert.match(out, new RegExp(`^${lines.map((line) => ` +${line}\n`).join("")}$`));
+      const { out } = await as("root", "history", "a1", "--audit-log", path);
+      const lines = [
+        `2  ${time}  alice ${from}  put \\(compacted\\)`,
+        `3  ${time}  alice ${from}  put \\(compacted\\)`,
+        `4  ${time}  root ${from}  deleted, if it was there, with a range`,
+        `5  ${time}  alice ${from}  version 1  third`,
+        `6  ${time}  root ${from}  deleted`,
+      ];
+      assert.match(out, new RegExp(`^${lines.map((line) => ` +${line}\n`).join("")}$`));
 
-    const newest = await as("root", "history", "a1", "--audit-log", path, "--limit", "1", "-w", "json");
-    const { user, call } = JSON.parse(newest.out) as Record<string, unknown>;
-    assert.deepEqual([user, call], ["root", "/etcdserverpb.KV/DeleteRange"]);
-  });
+      const newest = await as("root", "history", "a1", "--audit-log", path, "--limit", "1", "-w", "json");
+      const { user, call } = JSON.parse(newest.out) as Record<string, unknown>;
+      assert.deepEqual([user, call], ["root", "/etcdserverpb.KV/DeleteRange"]);
+    },
+  );
 
-  it("has the version that a compaction has left, and does not wait for the next write", slow, async () => {
+  it("shows the version that survived compaction without waiting for the next write", slow, async () => {
     await as("alice", "put", "a3", "old");
     const put = await as("alice", "put", "a3", "kept", "-w", "json");
     const { revision } = (JSON.parse(put.out) as { header: { revision: number } }).header;
@@ -102,7 +106,7 @@ describe("the history of a key", () => {
     assert.match(out, new RegExp(`^ +${revision} .*  version 2  kept\n$`));
   });
 
-  it("is found in files that logrotate has renamed and compressed", slow, async () => {
+  it("reads files that logrotate has renamed and compressed", slow, async () => {
     const history = () => as("root", "history", "a1", "--audit-log", path);
     const { out } = await history();
     assert.match(out, /put \(compacted\)/);
@@ -114,7 +118,7 @@ describe("the history of a key", () => {
     assert.match((await history()).err, /^Error: read .*audit\.log\.2\.gz: incorrect header check\n$/);
   });
 
-  it("says when there is no such log", slow, async () => {
+  it("reports a missing audit log", slow, async () => {
     const { status, err } = await as("root", "history", "a1", "--audit-log", join(dir, "none.log"));
     assert.equal(status, 1);
     assert.match(err, /none\.log: no such file/);

@@ -165,5 +165,5 @@ async function browserStream(
     const { cancelReason } = message as { cancelReason?: string };
     return cancelReason ? withoutCode(cancelReason) : "ok";
   }
-  return "no answer";
+  return "no response";
 }

@@ -53,11 +53,16 @@ const kvRows: MatrixRow[] = [
     endings: withPermission,
   },
   { method: KV.method.range, what: "one key", request: { key }, endings: withPermission },
-  { method: KV.method.range, what: "too far", request: { key, rangeEnd: bytes("\0") }, endings: rootOnly },
+  {
+    method: KV.method.range,
+    what: "beyond the permitted range",
+    request: { key, rangeEnd: bytes("\0") },
+    endings: rootOnly,
+  },
   { method: KV.method.rangeStream, request: range, endings: withPermission },
   {
     method: KV.method.rangeStream,
-    what: "too far",
+    what: "beyond the permitted range",
     request: { key, rangeEnd: bytes("\0") },
     endings: rootOnly,
   },
@@ -69,13 +74,13 @@ const kvRows: MatrixRow[] = [
   { method: KV.method.txn, what: "foreign", request: nested(put({ key: foreign })), endings: rootOnly },
   {
     method: KV.method.txn,
-    what: "that only reads",
+    what: "read-only",
     request: { success: [{ request: { case: "requestRange", value: range } }] },
     endings: withPermission,
   },
   {
     method: KV.method.txn,
-    what: "that compares what it may not read",
+    what: "comparing an unreadable key",
     request: { compare: [{ key: foreign }], success: [{ request: { case: "requestRange", value: range } }] },
     endings: rootOnly,
   },
@@ -90,7 +95,7 @@ const watchRows: MatrixRow[] = [
   },
   {
     method: Watch.method.watch,
-    what: "too far",
+    what: "beyond the permitted range",
     request: { requestUnion: { case: "createRequest", value: { key, rangeEnd: bytes("\0") } } },
     endings: rootOnly,
   },
@@ -107,7 +112,7 @@ const leaseRows: MatrixRow[] = [
   },
   {
     method: Lease.method.leaseRevoke,
-    what: "that is not there",
+    what: "nonexistent",
     request: { ID: 99n },
     endings: {
       ...anyUser,
@@ -201,7 +206,7 @@ const authRows: MatrixRow[] = [
     endings: rootGets(errors.userAlreadyExist.text),
   },
   { method: Auth.method.userGet, request: { name: "permitted" }, endings: { ...rootOnly, permitted: ok } },
-  { method: Auth.method.userGet, what: "of another", request: { name: "root" }, endings: rootOnly },
+  { method: Auth.method.userGet, what: "of another user", request: { name: "root" }, endings: rootOnly },
   { method: Auth.method.userList, request: {}, endings: rootOnly },
   {
     method: Auth.method.userDelete,
@@ -225,7 +230,7 @@ const authRows: MatrixRow[] = [
   },
   { method: Auth.method.roleAdd, request: { name: "k" }, endings: rootGets(errors.roleAlreadyExist.text) },
   { method: Auth.method.roleGet, request: { role: "k" }, endings: { ...rootOnly, permitted: ok } },
-  { method: Auth.method.roleGet, what: "of another", request: { role: "other" }, endings: rootOnly },
+  { method: Auth.method.roleGet, what: "of another user", request: { role: "other" }, endings: rootOnly },
   { method: Auth.method.roleList, request: {}, endings: rootOnly },
   { method: Auth.method.roleDelete, request: { role: "none" }, endings: rootGets(errors.roleNotFound.text) },
   {

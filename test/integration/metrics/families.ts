@@ -34,11 +34,11 @@ export function familiesOf(text: string): Map<string, Family> {
     if (name && type) families.set(name, new Family(name, type));
     if (line === "" || line.startsWith("#")) continue;
     const series = line.slice(0, line.lastIndexOf(" "));
-    if (seen.has(series)) throw new Error(`twice: ${series}`);
+    if (seen.has(series)) throw new Error(`duplicate series: ${series}`);
     seen.add(series);
     const full = series.replace(/\{.*/s, "");
     const family = families.get(full) ?? families.get(full.replace(/_(bucket|sum|count)$/, ""));
-    if (!family) throw new Error(`of no family: ${line}`);
+    if (!family) throw new Error(`series without a family: ${line}`);
     for (const [, label] of series.matchAll(/[{,](\w+)="/g)) if (label !== "le") family.labels.add(label!);
   }
   return families;

@@ -162,7 +162,7 @@ export function flagsOf(members: readonly MemberProcess[], more: readonly string
 /** Waits for a leader and returns it. */
 export async function leaderOf(members: readonly MemberProcess[]): Promise<MemberProcess> {
   let found: MemberProcess | undefined;
-  await until("somebody leads", async () => {
+  await until("a leader is elected", async () => {
     for (const member of members) {
       const { header, leader } = await member.call<{ header: { member_id: string }; leader: string }>(
         "maintenance/status",
@@ -188,7 +188,7 @@ export async function until(
     } catch (error) {
       last = error;
     }
-    if (performance.now() > endMs) throw new Error(`not so in time: ${what}`, { cause: last });
+    if (performance.now() > endMs) throw new Error(`timed out waiting until ${what}`, { cause: last });
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
 }

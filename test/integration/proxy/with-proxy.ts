@@ -63,7 +63,7 @@ export async function withProxy(
 
 export function metricIn(text: string, name: string): number {
   const line = text.split("\n").find((one) => one.startsWith(`${name} `));
-  if (line === undefined) throw new Error(`there is no metric ${name}`);
+  if (line === undefined) throw new Error(`metric ${name} not found`);
   return Number(line.slice(name.length + 1));
 }
 
@@ -74,7 +74,7 @@ const patienceMs = 60_000;
 export async function untilSo(what: string, isSo: () => Promise<boolean>): Promise<void> {
   const endMs = performance.now() + patienceMs;
   while (!(await isSo().catch(() => false))) {
-    if (performance.now() > endMs) throw new Error(`waited too long for ${what}`);
+    if (performance.now() > endMs) throw new Error(`timed out waiting for ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
 }

@@ -11,8 +11,8 @@ export async function grow(cluster: ProcessCluster): Promise<void> {
   cluster.members.push(member);
   await cluster.startMember(member, "existing");
   await untilDone("the learner is promoted", () => memberPromote(through, id));
-  await untilDone("it knows that it votes", async () => {
-    if ((await status(member.url, 1_000)).isLearner) throw new Error("it is a learner still");
+  await untilDone("the new member reports that it is a voter", async () => {
+    if ((await status(member.url, 1_000)).isLearner) throw new Error("still a learner");
   });
 }
 

@@ -196,7 +196,7 @@ export class ProcessCluster {
       leader = await this.leader();
       return leader !== undefined;
     };
-    await eventually("a leader stands", stands, { timeoutMs: 30_000, everyMs: 50 });
+    await eventually("a leader is elected", stands, { timeoutMs: 30_000, everyMs: 50 });
     return leader!;
   }
 
