@@ -5,7 +5,7 @@
 import { spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { mustExec, tie } from "../test/support/exec.ts";
+import { killOnExit, mustExec } from "../test/support/exec.ts";
 import { freePort } from "../test/support/ports.ts";
 import { goProgram, tool } from "../test/support/tools.ts";
 import { type Context, withServer } from "./context.ts";
@@ -86,7 +86,7 @@ async function withKine(
   // Without an endpoint it keeps a SQLite file in the folder it is started in.
   const child = spawn(program, flags, { cwd: dir, stdio: ["ignore", log, log] });
   closeSync(log);
-  tie(child);
+  killOnExit(child);
   const exited = new Promise((resolve) => child.once("exit", resolve));
   try {
     await listening(port);

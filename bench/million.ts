@@ -41,7 +41,7 @@ export async function million(context: Context, parts: ReadonlySet<string>): Pro
       if (parts.has("latency")) await latency(context, subject, first, load);
       if (parts.has("reads")) await reads(context, subject, first, load);
       await first.stop(60_000);
-      if (parts.has("reads") && subject.name === "ours") await rowsLimit(context, first.dataFolder);
+      if (parts.has("reads") && subject.name === "ours") await rowsLimit(context, first.dataDir);
       if (!parts.has("start")) return;
       await restarts(context, subject, dir, first);
     });
@@ -65,7 +65,7 @@ async function fill(context: Context, subject: Subject, server: ServerProcess, l
     { title: `resident 5 s after loading ${suffix(context)}`, unit: "MiB", goal },
     mebibytes(server.residentBytes()),
   );
-  add({ title: `data folder with ${suffix(context)}`, unit: "MiB" }, mebibytes(dirBytes(server.dataFolder)));
+  add({ title: `data folder with ${suffix(context)}`, unit: "MiB" }, mebibytes(dirBytes(server.dataDir)));
   const idle = await processorPercent(server, 3_000);
   add({ title: `idle with ${suffix(context)}, processor`, unit: "% of a core", digits: 2 }, idle);
 }

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { chownSync, existsSync, readdirSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { mustExec, tie } from "../test/support/exec.ts";
+import { killOnExit, mustExec } from "../test/support/exec.ts";
 import { freePort } from "../test/support/ports.ts";
 import { scratchDir } from "../test/support/scratch.ts";
 import { sleep } from "./context.ts";
@@ -36,7 +36,7 @@ export class Postgres {
       ...["-h", "127.0.0.1", "-p", String(port)],
     );
     const child = spawn(server, flags, { stdio: "ignore" });
-    tie(child);
+    killOnExit(child);
     await listening(port);
     return new Postgres(child, port);
   }

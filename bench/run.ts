@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { cpus } from "node:os";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { commonHelp, commonOptions, scratchDir, serverProgram } from "../test/support/scratch.ts";
+import { commonHelp, commonOptions, scratchDir, serverBinary } from "../test/support/scratch.ts";
 import { tool } from "../test/support/tools.ts";
 import type { Context, Subject } from "./context.ts";
 import { parts } from "./parts.ts";
@@ -46,7 +46,7 @@ const asked = new Set(options.only.split(","));
 for (const name of asked) {
   if (!allNames.includes(name)) throw new Error(`--only has no part ${name}`);
 }
-const ours: Subject = { name: "ours", program: serverProgram(options.server) };
+const ours: Subject = { name: "ours", program: serverBinary(options.server) };
 const etcd = async (): Promise<Subject> => ({
   name: "etcd",
   program: options.etcd === undefined ? await tool("etcd") : resolve(options.etcd),

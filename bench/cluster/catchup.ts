@@ -18,7 +18,7 @@ export async function catchup(context: Context): Promise<void> {
   const keys = Math.round(500_000 * context.scale);
   for (const subject of context.subjects) {
     await withCluster(context, subject, 3, async (cluster) => {
-      const leader = await cluster.aLeader();
+      const leader = await cluster.waitForLeader();
       const behind = cluster.members.find((member) => member !== leader)!;
       await behind.kill();
       const endpoint = `127.0.0.1:${leader.address.clientPort}`;
@@ -50,7 +50,7 @@ async function measure(
   const isThere = async () => (await status(behind.url, 1_000).catch(() => undefined))?.revision;
   await eventually("the member has caught up", async () => ((await isThere()) ?? 0) >= revision, {
     timeoutMs: catchUpMs,
-    everyMs: 50,
+    intervalMs: 50,
   });
   const seconds = (performance.now() - startedMs) / 1000;
   const during = timesOf(puts);

@@ -30,7 +30,7 @@ async function series(
   const tookMs: number[] = [];
   let failed = 0;
   for (let i = 0; i < times; i++) {
-    const leader = await cluster.aLeader();
+    const leader = await cluster.waitForLeader();
     await puts.next();
     await sleep(300 + 37 * i); // not always at the same moment of a heartbeat
     puts.take();

@@ -1,6 +1,6 @@
 /** A cluster grows from one member to five by learners, and shrinks back to one, under load: which writes fail. */
 import { memberList, memberRemove, status } from "../../test/support/cluster/calls.ts";
-import { grow, untilDone } from "../../test/support/cluster/grow.ts";
+import { grow, retryUntilSuccess } from "../../test/support/cluster/grow.ts";
 import type { ClusterMember, ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
 import { type Context, type Subject, sleep } from "../context.ts";
 import { sameEverywhere } from "./catchup.ts";
@@ -30,7 +30,7 @@ async function once(context: Context, subject: Subject): Promise<void> {
     }
     await sameEverywhere(cluster);
     while (voters.length > 1) {
-      const leader = await cluster.aLeader();
+      const leader = await cluster.waitForLeader();
       // The leader is the first to go, and then every other time.
       const leaves = voters.length % 2 === 1 ? leader : voters.find((member) => member !== leader)!;
       voters = voters.filter((member) => member !== leaves);
@@ -76,7 +76,7 @@ async function shrink(cluster: ProcessCluster, member: ClusterMember): Promise<v
   const others = cluster.members.filter((other) => other !== member);
   const through = others[0]!.url;
   const id = (await memberList(through)).find(({ name }) => name === member.name)!.id;
-  await untilDone("a member is removed", async () => {
+  await retryUntilSuccess("a member is removed", async () => {
     // A call that was not answered may have been done all the same.
     if ((await memberList(through)).some((other) => other.id === id)) await memberRemove(through, id);
   });

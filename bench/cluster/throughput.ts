@@ -23,7 +23,7 @@ export async function clusterThroughput(context: Context): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
     for (const subject of inTurn(context, round)) {
       await withCluster(context, subject, 3, async (cluster, dir) => {
-        await cluster.aLeader();
+        await cluster.waitForLeader();
         for (const shape of shapes) await run(context, subject, cluster, dir, shape);
         await sameEverywhere(cluster);
       });

@@ -190,7 +190,7 @@ async function namespaceGoes(context: Context): Promise<void> {
   await client.delete("/api/v1/namespaces/goes");
   const gone = async (): Promise<boolean> =>
     (await client.ask("GET", "/api/v1/namespaces/goes")).status === 404;
-  await eventually("the namespace is gone", gone, { timeoutMs: 150_000, everyMs: 200 });
+  await eventually("the namespace is gone", gone, { timeoutMs: 150_000, intervalMs: 200 });
   const keys = await context.world.ctl(context.members[0]!, "get", "/registry/", "--prefix", "--keys-only");
   const left = keys.stdout
     .split("\n")

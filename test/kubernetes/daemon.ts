@@ -1,7 +1,7 @@
 /** A program that runs beside the checks until it is told to end: what it prints goes into a file. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, readFileSync } from "node:fs";
-import { tie } from "../support/exec.ts";
+import { killOnExit } from "../support/exec.ts";
 import { cleanEnvironment } from "../support/server-process.ts";
 
 export class Daemon {
@@ -16,7 +16,7 @@ export class Daemon {
     const log = openSync(logFile, "a");
     this.#child = spawn(program, args, { stdio: ["ignore", log, log], env: cleanEnvironment() });
     closeSync(log);
-    tie(this.#child);
+    killOnExit(this.#child);
     this.#exited = new Promise((resolve) => {
       const end = (why: string): void => {
         this.exit ??= why;

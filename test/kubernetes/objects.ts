@@ -56,7 +56,7 @@ export async function objectChecks(context: Context): Promise<void> {
       "/apis/scheduling.k8s.io/v1/priorityclasses/system-node-critical",
       "/apis/flowcontrol.apiserver.k8s.io/v1/flowschemas/catch-all",
     ]) {
-      await eventually(`${path} is there`, () => has(path), { timeoutMs: 60_000, everyMs: 100 });
+      await eventually(`${path} is there`, () => has(path), { timeoutMs: 60_000, intervalMs: 100 });
     }
   });
   await report.check("an object is made, read, changed and deleted", () => wholeLife(context));

@@ -24,10 +24,10 @@ async function killedAndBack(context: Context): Promise<void> {
   for (let i = 0; i < 20; i++) await client.create(path, configMap(`a${i}`));
   await member.server.kill();
   const down = async (): Promise<boolean> => (await client.ask("GET", "/readyz")).status !== 200;
-  await eventually("the API server says that it is not ready", down, { timeoutMs: 60_000, everyMs: 200 });
+  await eventually("the API server says that it is not ready", down, { timeoutMs: 60_000, intervalMs: 200 });
   await world.restart(member, members);
   const up = async (): Promise<boolean> => (await client.ask("GET", "/readyz")).status === 200;
-  await eventually("the API server is ready again", up, { timeoutMs: 60_000, everyMs: 200 });
+  await eventually("the API server is ready again", up, { timeoutMs: 60_000, intervalMs: 200 });
   for (let i = 0; i < 20; i++) await client.create(path, configMap(`b${i}`));
   await watch.until("the last is told of", ({ object }) => object.metadata.name === "b19");
   const names = [...Array(20).keys()];
@@ -146,7 +146,7 @@ export async function leaderOf(world: World, members: readonly Member[]): Promis
     }
     return leader !== undefined;
   };
-  await eventually("one of the members leads", stands, { timeoutMs: 30_000, everyMs: 200 });
+  await eventually("one of the members leads", stands, { timeoutMs: 30_000, intervalMs: 200 });
   return leader as Member;
 }
 

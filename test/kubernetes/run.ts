@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { exec } from "../support/exec.ts";
 import { Report } from "../support/report.ts";
-import { commonHelp, commonOptions, scratchDir, serverProgram } from "../support/scratch.ts";
+import { commonHelp, commonOptions, scratchDir, serverBinary } from "../support/scratch.ts";
 import { kubernetesVersion, tool } from "../support/tools.ts";
 import { controllerChecks } from "./controllers.ts";
 import { encryptionChecks } from "./encryption.ts";
@@ -42,7 +42,7 @@ ${commonHelp}
 }
 const only = options.only.split(",");
 for (const name of only) if (!parts.includes(name)) throw new Error(`--only has no part ${name}`);
-const program = serverProgram(options.server);
+const program = serverBinary(options.server);
 const dir = scratchDir("kubernetes", options);
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
 const reports: Report[] = [];

@@ -58,7 +58,7 @@ export class StaticPod {
       const answer = await fetch(`http://${host}:${containerPort}${path}`).catch(() => undefined);
       return answer?.status === 200;
     };
-    await eventually(`${this.#name} is ready`, answers, { timeoutMs: 60_000, everyMs: 50 });
+    await eventually(`${this.#name} is ready`, answers, { timeoutMs: 60_000, intervalMs: 50 });
   }
 
   /** Makes the mirror pod, by which kubeadm finds the members. */

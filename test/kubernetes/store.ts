@@ -83,7 +83,7 @@ async function customResources(context: Context): Promise<void> {
   await client.delete(`${crds}/${crd.metadata.name}`);
   const gone = async (): Promise<boolean> =>
     (await client.ask("GET", `${crds}/${crd.metadata.name}`)).status === 404;
-  await eventually("the definition is gone", gone, { timeoutMs: 30_000, everyMs: 100 });
+  await eventually("the definition is gone", gone, { timeoutMs: 30_000, intervalMs: 100 });
   const keys = await context.world.ctl(
     context.members[0]!,
     "get",
@@ -132,7 +132,7 @@ async function events(context: Context): Promise<void> {
   const leases = await leaseCount(world, members[0]!);
   assert.ok(leases >= 1 && leases <= 20, `${leases} leases`); // one for the events of each second
   const none = async (): Promise<boolean> => (await client.list(path)).items.length === 0;
-  await eventually("the events are gone", none, { timeoutMs: 60_000, everyMs: 200 });
+  await eventually("the events are gone", none, { timeoutMs: 60_000, intervalMs: 200 });
   const left = async (): Promise<boolean> => {
     const { stdout } = await world.ctl(
       members[0]!,
@@ -143,7 +143,7 @@ async function events(context: Context): Promise<void> {
     );
     return stdout.trim() === "";
   };
-  await eventually("their keys are gone from the store", left, { timeoutMs: 20_000, everyMs: 200 });
+  await eventually("their keys are gone from the store", left, { timeoutMs: 20_000, intervalMs: 200 });
 }
 
 async function countsAndSize(context: Context): Promise<void> {
@@ -159,7 +159,7 @@ async function countsAndSize(context: Context): Promise<void> {
     ];
     return named.includes(real);
   };
-  await eventually(`the metrics count ${real} ConfigMaps`, counts, { timeoutMs: 20_000, everyMs: 200 });
+  await eventually(`the metrics count ${real} ConfigMaps`, counts, { timeoutMs: 20_000, intervalMs: 200 });
   const text = await client.text("/metrics");
   const size =
     metric(text, "apiserver_storage_size_bytes") + metric(text, "apiserver_storage_db_total_size_in_bytes");
@@ -181,11 +181,14 @@ async function compaction(context: Context): Promise<void> {
     await client.patch(`${path}/c0`, { data: { at: String(performance.now()) } });
     return await compacted();
   };
-  await eventually("the store is compacted past the first page", writes, { timeoutMs: 40_000, everyMs: 300 });
+  await eventually("the store is compacted past the first page", writes, {
+    timeoutMs: 40_000,
+    intervalMs: 300,
+  });
   // The API server's own cache may know a little more than the store: give it until it has heard.
   const next = `${path}?limit=10&continue=${encodeURIComponent(first.metadata.continue ?? "")}`;
   const expired = async (): Promise<boolean> => (await client.ask("GET", next)).status === 410;
-  await eventually("the next page is refused", expired, { timeoutMs: 20_000, everyMs: 200 });
+  await eventually("the next page is refused", expired, { timeoutMs: 20_000, intervalMs: 200 });
   const error = await refused(client.list(next), 410, "Expired");
   const again = String(error.body?.metadata?.["continue"] ?? "");
   assert.notEqual(again, "", "the refusal has no token to go on with");

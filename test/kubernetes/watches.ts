@@ -1,7 +1,7 @@
 /** Watches: order, bookmarks, streaming lists, and reads that the API server's cache answers with the store's help. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { tie } from "../support/exec.ts";
+import { killOnExit } from "../support/exec.ts";
 import { eventually } from "../support/report.ts";
 import { cleanEnvironment } from "../support/server-process.ts";
 import type { WatchEvent } from "./kube-client.ts";
@@ -123,7 +123,7 @@ async function kubectlWatch(context: Context): Promise<void> {
   const child = spawn(world.programs.kubectl, args, {
     env: { ...cleanEnvironment(), HOME: world.folder, KUBECONFIG: api.kubeconfig },
   });
-  tie(child);
+  killOnExit(child);
   let text = "";
   child.stdout.on("data", (chunk: Buffer) => {
     text += chunk;

@@ -74,7 +74,7 @@ export const promises: readonly Promised[] = [
     promise: "Clients and members that misbehave get a bounded share of memory and time.",
     how: "Answers that nobody reads, floods of frames, malformed streams.",
     command:
-      "bun test ./test/integration/answers ./src/peers/hostile.test.ts ./src/peers/streams ./src/transport/http2",
+      "bun test ./test/integration/responses ./src/peers/hostile.test.ts ./src/peers/streams ./src/transport/http2",
     ...tests,
   },
   {

@@ -6,7 +6,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { areAsIn, haveChanges, lastCommit } from "../support/commits.ts";
+import { haveChanges, lastCommit, unchangedSince } from "../support/commits.ts";
 import { exec, mustExec } from "../support/exec.ts";
 import { repository } from "../support/paths.ts";
 import { commitOf, proofIn, proofOf, tableOf, withTable } from "./page.ts";
@@ -43,7 +43,7 @@ const commit = lastCommit();
 const proofs = new Map(promises.map((promised) => [promised, proofIn(readFileSync(page, "utf8"), promised)]));
 const isOfNow = (proof: string): boolean => {
   const tested = commitOf(proof);
-  return tested !== undefined && areAsIn(tested, withoutTests);
+  return tested !== undefined && unchangedSince(tested, withoutTests);
 };
 
 const writePage = (): void =>

@@ -12,14 +12,14 @@ import { Auth, KV, Lease, Maintenance } from "../../src/gen/etcdserverpb/rpc_pb.
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { mustExec } from "../support/exec.ts";
 import { repository } from "../support/paths.ts";
-import { type Released, releasedProgram } from "../support/released.ts";
+import { type Released, releasedBinary } from "../support/released.ts";
 import { eventually } from "../support/report.ts";
 import { scratchDir } from "../support/scratch.ts";
 import { Caller, type Login } from "./caller.ts";
 import { agreedState, storedState } from "./state.ts";
 
 const version = process.argv[2] as Released;
-const program = await releasedProgram(version);
+const program = await releasedBinary(version);
 const scratch = scratchDir("data-folders");
 const fixtures = join(repository, "test", "fixtures", version);
 mkdirSync(fixtures, { recursive: true });

@@ -11,7 +11,7 @@ export const lastCommit = (): string => git("rev-parse", "--short=9", "HEAD");
  * Whether the files are unchanged since `commit`. `paths` are git pathspecs. Returns false if the commit does
  * not exist.
  */
-export const areAsIn = (commit: string, paths: readonly string[]): boolean =>
+export const unchangedSince = (commit: string, paths: readonly string[]): boolean =>
   spawnSync("git", ["diff", "--quiet", commit, "--", ...paths], { cwd: repository }).status === 0;
 
 /** Whether `paths` contain uncommitted changes or untracked files. */

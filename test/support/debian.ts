@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
-import { type ExecResult, exec, mustExec, tie } from "./exec.ts";
+import { type ExecResult, exec, killOnExit, mustExec } from "./exec.ts";
 import { toolsDir } from "./paths.ts";
 
 const release = "trixie";
@@ -21,16 +21,16 @@ export class Debian {
   }
 
   /** Copies a minimal Debian into the new directory `root`. The download is cached. */
-  static async make(root: string): Promise<Debian> {
-    const kept = join(toolsDir, `debian-${release}`);
-    if (!existsSync(kept)) {
+  static async create(root: string): Promise<Debian> {
+    const cached = join(toolsDir, `debian-${release}`);
+    if (!existsSync(cached)) {
       console.error("downloading Debian");
       mkdirSync(toolsDir, { recursive: true });
-      const part = `${kept}.${process.pid}`;
+      const part = `${cached}.${process.pid}`;
       await mustExec("debootstrap", ["--variant=minbase", release, part], { timeoutMs: 1_800_000 });
-      renameSync(part, kept);
+      renameSync(part, cached);
     }
-    await mustExec("cp", ["-a", "--reflink=auto", kept, root]);
+    await mustExec("cp", ["-a", "--reflink=auto", cached, root]);
     return new Debian(root);
   }
 
@@ -38,15 +38,15 @@ export class Debian {
    * Runs a command with `variables` added to a minimal environment. Its child processes are killed when it
    * exits.
    */
-  run(words: readonly string[], variables: NodeJS.ProcessEnv = {}): Promise<ExecResult> {
+  run(args: readonly string[], variables: NodeJS.ProcessEnv = {}): Promise<ExecResult> {
     const env = { ...environment, ...variables };
-    return exec("unshare", this.#arguments(words), { env, timeoutMs: 600_000 });
+    return exec("unshare", this.#arguments(args), { env, timeoutMs: 600_000 });
   }
 
   /** Starts a command that runs until `stop` is called. */
-  start(words: readonly string[]): ChildProcess {
-    const child = spawn("unshare", this.#arguments(words), { env: environment, stdio: "ignore" });
-    tie(child);
+  start(args: readonly string[]): ChildProcess {
+    const child = spawn("unshare", this.#arguments(args), { env: environment, stdio: "ignore" });
+    killOnExit(child);
     return child;
   }
 
@@ -61,15 +61,15 @@ export class Debian {
   }
 
   /** Arguments for `unshare`: the command gets its own PID and mount namespaces. */
-  #arguments(words: readonly string[]): string[] {
+  #arguments(args: readonly string[]): string[] {
     const own = ["--pid", "--fork", "--kill-child", "--mount", `--mount-proc=${join(this.root, "proc")}`];
-    return [...own, "chroot", this.root, ...words];
+    return [...own, "chroot", this.root, ...args];
   }
 
   /** Like `run`, but resolves to stdout and rejects on a non-zero exit status. */
-  async must(words: readonly string[]): Promise<string> {
-    const { status, stdout, stderr } = await this.run(words);
-    if (status !== 0) throw new Error(`${words.join(" ")} exited with status ${status}\n${stderr}${stdout}`);
+  async must(args: readonly string[]): Promise<string> {
+    const { status, stdout, stderr } = await this.run(args);
+    if (status !== 0) throw new Error(`${args.join(" ")} exited with status ${status}\n${stderr}${stdout}`);
     return stdout;
   }
 }

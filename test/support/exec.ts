@@ -34,7 +34,7 @@ export function killChildren(): void {
 }
 
 /** Registers a child to be killed when this process exits. */
-export function tie(child: ChildProcess): void {
+export function killOnExit(child: ChildProcess): void {
   running.add(child);
   child.once("exit", () => running.delete(child));
 }
@@ -56,7 +56,7 @@ export function exec(
       ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
       ...(options.env === undefined ? {} : { env: options.env }),
     });
-    tie(child);
+    killOnExit(child);
     const stdout: Buffer[] = [];
     const stderr: Buffer[] = [];
     const lines = options.onLine ? lineSplitter(options.onLine) : undefined;

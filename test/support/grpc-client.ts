@@ -81,9 +81,9 @@ export class GrpcClient {
     timeoutMs = 30_000,
     metadata: Readonly<Record<string, string>> = {},
   ): Promise<Uint8Array> {
-    let answer: Uint8Array | undefined;
+    let response: Uint8Array | undefined;
     const keep = (part: Uint8Array) => {
-      answer = part;
+      response = part;
     };
     const call = this.call(path, keep, metadata);
     const timer = setTimeout(
@@ -97,8 +97,8 @@ export class GrpcClient {
     } finally {
       clearTimeout(timer);
     }
-    if (answer === undefined) throw new GrpcError(13, "response has no message");
-    return answer;
+    if (response === undefined) throw new GrpcError(13, "response has no message");
+    return response;
   }
 
   get isBroken(): boolean {

@@ -4,13 +4,13 @@
  */
 import { connect } from "node:net";
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: string;
   readonly body: string;
 }
 
-export const httpGet = (port: number, path: string, timeoutMs = 30_000): Promise<HttpAnswer> =>
+export const httpGet = (port: number, path: string, timeoutMs = 30_000): Promise<HttpResponse> =>
   request(port, `GET ${path} HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\nConnection: close\r\n\r\n`, timeoutMs);
 
 /** Posts a JSON text, for example to the gateway's `/v3/kv/put`. */
@@ -20,7 +20,7 @@ export function httpPost(
   text: string,
   timeoutMs = 30_000,
   headers: readonly string[] = [],
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const head = [
     `POST ${path} HTTP/1.1`,
     `Host: 127.0.0.1:${port}`,
@@ -42,12 +42,12 @@ export async function postJson<T = Record<string, unknown>>(
   body: unknown,
   headers: readonly string[] = [],
 ): Promise<T> {
-  const answer = await httpPost(port, path, JSON.stringify(body), undefined, headers);
-  if (answer.status !== 200) throw new Error(`${path} returned ${answer.status}: ${answer.body}`);
-  return JSON.parse(answer.body) as T;
+  const response = await httpPost(port, path, JSON.stringify(body), undefined, headers);
+  if (response.status !== 200) throw new Error(`${path} returned ${response.status}: ${response.body}`);
+  return JSON.parse(response.body) as T;
 }
 
-function request(port: number, text: string, timeoutMs: number): Promise<HttpAnswer> {
+function request(port: number, text: string, timeoutMs: number): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
     const socket = connect({ port, host: "127.0.0.1" });
     const chunks: Buffer[] = [];
@@ -65,7 +65,7 @@ function request(port: number, text: string, timeoutMs: number): Promise<HttpAns
   });
 }
 
-function parse(text: string): HttpAnswer {
+function parse(text: string): HttpResponse {
   const end = text.indexOf("\r\n\r\n");
   const status = Number(/^HTTP\/1\.[01] (\d{3})/.exec(text)?.[1]);
   if (end < 0 || Number.isNaN(status)) throw new Error("connection closed without a response");

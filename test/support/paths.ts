@@ -9,7 +9,7 @@ export const repository = dirname(dirname(dirname(fileURLToPath(import.meta.url)
 export const toolsDir = resolve(process.env["ETCLITE_TOOLS"] ?? join(repository, ".scratch", "tools"));
 
 /** The compiled binary, which suites test unless `--server` is given. */
-export const compiledProgram = join(
+export const compiledBinary = join(
   repository,
   "dist",
   process.platform === "win32" ? "etclite.exe" : "etclite",

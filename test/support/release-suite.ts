@@ -13,18 +13,21 @@ export interface ReleaseSuite {
   readonly folder: string;
 }
 
-export interface ReleaseSuiteNeeds {
+export interface ReleaseSuiteRequirements {
   /** File name suffixes to look for in dist/release. The first match is used. */
-  readonly endings: readonly string[];
+  readonly suffixes: readonly string[];
   /** Required commands. Each has the same name as its Debian package. */
   readonly programs: readonly string[];
 }
 
 /** The host's architecture as it appears in release file names. */
-export const processor = process.arch === "x64" ? "amd64" : process.arch;
+export const architecture = process.arch === "x64" ? "amd64" : process.arch;
 
 /** Parses the command line. Prints a message and exits on `--help` or if a prerequisite is missing. */
-export function beginReleaseSuite(name: string, { endings, programs }: ReleaseSuiteNeeds): ReleaseSuite {
+export function setUpReleaseSuite(
+  name: string,
+  { suffixes, programs }: ReleaseSuiteRequirements,
+): ReleaseSuite {
   const { values } = parseArgs({
     options: {
       file: { type: "string" },
@@ -34,13 +37,13 @@ export function beginReleaseSuite(name: string, { endings, programs }: ReleaseSu
   });
   if (values.help) {
     const usage = `usage: npm run suite -- ${name} [options]
-  --file PATH     what to test (default: *${endings.join(" or *")} in dist/release)
+  --file PATH     what to test (default: *${suffixes.join(" or *")} in dist/release)
   --keep          keep the temporary directory`;
     end(usage, 0);
   }
-  const file = values.file ?? fileOfRelease(endings);
+  const file = values.file ?? fileOfRelease(suffixes);
   if (file === undefined || !existsSync(file))
-    end(`${file ?? `dist/release/*${endings[0]}`} not found: run npm run release, or pass --file`, 2);
+    end(`${file ?? `dist/release/*${suffixes[0]}`} not found: run npm run release, or pass --file`, 2);
   const missing = programs.filter((program) => spawnSync("sh", ["-c", `command -v ${program}`]).status !== 0);
   if (missing.length > 0)
     end(`not installed: ${missing.join(", ")} (install the Debian packages with these names)`, 2);
@@ -48,10 +51,10 @@ export function beginReleaseSuite(name: string, { endings, programs }: ReleaseSu
   return { file, folder: scratchDir(name, { keep: values.keep }) };
 }
 
-function fileOfRelease(endings: readonly string[]): string | undefined {
+function fileOfRelease(suffixes: readonly string[]): string | undefined {
   const dir = join(repository, "dist", "release");
   const names = existsSync(dir) ? readdirSync(dir) : [];
-  const name = endings.flatMap((ending) => names.filter((candidate) => candidate.endsWith(ending)))[0];
+  const name = suffixes.flatMap((ending) => names.filter((candidate) => candidate.endsWith(ending)))[0];
   return name && join(dir, name);
 }
 

@@ -12,7 +12,7 @@ export type Released = keyof typeof commits;
 export const releasedVersions = Object.keys(commits) as readonly Released[];
 
 /** Returns the path of a released version's binary, compiling it on first use. */
-export async function releasedProgram(version: Released): Promise<string> {
+export async function releasedBinary(version: Released): Promise<string> {
   const commit = await commitOf(version);
   const dir = join(toolsDir, `etclite-${version}-${commit.slice(0, 12)}`);
   const program = join(dir, "etclite");

@@ -38,9 +38,9 @@ export class Report {
   }
 
   fail(name: string, detail: string): void {
-    const excuse = this.#mayFail.get(this.#prefix + name);
-    if (excuse !== undefined) {
-      this.skipped(name, `fails: ${excuse}`);
+    const knownFailure = this.#mayFail.get(this.#prefix + name);
+    if (knownFailure !== undefined) {
+      this.skipped(name, `fails: ${knownFailure}`);
       return;
     }
     this.failures.push(`${this.#prefix}${name}`);
@@ -109,16 +109,16 @@ export async function withTimeout<T>(promise: Promise<T>, timeoutMs: number, wha
   }
 }
 
-/** Polls every `everyMs` until `condition` is true. */
+/** Polls every `intervalMs` until `condition` is true. */
 export async function eventually(
   what: string,
   condition: () => boolean | Promise<boolean>,
-  options: { readonly timeoutMs?: number; readonly everyMs?: number } = {},
+  options: { readonly timeoutMs?: number; readonly intervalMs?: number } = {},
 ): Promise<void> {
   const deadline = performance.now() + (options.timeoutMs ?? 60_000);
   while (!(await condition())) {
     if (performance.now() > deadline) throw new Error(`timed out waiting until ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, options.everyMs ?? 10));
+    await new Promise((resolve) => setTimeout(resolve, options.intervalMs ?? 10));
   }
 }
 

@@ -2,7 +2,7 @@
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { compiledProgram } from "./paths.ts";
+import { compiledBinary } from "./paths.ts";
 
 /** For node:util's parseArgs. */
 export const commonOptions = {
@@ -16,8 +16,8 @@ export const commonHelp = `  --server PATH   the server binary (default: dist/et
   --keep          keep the temporary directory`;
 
 /** Returns the path of the binary under test. Prints an error and exits if it does not exist. */
-export function serverProgram(option: string | undefined): string {
-  const program = resolve(option ?? compiledProgram);
+export function serverBinary(option: string | undefined): string {
+  const program = resolve(option ?? compiledBinary);
   if (existsSync(program)) return program;
   console.error(`${program} not found: run npm run compile, or pass --server`);
   process.exit(2);

@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { tie } from "./exec.ts";
+import { killOnExit } from "./exec.ts";
 import { httpGet } from "./http.ts";
 import { freePort } from "./ports.ts";
 
@@ -33,7 +33,7 @@ export class ServerProcess {
   readonly clientPort: number;
   readonly peerPort: number;
   readonly url: string;
-  readonly dataFolder: string;
+  readonly dataDir: string;
   readonly logFile: string;
   /** `performance.now()` when the process was spawned. */
   readonly startedAt: number;
@@ -45,7 +45,7 @@ export class ServerProcess {
     this.clientPort = options.clientPort;
     this.peerPort = options.peerPort;
     this.url = `http://127.0.0.1:${this.clientPort}`;
-    this.dataFolder = join(options.folder, "data");
+    this.dataDir = join(options.folder, "data");
     this.logFile = join(options.folder, "log");
     mkdirSync(options.folder, { recursive: true });
     const log = openSync(this.logFile, "a");
@@ -55,7 +55,7 @@ export class ServerProcess {
       env: options.env ?? cleanEnvironment(),
     });
     closeSync(log);
-    tie(this.#child);
+    killOnExit(this.#child);
     this.exited = new Promise((resolve) => {
       const end = (exit: ServerExit) => {
         this.exit ??= exit;
@@ -79,16 +79,16 @@ export class ServerProcess {
     return server;
   }
 
-  #arguments({ configFile, words = [], flags = [] }: ServerOptions): string[] {
-    if (configFile !== undefined) return [...words, `--config-file=${configFile}`, ...flags];
-    return [...words, ...this.#ownFlags(), ...flags];
+  #arguments({ configFile, words: args = [], flags = [] }: ServerOptions): string[] {
+    if (configFile !== undefined) return [...args, `--config-file=${configFile}`, ...flags];
+    return [...args, ...this.#ownFlags(), ...flags];
   }
 
   #ownFlags(): string[] {
     const peer = `http://127.0.0.1:${this.peerPort}`;
     return [
       "--name=suite",
-      `--data-dir=${this.dataFolder}`,
+      `--data-dir=${this.dataDir}`,
       `--listen-client-urls=${this.url}`,
       `--advertise-client-urls=${this.url}`,
       `--listen-peer-urls=${peer}`,
@@ -105,17 +105,17 @@ export class ServerProcess {
    * Polls /health and resolves to the milliseconds since the process was spawned. Rejects with the tail of
    * the log if the server exits or `timeoutMs` elapses.
    */
-  async ready(timeoutMs = 60_000, everyMs = 1): Promise<number> {
+  async ready(timeoutMs = 60_000, intervalMs = 1): Promise<number> {
     const sinceMs = performance.now();
     while (this.exit === undefined) {
-      const answer = await httpGet(this.clientPort, "/health", 1_000).catch(() => undefined);
-      if (answer?.status === 200 && /"health":\s*"?true/.test(answer.body)) {
+      const response = await httpGet(this.clientPort, "/health", 1_000).catch(() => undefined);
+      if (response?.status === 200 && /"health":\s*"?true/.test(response.body)) {
         return performance.now() - this.startedAt;
       }
       if (performance.now() - sinceMs > timeoutMs) {
         throw new Error(`the server was not healthy within ${timeoutMs} ms\n${this.logTail()}`);
       }
-      await new Promise((resolve) => setTimeout(resolve, everyMs));
+      await new Promise((resolve) => setTimeout(resolve, intervalMs));
     }
     throw new Error(
       `the server exited (${describeExit(this.exit)}) before it was healthy\n${this.logTail()}`,

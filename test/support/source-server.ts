@@ -6,13 +6,13 @@ import { join } from "node:path";
 import { repository } from "./paths.ts";
 import { type ServerOptions, ServerProcess } from "./server-process.ts";
 
-const denoWords = process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
+const denoArgs = process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
 const program = process.env["ETCLITE_PROGRAM"];
 
 /** Returns the command that starts the server. */
 export function sourceProgram(): Pick<ServerOptions, "program" | "words"> {
   if (program !== undefined) return { program };
-  return { program: process.execPath, words: [...denoWords, join(repository, "src/cmd/main.ts")] };
+  return { program: process.execPath, words: [...denoArgs, join(repository, "src/cmd/main.ts")] };
 }
 
 /** Starts a server and waits until it is healthy. */

@@ -1,6 +1,6 @@
 /** Common suite setup: command-line options, the binary under test and a temporary directory. */
 import { type ParseArgsConfig, parseArgs } from "node:util";
-import { commonHelp, commonOptions, scratchDir, serverProgram } from "./scratch.ts";
+import { commonHelp, commonOptions, scratchDir, serverBinary } from "./scratch.ts";
 
 type Options = NonNullable<ParseArgsConfig["options"]>;
 
@@ -21,7 +21,7 @@ export interface Suite<Own extends Options> {
  * Parses the command line. On `--help`, prints the usage followed by `help`, which describes the suite's own
  * options, and exits. Exits with status 2 if the server binary does not exist.
  */
-export function beginSuite<const Own extends Options = Record<never, never>>(
+export function setUpSuite<const Own extends Options = Record<never, never>>(
   name: string,
   own: Own = {} as Own,
   help = "",
@@ -34,6 +34,6 @@ export function beginSuite<const Own extends Options = Record<never, never>>(
     console.log(`usage: npm run suite -- ${name} [options]\n${commonHelp}${help === "" ? "" : `\n${help}`}`);
     process.exit(0);
   }
-  const program = serverProgram(server);
+  const program = serverBinary(server);
   return { options: values as Values<Own>, program, folder: scratchDir(name, { dir, keep }) };
 }

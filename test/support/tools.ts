@@ -198,18 +198,13 @@ const building = new Map<string, Promise<void>>();
 function build(source: string, pkg: string, target: string, more: readonly string[] = []): Promise<void> {
   let built = building.get(target);
   if (built === undefined) {
-    built = existsSync(target) ? Promise.resolve() : buildAnew(source, pkg, target, more);
+    built = existsSync(target) ? Promise.resolve() : runBuild(source, pkg, target, more);
     building.set(target, built);
   }
   return built;
 }
 
-async function buildAnew(
-  source: string,
-  pkg: string,
-  target: string,
-  more: readonly string[],
-): Promise<void> {
+async function runBuild(source: string, pkg: string, target: string, more: readonly string[]): Promise<void> {
   mkdirSync(join(target, ".."), { recursive: true });
   console.error(`building ${pkg === "." ? source : pkg}`);
   const part = `${target}.${process.pid}`;

@@ -4,7 +4,7 @@ import { at, codeOf, inSrc, isGenerated, isTest, isTypeScript, layerDir, type So
 
 interface Ban {
   readonly pattern: RegExp;
-  readonly why: string;
+  readonly reason: string;
   readonly where: (source: Source) => boolean;
   /**
    * What the pattern is matched against: code without strings and comments, code without comments, or the
@@ -13,13 +13,14 @@ interface Ban {
   readonly in: "code" | "code and strings" | "text";
 }
 
-const ours = (source: Source): boolean => isTypeScript(source) && !isGenerated(source);
-const product = (source: Source): boolean => ours(source) && inSrc(source) && !isTest(source);
+const handwritten = (source: Source): boolean => isTypeScript(source) && !isGenerated(source);
+const product = (source: Source): boolean => handwritten(source) && inSrc(source) && !isTest(source);
 const pure = (source: Source): boolean =>
   product(source) && pureDirs.includes(layerDir(source.path) as string);
 const productOutsideRuntime = (source: Source): boolean =>
   product(source) && layerDir(source.path) !== "runtime";
-const outsideRuntime = (source: Source): boolean => ours(source) && layerDir(source.path) !== "runtime";
+const outsideRuntime = (source: Source): boolean =>
+  handwritten(source) && layerDir(source.path) !== "runtime";
 
 // The patterns are split so that this file does not match them. /home/nonroot is allowed because it belongs
 // to the base image used in docs/deploy.
@@ -39,84 +40,85 @@ const packageHosts = new RegExp(
 export const bans: readonly Ban[] = [
   {
     pattern: /\bDate\.now\b|\bnew Date\(\s*\)/,
-    why: "pass the time as an argument",
+    reason: "pass the time as an argument",
     where: pure,
     in: "code",
   },
-  { pattern: /\bperformance\.now\b/, why: "pass the time as an argument", where: pure, in: "code" },
-  { pattern: /\bMath\.random\b/, why: "pass randomness as an argument", where: pure, in: "code" },
+  { pattern: /\bperformance\.now\b/, reason: "pass the time as an argument", where: pure, in: "code" },
+  { pattern: /\bMath\.random\b/, reason: "pass randomness as an argument", where: pure, in: "code" },
   {
     pattern: /"node:/,
-    why: "pure directories must not import node modules",
+    reason: "pure directories must not import node modules",
     where: pure,
     in: "code and strings",
   },
   {
     pattern: /\basync\b|\bawait\b|\bPromise\b|\bqueueMicrotask\b/,
-    why: "pure directories must not use promises",
+    reason: "pure directories must not use promises",
     where: pure,
     in: "code",
   },
-  { pattern: /\bconsole\./, why: "product code must use the logger", where: product, in: "code" },
-  { pattern: /^[ \t]*export default\b/m, why: "use named exports", where: ours, in: "code" },
+  { pattern: /\bconsole\./, reason: "product code must use the logger", where: product, in: "code" },
+  { pattern: /^[ \t]*export default\b/m, reason: "use named exports", where: handwritten, in: "code" },
   {
     pattern: /^[ \t]*(?:export )?(?:declare )?(?:const )?enum \w/m,
-    why: "enums are not erasable syntax",
-    where: ours,
+    reason: "enums are not erasable syntax",
+    where: handwritten,
     in: "code",
   },
   {
     pattern: /^[ \t]*(?:export )?(?:declare )?namespace \w/m,
-    why: "namespaces are not erasable syntax",
-    where: ours,
+    reason: "namespaces are not erasable syntax",
+    where: handwritten,
     in: "code",
   },
   {
     pattern: /^[ \t]*private (?!constructor\b)/m,
-    why: "use #private members",
-    where: ours,
+    reason: "use #private members",
+    where: handwritten,
     in: "code",
   },
   {
     pattern: /\b(?:it|test|describe|suite|t)\.(?:only|skip|todo)\b|[{,]\s*(?:only|skip|todo): /,
-    why: "tests must not be skipped or focused",
+    reason: "tests must not be skipped or focused",
     where: (source) => /\.test\.ts$/.test(source.path),
     in: "code",
   },
   {
     pattern: /\b(?:Bun|Deno)\.[a-z]/,
-    why: "runtime-specific globals belong in src/runtime",
+    reason: "runtime-specific globals belong in src/runtime",
     where: outsideRuntime,
     in: "code",
   },
   {
     pattern: /\bmkdir(?:Sync)?\(/,
-    why: "the directory and its contents can be lost on power failure; use nodeDisk.makeDir, which syncs the parents",
+    reason:
+      "the directory and its contents can be lost on power failure; use nodeDisk.makeDir, which syncs the parents",
     where: productOutsideRuntime,
     in: "code",
   },
-  { pattern: machinePaths, why: "host-specific path", where: () => true, in: "text" },
-  { pattern: packageHosts, why: "hard-coded package registry host", where: () => true, in: "text" },
+  { pattern: machinePaths, reason: "host-specific path", where: () => true, in: "text" },
+  { pattern: packageHosts, reason: "hard-coded package registry host", where: () => true, in: "text" },
 ];
 
-export function broken(sources: readonly Source[]): string[] {
+export function banViolations(sources: readonly Source[]): string[] {
   return sources.flatMap((source) => {
-    const mine = bans.filter((ban) => ban.where(source));
-    if (mine.length === 0) return [];
+    const applicable = bans.filter((ban) => ban.where(source));
+    if (applicable.length === 0) return [];
     const views = {
       text: source.text,
       code: isTypeScript(source) ? codeOf(source.text, { keepStrings: false }) : source.text,
       "code and strings": isTypeScript(source) ? codeOf(source.text, { keepStrings: true }) : source.text,
     };
-    return mine.flatMap((ban) => {
+    return applicable.flatMap((ban) => {
       const match = ban.pattern.exec(views[ban.in]);
-      return match ? [at(source, match.index, `${match[0].trim()}: ${ban.why}`)] : [];
+      return match ? [at(source, match.index, `${match[0].trim()}: ${ban.reason}`)] : [];
     });
   });
 }
 
 /** Reports directories with generic names such as `utils`. */
-export function emptyNames(sources: readonly Source[]): string[] {
+export function genericDirNames(sources: readonly Source[]): string[] {
   const bad = sources.filter((s) => /(^|\/)(utils?|helpers?|common|misc)\//.test(s.path) && inSrc(s));
   return bad.map((s) => `${s.path}: directory name does not describe its contents`);
 }

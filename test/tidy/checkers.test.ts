@@ -1,9 +1,9 @@
 /** The checkers must find what they are for: each gets a small repository with one mistake. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { cycles, wrongArrows, wrongEndings } from "./arrows.ts";
-import { broken, emptyNames } from "./bans.ts";
+import { banViolations, genericDirNames } from "./bans.ts";
 import { missingFiles } from "./documents.ts";
+import { cycles, layerViolations, missingExtensions } from "./imports.ts";
 import { longFiles, longFunctions } from "./sizes.ts";
 import type { Source } from "./sources.ts";
 
@@ -27,32 +27,36 @@ describe("arrows", () => {
       "src/server/a.ts": to("../raft/b.ts") + to("../lib/c.ts"),
       "src/codec/k.ts": to("../lib/c.ts"),
     };
-    assert.deepEqual(wrongArrows(repo(down)), []);
+    assert.deepEqual(layerViolations(repo(down)), []);
   });
   it("must not point up", () => {
     found(
-      wrongArrows(repo({ "src/raft/a.ts": `\n${to("../server/b.ts")}` })),
+      layerViolations(repo({ "src/raft/a.ts": `\n${to("../server/b.ts")}` })),
       /src\/raft\/a\.ts:2: .*points up/,
     );
-    found(wrongArrows(repo({ "src/raft/a.ts": `export * from "../mvcc/b.ts";` })), /points up/);
-    found(wrongArrows(repo({ "src/raft/a.ts": `import type {\n  X,\n} from "../mvcc/b.ts";` })), /points up/);
-    found(wrongArrows(repo({ "src/raft/a.ts": `const x = await import("../rpc/b.ts");` })), /points up/);
-    found(wrongArrows(repo({ "src/wal/a.ts": `new URL("../rpc/w.ts", import.meta.url)` })), /points up/);
+    found(layerViolations(repo({ "src/raft/a.ts": `export * from "../mvcc/b.ts";` })), /points up/);
+    found(
+      layerViolations(repo({ "src/raft/a.ts": `import type {\n  X,\n} from "../mvcc/b.ts";` })),
+      /points up/,
+    );
+    found(layerViolations(repo({ "src/raft/a.ts": `const x = await import("../rpc/b.ts");` })), /points up/);
+    found(layerViolations(repo({ "src/wal/a.ts": `new URL("../rpc/w.ts", import.meta.url)` })), /points up/);
   });
   it("must not point along a line, except from a test", () => {
-    found(wrongArrows(repo({ "src/raft/a.ts": to("../wal/b.ts") })), /on one line/);
-    assert.deepEqual(wrongArrows(repo({ "src/raft/a.test.ts": to("../wal/b.ts") })), []);
+    found(layerViolations(repo({ "src/raft/a.ts": to("../wal/b.ts") })), /on one line/);
+    assert.deepEqual(layerViolations(repo({ "src/raft/a.test.ts": to("../wal/b.ts") })), []);
   });
   it("must not leave src, except from a test", () => {
-    found(wrongArrows(repo({ "src/cmd/a.ts": to("../../test/support/b.ts") })), /must not import/);
-    assert.deepEqual(wrongArrows(repo({ "src/cmd/a.test.ts": to("../../test/support/b.ts") })), []);
+    found(layerViolations(repo({ "src/cmd/a.ts": to("../../test/support/b.ts") })), /must not import/);
+    assert.deepEqual(layerViolations(repo({ "src/cmd/a.test.ts": to("../../test/support/b.ts") })), []);
   });
   it("know every folder", () =>
-    found(wrongArrows(repo({ "src/odd/a.ts": "" })), /do not know the folder odd/));
+    found(layerViolations(repo({ "src/odd/a.ts": "" })), /do not know the folder odd/));
   it("in a comment are none", () => {
-    assert.deepEqual(wrongArrows(repo({ "src/raft/a.ts": `// import { x } from "../rpc/b.ts";` })), []);
+    assert.deepEqual(layerViolations(repo({ "src/raft/a.ts": `// import { x } from "../rpc/b.ts";` })), []);
   });
-  it("end in .ts", () => found(wrongEndings(repo({ "src/raft/a.ts": to("./b") })), /without its ending/));
+  it("end in .ts", () =>
+    found(missingExtensions(repo({ "src/raft/a.ts": to("./b") })), /without its ending/));
   it("make no cycle", () => {
     const files = {
       "src/raft/a.ts": to("./b.ts"),
@@ -119,7 +123,7 @@ describe("bans", () => {
     ["package.json", `https://registry.npm${"js"}.org/x`],
   ];
   for (const [path, text] of bad) {
-    it(`find ${text} in ${path}`, () => found(broken(repo({ [path]: `\n${text}\n` })), /:2: /));
+    it(`find ${text} in ${path}`, () => found(banViolations(repo({ [path]: `\n${text}\n` })), /:2: /));
   }
   const good: [string, string][] = [
     ["src/server/a.ts", "const t = Date.now();"],
@@ -130,8 +134,8 @@ describe("bans", () => {
     ["docs/a.md", "tests/network/x and https://etcd.io/"],
   ];
   for (const [path, text] of good) {
-    it(`let ${text} stand in ${path}`, () => assert.deepEqual(broken(repo({ [path]: text })), []));
+    it(`let ${text} stand in ${path}`, () => assert.deepEqual(banViolations(repo({ [path]: text })), []));
   }
   it("find folders for odds and ends", () =>
-    found(emptyNames(repo({ "src/util/a.ts": "" })), /does not say/));
+    found(genericDirNames(repo({ "src/util/a.ts": "" })), /does not say/));
 });

@@ -21,9 +21,9 @@ export const layers: readonly (readonly string[])[] = [
 ];
 
 /** Permitted imports within a layer, each with its reason. */
-export const sideways: readonly { readonly from: string; readonly to: string; readonly why: string }[] = [
-  { from: "codec", to: "lib", why: "the branded number types (LeaseId and so on) are in lib/ids.ts" },
-  { from: "gen", to: "codec", why: "the generated message tables use the codec's table type" },
+export const sideways: readonly { readonly from: string; readonly to: string; readonly reason: string }[] = [
+  { from: "codec", to: "lib", reason: "the branded number types (LeaseId and so on) are in lib/ids.ts" },
+  { from: "gen", to: "codec", reason: "the generated message tables use the codec's table type" },
 ];
 
 /** Directories that use no clock, randomness, files, network or promises. See tsconfig.pure.json. */

@@ -4,9 +4,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { repository } from "../support/paths.ts";
-import { cycles, wrongArrows, wrongEndings } from "./arrows.ts";
-import { broken, emptyNames } from "./bans.ts";
+import { banViolations, genericDirNames } from "./bans.ts";
 import { missingFiles } from "./documents.ts";
+import { cycles, layerViolations, missingExtensions } from "./imports.ts";
 import { layers, pureDirs } from "./layers.ts";
 import { longFiles, longFunctions } from "./sizes.ts";
 import { allSources } from "./sources.ts";
@@ -19,13 +19,13 @@ describe("tidy", () => {
     assert.ok(sources.some((s) => s.path === "src/lib/ids.ts"));
     assert.ok(!sources.some((s) => s.path.startsWith("node_modules/")));
   });
-  it("lets imports only point down", () => none(wrongArrows(sources)));
+  it("lets imports only point down", () => none(layerViolations(sources)));
   it("has no import cycles", () => none(cycles(sources)));
-  it("names imported files with their ending", () => none(wrongEndings(sources)));
+  it("names imported files with their ending", () => none(missingExtensions(sources)));
   it("keeps files short, or says why not", () => none(longFiles(sources)));
   it("keeps functions short", () => none(longFunctions(sources)));
-  it("keeps the bans", () => none(broken(sources)));
-  it("has no folders for odds and ends", () => none(emptyNames(sources)));
+  it("keeps the bans", () => none(banViolations(sources)));
+  it("has no folders for odds and ends", () => none(genericDirNames(sources)));
 
   it("names in documents what is there", () => none(missingFiles(sources)));
 

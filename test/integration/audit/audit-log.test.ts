@@ -8,12 +8,24 @@ import type { DescMethod } from "@bufbuild/protobuf";
 import { Cluster, KV, Lease, Maintenance, Watch } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Lock } from "../../../src/gen/v3lockpb/v3lock_pb.ts";
 import { AuditLog } from "../../../src/server/audit/audit-log.ts";
-import { connectDoor, type Door, grpcDoor, grpcWebDoor, jsonDoor, pathOf } from "../auth/doors.ts";
+import {
+  connectCaller,
+  grpcCaller,
+  grpcWebCaller,
+  jsonCaller,
+  type ProtocolClient,
+  pathOf,
+} from "../auth/protocols.ts";
 import { bytes, SecuredServer } from "../auth/secured-server.ts";
 
 type Line = Readonly<Record<string, unknown>>;
 
-const doors: readonly ((server: SecuredServer) => Door)[] = [grpcDoor, jsonDoor, grpcWebDoor, connectDoor];
+const protocols: readonly ((server: SecuredServer) => ProtocolClient)[] = [
+  grpcCaller,
+  jsonCaller,
+  grpcWebCaller,
+  connectCaller,
+];
 
 /** Password hashing is slow on a loaded host. */
 const slow = { timeout: 120_000 };
@@ -42,10 +54,10 @@ describe("audit log", () => {
     method: DescMethod,
     request: object,
     name: string | undefined,
-    door = grpcDoor(server),
+    protocol = grpcCaller(server),
   ): Promise<Line[]> {
     texts.length = 0;
-    await door.call(method, request, name && (tokens[name] ?? name));
+    await protocol.call(method, request, name && (tokens[name] ?? name));
     return texts.map((text) => {
       assert.match(text, /^\{.*\}\n$/);
       const { time, address, ...line } = JSON.parse(text) as Line;
@@ -57,19 +69,19 @@ describe("audit log", () => {
 
   const revision = (): number => server.server.store.revision;
 
-  for (const open of doors) {
+  for (const open of protocols) {
     it(`records each change and each denial over ${open({} as SecuredServer).name}`, slow, async () => {
       nowMs += 1;
-      const door = open(server);
-      const asked = { key: bytes("a1"), value: bytes("a secret value") };
+      const protocol = open(server);
+      const putRequest = { key: bytes("a1"), value: bytes("a secret value") };
       const by = { user: "alice", call: "/etcdserverpb.KV/Put" };
-      const changed = await linesOf(KV.method.put, asked, "alice", door);
+      const changed = await linesOf(KV.method.put, putRequest, "alice", protocol);
       assert.deepEqual(changed, [{ ...by, changes: [{ put: "a1" }], revision: revision() }]);
-      const denied = await linesOf(KV.method.put, { ...asked, key: bytes("x") }, "alice", door);
+      const denied = await linesOf(KV.method.put, { ...putRequest, key: bytes("x") }, "alice", protocol);
       assert.deepEqual(denied, [{ ...by, request: { key: "x" }, refused: "etcdserver: permission denied" }]);
-      const [nobody] = await linesOf(KV.method.range, { key: bytes("a1") }, undefined, door);
-      assert.equal(nobody?.["refused"], "etcdserver: user name is empty");
-      const [impostor] = await linesOf(KV.method.range, { key: bytes("a1") }, "made.1", door);
+      const [anonymous] = await linesOf(KV.method.range, { key: bytes("a1") }, undefined, protocol);
+      assert.equal(anonymous?.["refused"], "etcdserver: user name is empty");
+      const [impostor] = await linesOf(KV.method.range, { key: bytes("a1") }, "made.1", protocol);
       assert.equal(impostor?.["refused"], "etcdserver: invalid auth token");
     });
   }

@@ -51,8 +51,8 @@ describe("key history", () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  const as = (name: string, ...words: string[]) =>
-    ctl([...words, "--user", name, "--password", `${name}'s`, "--endpoints", server.url]);
+  const as = (name: string, ...args: string[]) =>
+    ctl([...args, "--user", name, "--password", `${name}'s`, "--endpoints", server.url]);
 
   it(
     "shows times, shows users to root, and reads compacted revisions from the audit log files",
@@ -89,8 +89,8 @@ describe("key history", () => {
       ];
       assert.match(out, new RegExp(`^${lines.map((line) => ` +${line}\n`).join("")}$`));
 
-      const newest = await as("root", "history", "a1", "--audit-log", path, "--limit", "1", "-w", "json");
-      const { user, call } = JSON.parse(newest.out) as Record<string, unknown>;
+      const latest = await as("root", "history", "a1", "--audit-log", path, "--limit", "1", "-w", "json");
+      const { user, call } = JSON.parse(latest.out) as Record<string, unknown>;
       assert.deepEqual([user, call], ["root", "/etcdserverpb.KV/DeleteRange"]);
     },
   );

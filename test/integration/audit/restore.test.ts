@@ -28,7 +28,7 @@ it("history names the authors of the current timeline after a restore", { timeou
     await run("snapshot", "save", snapshot);
     for (let i = 0; i < 3; i++) await write(server.url, "put");
     await server.stop();
-    rmSync(server.dataFolder, { recursive: true });
+    rmSync(server.dataDir, { recursive: true });
     const { peerPort } = server;
     const peer = `http://127.0.0.1:${peerPort}`;
     const member = [
@@ -36,7 +36,7 @@ it("history names the authors of the current timeline after a restore", { timeou
       `--initial-cluster=suite=${peer}`,
       `--initial-advertise-peer-urls=${peer}`,
     ];
-    const restore = ["snapshot", "restore", snapshot, `--data-dir=${server.dataFolder}`, ...member];
+    const restore = ["snapshot", "restore", snapshot, `--data-dir=${server.dataDir}`, ...member];
     assert.equal(await runUtl(restore, { out() {}, err() {} }), 0);
     server = await startFromSource({ ...options, peerPort });
     await write(server.url, "txn");
@@ -60,7 +60,7 @@ it("history names the current author after a disk rollback", { timeout: 120_000 
   const log = join(dir, "audit.log");
   const options = { folder: dir, flags: [`--audit-log=${log}`] };
   let server = await startFromSource(options);
-  const { peerPort, dataFolder: dataDir } = server;
+  const { peerPort, dataDir } = server;
   try {
     await server.stop();
     cpSync(dataDir, join(dir, "copy"), { recursive: true });

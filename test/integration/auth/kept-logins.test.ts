@@ -17,7 +17,7 @@ import { silentLogger } from "../../../src/lib/logger.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
 import { openTokens } from "../../../src/server/auth/open-tokens.ts";
 import { MemoryFiles } from "../../../src/server/auth/testing/memory-files.ts";
-import { connectDoor, type Door, grpcDoor, grpcWebDoor, jsonDoor } from "./doors.ts";
+import { connectCaller, grpcCaller, grpcWebCaller, jsonCaller, type ProtocolClient } from "./protocols.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
 const key = bytes("a");
@@ -26,7 +26,7 @@ const over = "etcdserver: invalid auth token";
 
 describe("a kept login", () => {
   let server: SecuredServer;
-  let doors: Door[];
+  let protocols: ProtocolClient[];
   let root = "";
   let alice = "";
   /** How much later it is for tokens than for streams that begin. */
@@ -44,7 +44,7 @@ describe("a kept login", () => {
       ttlSeconds: 300,
     });
     server = await SecuredServer.start({ makeTokens });
-    doors = [grpcDoor(server), jsonDoor(server), grpcWebDoor(server), connectDoor(server)];
+    protocols = [grpcCaller(server), jsonCaller(server), grpcWebCaller(server), connectCaller(server)];
     await server.addUser("alice");
     await server.addRole("r");
     await server.grant("r", Permission_Type.READWRITE, "a");
@@ -56,15 +56,15 @@ describe("a kept login", () => {
   after(() => server.stop());
 
   const asked = async (token: string) => {
-    const endings = new Set<string>();
-    for (const door of doors) {
-      endings.add(await door.call(KV.method.put, { key, value: key }, token));
-      endings.add(await door.call(KV.method.range, { key }, token));
+    const outcomes = new Set<string>();
+    for (const protocol of protocols) {
+      outcomes.add(await protocol.call(KV.method.put, { key, value: key }, token));
+      outcomes.add(await protocol.call(KV.method.range, { key }, token));
       const createRequest = { key };
       const watch = { requestUnion: { case: "createRequest", value: createRequest } };
-      endings.add(await door.call(Watch.method.watch, watch, token));
+      outcomes.add(await protocol.call(Watch.method.watch, watch, token));
     }
-    return [...endings];
+    return [...outcomes];
   };
 
   it("is good by every door, has the rights of the moment, and ends with its password", async () => {
@@ -107,7 +107,7 @@ describe("a kept login", () => {
     try {
       assert.equal(await watch(), "");
       laterMs = 300_000;
-      assert.equal(await grpcDoor(server).call(KV.method.put, { key, value: key }, token), over);
+      assert.equal(await grpcCaller(server).call(KV.method.put, { key, value: key }, token), over);
       assert.equal(await watch(), "");
       const password = { name: "root", password: "another" };
       await server.auth(

@@ -8,8 +8,15 @@ import {
   PutResponseSchema,
 } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { LeaseId } from "../../../src/lib/ids.ts";
-import { connectDoor, type Door, grpcDoor, grpcWebDoor, jsonDoor, pathOf } from "./doors.ts";
 import { type CallerKind, callers, matrix, servicesInMatrix } from "./matrix.ts";
+import {
+  connectCaller,
+  grpcCaller,
+  grpcWebCaller,
+  jsonCaller,
+  type ProtocolClient,
+  pathOf,
+} from "./protocols.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
 /** A key of each lease. */
@@ -18,7 +25,12 @@ const leases = [
   [8n as LeaseId, "k8"],
 ] as const;
 
-const doors: readonly ((server: SecuredServer) => Door)[] = [grpcDoor, jsonDoor, grpcWebDoor, connectDoor];
+const protocols: readonly ((server: SecuredServer) => ProtocolClient)[] = [
+  grpcCaller,
+  jsonCaller,
+  grpcWebCaller,
+  connectCaller,
+];
 
 describe("who may call what", () => {
   let server: SecuredServer;
@@ -76,19 +88,19 @@ describe("who may call what", () => {
   });
 
   for (const slow of [false, true]) {
-    for (const makeDoor of doors) {
+    for (const makeDoor of protocols) {
       const { name } = makeDoor({} as SecuredServer);
       describe(`over ${name}${slow ? ", with tokens that have to be verified" : ""}`, () => {
-        for (const { method, what = "", request, endings } of matrix) {
+        for (const { method, what = "", request, outcomes } of matrix) {
           it(`${method.parent.name}.${method.name} ${what}`, async () => {
-            const door = makeDoor(server);
+            const protocol = makeDoor(server);
             // What is not served yet is refused to everybody.
             const isServed = server.routes.has(pathOf(method));
             server.tokens.isSlow = slow;
             for (const caller of callers) {
               await restore();
-              const ending = await door.call(method, request, tokens[caller]);
-              if (isServed) assert.equal(ending, endings[caller], caller);
+              const ending = await protocol.call(method, request, tokens[caller]);
+              if (isServed) assert.equal(ending, outcomes[caller], caller);
               else assert.match(ending, /unknown method|not served|not implemented/i, caller);
             }
           });

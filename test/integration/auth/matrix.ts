@@ -15,28 +15,28 @@ import { bytes } from "./secured-server.ts";
  */
 export const callers = ["anonymous", "stranger", "permitted", "root", "impostor"] as const;
 export type CallerKind = (typeof callers)[number];
-export type Endings = Readonly<Record<CallerKind, string>>;
+export type Outcomes = Readonly<Record<CallerKind, string>>;
 
 export interface MatrixRow {
   readonly method: DescMethod;
   /** Distinguishes rows that test the same method. */
   readonly what?: string;
   readonly request: object;
-  readonly endings: Endings;
+  readonly outcomes: Outcomes;
 }
 
 const ok = "ok";
 const denied = errors.permissionDenied.text;
-const nobody = errors.userEmpty.text;
+const userEmpty = errors.userEmpty.text;
 const notLeader = "election: not leader";
 const impostor = errors.invalidAuthToken.text;
 
-const open: Endings = { anonymous: ok, stranger: ok, permitted: ok, root: ok, impostor };
-const anyUser: Endings = { ...open, anonymous: nobody };
-const withPermission: Endings = { ...anyUser, stranger: denied };
-const rootOnly: Endings = { ...withPermission, permitted: denied };
+const open: Outcomes = { anonymous: ok, stranger: ok, permitted: ok, root: ok, impostor };
+const anyUser: Outcomes = { ...open, anonymous: userEmpty };
+const withPermission: Outcomes = { ...anyUser, stranger: denied };
+const rootOnly: Outcomes = { ...withPermission, permitted: denied };
 /** Only root passes the permission check, and then gets the error `text` for the request itself. */
-const rootGets = (text: string): Endings => ({ ...rootOnly, root: text });
+const rootGets = (text: string): Outcomes => ({ ...rootOnly, root: text });
 
 const key = bytes("k1");
 const foreign = bytes("x");
@@ -45,150 +45,154 @@ const nested = (op: object) => ({ success: [{ request: { case: "requestTxn", val
 const put = (value: object) => ({ request: { case: "requestPut", value } });
 
 const kvRows: MatrixRow[] = [
-  { method: KV.method.range, request: range, endings: withPermission },
+  { method: KV.method.range, request: range, outcomes: withPermission },
   {
     method: KV.method.range,
     what: "serializable",
     request: { ...range, serializable: true },
-    endings: withPermission,
+    outcomes: withPermission,
   },
-  { method: KV.method.range, what: "one key", request: { key }, endings: withPermission },
+  { method: KV.method.range, what: "one key", request: { key }, outcomes: withPermission },
   {
     method: KV.method.range,
     what: "beyond the permitted range",
     request: { key, rangeEnd: bytes("\0") },
-    endings: rootOnly,
+    outcomes: rootOnly,
   },
-  { method: KV.method.rangeStream, request: range, endings: withPermission },
+  { method: KV.method.rangeStream, request: range, outcomes: withPermission },
   {
     method: KV.method.rangeStream,
     what: "beyond the permitted range",
     request: { key, rangeEnd: bytes("\0") },
-    endings: rootOnly,
+    outcomes: rootOnly,
   },
-  { method: KV.method.put, request: { key, prevKv: true }, endings: withPermission },
-  { method: KV.method.put, what: "foreign", request: { key: foreign }, endings: rootOnly },
-  { method: KV.method.deleteRange, request: { ...range, prevKv: true }, endings: withPermission },
-  { method: KV.method.deleteRange, what: "foreign", request: { key: foreign }, endings: rootOnly },
-  { method: KV.method.txn, request: nested(put({ key })), endings: withPermission },
-  { method: KV.method.txn, what: "foreign", request: nested(put({ key: foreign })), endings: rootOnly },
+  { method: KV.method.put, request: { key, prevKv: true }, outcomes: withPermission },
+  { method: KV.method.put, what: "foreign", request: { key: foreign }, outcomes: rootOnly },
+  { method: KV.method.deleteRange, request: { ...range, prevKv: true }, outcomes: withPermission },
+  { method: KV.method.deleteRange, what: "foreign", request: { key: foreign }, outcomes: rootOnly },
+  { method: KV.method.txn, request: nested(put({ key })), outcomes: withPermission },
+  { method: KV.method.txn, what: "foreign", request: nested(put({ key: foreign })), outcomes: rootOnly },
   {
     method: KV.method.txn,
     what: "read-only",
     request: { success: [{ request: { case: "requestRange", value: range } }] },
-    endings: withPermission,
+    outcomes: withPermission,
   },
   {
     method: KV.method.txn,
     what: "comparing an unreadable key",
     request: { compare: [{ key: foreign }], success: [{ request: { case: "requestRange", value: range } }] },
-    endings: rootOnly,
+    outcomes: rootOnly,
   },
-  { method: KV.method.compact, request: { revision: 1_000_000n }, endings: rootGets(errors.futureRev.text) },
+  { method: KV.method.compact, request: { revision: 1_000_000n }, outcomes: rootGets(errors.futureRev.text) },
 ];
 
 const watchRows: MatrixRow[] = [
   {
     method: Watch.method.watch,
     request: { requestUnion: { case: "createRequest", value: range } },
-    endings: withPermission,
+    outcomes: withPermission,
   },
   {
     method: Watch.method.watch,
     what: "beyond the permitted range",
     request: { requestUnion: { case: "createRequest", value: { key, rangeEnd: bytes("\0") } } },
-    endings: rootOnly,
+    outcomes: rootOnly,
   },
 ];
 
 /** Lease 7 has a key that only root may write. Lease 8 has a key that the permitted user may also write. */
 const leaseRows: MatrixRow[] = [
-  { method: Lease.method.leaseGrant, request: { TTL: 100n }, endings: anyUser },
+  { method: Lease.method.leaseGrant, request: { TTL: 100n }, outcomes: anyUser },
   {
     method: Lease.method.leaseRevoke,
     request: { ID: 7n },
     what: "foreign",
-    endings: { ...rootOnly, root: ok },
+    outcomes: { ...rootOnly, root: ok },
   },
   {
     method: Lease.method.leaseRevoke,
     what: "nonexistent",
     request: { ID: 99n },
-    endings: {
+    outcomes: {
       ...anyUser,
       stranger: errors.leaseNotFound.text,
       permitted: errors.leaseNotFound.text,
       root: errors.leaseNotFound.text,
     },
   },
-  { method: Lease.method.leaseKeepAlive, request: { ID: 7n }, what: "foreign", endings: rootOnly },
-  { method: Lease.method.leaseKeepAlive, request: { ID: 8n }, endings: withPermission },
-  { method: Lease.method.leaseTimeToLive, request: { ID: 7n }, endings: anyUser },
+  { method: Lease.method.leaseKeepAlive, request: { ID: 7n }, what: "foreign", outcomes: rootOnly },
+  { method: Lease.method.leaseKeepAlive, request: { ID: 8n }, outcomes: withPermission },
+  { method: Lease.method.leaseTimeToLive, request: { ID: 7n }, outcomes: anyUser },
   {
     method: Lease.method.leaseTimeToLive,
     what: "with foreign keys",
     request: { ID: 7n, keys: true },
-    endings: rootOnly,
+    outcomes: rootOnly,
   },
   {
     method: Lease.method.leaseTimeToLive,
     what: "with keys",
     request: { ID: 8n, keys: true },
-    endings: withPermission,
+    outcomes: withPermission,
   },
-  { method: Lease.method.leaseLeases, request: {}, endings: rootOnly },
+  { method: Lease.method.leaseLeases, request: {}, outcomes: rootOnly },
 ];
 
 const clusterRows: MatrixRow[] = [
-  { method: Cluster.method.memberList, request: {}, endings: anyUser },
+  { method: Cluster.method.memberList, request: {}, outcomes: anyUser },
   {
     method: Cluster.method.memberList,
     what: "linearizable",
     request: { linearizable: true },
-    endings: anyUser,
+    outcomes: anyUser,
   },
-  { method: Cluster.method.memberAdd, request: {}, endings: rootGets(errors.memberBadUrls.text) },
-  { method: Cluster.method.memberRemove, request: { ID: 1n }, endings: rootGets(errors.memberNotFound.text) },
+  { method: Cluster.method.memberAdd, request: {}, outcomes: rootGets(errors.memberBadUrls.text) },
+  {
+    method: Cluster.method.memberRemove,
+    request: { ID: 1n },
+    outcomes: rootGets(errors.memberNotFound.text),
+  },
   {
     method: Cluster.method.memberUpdate,
     request: { ID: 1n, peerURLs: ["http://127.0.0.1:1"] },
-    endings: rootGets(errors.memberNotFound.text),
+    outcomes: rootGets(errors.memberNotFound.text),
   },
   {
     method: Cluster.method.memberUpdate,
     what: "without URLs",
     request: { ID: 1n, peerURLs: [] },
-    endings: rootGets(errors.memberNotFound.text),
+    outcomes: rootGets(errors.memberNotFound.text),
   },
   {
     method: Cluster.method.memberPromote,
     request: { ID: 1n },
-    endings: rootGets(errors.memberNotFound.text),
+    outcomes: rootGets(errors.memberNotFound.text),
   },
 ];
 
 const maintenanceRows: MatrixRow[] = [
-  { method: Maintenance.method.alarm, what: "list", request: { action: 0 }, endings: anyUser },
-  { method: Maintenance.method.alarm, what: "raise", request: { action: 1, alarm: 0 }, endings: rootOnly },
-  { method: Maintenance.method.alarm, what: "disarm", request: { action: 2, alarm: 1 }, endings: rootOnly },
-  { method: Maintenance.method.status, request: {}, endings: anyUser },
-  { method: Maintenance.method.defragment, request: {}, endings: rootOnly },
-  { method: Maintenance.method.hash, request: {}, endings: rootOnly },
-  { method: Maintenance.method.hashKV, request: {}, endings: rootOnly },
-  { method: Maintenance.method.snapshot, request: {}, endings: rootOnly },
+  { method: Maintenance.method.alarm, what: "list", request: { action: 0 }, outcomes: anyUser },
+  { method: Maintenance.method.alarm, what: "raise", request: { action: 1, alarm: 0 }, outcomes: rootOnly },
+  { method: Maintenance.method.alarm, what: "disarm", request: { action: 2, alarm: 1 }, outcomes: rootOnly },
+  { method: Maintenance.method.status, request: {}, outcomes: anyUser },
+  { method: Maintenance.method.defragment, request: {}, outcomes: rootOnly },
+  { method: Maintenance.method.hash, request: {}, outcomes: rootOnly },
+  { method: Maintenance.method.hashKV, request: {}, outcomes: rootOnly },
+  { method: Maintenance.method.snapshot, request: {}, outcomes: rootOnly },
   {
     method: Maintenance.method.moveLeader,
     request: { targetID: 1n },
-    endings: rootGets(errors.badLeaderTransferee.text),
+    outcomes: rootGets(errors.badLeaderTransferee.text),
   },
   {
     method: Maintenance.method.downgrade,
     request: { action: 0, version: "x" },
-    endings: rootGets(errors.wrongDowngradeVersionFormat.text),
+    outcomes: rootGets(errors.wrongDowngradeVersionFormat.text),
   },
 ];
 
-const wrongPassword: Endings = {
+const wrongPassword: Outcomes = {
   anonymous: errors.authFailed.text,
   stranger: errors.authFailed.text,
   permitted: errors.authFailed.text,
@@ -197,54 +201,54 @@ const wrongPassword: Endings = {
 };
 
 const authRows: MatrixRow[] = [
-  { method: Auth.method.authStatus, request: {}, endings: open },
-  { method: Auth.method.authenticate, request: { name: "root", password: "no" }, endings: wrongPassword },
-  { method: Auth.method.authEnable, request: {}, endings: rootOnly },
+  { method: Auth.method.authStatus, request: {}, outcomes: open },
+  { method: Auth.method.authenticate, request: { name: "root", password: "no" }, outcomes: wrongPassword },
+  { method: Auth.method.authEnable, request: {}, outcomes: rootOnly },
   {
     method: Auth.method.userAdd,
     request: { name: "root", password: "x" },
-    endings: rootGets(errors.userAlreadyExist.text),
+    outcomes: rootGets(errors.userAlreadyExist.text),
   },
-  { method: Auth.method.userGet, request: { name: "permitted" }, endings: { ...rootOnly, permitted: ok } },
-  { method: Auth.method.userGet, what: "of another user", request: { name: "root" }, endings: rootOnly },
-  { method: Auth.method.userList, request: {}, endings: rootOnly },
+  { method: Auth.method.userGet, request: { name: "permitted" }, outcomes: { ...rootOnly, permitted: ok } },
+  { method: Auth.method.userGet, what: "of another user", request: { name: "root" }, outcomes: rootOnly },
+  { method: Auth.method.userList, request: {}, outcomes: rootOnly },
   {
     method: Auth.method.userDelete,
     request: { name: "nobody" },
-    endings: rootGets(errors.userNotFound.text),
+    outcomes: rootGets(errors.userNotFound.text),
   },
   {
     method: Auth.method.userChangePassword,
     request: { name: "nobody", password: "x" },
-    endings: rootGets(errors.userNotFound.text),
+    outcomes: rootGets(errors.userNotFound.text),
   },
   {
     method: Auth.method.userGrantRole,
     request: { user: "nobody", role: "root" },
-    endings: rootGets(errors.userNotFound.text),
+    outcomes: rootGets(errors.userNotFound.text),
   },
   {
     method: Auth.method.userRevokeRole,
     request: { name: "nobody", role: "root" },
-    endings: rootGets(errors.userNotFound.text),
+    outcomes: rootGets(errors.userNotFound.text),
   },
-  { method: Auth.method.roleAdd, request: { name: "k" }, endings: rootGets(errors.roleAlreadyExist.text) },
-  { method: Auth.method.roleGet, request: { role: "k" }, endings: { ...rootOnly, permitted: ok } },
-  { method: Auth.method.roleGet, what: "of another user", request: { role: "other" }, endings: rootOnly },
-  { method: Auth.method.roleList, request: {}, endings: rootOnly },
-  { method: Auth.method.roleDelete, request: { role: "none" }, endings: rootGets(errors.roleNotFound.text) },
+  { method: Auth.method.roleAdd, request: { name: "k" }, outcomes: rootGets(errors.roleAlreadyExist.text) },
+  { method: Auth.method.roleGet, request: { role: "k" }, outcomes: { ...rootOnly, permitted: ok } },
+  { method: Auth.method.roleGet, what: "of another user", request: { role: "other" }, outcomes: rootOnly },
+  { method: Auth.method.roleList, request: {}, outcomes: rootOnly },
+  { method: Auth.method.roleDelete, request: { role: "none" }, outcomes: rootGets(errors.roleNotFound.text) },
   {
     method: Auth.method.roleGrantPermission,
     request: { name: "none", perm: { key } },
-    endings: rootGets(errors.roleNotFound.text),
+    outcomes: rootGets(errors.roleNotFound.text),
   },
   {
     method: Auth.method.roleRevokePermission,
     request: { role: "none", key },
-    endings: rootGets(errors.roleNotFound.text),
+    outcomes: rootGets(errors.roleNotFound.text),
   },
   // Must be last, because it disables authentication.
-  { method: Auth.method.authDisable, request: {}, endings: rootOnly },
+  { method: Auth.method.authDisable, request: {}, outcomes: rootOnly },
 ];
 
 /**
@@ -257,35 +261,35 @@ const campaign = { name: bytes("k2"), lease: 8n, value: bytes("me") };
 /** A stale leader key from an earlier campaign. */
 const leader = { name: bytes("k2"), key: bytes("k2/8"), rev: 1n, lease: 8n };
 const foreignLeader = { name: foreign, key: bytes("x/7"), rev: 1n, lease: 7n };
-const placeRows: MatrixRow[] = [
-  { method: Lock.method.lock, request: lock, endings: withPermission },
-  { method: Lock.method.lock, what: "foreign", request: foreignLock, endings: rootOnly },
-  { method: Lock.method.unlock, request: { key: bytes("k1/8") }, endings: withPermission },
-  { method: Lock.method.unlock, what: "foreign", request: { key: bytes("x/7") }, endings: rootOnly },
-  { method: Election.method.campaign, request: campaign, endings: withPermission },
+const concurrencyRows: MatrixRow[] = [
+  { method: Lock.method.lock, request: lock, outcomes: withPermission },
+  { method: Lock.method.lock, what: "foreign", request: foreignLock, outcomes: rootOnly },
+  { method: Lock.method.unlock, request: { key: bytes("k1/8") }, outcomes: withPermission },
+  { method: Lock.method.unlock, what: "foreign", request: { key: bytes("x/7") }, outcomes: rootOnly },
+  { method: Election.method.campaign, request: campaign, outcomes: withPermission },
   {
     method: Election.method.campaign,
     what: "foreign",
     request: { ...campaign, ...foreignLock },
-    endings: rootOnly,
+    outcomes: rootOnly,
   },
-  { method: Election.method.leader, request: { name: bytes("k2") }, endings: withPermission },
-  { method: Election.method.leader, what: "foreign", request: { name: foreign }, endings: rootOnly },
-  { method: Election.method.observe, request: { name: bytes("k2") }, endings: withPermission },
-  { method: Election.method.observe, what: "foreign", request: { name: foreign }, endings: rootOnly },
+  { method: Election.method.leader, request: { name: bytes("k2") }, outcomes: withPermission },
+  { method: Election.method.leader, what: "foreign", request: { name: foreign }, outcomes: rootOnly },
+  { method: Election.method.observe, request: { name: bytes("k2") }, outcomes: withPermission },
+  { method: Election.method.observe, what: "foreign", request: { name: foreign }, outcomes: rootOnly },
   {
     method: Election.method.proclaim,
     request: { leader, value: bytes("v") },
-    endings: { ...withPermission, permitted: notLeader, root: notLeader },
+    outcomes: { ...withPermission, permitted: notLeader, root: notLeader },
   },
   {
     method: Election.method.proclaim,
     what: "foreign",
     request: { leader: foreignLeader, value: bytes("v") },
-    endings: rootGets(notLeader),
+    outcomes: rootGets(notLeader),
   },
-  { method: Election.method.resign, request: { leader }, endings: withPermission },
-  { method: Election.method.resign, what: "foreign", request: { leader: foreignLeader }, endings: rootOnly },
+  { method: Election.method.resign, request: { leader }, outcomes: withPermission },
+  { method: Election.method.resign, what: "foreign", request: { leader: foreignLeader }, outcomes: rootOnly },
 ];
 
 export const matrix: readonly MatrixRow[] = [
@@ -294,7 +298,7 @@ export const matrix: readonly MatrixRow[] = [
   ...leaseRows,
   ...clusterRows,
   ...maintenanceRows,
-  ...placeRows,
+  ...concurrencyRows,
   ...authRows,
 ];
 

@@ -9,7 +9,7 @@ import { Lock } from "../../../src/gen/v3lockpb/v3lock_pb.ts";
 import { LocalCall } from "../../../src/transport/local/local-call.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
 import { unavailable } from "../../support/grpc-client.ts";
-import { pathOf } from "./doors.ts";
+import { pathOf } from "./protocols.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
 const slow = { timeout: 120_000 };

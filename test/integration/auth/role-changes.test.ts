@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KV } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
-import { grpcDoor } from "./doors.ts";
+import { grpcCaller } from "./protocols.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
 const key = bytes("a");
@@ -17,9 +17,9 @@ describe("changes of roles", () => {
         // In one turn, and so in one batch of the log.
         const asked = Promise.all([
           server.addRole(`r${at}`, token),
-          grpcDoor(server).call(KV.method.put, { key, value: key }, other),
-          grpcDoor(server).call(KV.method.deleteRange, { key }, other),
-          grpcDoor(server).call(KV.method.txn, { success: [putOp] }, other),
+          grpcCaller(server).call(KV.method.put, { key, value: key }, other),
+          grpcCaller(server).call(KV.method.deleteRange, { key }, other),
+          grpcCaller(server).call(KV.method.txn, { success: [putOp] }, other),
         ]);
         assert.deepEqual((await asked).slice(1), ["ok", "ok", "ok"]);
       }

@@ -84,8 +84,8 @@ export class SecuredServer {
     metadata: Readonly<Record<string, string>> = {},
   ) {
     const message = toBinary(input, create(input, request));
-    const answer = await this.client.unary(path, message, callTimeoutMs, metadata);
-    return fromBinary(output, answer);
+    const response = await this.client.unary(path, message, callTimeoutMs, metadata);
+    return fromBinary(output, response);
   }
 
   /** Calls a method of the Auth service. */
@@ -142,8 +142,8 @@ export class SecuredServer {
 
   async login(name: string): Promise<string> {
     const request = { name, password: `${name}'s` };
-    const answer = await this.auth("Authenticate", AuthenticateRequestSchema, request);
-    return fromBinary(AuthenticateResponseSchema, answer).token;
+    const response = await this.auth("Authenticate", AuthenticateRequestSchema, request);
+    return fromBinary(AuthenticateResponseSchema, response).token;
   }
 
   async stop(): Promise<void> {

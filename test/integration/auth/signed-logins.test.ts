@@ -7,7 +7,7 @@ import { silentLogger } from "../../../src/lib/logger.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
 import { openTokens } from "../../../src/server/auth/open-tokens.ts";
 import { MemoryFiles } from "../../../src/server/auth/testing/memory-files.ts";
-import { grpcDoor } from "./doors.ts";
+import { grpcCaller } from "./protocols.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
 const old = "etcdserver: revision of auth store is old";
@@ -37,7 +37,7 @@ describe("after a change of users, a signed token", () => {
     await server.enable();
     root = await server.login("root");
     alice = await server.login("alice");
-    const call = grpcDoor(server).call;
+    const call = grpcCaller(server).call;
     await call(Lease.method.leaseGrant, { ID: without, TTL: 1000n }, alice);
     assert.equal(await call(Lease.method.leaseLeases, {}, alice), "ok");
     await server.addRole("other", root);
@@ -45,7 +45,7 @@ describe("after a change of users, a signed token", () => {
   after(() => server.stop());
 
   const leases = async (token: string) => {
-    const { call } = grpcDoor(server);
+    const { call } = grpcCaller(server);
     return {
       renewed: await call(Lease.method.leaseKeepAlive, { ID: without }, token),
       renewedWithKey: await call(Lease.method.leaseKeepAlive, { ID: withKey }, token),
@@ -58,7 +58,7 @@ describe("after a change of users, a signed token", () => {
   it("still does for leases without keys, and is root's for all leases", async () => {
     const allowed = { renewed: "ok", renewedWithKey: "ok", told: "ok", toldWithKey: "ok", listed: "ok" };
     assert.deepEqual(await leases(alice), allowed);
-    const { call } = grpcDoor(server);
+    const { call } = grpcCaller(server);
     const now = await server.login("alice");
     await call(Lease.method.leaseGrant, { ID: withKey, TTL: 1000n }, now);
     assert.equal(

@@ -4,8 +4,8 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { errors } from "../../../src/errors/table.ts";
 import type { Access } from "../../../src/rpc/access.ts";
 import { methods } from "../../../src/rpc/services.ts";
-import { pathOf } from "./doors.ts";
 import { type CallerKind, callers, type MatrixRow, matrix } from "./matrix.ts";
+import { pathOf } from "./protocols.ts";
 
 const refusals: readonly string[] = [errors.userEmpty.text, errors.permissionDenied.text];
 
@@ -25,7 +25,7 @@ function accessOf({ method, request }: MatrixRow) {
 describe("Who may call a method, as its own file states it", () => {
   for (const row of matrix) {
     it(`is what is expected of ${pathOf(row.method)} ${row.what ?? ""}`, () => {
-      const refused = callers.filter((caller) => refusals.includes(row.endings[caller]));
+      const refused = callers.filter((caller) => refusals.includes(row.outcomes[caller]));
       const stated = refusedBy(accessOf(row));
       if (stated) assert.deepEqual(refused, stated);
       else assert.ok(refused.includes("anonymous"));

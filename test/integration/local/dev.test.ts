@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { it } from "node:test";
-import { tie } from "../../support/exec.ts";
+import { killOnExit } from "../../support/exec.ts";
 import { sourceProgram } from "../../support/source-server.ts";
 
 it("etclite dev says where its members are, and ends with Ctrl+C", { timeout: 120_000 }, async () => {
   const { program, words = [] } = sourceProgram();
   const child = spawn(program, [...words, "dev", "--members=3"], { stdio: ["ignore", "pipe", "inherit"] });
-  tie(child);
+  killOnExit(child);
   const ended = new Promise((resolve) => child.once("exit", resolve));
   let said = "";
   for await (const chunk of child.stdout) {

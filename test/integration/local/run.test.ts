@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { describe, it } from "node:test";
-import { type ExecResult, exec, lineSplitter, tie } from "../../support/exec.ts";
+import { type ExecResult, exec, killOnExit, lineSplitter } from "../../support/exec.ts";
 import { sourceProgram } from "../../support/source-server.ts";
 
 const { program, words = [] } = sourceProgram();
@@ -54,7 +54,7 @@ describe("etclite run", () => {
     const child = spawn(program, [...words, "run", "sh", "-c", script], {
       stdio: ["ignore", "pipe", "inherit"],
     });
-    tie(child);
+    killOnExit(child);
     const lines = lineSplitter(() => void process.kill(child.pid!, "SIGTERM"));
     child.stdout.on("data", (chunk: Buffer) => lines.push(chunk));
     const status = await new Promise((resolve) => child.once("exit", resolve));

@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { tie } from "../../support/exec.ts";
+import { killOnExit } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
 import { cleanEnvironment } from "../../support/server-process.ts";
 
@@ -14,7 +14,7 @@ const main = fileURLToPath(new URL("../../../src/cmd/main.ts", import.meta.url))
 const deno = process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
 
 /** Timeout for any condition, generous enough for a loaded host. */
-const patienceMs = 90_000;
+const waitTimeoutMs = 90_000;
 
 export interface MemberOptions {
   readonly name: string;
@@ -63,7 +63,7 @@ export class MemberProcess {
       env: cleanEnvironment(),
     });
     closeSync(log);
-    tie(child);
+    killOnExit(child);
     this.#child = child;
     this.#ended = new Promise((resolve) => child.once("exit", (status) => resolve(status)));
   }
@@ -92,7 +92,7 @@ export class MemberProcess {
    * server's error message.
    */
   async call<T = Record<string, unknown>>(path: string, body: unknown = {}): Promise<T> {
-    const endMs = performance.now() + patienceMs;
+    const endMs = performance.now() + waitTimeoutMs;
     for (;;) {
       try {
         return await this.#callOnce<T>(path, body);
@@ -108,7 +108,7 @@ export class MemberProcess {
     const response = await fetch(`${this.url}/v3/${path}`, {
       method: "POST",
       body: JSON.stringify(body),
-      signal: AbortSignal.timeout(patienceMs),
+      signal: AbortSignal.timeout(waitTimeoutMs),
     });
     const answer = (await response.json()) as T & { message?: string };
     if (!response.ok) throw new Error(answer.message ?? `status ${response.status}`);
@@ -178,7 +178,7 @@ export async function leaderOf(members: readonly MemberProcess[]): Promise<Membe
 export async function until(
   what: string,
   holds: () => Promise<boolean> | boolean,
-  timeoutMs = patienceMs,
+  timeoutMs = waitTimeoutMs,
 ): Promise<void> {
   const endMs = performance.now() + timeoutMs;
   let last: unknown;

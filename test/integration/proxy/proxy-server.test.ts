@@ -9,7 +9,7 @@ import { watch } from "../../../src/client/methods/watch.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { startProxy } from "../../../src/proxy/grpc/proxy-server.ts";
 import { problemOf } from "../../../src/proxy/grpc/settings.ts";
-import { metricIn, proxyFlagsFrom, untilSo, withProxy } from "./with-proxy.ts";
+import { metricIn, proxyFlagsFrom, waitUntil, withProxy } from "./with-proxy.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const text = (value: Uint8Array | undefined): string => Buffer.from(value ?? []).toString();
@@ -132,7 +132,7 @@ describe("the gRPC proxy", () => {
       assert.deepEqual(await urls(), [["127.0.0.1:42001"]]);
       const key = bytes("proxies/127.0.0.1:42001");
       let value = "";
-      await untilSo("the registration", async () => {
+      await waitUntil("the registration", async () => {
         value = text((await direct.unary(range, { key })).kvs[0]?.value);
         return value !== "";
       });
@@ -143,10 +143,10 @@ describe("the gRPC proxy", () => {
       );
       const another = { Op: 0, Addr: "10.0.0.1:1", Metadata: '{"name":"other"}' };
       await direct.unary(put, { key: bytes("proxies/10.0.0.1:1"), value: bytes(JSON.stringify(another)) });
-      await untilSo("the other proxy", async () => (await urls()).length === 2);
+      await waitUntil("the other proxy", async () => (await urls()).length === 2);
       await proxy.stop(0);
       const isGone = async () => (await direct.unary(range, { key })).count === 0n;
-      await untilSo("the end of the registration", isGone);
+      await waitUntil("the end of the registration", isGone);
     });
   });
 

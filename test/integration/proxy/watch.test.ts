@@ -11,7 +11,7 @@ import type {
   WatchResponse,
 } from "../../../src/gen/plain/etcdserverpb/rpc.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
-import { metricIn, type ProxyTry, withProxy } from "./with-proxy.ts";
+import { metricIn, type ProxyFixture, withProxy } from "./with-proxy.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const text = (value: Uint8Array | undefined): string => Buffer.from(value ?? []).toString();
@@ -52,9 +52,9 @@ async function events(stream: Stream, count: number): Promise<string[]> {
 const set = async (client: Client, key: string, value: string): Promise<bigint> =>
   (await client.unary(put, { key: bytes(key), value: bytes(value) })).header?.revision ?? 0n;
 
-const watchersAtServer = ({ serverMetric }: ProxyTry): number =>
+const watchersAtServer = ({ serverMetric }: ProxyFixture): number =>
   serverMetric("etcd_debugging_mvcc_watcher_total");
-const streamsAtServer = ({ serverMetric }: ProxyTry): number =>
+const streamsAtServer = ({ serverMetric }: ProxyFixture): number =>
   serverMetric("etcd_debugging_mvcc_watch_stream_total");
 
 describe("watches through the proxy", () => {

@@ -6,7 +6,7 @@ import { Etcd } from "../../../src/library/etcd.ts";
 import { type RunningProxy, startProxy } from "../../../src/proxy/grpc/proxy-server.ts";
 import { proxyFlags } from "../../../src/proxy/grpc/settings.ts";
 
-export interface ProxyTry {
+export interface ProxyFixture {
   readonly etcd: Etcd;
   readonly proxy: RunningProxy;
   /** Connected to the proxy. */
@@ -23,21 +23,21 @@ export interface ProxyTry {
 
 const address = "127.0.0.1:0";
 
-export function proxyFlagsFrom(words: readonly string[]) {
-  return parseWords([`--listen-addr=${address}`, ...words], proxyFlags).values;
+export function proxyFlagsFrom(args: readonly string[]) {
+  return parseWords([`--listen-addr=${address}`, ...args], proxyFlags).values;
 }
 
 export async function withProxy(
-  words: readonly string[],
-  body: (parts: ProxyTry) => Promise<void>,
+  args: readonly string[],
+  body: (fixture: ProxyFixture) => Promise<void>,
 ): Promise<void> {
   const etcd = await Etcd.start({ memory: true });
   const clients: Client[] = [];
   let proxy: RunningProxy | undefined;
   try {
-    proxy = await startProxy(proxyFlagsFrom([`--endpoints=${etcd.endpoint}`, ...words]), silentLogger);
+    proxy = await startProxy(proxyFlagsFrom([`--endpoints=${etcd.endpoint}`, ...args]), silentLogger);
     const endpoint = `http://127.0.0.1:${proxy.port}`;
-    const another: ProxyTry["another"] = async (options = {}) => {
+    const another: ProxyFixture["another"] = async (options = {}) => {
       const client = await Client.connect({ endpoints: [endpoint], ...options });
       clients.push(client);
       return client;
@@ -50,8 +50,8 @@ export async function withProxy(
       another,
       serverMetric: (name) => metricIn(etcd.metrics(), name),
       get: async (path) => {
-        const answer = await fetch(`${endpoint}${path}`);
-        return { status: answer.status, text: await answer.text() };
+        const response = await fetch(`${endpoint}${path}`);
+        return { status: response.status, text: await response.text() };
       },
     });
   } finally {
@@ -68,12 +68,12 @@ export function metricIn(text: string, name: string): number {
 }
 
 /** Timeout for any condition, generous enough for a loaded host. */
-const patienceMs = 60_000;
+const waitTimeoutMs = 60_000;
 
 /** Polls until a condition is true. A rejection counts as false. */
-export async function untilSo(what: string, isSo: () => Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + patienceMs;
-  while (!(await isSo().catch(() => false))) {
+export async function waitUntil(what: string, condition: () => Promise<boolean>): Promise<void> {
+  const endMs = performance.now() + waitTimeoutMs;
+  while (!(await condition().catch(() => false))) {
     if (performance.now() > endMs) throw new Error(`timed out waiting for ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 5));
   }

@@ -105,7 +105,7 @@ export class RegisterClient {
       return true;
     }
     // Of a read nothing can be left; and whoever was refused the connection did nothing.
-    if (op.kind === "get" || hadNoEffect(result)) history.forget(key, call);
+    if (op.kind === "get" || hadNoEffect(result)) history.discard(key, call);
     if (result.kind === "unknown") counts.unknown++;
     else counts.failed++;
     return false;

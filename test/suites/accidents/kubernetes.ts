@@ -91,7 +91,7 @@ export class Kubernetes {
       // One that was made without an answer is there already.
       return status === 201 || status === 409;
     };
-    await eventually("Kubernetes makes an object", isMade, { timeoutMs: patienceMs, everyMs: 500 });
+    await eventually("Kubernetes makes an object", isMade, { timeoutMs: patienceMs, intervalMs: 500 });
     await client.get(`${configMaps}/${name}`);
     for (const other of this.#others) if (other.daemon.exit !== undefined) other.daemon = await other.start();
   }

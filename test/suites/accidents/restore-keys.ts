@@ -1,7 +1,7 @@
 /** What somebody does when keys are gone: restores the revision before in a folder of its own, and copies the keys back. */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
-import { mustExec, tie } from "../../support/exec.ts";
+import { killOnExit, mustExec } from "../../support/exec.ts";
 import { eventually } from "../../support/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
 import { authorityFile } from "./certificates.ts";
@@ -29,7 +29,7 @@ export async function restoreKeys({
   const from = ["--from", world.backups, "--to-revision", String(revision), "--data-dir", dataDir];
   await eventually("the backup has that revision", () => succeeds(program, ["utl", "restore", ...from]), {
     timeoutMs: 60_000,
-    everyMs: 1_000,
+    intervalMs: 1_000,
   });
   const restored = await ServerProcess.ready({ program, folder: dir });
   const [machine] = world.machines;
@@ -45,14 +45,14 @@ export async function restoreKeys({
   const to = ["--dest-user", `root:${password}`, ...certificateFlags(machine!.folder), machine!.clientUrl];
   // It goes on with every change until it is ended.
   const mirror = spawn(program, ["ctl", ...words, ...to], { stdio: "inherit", env: cleanEnvironment() });
-  tie(mirror);
+  killOnExit(mirror);
   try {
     const isBack = () =>
       writers.check().then(
         () => true,
         () => false,
       );
-    await eventually("the keys are back", isBack, { timeoutMs: 120_000, everyMs: 1_000 });
+    await eventually("the keys are back", isBack, { timeoutMs: 120_000, intervalMs: 1_000 });
   } finally {
     mirror.kill();
     await restored.kill();

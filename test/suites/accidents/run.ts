@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { Random, seedFrom } from "../../support/random.ts";
 import { eventually, Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { printTable } from "../../support/table.ts";
 import { accidents } from "./accidents.ts";
 import { Kubernetes } from "./kubernetes.ts";
@@ -19,7 +19,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "accidents",
   {
     accidents: { type: "string", default: "20" },

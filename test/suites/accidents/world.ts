@@ -109,7 +109,7 @@ export class World {
       }
       return found !== undefined;
     };
-    await eventually("there is a leader", stands, { timeoutMs: 120_000, everyMs: 200 });
+    await eventually("there is a leader", stands, { timeoutMs: 120_000, intervalMs: 200 });
     return found!;
   }
 
@@ -135,7 +135,7 @@ export class World {
           answer !== undefined && !answer.isLearner && answer.leader !== 0n && answer.errors.length === 0
         );
       };
-      await eventually(`${machine.name} is well`, isWell, { timeoutMs, everyMs: 200 });
+      await eventually(`${machine.name} is well`, isWell, { timeoutMs, intervalMs: 200 });
     }
   }
 

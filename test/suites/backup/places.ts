@@ -2,7 +2,7 @@
 import { mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
-import { untilDone } from "../../support/cluster/grow.ts";
+import { retryUntilSuccess } from "../../support/cluster/grow.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { Seaweed, s3Keys } from "./seaweed.ts";
 
@@ -79,7 +79,9 @@ export async function createBucket(port: number): Promise<string> {
     AWS_REGION: "us-east-1",
   });
   const client = new S3Client({ forcePathStyle: true });
-  await untilDone("the bucket is made", () => client.send(new CreateBucketCommand({ Bucket: bucket })));
+  await retryUntilSuccess("the bucket is made", () =>
+    client.send(new CreateBucketCommand({ Bucket: bucket })),
+  );
   client.destroy();
   return `s3://${bucket}/etcd`;
 }

@@ -13,7 +13,7 @@ import { mustExec } from "../../support/exec.ts";
 import { Random, seedFrom } from "../../support/random.ts";
 import { eventually, Report, skip } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { History } from "./history.ts";
 import { openPlace, type Place, type PlaceKind, placeKinds } from "./places.ts";
 import { listBackups, Restores } from "./restores.ts";
@@ -26,7 +26,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "backup",
   {
     members: { type: "string", default: "3" },
@@ -108,7 +108,7 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
     const newest = (await listBackups(program, place.name)).windows.at(-1);
     return newest !== undefined && newest.to.revision > newest.from.revision;
   };
-  await eventually("there is a backup", hasEntries, { everyMs: 500 });
+  await eventually("there is a backup", hasEntries, { intervalMs: 500 });
 
   const trouble = new Trouble(cluster, place, random.fork(), log);
   const run = new Restores({
@@ -135,7 +135,7 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
     const { from, to } = backups.windows.at(-1)!;
     return to.revision >= newest && to.revision > from.revision;
   };
-  await eventually("everything is in the backup", isWhole, { everyMs: 500 });
+  await eventually("everything is in the backup", isWhole, { intervalMs: 500 });
   const { stderr } = await mustExec(program, ["utl", "backups", "--from", place.name, "--verify"]);
   assert.match(stderr, /^All \d+ files are intact\.$/m);
   assert.equal(backups.windows.length, 1, "a time is missing in the backup");
@@ -168,7 +168,7 @@ async function loseEverything(cluster: ProcessCluster, place: Place, random: Ran
 
 /** What the page on backups says for a cluster: the same restore on each machine, and a start. */
 async function comeBack(cluster: ProcessCluster, place: Place): Promise<void> {
-  for (const { name, peerUrl, dataFolder: dataDir } of cluster.members) {
+  for (const { name, peerUrl, dataDir } of cluster.members) {
     rmSync(dataDir, { recursive: true });
     const who = ["--name", name, "--initial-advertise-peer-urls", peerUrl];
     const words = ["--from", place.name, "--data-dir", dataDir, "--initial-cluster", cluster.initialCluster];

@@ -10,7 +10,7 @@ import { s3Variables, TestProxy, webIdentityResponse } from "../../../src/backup
 import { SmallS3 } from "../../../src/backup/testing/small-s3.ts";
 import { listAll } from "../../../src/backup/testing/target-suite.ts";
 import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
-import { mustExec, tie } from "../../support/exec.ts";
+import { killOnExit, mustExec } from "../../support/exec.ts";
 import { postJson } from "../../support/http.ts";
 import { repository } from "../../support/paths.ts";
 import { freePort } from "../../support/ports.ts";
@@ -42,9 +42,9 @@ export async function checkLocalStack(report: Report, binary: string, dir: strin
     stdio: ["ignore", log, log],
   });
   closeSync(log);
-  tie(server);
+  killOnExit(server);
   const isReady = async () => /^Ready\./m.test(readFileSync(join(dir, "log"), "utf8"));
-  await eventually("LocalStack is ready", isReady, { timeoutMs: 180_000, everyMs: 200 });
+  await eventually("LocalStack is ready", isReady, { timeoutMs: 180_000, intervalMs: 200 });
   await checkServer(report, "LocalStack", binary, dir, await createBucket(port));
   server.kill("SIGKILL");
 }
@@ -94,7 +94,7 @@ async function backUpAndRestore(binary: string, dir: string, url: string): Promi
   server = await ServerProcess.ready({ ...source, flags: [`--backup-to=${url}`] });
   const isBackedUp = async () =>
     (await listBackups(binary, url)).windows.some(({ to }) => to.revision >= revision);
-  await eventually("the snapshot is in the bucket", isBackedUp, { timeoutMs: 120_000, everyMs: 500 });
+  await eventually("the snapshot is in the bucket", isBackedUp, { timeoutMs: 120_000, intervalMs: 500 });
   await server.stop();
   const snapshot = (await listAll(await openTarget(url))).find(({ name }) => name.endsWith(".db"))!;
   assert.ok(snapshot.bytes > 16 * 1024 * 1024, "the snapshot has at least three parts");
@@ -183,7 +183,7 @@ export async function checkClientSettings(report: Report, binary: string, dir: s
           });
           return JSON.parse(stdout).windows.at(-1)?.to.revision >= revision;
         };
-        await eventually(`revision ${revision} is in the bucket`, isBackedUp, { everyMs: 500 });
+        await eventually(`revision ${revision} is in the bucket`, isBackedUp, { intervalMs: 500 });
       }
       await server.stop();
       assert.ok(proxy.requests.splice(0).includes(`CONNECT backups.s3.test:${s3.port}`));

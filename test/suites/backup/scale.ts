@@ -99,7 +99,7 @@ export async function checkScale(options: ScaleOptions): Promise<void> {
       revision = Number(((await response.json()) as { header: { revision: string } }).header.revision);
       const writtenMs = performance.now();
       const isUploaded = async () => /^etclite_backup_waiting_entries 0$/m.test(await metrics());
-      await eventually("the write is in the backup", isUploaded, { everyMs: 100 });
+      await eventually("the write is in the backup", isUploaded, { intervalMs: 100 });
       lagMsMax = Math.max(lagMsMax, performance.now() - writtenMs);
     } while (existsSync(join(target, expiring)));
     console.log(

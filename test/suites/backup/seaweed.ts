@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { join } from "node:path";
-import { exec, tie } from "../../support/exec.ts";
+import { exec, killOnExit } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually } from "../../support/report.ts";
 import { tool } from "../../support/tools.ts";
@@ -51,9 +51,12 @@ export class Seaweed {
     const log = openSync(join(this.#dir, "log"), "a");
     const child = spawn(this.#program, this.#arguments, { cwd: this.#dir, stdio: ["ignore", log, log] });
     closeSync(log);
-    tie(child);
+    killOnExit(child);
     this.#child = child;
-    await eventually("SeaweedFS listens", () => isListening(this.s3Port), { timeoutMs: 60_000, everyMs: 50 });
+    await eventually("SeaweedFS listens", () => isListening(this.s3Port), {
+      timeoutMs: 60_000,
+      intervalMs: 50,
+    });
   }
 
   async kill(): Promise<void> {

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { launchChromium } from "./chromium.ts";
 import { tryConsole } from "./console.ts";
 import { tryProtocols } from "./protocols.ts";
@@ -12,7 +12,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "browser",
   { only: { type: "string" }, pictures: { type: "string" } },
   `  --only REGEX    run the checks whose names match

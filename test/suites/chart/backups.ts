@@ -30,7 +30,7 @@ export async function backupChecks({ node, directory, report, install }: BackupS
     const [list] = commands("backups");
     const isBackedUp = async () => new RegExp(`to ${revision}\\b`).test(await release.insist(list!));
     await eventually(`revision ${revision} is in the backup`, isBackedUp, {
-      everyMs: 500,
+      intervalMs: 500,
       timeoutMs: 60_000,
     });
     return revision;
@@ -80,7 +80,7 @@ async function exposeBucket({ s3Port }: Seaweed, node: Node): Promise<Secrets> {
       () => true,
       () => false,
     );
-  await eventually("the bucket is created", create, { everyMs: 200, timeoutMs: 60_000 });
+  await eventually("the bucket is created", create, { intervalMs: 200, timeoutMs: 60_000 });
   const authority = await TestAuthority.make();
   const { cert, key } = await authority.issue({ commonName: "s3", dns: ["s3.storage.svc"] });
   const proxy = createServer({ cert, key }, (socket) => {

@@ -195,9 +195,11 @@ export class Pod {
         if (exit !== undefined) throw new Error(`${this.name} ended (${exit})\n${this.process.logTail()}`);
         return this.probe(probe);
       };
-      await eventually(`the ${probe} of ${this.name} says yes`, answers, { everyMs: 50 }).catch((error) => {
-        throw new Error(`${error}\n${this.process.logTail()}`);
-      });
+      await eventually(`the ${probe} of ${this.name} says yes`, answers, { intervalMs: 50 }).catch(
+        (error) => {
+          throw new Error(`${error}\n${this.process.logTail()}`);
+        },
+      );
     }
   }
 

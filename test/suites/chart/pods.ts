@@ -69,7 +69,7 @@ async function plainChecks(report: Report, install: () => Promise<Release>): Pro
   await inRelease("a regenerated peer certificate is adopted without a restart", async (release) => {
     await release.render();
     const pod = await release.replacePod("etclite-2");
-    await eventually("the new Pod is live", () => pod.probe("livenessProbe"), { everyMs: 50 });
+    await eventually("the new Pod is live", () => pod.probe("livenessProbe"), { intervalMs: 50 });
     // Only the new Pod has the new certificate so far.
     await release.insist("kubectl exec etclite-0 -- etcdctl put rotation during");
     assert.equal(await pod.probe("readinessProbe"), false);
@@ -114,7 +114,7 @@ async function plainChecks(report: Report, install: () => Promise<Release>): Pro
     }
     const first = [await release.start("etclite-0"), await release.start("etclite-1")];
     for (const pod of first) {
-      await eventually(`${pod.name} is alive`, () => pod.probe("startupProbe"), { everyMs: 50 });
+      await eventually(`${pod.name} is alive`, () => pod.probe("startupProbe"), { intervalMs: 50 });
       assert.equal(await pod.probe("livenessProbe"), true);
       assert.equal(await pod.probe("readinessProbe"), false);
     }
@@ -154,10 +154,10 @@ async function olderChecks(report: Report, install: () => Promise<Release>): Pro
       await release!.command(wait!);
       await release!.insist(remove!.replace("ID", await release!.idOf("etclite-1")));
       const removed = release!.pod("etclite-1").process;
-      await eventually("the removed member ends", async () => removed.exit !== undefined, { everyMs: 50 });
+      await eventually("the removed member ends", async () => removed.exit !== undefined, { intervalMs: 50 });
       // The kubelet starts the container again.
       const again = (await release!.replacePod("etclite-1")).process;
-      await eventually("it ends again", async () => again.exit !== undefined, { everyMs: 50 });
+      await eventually("it ends again", async () => again.exit !== undefined, { intervalMs: 50 });
       await release!.command(upgrade!);
       await release!.command(forget!);
       assert.match(await ctl("endpoint health --cluster"), /^http:\S+ is healthy.*\n$/);

@@ -195,7 +195,7 @@ export class Release {
       });
       return why === "";
     };
-    await eventually("a command works", works, { everyMs: 200 }).catch((error) => {
+    await eventually("a command works", works, { intervalMs: 200 }).catch((error) => {
       throw new Error(`${error}\n${why}`);
     });
     return output;

@@ -4,9 +4,9 @@
  */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
-import { exec, mustExec, tie } from "../../support/exec.ts";
+import { exec, killOnExit, mustExec } from "../../support/exec.ts";
 import { Report } from "../../support/report.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
 import { weed } from "../backup/seaweed.ts";
 import { Helm } from "./helm.ts";
@@ -21,7 +21,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "chart",
   {
     only: { type: "string", default: "values,pods" },
@@ -79,6 +79,6 @@ function again(): Promise<number> {
   const words = [process.execPath, import.meta.filename, ...process.argv.slice(2)];
   const env = { ...process.env, [insideVariable]: "1" };
   const child = spawn("unshare", [...isolation, ...words], { stdio: "inherit", env });
-  tie(child);
+  killOnExit(child);
   return new Promise((resolve) => child.once("exit", (status) => resolve(status ?? 1)));
 }

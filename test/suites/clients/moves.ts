@@ -45,7 +45,7 @@ export async function moveChecks({ program, folder: dir, report }: MoveSuite): P
     const ours = await exec(program, [
       "utl",
       "import",
-      `--from-etcd=${theirs.dataFolder}`,
+      `--from-etcd=${theirs.dataDir}`,
       `--data-dir=${dir}/no`,
     ]);
     assert.equal(ours.status, 1);
@@ -55,7 +55,7 @@ export async function moveChecks({ program, folder: dir, report }: MoveSuite): P
     const server = await ServerProcess.ready({ program, ...place });
     assert.match(server.log(), /imported the data of an etcd/);
     assert.deepEqual(await stateOf(ctl(server)), state);
-    assert.ok(existsSync(join(server.dataFolder, "member/snap/db.etcd")));
+    assert.ok(existsSync(join(server.dataDir, "member/snap/db.etcd")));
     await fill(server, 2);
     state = await stateOf(ctl(server));
     await server.kill();

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { chmodSync, chownSync, closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { tie } from "../../support/exec.ts";
+import { killOnExit } from "../../support/exec.ts";
 import { httpGet, httpPost } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually, type Report } from "../../support/report.ts";
@@ -118,7 +118,7 @@ class Postgres {
       stdio: ["ignore", log, log],
     });
     closeSync(log);
-    tie(child);
+    killOnExit(child);
     return new Postgres(restPort, dir, child);
   }
 
@@ -134,7 +134,7 @@ class Postgres {
       return JSON.stringify(seen) === JSON.stringify(expected);
     };
     try {
-      await eventually("", same, { timeoutMs: 90_000, everyMs: 200 });
+      await eventually("", same, { timeoutMs: 90_000, intervalMs: 200 });
     } catch {
       const log = readFileSync(`${this.#dir}.log`, "utf8").trimEnd().split("\n").slice(-20).join("\n");
       assert.fail(`${JSON.stringify(seen)} instead of ${JSON.stringify(expected)}\n${log}`);

@@ -45,7 +45,7 @@ async function movePromoted(program: string, dir: string): Promise<void> {
   const [, id = ""] = /^Member\s+([0-9a-f]+) added/.exec(added) ?? [];
   const second = await start(old, 1);
   const promoted = async () => (await ctls[0]!.run(["member", "promote", id])).status === 0;
-  await eventually("the learner is promoted", promoted, { everyMs: 100 });
+  await eventually("the learner is promoted", promoted, { intervalMs: 100 });
   await second.ready();
   await Promise.all([first.stop(), second.stop()]);
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { exec, tie } from "../../support/exec.ts";
+import { exec, killOnExit } from "../../support/exec.ts";
 import { httpGet } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually, type Report } from "../../support/report.ts";
@@ -203,7 +203,7 @@ class ProxyProcess {
     const words = ["grpc-proxy", "start", ...own, `--advertise-client-url=${address}`, ...flags];
     const child = spawn(program, words, { stdio: ["ignore", log, log], env: cleanEnvironment() });
     closeSync(log);
-    tie(child);
+    killOnExit(child);
     const proxy = new ProxyProcess(child, port);
     const isHealthy = async () => {
       const answer = await httpGet(port, "/health").catch(() => undefined);

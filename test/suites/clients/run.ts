@@ -8,7 +8,7 @@ import { repository } from "../../support/paths.ts";
 import { freePort } from "../../support/ports.ts";
 import { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
 import { documentChecks } from "./documents.ts";
 import { Ctl, type CtlContext } from "./etcdctl/ctl.ts";
@@ -54,7 +54,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "clients",
   {
     only: { type: "string", default: clients.join() },

@@ -88,7 +88,7 @@ export class ThreeMembers {
     between: (data: string) => Promise<unknown> = async () => {},
   ): Promise<ServerProcess> {
     await this.servers[at]!.stop();
-    await between(this.servers[at]!.dataFolder);
+    await between(this.servers[at]!.dataDir);
     const server = await this.#start(at, program);
     this.#servers[at] = server;
     await server.ready(undefined, lookEveryMs);

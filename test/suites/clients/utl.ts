@@ -130,13 +130,13 @@ async function dirChecks(
   const ctl = new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
   for (const seed of [21, 22, 23]) await fill(server, seed);
   const { hash } = await hashKv(ctl);
-  const dataDir = ["--data-dir", server.dataFolder];
+  const dataDir = ["--data-dir", server.dataDir];
 
   await report.check("nothing touches the folder of a server that runs", async () => {
     for (const words of [
       ["check", ...dataDir],
       ["defrag", ...dataDir],
-      ["hashkv", server.dataFolder],
+      ["hashkv", server.dataDir],
     ]) {
       const { status, stdout, stderr } = await ours(...words, "--timeout=100ms");
       assert.deepEqual([status, stdout], [1, ""], words.join(" "));
@@ -157,10 +157,10 @@ async function dirChecks(
     assert.notEqual(before.hash, hash, "two revisions were written since");
     await again.stop();
     const wanted = `${before.hash}, ${before.hash_revision}, ${before.compact_revision}\n`;
-    assert.equal((await ours("hashkv", server.dataFolder)).stdout, wanted);
+    assert.equal((await ours("hashkv", server.dataDir)).stdout, wanted);
     const { status, stderr } = await ours("defrag", ...dataDir);
     assert.equal(status, 0, stderr);
-    assert.equal((await ours("hashkv", server.dataFolder)).stdout, wanted);
+    assert.equal((await ours("hashkv", server.dataDir)).stdout, wanted);
     const { status: checked, stdout } = await ours("check", ...dataDir);
     assert.equal(checked, 0, stdout);
     const last = await ServerProcess.ready({ program, folder: dir });
@@ -168,7 +168,7 @@ async function dirChecks(
     await last.stop();
   });
   await report.check("check says what is wrong, with file and offset", async () => {
-    const log = join(server.dataFolder, "member", "log");
+    const log = join(server.dataDir, "member", "log");
     const path = join(log, readdirSync(log).sort()[0]!);
     const bytes = readFileSync(path);
     bytes[5000]! ^= 1;

@@ -13,9 +13,9 @@ import { httpGet, postJson } from "../../support/http.ts";
 import { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { Stopwatch } from "../../support/stopwatch.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 
-const { program, folder: dir } = beginSuite("compiled");
+const { program, folder: dir } = setUpSuite("compiled");
 const report = new Report({ prefix: "compiled" });
 const [key, value] = [new TextEncoder().encode("compiled/a"), new TextEncoder().encode("from gRPC")];
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString("base64");

@@ -262,7 +262,7 @@ async function prepareKilled(options: Options, name: string, kill: Killing): Pro
   if (newestSegment(dir) !== segment) return prepareKilled(options, `${name}+`, kill);
   // The undamaged folder is checked on a copy, so that the start does not tidy up the original.
   const pristine = `${dir}-pristine`;
-  cpSync(running.dataFolder, join(pristine, "data"), { recursive: true });
+  cpSync(running.dataDir, join(pristine, "data"), { recursive: true });
   await trial.start(false);
   await trial.check(journal);
   await trial.server?.kill();

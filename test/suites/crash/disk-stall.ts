@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { tie } from "../../support/exec.ts";
+import { killOnExit } from "../../support/exec.ts";
 
 /** Why disks cannot be made to stall here; undefined if they can. */
 export function whyNoStalls(): string | undefined {
@@ -65,7 +65,7 @@ export class DiskStall {
     const child = spawn("strace", ["-f", "-p", `${pid}`, ...paths, ...inject, "-o", traceFile], {
       stdio: ["ignore", "ignore", "pipe"],
     });
-    tie(child);
+    killOnExit(child);
     let said = "";
     await new Promise<void>((resolve, reject) => {
       const giveUp = (why: string) => reject(new Error(`strace ${why}: ${said}`));

@@ -137,7 +137,7 @@ export class Trial {
     const timeoutMs = this.leases.allGoneBy - performance.now();
     await eventually("all leases have ended", async () => (await api.leases()).length === 0, {
       timeoutMs,
-      everyMs: 200,
+      intervalMs: 200,
     });
     api.close();
     await this.checkWithoutRestart(new Journal());

@@ -18,13 +18,13 @@ export async function leaderStalls(
   const dir = join(options.folder, "three");
   const cluster = await ProcessCluster.start({ program: options.program, folder: dir, size: 3 });
   try {
-    const leader = await cluster.aLeader();
+    const leader = await cluster.waitForLeader();
     const others = cluster.members.filter((member) => member !== leader);
     const apis = others.map(({ url }) => new Api(url));
     const one = apis[0] as Api;
     await one.grant(leaseId, ttlSeconds);
     await one.change([{ key: "leased", value: "yes", lease: leaseId }]);
-    const { pid, dataFolder: dataDir } = leader.server!;
+    const { pid, dataDir } = leader.server!;
     const stopping = { now: false };
     const written = new Map<string, string>();
     const load = [renewals(one, stopping), ...Array.from({ length: writers }, (_, i) => write(i))];
@@ -74,7 +74,7 @@ async function has(url: string, written: ReadonlyMap<string, string>): Promise<v
           () => true,
           () => false,
         ),
-      { timeoutMs: 20_000, everyMs: 200 },
+      { timeoutMs: 20_000, intervalMs: 200 },
     );
     if ((await api.get("leased")) === undefined)
       throw new WrongData("the key of a lease is gone that was renewed");

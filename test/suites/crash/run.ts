@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { Random, seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { damageTrials } from "./damage-trials.ts";
 import { fullDiskTrials } from "./full-disk-trials.ts";
 import { killTrials } from "./kill-trials.ts";
@@ -15,7 +15,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "crash",
   {
     only: { type: "string", default: "kill,damage,sweep" },

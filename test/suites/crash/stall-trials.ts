@@ -59,7 +59,7 @@ class StallTrials {
   }
 
   #stall(server: ServerProcess, parts: readonly Part[], delayMs?: number): Promise<DiskStall> {
-    const files = filesOf(server.dataFolder, parts);
+    const files = filesOf(server.dataDir, parts);
     const traceFile = join(this.#options.folder, "strace");
     return DiskStall.begin({ pid: server.pid, files, traceFile, ...(delayMs && { delayMs }) });
   }

@@ -8,7 +8,7 @@ import { exec } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
 import { Report } from "../../support/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
 import { Normalizer } from "./normalize.ts";
 import { type Scenario, type Step, scenarios } from "./scenarios.ts";
@@ -17,7 +17,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "ctl",
   { ctl: { type: "string" }, etcdctl: { type: "string" }, run: { type: "string", default: "." } },
   `  --ctl PATH      our etcdctl (default: the server program by the name etcdctl)

@@ -7,16 +7,16 @@ import { copyFileSync, existsSync, lstatSync, readFileSync, writeFileSync } from
 import { join } from "node:path";
 import { Debian } from "../../support/debian.ts";
 import { freePort } from "../../support/ports.ts";
-import { beginReleaseSuite, processor } from "../../support/release-suite.ts";
+import { architecture, setUpReleaseSuite } from "../../support/release-suite.ts";
 import { eventually, Report } from "../../support/report.ts";
 import { checkRunbook } from "./runbook.ts";
 
-const { file, folder: dir } = beginReleaseSuite("deb", {
-  endings: [`_${processor}.deb`],
+const { file, folder: dir } = setUpReleaseSuite("deb", {
+  suffixes: [`_${architecture}.deb`],
   programs: ["debootstrap"],
 });
 const report = new Report({ prefix: "deb" });
-const debian = await Debian.make(join(dir, "root"));
+const debian = await Debian.create(join(dir, "root"));
 const inside = (path: string): string => join(debian.root, path);
 const settings = inside("etc/etclite/etclite.yml");
 const [clientPort, peerPort] = [await freePort(), await freePort()];

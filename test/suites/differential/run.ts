@@ -10,7 +10,7 @@ import { fromBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Random, seedFrom } from "../../support/random.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
 import { RandomAuth } from "./auth.ts";
 import { comparable, difference } from "./comparable.ts";
@@ -23,7 +23,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "differential",
   {
     etcd: { type: "string" },

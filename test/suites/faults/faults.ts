@@ -94,7 +94,7 @@ export class Faults implements Trouble {
 
   async #mendAll(): Promise<void> {
     for (const fault of [...this.#active]) await this.#end(fault);
-    this.#options.network.mendAll();
+    this.#options.network.healAll();
     this.#noteQuorum();
   }
 
@@ -214,7 +214,7 @@ export class Faults implements Trouble {
   }
 
   #mend(links: readonly Link[]): void {
-    for (const [from, to] of links) this.#options.network.mend(from, to);
+    for (const [from, to] of links) this.#options.network.heal(from, to);
   }
 
   async #end(fault: Active): Promise<void> {
@@ -228,7 +228,7 @@ export class Faults implements Trouble {
   #noteQuorum(): void {
     const { cluster, network } = this.#options;
     const serving = cluster.members.filter((member) => member.isServing);
-    const joined = (a: ClusterMember, b: ClusterMember) => a === b || network.joins(a.name, b.name);
+    const joined = (a: ClusterMember, b: ClusterMember) => a === b || network.isConnected(a.name, b.name);
     const isQuorum = serving.some(
       (member) => serving.filter((other) => joined(member, other)).length * 2 > cluster.members.length,
     );

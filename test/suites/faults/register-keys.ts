@@ -50,7 +50,7 @@ export class RegisterKeys {
     const inUse = this.#pairs.get(key)!;
     inUse.open--;
     if (outcome === "answer") call.endMs = performance.now();
-    else if (outcome === "none" || call.op.kind === "get") inUse.history.forget(key, call);
+    else if (outcome === "none" || call.op.kind === "get") inUse.history.discard(key, call);
     else inUse.unknown++;
     if (inUse.unknown >= unknownPerKey || inUse.history.countOf(key) >= callsPerKey) this.#giveUp(inUse);
     if (inUse.isGivenUp && inUse.open === 0) this.#check(inUse);

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { FaultRun } from "./fault-run.ts";
 import { Faults, type Stage } from "./faults.ts";
 import { lostMajority } from "./lost-majority.ts";
@@ -16,7 +16,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "faults",
   {
     minutes: { type: "string", default: "10" },

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "../../support/paths.ts";
-import { importsOf } from "../../tidy/arrows.ts";
+import { importsOf } from "../../tidy/imports.ts";
 
 /** The target's file, all that it imports, and the file with the versions of packages. */
 export function filesOf(target: string): string[] {

@@ -9,8 +9,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { withTable } from "../../prove/page.ts";
-import { areAsIn, haveChanges, lastCommit } from "../../support/commits.ts";
-import { lineSplitter, tie } from "../../support/exec.ts";
+import { haveChanges, lastCommit, unchangedSince } from "../../support/commits.ts";
+import { killOnExit, lineSplitter } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
@@ -68,7 +68,7 @@ const report = new Report({ prefix: "fuzz" });
 if (values.replay !== undefined) {
   const args = [program, "--target", targets[0]!, "--replay", values.replay];
   const child = spawn(process.execPath, args, { stdio: "inherit" });
-  tie(child);
+  killOnExit(child);
   process.exit(await new Promise<number>((resolve) => child.once("exit", (code) => resolve(code ?? 1))));
 }
 console.log(`seed ${seed}`);
@@ -76,7 +76,7 @@ const page = join(repository, "docs", "reliability.md");
 const proofs = new Map(
   targetNames.flatMap((target) => {
     const proof = proofIn(readFileSync(page, "utf8"), target);
-    return proof && areAsIn(proof.commit, filesOf(target)) ? [[target, proof] as const] : [];
+    return proof && unchangedSince(proof.commit, filesOf(target)) ? [[target, proof] as const] : [];
   }),
 );
 const waiting = [...targets];
@@ -126,7 +126,7 @@ async function fuzz(target: string): Promise<void> {
   };
   const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]);
   const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "pipe"] });
-  tie(child);
+  killOnExit(child);
   const faults: string[] = [];
   let last: Progress | undefined;
   let words = "";

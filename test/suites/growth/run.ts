@@ -8,7 +8,7 @@ import { compact, range } from "../../../src/client/methods/kv.ts";
 import { Random, seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { bytesOf } from "../faults/requests.ts";
 import { Owner } from "./owner.ts";
 
@@ -16,7 +16,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "growth",
   { keys: { type: "string", default: "1000000" }, seed: { type: "string" } },
   `  --keys N        up to how many keys (1,000,000)

@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { tie } from "../../support/exec.ts";
+import { killOnExit } from "../../support/exec.ts";
 import { httpGet } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually } from "../../support/report.ts";
@@ -17,7 +17,7 @@ export async function startRegistry(dir: string): Promise<string> {
   };
   const file = join(dir, "registry.yml");
   writeFileSync(file, JSON.stringify(settings)); // JSON is YAML
-  tie(spawn("docker-registry", ["serve", file], { stdio: "ignore" }));
+  killOnExit(spawn("docker-registry", ["serve", file], { stdio: "ignore" }));
   const isUp = () =>
     httpGet(port, "/v2/").then(
       ({ status }) => status === 200,

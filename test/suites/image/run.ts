@@ -5,13 +5,13 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { mustExec } from "../../support/exec.ts";
-import { beginReleaseSuite, processor } from "../../support/release-suite.ts";
+import { architecture, setUpReleaseSuite } from "../../support/release-suite.ts";
 import { Report } from "../../support/report.ts";
 import { Bundle, type Container, type ContainerOptions } from "./container.ts";
 import { startRegistry } from "./registry.ts";
 
-const { file, folder: dir } = beginReleaseSuite("image", {
-  endings: ["-image.tar", `-image-linux-${processor}.tar`],
+const { file, folder: dir } = setUpReleaseSuite("image", {
+  suffixes: ["-image.tar", `-image-linux-${architecture}.tar`],
   programs: ["runc", "umoci", "skopeo", "docker-registry"],
 });
 const report = new Report({ prefix: "image" });

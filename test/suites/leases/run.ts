@@ -9,7 +9,7 @@ import { PeerNetwork } from "../../support/cluster/peer-network.ts";
 import { type ClusterMember, ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { freePort } from "../../support/ports.ts";
 import { Report } from "../../support/report.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
 import { goClient } from "../clients/programs.ts";
 
@@ -37,7 +37,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "leases",
   {
     only: { type: "string", default: Object.keys(scenarios).join() },
@@ -84,7 +84,7 @@ async function run(name: string, scenario: Scenario): Promise<void> {
   const children: ChildProcess[] = [];
   try {
     const [first, follower] = cluster.members as [ClusterMember, ClusterMember];
-    const leader = await cluster.aLeader();
+    const leader = await cluster.waitForLeader();
     if (leader !== first) await moveLeader(leader.url, (await status(first.url)).memberId);
     const endpoint = proxy ? await startProxy(proxy, follower, children) : follower.url;
     const args = ["leases", endpoint, leases, ttlSeconds, streams].map(String);

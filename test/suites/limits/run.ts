@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
-import { tie } from "../../support/exec.ts";
+import { killOnExit } from "../../support/exec.ts";
 import { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { printTable } from "../../support/table.ts";
 import { type Case, cases } from "./cases.ts";
 import { Fixture, methods } from "./fixture.ts";
@@ -20,7 +20,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "limits",
   {
     only: { type: "string" },
@@ -49,7 +49,7 @@ const fixture = new Fixture(server.url);
 await fixture.populate();
 console.log(`populated after ${Math.round(performance.now() - server.startedAt)} ms`);
 const probe = fork(join(import.meta.dirname, "probe.ts"), [`${server.pid}`, `${server.clientPort}`]);
-tie(probe);
+killOnExit(probe);
 
 const rows: string[][] = [];
 for (const testCase of cases) {

@@ -65,7 +65,7 @@ export class Comings implements Trouble {
     const { cluster, log } = this.#stage;
     log(`${member.name} loses its data`);
     await member.kill();
-    rmSync(member.dataFolder, { recursive: true });
+    rmSync(member.dataDir, { recursive: true });
     await cluster.startMember(member);
     await this.#allVote();
   }
@@ -73,7 +73,7 @@ export class Comings implements Trouble {
   /** Files are changed under a running server. It is started again, since it reads its log only then. */
   async #damage(member: ClusterMember): Promise<void> {
     const { cluster, log, random } = this.#stage;
-    log(`${member.name}: ${damage(member.dataFolder, random)}`);
+    log(`${member.name}: ${damage(member.dataDir, random)}`);
     await pause(random.below(1_000));
     await member.kill();
     await cluster.startMember(member);
@@ -100,7 +100,7 @@ export class Comings implements Trouble {
           () => true,
           () => false,
         ),
-      { timeoutMs: backMs, everyMs: 500 },
+      { timeoutMs: backMs, intervalMs: 500 },
     );
     await member.server!.exited;
     cluster.members.splice(cluster.members.indexOf(member), 1);
@@ -128,7 +128,7 @@ export class Comings implements Trouble {
           ({ isLearner }) => !isLearner,
           () => false,
         );
-      await eventually(`${name} votes`, votes, { timeoutMs: backMs, everyMs: 50 });
+      await eventually(`${name} votes`, votes, { timeoutMs: backMs, intervalMs: 50 });
     }
   }
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { FaultRun } from "../faults/fault-run.ts";
 import type { Stage } from "../faults/faults.ts";
 import { printReport } from "../faults/print-report.ts";
@@ -16,7 +16,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "members",
   {
     only: { type: "string", default: steps.join() },

@@ -10,7 +10,7 @@ import { GrpcClient, type GrpcError } from "../../support/grpc-client.ts";
 import { httpGet } from "../../support/http.ts";
 import { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
 import { type Call, calls, services } from "./calls.ts";
 import { isCompared, nameOf } from "./compared.ts";
@@ -19,7 +19,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "metrics",
   { etcd: { type: "string" } },
   "  --etcd PATH     the etcd to compare with (default: built from test/tools/etcd)",

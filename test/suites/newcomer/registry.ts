@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { mustExec, tie } from "../../support/exec.ts";
+import { killOnExit, mustExec } from "../../support/exec.ts";
 import { httpGet } from "../../support/http.ts";
 import { repository } from "../../support/paths.ts";
 import { freePort } from "../../support/ports.ts";
@@ -20,7 +20,7 @@ export async function startRegistry(dir: string): Promise<string> {
   const file = join(dir, "registry.yml");
   writeFileSync(file, JSON.stringify(settings)); // JSON is YAML
   const program = [await fetchProgram(verdaccio), "--config", file, "--listen", `127.0.0.1:${port}`];
-  tie(spawn(await fetchProgram(node), program, { stdio: "ignore" }));
+  killOnExit(spawn(await fetchProgram(node), program, { stdio: "ignore" }));
   const isUp = () =>
     httpGet(port, "/-/ping").then(
       ({ status }) => status === 200,

@@ -10,13 +10,13 @@ import { sessionOf } from "../../support/document-session.ts";
 import { mustExec } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
 import { freePortNames, withPorts } from "../../support/port-names.ts";
-import { beginReleaseSuite, processor } from "../../support/release-suite.ts";
+import { architecture, setUpReleaseSuite } from "../../support/release-suite.ts";
 import { Report } from "../../support/report.ts";
 import { fetchProgram, node } from "../../support/runtimes.ts";
 import { startRegistry } from "./registry.ts";
 
-const { file: archive, folder: dir } = beginReleaseSuite("newcomer", {
-  endings: [`-linux-${processor}.tar.gz`],
+const { file: archive, folder: dir } = setUpReleaseSuite("newcomer", {
+  suffixes: [`-linux-${architecture}.tar.gz`],
   programs: ["debootstrap"],
 });
 const report = new Report({ prefix: "newcomer" });
@@ -27,7 +27,7 @@ const home = "root";
 const certificates = process.env["NODE_EXTRA_CA_CERTS"];
 
 async function machine(name: string): Promise<Debian> {
-  const debian = await Debian.make(join(dir, name));
+  const debian = await Debian.create(join(dir, name));
   copyFileSync("/etc/resolv.conf", join(debian.root, "etc/resolv.conf"));
   if (certificates && existsSync(certificates))
     copyFileSync(certificates, join(debian.root, "etc/certificates.pem"));

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
-import { exec, mustExec, tie } from "../../support/exec.ts";
+import { exec, killOnExit, mustExec } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
 import { Report } from "../../support/report.ts";
 import { deno, fetchProgram, node } from "../../support/runtimes.ts";
@@ -86,7 +86,7 @@ await report.check("`etclite dev` says where it is, and ends with SIGINT", async
   // Not by npx, which keeps a signal to itself when there is no terminal.
   const words = [join(modules, "etclite", "src/cmd/npm/etclite.cjs"), "dev"];
   const child = spawn(await fetchProgram(node), words, { cwd: dir, stdio: ["ignore", "pipe", "inherit"] });
-  tie(child);
+  killOnExit(child);
   let said = "";
   for await (const chunk of child.stdout) {
     said += chunk;

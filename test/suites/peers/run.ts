@@ -166,7 +166,7 @@ async function ctlSoon(member: EtcdMember, ...args: string[]): Promise<void> {
       why = result.stderr;
       return result.status === 0;
     },
-    { timeoutMs: 20_000, everyMs: 500 },
+    { timeoutMs: 20_000, intervalMs: 500 },
   ).catch((error: Error) => {
     throw new Error(`${error.message}: ${why}`);
   });
@@ -317,7 +317,7 @@ await step("etcd takes a snapshot from it", async () => {
   const { id } = await statusOf(b);
   await b.process.kill();
   await ctlSoon(a, "member", "remove", formatId(id));
-  rmSync(b.process.dataFolder, { recursive: true });
+  rmSync(b.process.dataDir, { recursive: true });
   await ctlSoon(a, "member", "add", "b", `--peer-urls=${b.peerUrl}`);
   await eventually("we have applied that", () =>
     [...ours.members.values()].some((member) => member.name === "" && member.id !== id),

@@ -27,8 +27,7 @@ async function fill({ url }: ServerProcess): Promise<void> {
 
 /** Resolves when the next request of this kind needs another segment, or the one after it. */
 export async function fillSegment(server: ServerProcess): Promise<void> {
-  while (statSync(newestSegment(server.dataFolder)).size < segmentBytes - 2 * requestBytes)
-    await fill(server);
+  while (statSync(newestSegment(server.dataDir)).size < segmentBytes - 2 * requestBytes) await fill(server);
 }
 
 /** Goes on until the server is gone. */

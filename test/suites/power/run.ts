@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { Random, seedFrom } from "../../support/random.ts";
 import { Report, skip } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { WrongData } from "../crash/model.ts";
 import { firstStarts } from "./first-starts.ts";
 import { whyNoPowerDisk } from "./power-disk.ts";
@@ -45,7 +45,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "power",
   {
     only: { type: "string", default: [...Object.keys(parts), "lies"].join() },

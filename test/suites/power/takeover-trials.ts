@@ -29,5 +29,5 @@ async function killedEtcd({ folder: dir, random, workers }: TrialOptions) {
   const server = await trial.start(false);
   await trial.checkWithoutRestart(await trial.load(1_500));
   await server.kill();
-  return { dataFolder: server.dataFolder, model: trial.model };
+  return { dataFolder: server.dataDir, model: trial.model };
 }

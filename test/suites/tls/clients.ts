@@ -184,9 +184,9 @@ async function autoTls(world: World): Promise<void> {
   ];
   const dir = world.path("auto");
   const server = await world.start(flags, { folder: dir });
-  const file = join(server.dataFolder, "fixtures", "client", "cert.pem");
+  const file = join(server.dataDir, "fixtures", "client", "cert.pem");
   const before = readFileSync(file, "utf8");
-  assert.ok(existsSync(join(server.dataFolder, "fixtures", "peer", "key.pem")));
+  assert.ok(existsSync(join(server.dataDir, "fixtures", "peer", "key.pem")));
   const insecure = ["--insecure-transport=false", "--insecure-skip-tls-verify"];
   const secure = `https://127.0.0.1:${server.clientPort}`;
   assert.equal((await world.ctl(secure, ...insecure, "put", "a", "1")).stdout, "OK\n");

@@ -3,7 +3,7 @@
  * with real etcds. Needs go the first time, to build etcd.
  */
 import { Report } from "../../support/report.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { certificateChecks } from "./certificates.ts";
 import { clientChecks } from "./clients.ts";
 import { memberChecks } from "./members.ts";
@@ -13,7 +13,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite("tls", { run: { type: "string" } }, `  --run REGEX     only checks whose name matches`);
+} = setUpSuite("tls", { run: { type: "string" } }, `  --run REGEX     only checks whose name matches`);
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
 const world = await World.make(dir, program);
 const [certificates, clients, members] = ["certificates", "clients", "members"].map(

@@ -5,7 +5,7 @@ import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { Random, seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { adya, tool } from "../../support/tools.ts";
 import { History } from "./history.ts";
 import { judge, writeHistory } from "./judge.ts";
@@ -16,7 +16,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "transactions",
   {
     minutes: { type: "string", default: "4" },

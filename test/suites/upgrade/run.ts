@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { mustExec } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
 import { seedFrom } from "../../support/random.ts";
-import { releasedProgram, releasedVersions } from "../../support/released.ts";
+import { releasedBinary, releasedVersions } from "../../support/released.ts";
 import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
-import { beginSuite } from "../../support/suite.ts";
+import { setUpSuite } from "../../support/suite.ts";
 import { goProgram } from "../../support/tools.ts";
 import { FaultRun } from "../faults/fault-run.ts";
 import type { Stage } from "../faults/faults.ts";
@@ -21,7 +21,7 @@ const {
   options,
   program,
   folder: dir,
-} = beginSuite(
+} = setUpSuite(
   "upgrade",
   { seed: { type: "string" }, verbose: { type: "boolean", short: "v", default: false } },
   `  --seed S        repeats what clients do, though not its timing
@@ -46,7 +46,7 @@ await report.check(
 );
 
 for (const version of releasedVersions) {
-  const released = await releasedProgram(version);
+  const released = await releasedBinary(version);
   const programs = new Map([
     ["today's program", program],
     [version, released],

@@ -70,13 +70,13 @@ export async function moveLeader(url: string, to: bigint): Promise<void> {
 
 export async function status(url: string, timeoutMs?: number): Promise<Status> {
   const types = { input: rpc.StatusRequestSchema, output: rpc.StatusResponseSchema };
-  const answer = await callOnce(url, "Maintenance/Status", types, {}, timeoutMs);
+  const response = await callOnce(url, "Maintenance/Status", types, {}, timeoutMs);
   return {
-    memberId: answer.header!.memberId,
-    leader: answer.leader,
-    raftTerm: Number(answer.raftTerm),
-    revision: Number(answer.header!.revision),
-    isLearner: answer.isLearner,
+    memberId: response.header!.memberId,
+    leader: response.leader,
+    raftTerm: Number(response.raftTerm),
+    revision: Number(response.header!.revision),
+    isLearner: response.isLearner,
   };
 }
 

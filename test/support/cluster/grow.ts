@@ -5,36 +5,36 @@ import type { ProcessCluster } from "./process-cluster.ts";
 
 /** Adds a learner, waits until it has caught up, and promotes it. */
 export async function grow(cluster: ProcessCluster): Promise<void> {
-  const through = cluster.members[0]!.url;
+  const endpoint = cluster.members[0]!.url;
   const member = await cluster.newMember();
-  const id = await untilDone("a learner is added", () => memberAdd(through, member.peerUrl, true));
+  const id = await retryUntilSuccess("a learner is added", () => memberAdd(endpoint, member.peerUrl, true));
   cluster.members.push(member);
   await cluster.startMember(member, "existing");
-  await untilDone("the learner is promoted", () => memberPromote(through, id));
-  await untilDone("the new member reports that it is a voter", async () => {
+  await retryUntilSuccess("the learner is promoted", () => memberPromote(endpoint, id));
+  await retryUntilSuccess("the new member reports that it is a voter", async () => {
     if ((await status(member.url, 1_000)).isLearner) throw new Error("still a learner");
   });
 }
 
 /** Retries `attempt` until it succeeds. Rejects with the last error after one minute. */
-export async function untilDone<T>(what: string, attempt: () => Promise<T>): Promise<T> {
+export async function retryUntilSuccess<T>(what: string, attempt: () => Promise<T>): Promise<T> {
   let result: { readonly value: T } | undefined;
-  let why: unknown;
+  let lastError: unknown;
   await eventually(
     what,
     async () => {
       result = await attempt().then(
         (value) => ({ value }),
         (error: unknown) => {
-          why = error;
+          lastError = error;
           return undefined;
         },
       );
       return result !== undefined;
     },
-    { timeoutMs: 60_000, everyMs: 100 },
+    { timeoutMs: 60_000, intervalMs: 100 },
   ).catch((error: Error) => {
-    throw new Error(`${error.message}: ${why}`);
+    throw new Error(`${error.message}: ${lastError}`);
   });
   return result!.value;
 }

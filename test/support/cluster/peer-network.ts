@@ -28,7 +28,7 @@ export class PeerNetwork {
   }
 
   /** Associates a hexadecimal member ID with a member name. */
-  known(id: string, name: string): void {
+  registerMember(id: string, name: string): void {
     this.#names.set(id, name);
   }
 
@@ -58,18 +58,18 @@ export class PeerNetwork {
     this.#refresh();
   }
 
-  mend(from: string, to: string): void {
+  heal(from: string, to: string): void {
     this.#cuts.delete(`${from}>${to}`);
     this.#refresh();
   }
 
-  mendAll(): void {
+  healAll(): void {
     this.#cuts.clear();
     this.#refresh();
   }
 
   /** Whether `a` and `b` can reach each other in both directions. */
-  joins(a: string, b: string): boolean {
+  isConnected(a: string, b: string): boolean {
     return this.cutOf(a, b) === undefined && this.cutOf(b, a) === undefined;
   }
 
@@ -89,23 +89,23 @@ class Link {
   readonly #to: string;
   #from: string | undefined;
   #head = "";
-  readonly #there: Pipe;
-  readonly #back: Pipe;
+  readonly #forward: Pipe;
+  readonly #backward: Pipe;
   readonly #sockets: readonly [Socket, Socket];
   readonly #onEnd: () => void;
 
-  constructor(network: PeerNetwork, dialler: Socket, to: string, memberPort: number, onEnd: () => void) {
+  constructor(network: PeerNetwork, dialer: Socket, to: string, memberPort: number, onEnd: () => void) {
     this.#network = network;
     this.#to = to;
     this.#onEnd = onEnd;
     const member = dial({ port: memberPort, host: "127.0.0.1", allowHalfOpen: true, noDelay: true });
-    dialler.setNoDelay(true);
-    this.#sockets = [dialler, member];
+    dialer.setNoDelay(true);
+    this.#sockets = [dialer, member];
     const finished = () => {
-      if (this.#there.isOver && this.#back.isOver) this.destroy();
+      if (this.#forward.isOver && this.#backward.isOver) this.destroy();
     };
-    this.#there = new Pipe(dialler, member, network.delayMs, finished, (chunk) => this.#identify(chunk));
-    this.#back = new Pipe(member, dialler, network.delayMs, finished);
+    this.#forward = new Pipe(dialer, member, network.delayMs, finished, (chunk) => this.#identify(chunk));
+    this.#backward = new Pipe(member, dialer, network.delayMs, finished);
     this.refresh();
   }
 
@@ -125,8 +125,8 @@ class Link {
       this.destroy();
       return;
     }
-    this.#there.hold(there !== undefined);
-    this.#back.hold(back !== undefined);
+    this.#forward.hold(there !== undefined);
+    this.#backward.hold(back !== undefined);
   }
 
   destroy(): void {
@@ -150,7 +150,7 @@ class Pipe {
     target: Socket,
     delayMs: number,
     onOver: () => void,
-    look?: (chunk: Buffer) => void,
+    inspect?: (chunk: Buffer) => void,
   ) {
     this.#source = source;
     this.#target = target;
@@ -165,7 +165,7 @@ class Pipe {
       else setTimeout(deliverNext, delayMs);
     };
     source.on("data", (chunk: Buffer) => {
-      look?.(chunk);
+      inspect?.(chunk);
       deliver(() => this.#waiting.push(chunk));
     });
     const end = () =>

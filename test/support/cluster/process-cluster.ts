@@ -64,7 +64,7 @@ export class ClusterMember {
   }
 
   /** The member's `--data-dir`. */
-  get dataFolder(): string {
+  get dataDir(): string {
     return join(this.#dir, "data");
   }
 
@@ -82,7 +82,7 @@ export class ClusterMember {
     const configFile = join(this.#dir, "etcd.yml");
     const values = {
       name: this.name,
-      "data-dir": this.dataFolder,
+      "data-dir": this.dataDir,
       "listen-client-urls": this.url,
       "advertise-client-urls": this.url,
       "listen-peer-urls": `http://127.0.0.1:${this.address.peerPort}`,
@@ -120,7 +120,7 @@ export class ClusterMember {
 export class ProcessCluster {
   readonly members: ClusterMember[] = [];
   readonly #options: ClusterOptions;
-  #made = 0;
+  #createdCount = 0;
 
   private constructor(options: ClusterOptions) {
     this.#options = options;
@@ -139,7 +139,7 @@ export class ProcessCluster {
   /** Creates a member without starting it or adding it to the cluster. */
   async newMember(): Promise<ClusterMember> {
     const { folder: dir, network, diskBytes } = this.#options;
-    const name = `n${++this.#made}`;
+    const name = `n${++this.#createdCount}`;
     const other = this.#options.otherPrograms?.get(name);
     const [clientPort, peerPort] = [await freePort(), await freePort()];
     const advertisedPort = network ? await freePort() : peerPort;
@@ -176,27 +176,29 @@ export class ProcessCluster {
   /** Lists the members and registers their IDs with the peer network. */
   async learnIds(): Promise<MemberInfo[]> {
     const infos = await memberList(this.members.find((member) => member.isServing)!.url);
-    for (const { id, name } of infos) this.#options.network?.known(id.toString(16), name);
+    for (const { id, name } of infos) this.#options.network?.registerMember(id.toString(16), name);
     return infos;
   }
 
   /** Returns the member that reports itself leader in the highest term, if any. */
   async leader(): Promise<ClusterMember | undefined> {
     const serving = this.members.filter((member) => member.isServing);
-    const answers = await Promise.all(serving.map((m) => status(m.url, 500).catch(() => undefined)));
-    const newest = answers.reduce((term, answer) => Math.max(term, answer?.raftTerm ?? 0), 0);
-    const at = answers.findIndex((a) => a !== undefined && a.raftTerm === newest && a.leader === a.memberId);
+    const responses = await Promise.all(serving.map((m) => status(m.url, 500).catch(() => undefined)));
+    const highestTerm = responses.reduce((term, response) => Math.max(term, response?.raftTerm ?? 0), 0);
+    const at = responses.findIndex(
+      (a) => a !== undefined && a.raftTerm === highestTerm && a.leader === a.memberId,
+    );
     return serving[at];
   }
 
   /** Waits for a leader and returns it. */
-  async aLeader(): Promise<ClusterMember> {
+  async waitForLeader(): Promise<ClusterMember> {
     let leader: ClusterMember | undefined;
-    const stands = async (): Promise<boolean> => {
+    const hasLeader = async (): Promise<boolean> => {
       leader = await this.leader();
       return leader !== undefined;
     };
-    await eventually("a leader is elected", stands, { timeoutMs: 30_000, everyMs: 50 });
+    await eventually("a leader is elected", hasLeader, { timeoutMs: 30_000, intervalMs: 50 });
     return leader!;
   }
 

@@ -47,7 +47,7 @@ export class History {
   }
 
   /** Removes a call that definitely had no effect and returned no information. */
-  forget(key: string, call: RegisterCall): void {
+  discard(key: string, call: RegisterCall): void {
     const calls = this.#calls.get(key)!;
     calls.splice(calls.indexOf(call), 1);
   }

@@ -80,7 +80,7 @@ describe("calls to one key", () => {
     const later = [get(50, 51, { value: "lost7", version: 9 }), put(52, 53, "a"), put(54, 55, "b")];
     const result = checkLinearizable([...lost, ...later, get(60, 61, { value: "b", version: 31 })]);
     assert.equal(result.kind, "linearizable");
-    assert.ok(result.places < 10_000, `${result.places} places`);
+    assert.ok(result.configurations < 10_000, `${result.configurations} places`);
     assert.equal(verdict(...lost, ...later, get(60, 61, { value: "b", version: 43 })), "impossible");
   });
 

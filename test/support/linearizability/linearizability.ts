@@ -8,17 +8,17 @@
 import type { RegisterCall, RegisterOp, RegisterResult, SeenKey } from "./history.ts";
 
 /** The search aborts after this many configurations. A history that needs more should be shortened. */
-const placesMax = 2_000_000;
+const configurationsMax = 2_000_000;
 
 export type Verdict =
-  | { readonly kind: "linearizable"; readonly places: number }
+  | { readonly kind: "linearizable"; readonly configurations: number }
   /** `stuck` holds the calls that follow the longest linearizable prefix. */
   | { readonly kind: "impossible"; readonly stuck: readonly RegisterCall[] }
   | { readonly kind: "too long" };
 
 type State = SeenKey | undefined;
 
-interface Moment {
+interface CallEvent {
   readonly call: number;
   readonly isEnd: boolean;
   readonly atMs: number;
@@ -37,65 +37,65 @@ class Search {
   /** For each write without a response, the previous equivalent write (its twin). */
   readonly #twins: readonly (number | undefined)[];
   /** Start and end events in time order. They form a doubly linked list so that removal can be undone. */
-  readonly #moments: Moment[];
+  readonly #events: CallEvent[];
   readonly #next: number[];
-  readonly #before: number[];
+  readonly #previous: number[];
   readonly #endOf: number[];
   readonly #seen = new Set<string>();
   readonly #done: Uint32Array;
 
   constructor(calls: readonly RegisterCall[]) {
     this.#calls = calls;
-    this.#ops = opsThatCount(calls);
+    this.#ops = normalizeOps(calls);
     this.#twins = twinsAmong(calls, this.#ops);
-    const moments = calls.flatMap((call, i): Moment[] => [
+    const events = calls.flatMap((call, i): CallEvent[] => [
       { call: i, isEnd: false, atMs: call.startMs },
       { call: i, isEnd: true, atMs: call.endMs },
     ]);
     // On equal timestamps, starts sort first so that the calls count as concurrent.
-    moments.sort((a, b) => a.atMs - b.atMs || Number(a.isEnd) - Number(b.isEnd));
-    this.#moments = moments;
+    events.sort((a, b) => a.atMs - b.atMs || Number(a.isEnd) - Number(b.isEnd));
+    this.#events = events;
     // Index 0 is the list head.
-    this.#next = Array.from({ length: moments.length + 1 }, (_, i) => i + 1);
-    this.#before = Array.from({ length: moments.length + 2 }, (_, i) => i - 1);
+    this.#next = Array.from({ length: events.length + 1 }, (_, i) => i + 1);
+    this.#previous = Array.from({ length: events.length + 2 }, (_, i) => i - 1);
     this.#endOf = new Array<number>(calls.length);
-    for (const [at, { call, isEnd }] of moments.entries()) if (isEnd) this.#endOf[call] = at + 1;
+    for (const [at, { call, isEnd }] of events.entries()) if (isEnd) this.#endOf[call] = at + 1;
     this.#done = new Uint32Array(Math.ceil(calls.length / 32));
   }
 
   run(): Verdict {
-    const end = this.#moments.length + 1;
+    const end = this.#events.length + 1;
     const path: { readonly at: number; readonly state: State }[] = [];
     let state: State;
-    let certain = this.#calls.filter(({ result }) => result !== undefined).length;
+    let completedLeft = this.#calls.filter(({ result }) => result !== undefined).length;
     let longest = 0;
     let stuck: RegisterCall[] = [];
     let at = this.#next[0]!;
     // Most calls without a response never took effect, so completed calls are tried first.
-    let triesAnswered = true;
-    while (certain > 0) {
-      const moment = at === end ? undefined : this.#moments[at - 1]!;
-      if (moment !== undefined && !moment.isEnd) {
-        const call = this.#calls[moment.call]!;
-        const isAnswered = call.result !== undefined;
-        const isTried = isAnswered === triesAnswered && this.#isNext(moment.call);
-        const step = isTried ? advance(state, this.#ops[moment.call]!, call.result) : undefined;
-        if (step !== undefined && this.#isNew(moment.call, step.state)) {
+    let tryingCompleted = true;
+    while (completedLeft > 0) {
+      const event = at === end ? undefined : this.#events[at - 1]!;
+      if (event !== undefined && !event.isEnd) {
+        const call = this.#calls[event.call]!;
+        const isCompleted = call.result !== undefined;
+        const isTried = isCompleted === tryingCompleted && this.#isNext(event.call);
+        const step = isTried ? advance(state, this.#ops[event.call]!, call.result) : undefined;
+        if (step !== undefined && this.#isNew(event.call, step.state)) {
           path.push({ at, state });
           state = step.state;
-          if (isAnswered) certain--;
-          this.#mark(moment.call);
-          this.#takeOut(at, this.#endOf[moment.call]!);
+          if (isCompleted) completedLeft--;
+          this.#mark(event.call);
+          this.#unlink(at, this.#endOf[event.call]!);
           at = this.#next[0]!;
-          triesAnswered = true;
+          tryingCompleted = true;
           continue;
         }
         at = this.#next[at]!;
-        if (this.#seen.size > placesMax) return { kind: "too long" };
+        if (this.#seen.size > configurationsMax) return { kind: "too long" };
         continue;
       }
-      if (triesAnswered) {
-        triesAnswered = false;
+      if (tryingCompleted) {
+        tryingCompleted = false;
         at = this.#next[0]!;
         continue;
       }
@@ -106,21 +106,21 @@ class Search {
       }
       const last = path.pop();
       if (last === undefined) return { kind: "impossible", stuck };
-      const { call } = this.#moments[last.at - 1]!;
+      const { call } = this.#events[last.at - 1]!;
       state = last.state;
-      triesAnswered = this.#calls[call]!.result !== undefined;
-      if (triesAnswered) certain++;
+      tryingCompleted = this.#calls[call]!.result !== undefined;
+      if (tryingCompleted) completedLeft++;
       this.#unmark(call);
-      this.#putBack(last.at, this.#endOf[call]!);
+      this.#relink(last.at, this.#endOf[call]!);
       at = this.#next[last.at]!;
     }
-    return { kind: "linearizable", places: this.#seen.size };
+    return { kind: "linearizable", configurations: this.#seen.size };
   }
 
   #open(): RegisterCall[] {
     const open: RegisterCall[] = [];
-    for (let at = this.#next[0]!; at <= this.#moments.length && open.length < 12; at = this.#next[at]!) {
-      const { call, isEnd } = this.#moments[at - 1]!;
+    for (let at = this.#next[0]!; at <= this.#events.length && open.length < 12; at = this.#next[at]!) {
+      const { call, isEnd } = this.#events[at - 1]!;
       if (isEnd) break;
       open.push(this.#calls[call]!);
     }
@@ -137,10 +137,10 @@ class Search {
 
   #isNew(call: number, state: State): boolean {
     this.#mark(call);
-    const place = `${this.#done.join()}:${state === undefined ? "" : `${state.value}/${state.version}`}`;
+    const configuration = `${this.#done.join()}:${state === undefined ? "" : `${state.value}/${state.version}`}`;
     this.#unmark(call);
-    if (this.#seen.has(place)) return false;
-    this.#seen.add(place);
+    if (this.#seen.has(configuration)) return false;
+    this.#seen.add(configuration);
     return true;
   }
 
@@ -152,17 +152,17 @@ class Search {
     this.#done[call >>> 5]! &= ~(1 << (call & 31));
   }
 
-  #takeOut(start: number, end: number): void {
+  #unlink(start: number, end: number): void {
     for (const at of [start, end]) {
-      this.#next[this.#before[at]!] = this.#next[at]!;
-      this.#before[this.#next[at]!] = this.#before[at]!;
+      this.#next[this.#previous[at]!] = this.#next[at]!;
+      this.#previous[this.#next[at]!] = this.#previous[at]!;
     }
   }
 
-  #putBack(start: number, end: number): void {
+  #relink(start: number, end: number): void {
     for (const at of [end, start]) {
-      this.#next[this.#before[at]!] = at;
-      this.#before[this.#next[at]!] = at;
+      this.#next[this.#previous[at]!] = at;
+      this.#previous[this.#next[at]!] = at;
     }
   }
 }
@@ -171,7 +171,7 @@ class Search {
  * Returns the operations with all values that were never read or compared replaced by one placeholder, since
  * they are indistinguishable.
  */
-function opsThatCount(calls: readonly RegisterCall[]): RegisterOp[] {
+function normalizeOps(calls: readonly RegisterCall[]): RegisterOp[] {
   const known = new Set<string | undefined>();
   for (const { op, result } of calls) {
     if (result?.kind === "get") known.add(result.seen?.value);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
-import { type ExecResult, exec, lineSplitter, tie } from "../../../support/exec.ts";
+import { type ExecResult, exec, killOnExit, lineSplitter } from "../../../support/exec.ts";
 import { eventually, type Report } from "../../../support/report.ts";
 import { cleanEnvironment, type ServerProcess } from "../../../support/server-process.ts";
 
@@ -119,7 +119,7 @@ export class RunningCtl {
 
   constructor(program: string, args: readonly string[]) {
     this.#child = spawn(program, args, { env: cleanEnvironment() });
-    tie(this.#child);
+    killOnExit(this.#child);
     const splitter = lineSplitter((line) => this.lines.push(line));
     this.#child.stdout.on("data", (chunk: Buffer) => splitter.push(chunk));
     this.#child.stderr.on("data", (chunk: Buffer) => {

@@ -44,7 +44,7 @@ describe("unread streams", () => {
   it("do not block lease renewals even when they exceed the server's limit", async () => {
     const full = await BoundedServer.start({ ...limits, serverBytes: 50_000, patienceMs: 600_000 });
     await full.fill("l", 6, 10_000);
-    const client = await full.unreading();
+    const client = await full.stalledClient();
     client.unary(1, ...streams["range streams"]);
     await waitFor(
       "the limit to be exceeded",
@@ -58,7 +58,7 @@ describe("unread streams", () => {
 
   for (const [name, [path, message]] of Object.entries(streams)) {
     it(`do not block puts, large ranges or other watches: ${name}`, async () => {
-      const client = await server.unreading();
+      const client = await server.stalledClient();
       client.windowUpdate(0, wideWindow);
       client.settings([[4, 1000]]);
       for (let id = 1; id < 20; id += 2) client.unary(id, path, message);

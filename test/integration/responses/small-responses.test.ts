@@ -38,7 +38,7 @@ describe("small responses", () => {
     return id;
   }
 
-  async function ask(path: string, message: Uint8Array): Promise<Buffer> {
+  async function request(path: string, message: Uint8Array): Promise<Buffer> {
     const id = open(path);
     client.data(id, grpcMessage(message), true);
     const { trailers, body } = await client.answer(id);
@@ -47,7 +47,7 @@ describe("small responses", () => {
   }
 
   const put = () =>
-    ask("/etcdserverpb.KV/Put", toBinary(PutRequestSchema, create(PutRequestSchema, { key: text("k") })));
+    request("/etcdserverpb.KV/Put", toBinary(PutRequestSchema, create(PutRequestSchema, { key: text("k") })));
 
   /** Waits for `count` messages on a stream and returns the last one. */
   const messageOf = (id: number, count: number) =>
@@ -56,7 +56,7 @@ describe("small responses", () => {
   before(async () => {
     server = await BoundedServer.start({ ...limits, connectionBytes: 2 * MiB, serverBytes: 100 * MiB });
     await server.fill("l", 200, 10_000);
-    client = await server.unreading();
+    client = await server.stalledClient();
     const all = create(RangeRequestSchema, { key: text("l"), rangeEnd: text("m") });
     for (let id = 1; id < 41; id += 2) client.unary(id, rangePath, toBinary(RangeRequestSchema, all));
     await waitFor("reads to block", () => server.ports.answers.waitingCalls >= 15);
@@ -66,12 +66,12 @@ describe("small responses", () => {
   it("overtake large ones: unary calls", async () => {
     await put();
     const get = create(RangeRequestSchema, { key: text("l000000") });
-    assert.ok((await ask(rangePath, toBinary(RangeRequestSchema, get))).length > 10_000);
+    assert.ok((await request(rangePath, toBinary(RangeRequestSchema, get))).length > 10_000);
     const few = create(RangeRequestSchema, { key: text("l"), rangeEnd: text("m"), limit: 3n });
-    assert.ok((await ask(rangePath, toBinary(RangeRequestSchema, few))).length > 30_000);
+    assert.ok((await request(rangePath, toBinary(RangeRequestSchema, few))).length > 30_000);
     const read = { request: { case: "requestRange" as const, value: get } };
     const txn = create(TxnRequestSchema, { success: [read] });
-    assert.ok((await ask("/etcdserverpb.KV/Txn", toBinary(TxnRequestSchema, txn))).length > 10_000);
+    assert.ok((await request("/etcdserverpb.KV/Txn", toBinary(TxnRequestSchema, txn))).length > 10_000);
   });
 
   it("overtake large ones: watch events and progress notifications", async () => {
@@ -93,7 +93,10 @@ describe("small responses", () => {
 
   it("overtake large ones: lease renewals", async () => {
     const grant = toBinary(LeaseGrantRequestSchema, create(LeaseGrantRequestSchema, { TTL: 100n }));
-    const { ID } = fromBinary(LeaseGrantResponseSchema, await ask("/etcdserverpb.Lease/LeaseGrant", grant));
+    const { ID } = fromBinary(
+      LeaseGrantResponseSchema,
+      await request("/etcdserverpb.Lease/LeaseGrant", grant),
+    );
     const id = open("/etcdserverpb.Lease/LeaseKeepAlive");
     const renew = grpcMessage(
       toBinary(LeaseKeepAliveRequestSchema, create(LeaseKeepAliveRequestSchema, { ID })),

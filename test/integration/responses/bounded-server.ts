@@ -39,7 +39,7 @@ export class BoundedServer {
     this.port = port;
   }
 
-  static async start(answerLimits: AnswerLimits = limits): Promise<BoundedServer> {
+  static async start(sendLimits: AnswerLimits = limits): Promise<BoundedServer> {
     const { server } = await startTestServer({
       clock: systemClock,
       openLog: newLog(new MemoryWal(systemClock)),
@@ -55,7 +55,7 @@ export class BoundedServer {
         keepaliveIntervalMs: 0,
         keepaliveTimeoutMs: 20_000,
       },
-      answerLimits,
+      answerLimits: sendLimits,
     });
     const { port } = await ports.listen("http://127.0.0.1:0");
     return new BoundedServer(server, ports, port!);
@@ -66,14 +66,14 @@ export class BoundedServer {
   }
 
   /** Opens a client whose stream window is 0, so it receives no response data until it opens the window. */
-  async unreading(): Promise<RawClient> {
+  async stalledClient(): Promise<RawClient> {
     const client = await RawClient.open(this.port, [[settingInitialWindow, 0]]);
     this.#clients.push(client);
     await client.sync();
     return client;
   }
 
-  async reading(): Promise<RawClient> {
+  async readingClient(): Promise<RawClient> {
     const client = await RawClient.open(this.port, [[settingInitialWindow, wideWindow]]);
     this.#clients.push(client);
     client.windowUpdate(0, wideWindow);
@@ -89,7 +89,7 @@ export class BoundedServer {
 
   /** Writes `keys` keys, named `prefix` plus a number, each with a value of `valueBytes` bytes. */
   async fill(prefix: string, keys: number, valueBytes = 1000): Promise<void> {
-    const client = await this.reading();
+    const client = await this.readingClient();
     const value = new Uint8Array(valueBytes).fill(0x76);
     for (let i = 0; i < keys; i++) {
       const key = Buffer.from(`${prefix}${String(i).padStart(6, "0")}`);
@@ -101,7 +101,7 @@ export class BoundedServer {
   }
 
   /** Waits until each of `calls` calls to `path` has either been handled or is waiting for send budget. */
-  async atRest(path: string, calls: number): Promise<void> {
+  async waitUntilIdle(path: string, calls: number): Promise<void> {
     const { handled } = this.ports.methods.get(path)!.counters;
     await waitFor(`${calls} calls of ${path}`, () => handled[0]! + this.ports.answers.waitingCalls === calls);
   }

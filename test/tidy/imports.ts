@@ -53,20 +53,20 @@ function resolve(from: string, specifier: string): string | undefined {
 const rankOf = (dir: string): number => layers.findIndex((line) => line.includes(dir));
 
 /** Reports imports from the same or a higher layer, and directories missing from the layer table. */
-export function wrongArrows(sources: readonly Source[]): string[] {
+export function layerViolations(sources: readonly Source[]): string[] {
   const problems: string[] = [];
   for (const source of sources.filter((s) => inSrc(s) && isTypeScript(s))) {
     const from = layerDir(source.path) as string;
     if (rankOf(from) < 0) problems.push(`${source.path}: directory ${from} is not in the layer table`);
     for (const found of importsOf(source)) {
-      const why = wrongArrow(source, from, found);
-      if (why) problems.push(at(source, found.offset, why));
+      const reason = layerViolation(source, from, found);
+      if (reason) problems.push(at(source, found.offset, reason));
     }
   }
   return problems;
 }
 
-function wrongArrow(source: Source, from: string, found: Import): string | undefined {
+function layerViolation(source: Source, from: string, found: Import): string | undefined {
   if (found.target === undefined) return undefined;
   const to = layerDir(found.target);
   if (to === undefined) {
@@ -85,7 +85,7 @@ function wrongArrow(source: Source, from: string, found: Import): string | undef
  * Reports relative imports without a file extension, which every runtime needs to resolve them without a
  * build step.
  */
-export function wrongEndings(sources: readonly Source[]): string[] {
+export function missingExtensions(sources: readonly Source[]): string[] {
   return sources.filter(isTypeScript).flatMap((source) =>
     importsOf(source)
       .filter((found) => found.target !== undefined && !/\.(ts|json|js|mjs)$/.test(found.specifier))

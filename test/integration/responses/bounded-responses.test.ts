@@ -33,7 +33,7 @@ function txnMessage(range: RangeInit): Uint8Array {
 
 /** About 215 KB: above the large-response threshold and below the per-connection budget. */
 const rows = 200;
-const answerBytes = 215_000;
+const responseBytes = 215_000;
 /** 2 MB. */
 const largeRows = 200;
 const largeValueBytes = 10_000;
@@ -55,7 +55,7 @@ describe("unread responses", () => {
   let nextId = 1;
 
   /** Runs a range request on another connection and returns the response size in bytes. */
-  async function ask(init: RangeInit): Promise<number> {
+  async function request(init: RangeInit): Promise<number> {
     const id = nextId;
     nextId += 2;
     bystander.unary(id, rangePath, rangeMessage(init));
@@ -68,7 +68,7 @@ describe("unread responses", () => {
     server = await BoundedServer.start();
     await server.fill("a", rows);
     await server.fill("l", largeRows, largeValueBytes);
-    bystander = await server.reading();
+    bystander = await server.readingClient();
   });
   after(() => server.stop());
 
@@ -76,15 +76,15 @@ describe("unread responses", () => {
     it(`use bounded memory: ${name}`, async () => {
       const calls = name === "gets" ? 900 : 60;
       const handledBefore = server.ports.methods.get(path)!.counters.handled[0]!;
-      const client = await server.unreading();
+      const client = await server.stalledClient();
       for (let i = 0; i < calls; i++) client.unary(2 * i + 1, path, message);
       await client.sync();
-      await server.atRest(path, handledBefore + calls);
+      await server.waitUntilIdle(path, handledBefore + calls);
       assert.ok(server.ports.answers.waitingCalls > 0, "some calls are waiting");
       // The connection's budget, plus its largest response, plus the output of the last time slice.
-      assert.ok(server.usedBytes <= limits.connectionBytes + 3 * answerBytes, `${server.usedBytes} bytes`);
-      assert.ok((await ask({ key: text("a000000") })) > 1000);
-      assert.ok((await ask(all("a"))) > rows * 1000);
+      assert.ok(server.usedBytes <= limits.connectionBytes + 3 * responseBytes, `${server.usedBytes} bytes`);
+      assert.ok((await request({ key: text("a000000") })) > 1000);
+      assert.ok((await request(all("a"))) > rows * 1000);
 
       // Cancelled calls leave the queue.
       const waiting = server.ports.answers.waitingCalls;
@@ -107,7 +107,7 @@ describe("unread responses", () => {
   }
 
   it("do not outlive their deadlines or their connection", async () => {
-    const client = await server.unreading();
+    const client = await server.stalledClient();
     const message = rangeMessage(all("a"));
     for (let i = 0; i < 30; i++) client.unary(2 * i + 1, rangePath, message);
     await waitFor("calls to wait", () => server.ports.answers.waitingCalls > 0);
@@ -127,7 +127,7 @@ describe("unread responses", () => {
 
   it("do not block compaction", async () => {
     const { store, slices } = server.server;
-    const client = await server.unreading();
+    const client = await server.stalledClient();
     const calls = 20;
     for (let i = 0; i < calls; i++) client.unary(2 * i + 1, rangePath, rangeMessage(all("l")));
     await waitFor("reads to block", () => slices.active > 0 && server.ports.answers.waitingCalls > 0);
@@ -144,7 +144,7 @@ describe("unread responses", () => {
 
   it("use bounded memory: watches", async () => {
     const path = "/etcdserverpb.Watch/Watch";
-    const client = await server.unreading();
+    const client = await server.stalledClient();
     const value = { key: text("w"), rangeEnd: text("x") };
     const create = { requestUnion: { case: "createRequest" as const, value } };
     const streams = 30;
@@ -173,7 +173,10 @@ describe("unread responses", () => {
   const ranges = Array.from({ length: 8 }, () => all("l"));
   const large = { success: ranges.map((value) => ({ request: { case: "requestRange" as const, value } })) };
   const largeTxn = createMessage(TxnRequestSchema, large);
-  const doors: Record<string, { readonly path: string; readonly type: string; readonly body: Uint8Array }> = {
+  const protocols: Record<
+    string,
+    { readonly path: string; readonly type: string; readonly body: Uint8Array }
+  > = {
     JSON: {
       path: "/v3/kv/txn",
       type: "application/json",
@@ -185,7 +188,7 @@ describe("unread responses", () => {
       body: grpcMessage(toBinary(TxnRequestSchema, largeTxn)),
     },
   };
-  for (const [name, { path, type, body }] of Object.entries(doors)) {
+  for (const [name, { path, type, body }] of Object.entries(protocols)) {
     it(`count against the budget on every protocol: ${name}`, async () => {
       const socket = connect({ port: server.port, host: "127.0.0.1" });
       socket.on("error", () => {});
@@ -199,12 +202,12 @@ describe("unread responses", () => {
   }
 
   it("are reset when other clients need the budget", async () => {
-    const greedy = [await server.unreading(), await server.unreading()];
+    const greedy = [await server.stalledClient(), await server.stalledClient()];
     for (const client of greedy) client.unary(1, rangePath, rangeMessage(all("l")));
     await waitFor("both responses to be buffered", () => server.usedBytes > limits.serverBytes);
-    assert.ok((await ask({ key: text("a000000") })) > 1000, "a small response is not blocked");
+    assert.ok((await request({ key: text("a000000") })) > 1000, "a small response is not blocked");
     assert.ok(
-      (await ask(all("l"))) > largeRows * largeValueBytes,
+      (await request(all("l"))) > largeRows * largeValueBytes,
       "a large response proceeds once budget is available",
     );
     const resets = () => greedy.flatMap(({ frames }) => frames.filter(({ type }) => type === 3));

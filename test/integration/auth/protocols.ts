@@ -18,11 +18,11 @@ import { GrpcError } from "../../support/grpc-client.ts";
 import type { SecuredServer } from "./secured-server.ts";
 
 /** The outcome of a call: "ok" or the error message. */
-export type Ending = string;
+export type Outcome = string;
 
-export interface Door {
+export interface ProtocolClient {
   readonly name: string;
-  call(method: DescMethod, request: object, token: string | undefined): Promise<Ending>;
+  call(method: DescMethod, request: object, token: string | undefined): Promise<Outcome>;
 }
 
 const callTimeoutMs = 60_000;
@@ -34,7 +34,7 @@ function messageOf({ input }: DescMethod, request: object): Uint8Array {
 }
 
 /** Calls over gRPC. For a streaming response, the first message determines the outcome. */
-export function grpcDoor(server: SecuredServer): Door {
+export function grpcCaller(server: SecuredServer): ProtocolClient {
   return {
     name: "gRPC",
     async call(method, request, token) {
@@ -45,7 +45,7 @@ export function grpcDoor(server: SecuredServer): Door {
           await server.client.unary(pathOf(method), message, callTimeoutMs, metadata);
           return "ok";
         }
-        return await streamEnding(server, method, message, metadata);
+        return await streamOutcome(server, method, message, metadata);
       } catch (error) {
         if (error instanceof GrpcError) return error.message;
         throw error;
@@ -54,21 +54,21 @@ export function grpcDoor(server: SecuredServer): Door {
   };
 }
 
-async function streamEnding(
+async function streamOutcome(
   server: SecuredServer,
   method: DescMethod,
   message: Uint8Array,
   metadata: Record<string, string>,
-): Promise<Ending> {
+): Promise<Outcome> {
   const first = Promise.withResolvers<Uint8Array>();
   const call = server.client.call(pathOf(method), first.resolve, metadata);
   call.ended.catch(first.reject);
   call.send(message);
   call.end();
-  const answer = await first.promise;
+  const response = await first.promise;
   call.cancel();
   if (method.output.typeName !== WatchResponseSchema.typeName) return "ok";
-  const { cancelReason } = fromBinary(WatchResponseSchema, answer);
+  const { cancelReason } = fromBinary(WatchResponseSchema, response);
   return cancelReason === "" ? "ok" : withoutCode(cancelReason);
 }
 
@@ -76,33 +76,33 @@ async function streamEnding(
 const withoutCode = (reason: string): string => reason.replace(/^rpc error: code = \w+ desc = /, "");
 
 /** Calls through the JSON gateway, with the token in the Authorization header. */
-export function jsonDoor(server: SecuredServer): Door {
+export function jsonCaller(server: SecuredServer): ProtocolClient {
   const paths = new Map(Object.entries(gatewayPaths).map(([path, method]) => [method, path]));
   const pathFor = (method: DescMethod) => paths.get(pathOf(method).slice(1));
   return {
     name: "JSON",
     async call(method, request, token) {
-      const given = new AbortController();
-      const answer = await fetch(server.url + pathFor(method), {
+      const controller = new AbortController();
+      const response = await fetch(server.url + pathFor(method), {
         method: "POST",
         body: JSON.stringify(toJson(method.input, create(method.input, request as never))),
         headers: token === undefined ? {} : { authorization: token },
-        signal: given.signal,
+        signal: controller.signal,
       });
-      if (!answer.ok || method.methodKind === "unary") {
-        const body = (await answer.json()) as { message?: string; error?: { message: string } };
-        return answer.ok ? "ok" : (body.message ?? body.error?.message ?? `HTTP ${answer.status}`);
+      if (!response.ok || method.methodKind === "unary") {
+        const body = (await response.json()) as { message?: string; error?: { message: string } };
+        return response.ok ? "ok" : (body.message ?? body.error?.message ?? `HTTP ${response.status}`);
       }
-      const line = await firstLine(answer);
-      given.abort();
+      const line = await firstLine(response);
+      controller.abort();
       const { result } = JSON.parse(line) as { result: { cancel_reason?: string } };
       return result.cancel_reason === undefined ? "ok" : withoutCode(result.cancel_reason);
     },
   };
 }
 
-async function firstLine(answer: Response): Promise<string> {
-  const reader = answer.body!.getReader();
+async function firstLine(response: Response): Promise<string> {
+  const reader = response.body!.getReader();
   const decoder = new TextDecoder();
   let text = "";
   while (!text.includes("\n")) {
@@ -114,17 +114,17 @@ async function firstLine(answer: Response): Promise<string> {
 }
 
 /** Calls over gRPC-web, as browsers do. */
-export const grpcWebDoor = (server: SecuredServer): Door =>
-  browserDoor("gRPC-web", () => createGrpcWebTransport({ baseUrl: server.url }));
-export const connectDoor = (server: SecuredServer): Door =>
-  browserDoor("Connect", () => createConnectTransport({ baseUrl: server.url, useBinaryFormat: true }));
+export const grpcWebCaller = (server: SecuredServer): ProtocolClient =>
+  browserCaller("gRPC-web", () => createGrpcWebTransport({ baseUrl: server.url }));
+export const connectCaller = (server: SecuredServer): ProtocolClient =>
+  browserCaller("Connect", () => createConnectTransport({ baseUrl: server.url, useBinaryFormat: true }));
 
-function browserDoor(name: string, makeTransport: () => Transport): Door {
+function browserCaller(name: string, createTransport: () => Transport): ProtocolClient {
   let transport: Transport | undefined;
   return {
     name,
     async call(method, request, token) {
-      transport ??= makeTransport();
+      transport ??= createTransport();
       const header: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` };
       try {
         if (method.methodKind === "unary") {
@@ -151,17 +151,17 @@ async function browserStream(
   method: DescMethod,
   request: object,
   header: Record<string, string>,
-): Promise<Ending> {
-  const given = new AbortController();
+): Promise<Outcome> {
+  const controller = new AbortController();
   const oneRequest = { ...method, methodKind: "server_streaming" } as DescMethodServerStreaming;
   const input = (async function* () {
     yield request as never;
   })();
   // The library's own timeout would keep the process alive until it fires.
-  const signal = AbortSignal.any([given.signal, AbortSignal.timeout(callTimeoutMs)]);
-  const answer = await transport.stream(oneRequest, signal, undefined, header, input);
-  for await (const message of answer.message) {
-    given.abort();
+  const signal = AbortSignal.any([controller.signal, AbortSignal.timeout(callTimeoutMs)]);
+  const response = await transport.stream(oneRequest, signal, undefined, header, input);
+  for await (const message of response.message) {
+    controller.abort();
     const { cancelReason } = message as { cancelReason?: string };
     return cancelReason ? withoutCode(cancelReason) : "ok";
   }
