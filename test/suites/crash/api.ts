@@ -1,4 +1,4 @@
-/** The calls that the crash suite makes, as plain functions over one connection. */
+/** The etcd RPCs that the crash suite uses, over a single connection. */
 import {
   create,
   type DescMessage,
@@ -11,15 +11,15 @@ import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Event_EventType } from "../../../src/gen/mvccpb/kv_pb.ts";
 import { type GrpcCall, GrpcClient } from "../../support/grpc-client.ts";
 
-/** A change of a key: `value` undefined is a delete. */
+/** A change to one key. An undefined `value` means a delete. */
 export interface Change {
   readonly key: string;
   readonly value: string | undefined;
-  /** 0n for none. */
+  /** Lease ID, or 0n for no lease. */
   readonly lease: bigint;
 }
 
-/** A change as a watch shows it. */
+/** A change as reported by a watch. */
 export interface Event extends Change {
   readonly revision: number;
 }
@@ -62,7 +62,7 @@ export class Api {
     return fromBinary(output, await this.#client.unary(`/etcdserverpb.${path}`, request));
   }
 
-  /** One revision with these changes in this order. Gives the revision. */
+  /** Applies the changes in order in a single revision and returns that revision. */
   async change(changes: readonly Change[]): Promise<number> {
     const [only] = changes;
     if (changes.length === 1 && only?.value !== undefined) {
@@ -83,7 +83,7 @@ export class Api {
     return Number(answer.header?.revision);
   }
 
-  /** Deletes all keys with the prefix. Gives the revision and how many there were. */
+  /** Deletes all keys with the prefix. Returns the revision and the number of deleted keys. */
   async deletePrefix(prefix: string): Promise<{ revision: number; deleted: number }> {
     const range = { key: bytes(prefix), rangeEnd: bytes(`${prefix.slice(0, -1)}${next(prefix.slice(-1))}`) };
     const schema = rpc.DeleteRangeRequestSchema;
@@ -99,14 +99,14 @@ export class Api {
     return kv && rowOf(kv);
   }
 
-  /** The current revision, asked for linearizably. */
+  /** Returns the current revision, using a linearizable read. */
   async revision(): Promise<number> {
     const request = { key: bytes("none"), countOnly: true };
     const answer = await this.#call("KV/Range", rpc.RangeRequestSchema, rpc.RangeResponseSchema, request);
     return Number(answer.header?.revision);
   }
 
-  /** All keys at a revision, page by page. */
+  /** Reads all keys at a revision, with pagination. */
   async all(revision: number): Promise<Row[]> {
     const rows: Row[] = [];
     let from = everything.key;
@@ -156,16 +156,17 @@ export class Api {
     await this.#call("Lease/LeaseRevoke", schema, rpc.LeaseRevokeResponseSchema, { ID: id });
   }
 
-  /** The new time to live in seconds; 0 if the lease is not there. */
+  /** Renews a lease. Returns the new TTL in seconds, or 0 if the lease does not exist. */
   async keepAlive(id: bigint): Promise<number> {
-    // A stream for one message: the server answers it, and ends when this side has ended.
+    // The RPC is a stream, but works as a unary call: the server responds and ends the stream once the client
+    // half-closes.
     const path = "Lease/LeaseKeepAlive";
     const schema = rpc.LeaseKeepAliveRequestSchema;
     const answer = await this.#call(path, schema, rpc.LeaseKeepAliveResponseSchema, { ID: id });
     return Number(answer.TTL);
   }
 
-  /** Seconds left (-1: not there) and the attached keys. */
+  /** Returns the remaining TTL in seconds (-1 if the lease does not exist) and the attached keys. */
   async timeToLive(id: bigint): Promise<{ ttl: number; grantedTtl: number; keys: string[] }> {
     const schema = rpc.LeaseTimeToLiveRequestSchema;
     const request = { ID: id, keys: true };
@@ -188,7 +189,10 @@ export class Api {
     return answer.leases.map((lease) => lease.ID);
   }
 
-  /** Watches all keys from a revision on. `onCompacted` gets the compacted revision if that is too far back. */
+  /**
+   * Watches all keys starting at revision `from`. If that revision is compacted, `onCompacted` receives the
+   * compaction revision.
+   */
   watch(
     from: number,
     onEvents: (events: Event[]) => void,

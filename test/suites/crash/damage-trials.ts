@@ -1,4 +1,4 @@
-/** Damages copies of a data folder, starts the server on them and judges what it does. */
+/** Corrupts copies of a data directory, starts the server on each and checks its behaviour. */
 import { cpSync, existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import type { Random } from "../../support/random.ts";
@@ -16,20 +16,20 @@ interface Options extends Omit<KillOptions, "kills"> {
   readonly report: Report;
 }
 
-/** A data folder of a server that is not running, and what it must hold. */
+/** The data directory of a stopped server, with its expected contents. */
 interface Prepared {
   readonly name: string;
   readonly folder: string;
   readonly model: Model;
   /** Revisions up to this one were acknowledged before `quietBytes` was measured. */
   readonly quietRevision: number;
-  /** Where the data of the newest log segment ended at that moment. */
+  /** End offset of the data in the last WAL segment while the server was idle. */
   readonly quietBytes: number;
-  /** What was acknowledged after it. */
+  /** Number of operations acknowledged after the idle point. */
   readonly lateAcknowledged: number;
 }
 
-/** What the server did with damaged data. */
+/** How the server handled corrupt data. */
 export type Outcome =
   | { readonly kind: "right" }
   | { readonly kind: "older"; readonly revision: number }
@@ -40,11 +40,13 @@ interface Kind {
   readonly title: string;
   readonly prepare: (options: Options) => Promise<Prepared>;
   readonly damage: (prepared: Prepared, copy: string, random: Random) => Damage;
-  /** Why an outcome is not allowed, or undefined if it is. */
+  /** Returns why the outcome is not allowed, or undefined if it is allowed. */
   readonly objection: (outcome: Outcome, damage: Damage, prepared: Prepared) => string | undefined;
 }
 
-/** The log soon says that the store was synced, and what comes before that is no longer looked for in the log. */
+/**
+ * Flags that make the WAL record a store sync early, so that earlier entries are no longer read from the WAL.
+ */
 const trims = ["--snapshot-count=100", "--snapshot-catchup-entries=10", "--max-wals=1"];
 
 const kinds: readonly Kind[] = [
@@ -57,7 +59,7 @@ const kinds: readonly Kind[] = [
       return random.chance(0.5) ? cutTo(file, offset) : zeroFrom(file, offset);
     },
     objection: (outcome, damage, { quietRevision, lateAcknowledged }) => {
-      // What was acknowledged may be in the store already, and then a log without it is damaged indeed.
+      // Acknowledged writes may already be in the store, in which case a WAL without them really is corrupt.
       if (outcome.kind === "refused") {
         return lateAcknowledged > 0
           ? unnamed(outcome.log, damage)
@@ -102,13 +104,16 @@ function damageObjection(outcome: Outcome, damage: Damage): string | undefined {
   return outcome.kind === "refused" ? unnamed(outcome.log, damage) : undefined;
 }
 
-/** A refusal must name the file, or one that belongs to it (SQLite's journal to its database). */
+/**
+ * Returns an error message unless the server log names the corrupt file. For SQLite's auxiliary files, the
+ * database name suffices.
+ */
 function unnamed(log: string, { file }: Damage): string | undefined {
   const stem = basename(file).replace(/-(wal|shm|journal)$/, "");
   return log.includes(stem) ? undefined : `the log does not name ${basename(file)}:\n${log}`;
 }
 
-/** After so many copies of a folder another one is made. */
+/** Number of trials after which a fresh data directory is prepared. */
 const trialsOfADir = 20;
 
 export async function damageTrials(options: Options): Promise<void> {
@@ -158,7 +163,7 @@ type Counts = Record<Outcome["kind"], number>;
 const newCounts = (): Counts => ({ right: 0, older: 0, refused: 0, wrong: 0 });
 const cells = ({ right, older, refused, wrong }: Counts): number[] => [right, older, refused, wrong];
 
-/** Starts the server on a copy and reads everything from it. */
+/** Starts the server on a corrupted copy and reads all of its data. */
 async function tryOut(options: Options, prepared: Prepared, copy: string): Promise<Outcome> {
   const server = await ServerProcess.start({ program: options.program, folder: copy, flags: options.flags });
   const halted = server
@@ -202,7 +207,10 @@ async function reportsCorruption(server: ServerProcess): Promise<boolean> {
   return false;
 }
 
-/** Throws `WrongData` unless what the server holds is the model at its newest or at an older revision. */
+/**
+ * Compares the server's data with the model.
+ * @throws WrongDataError unless the data matches the model at its latest or an earlier revision.
+ */
 export async function compare(api: Api, model: Model): Promise<Outcome> {
   const revision = await api.revision();
   const { compactRevision, history } = await readHistory(api, revision);
@@ -220,7 +228,10 @@ export async function compare(api: Api, model: Model): Promise<Outcome> {
   return revision < model.revision ? { kind: "older", revision } : { kind: "right" };
 }
 
-/** Leases go on ending while the server runs. Nothing else may come after what is known. */
+/**
+ * Leases keep expiring while the server runs, so their deletions are the only revisions allowed beyond the
+ * model.
+ */
 function checkOnlyLeasesEnded(
   history: readonly (readonly { value: unknown; key: string }[])[],
   model: Model,
@@ -234,7 +245,10 @@ function checkOnlyLeasesEnded(
   }
 }
 
-/** When the server is killed in the load after the quiet moment. `segment` is the newest one of its log. */
+/**
+ * Decides when to kill the server during the load that follows the idle point. `segment` is the last WAL
+ * segment.
+ */
 type Killing = (server: ServerProcess, segment: string, random: Random) => Promise<void>;
 
 async function killSoon(server: ServerProcess): Promise<void> {
@@ -242,7 +256,7 @@ async function killSoon(server: ServerProcess): Promise<void> {
   await server.kill();
 }
 
-/** While the log is being written for the first time, so that next to nothing of it was acknowledged. */
+/** Kills the server during its first WAL write, so that almost none of the load was acknowledged. */
 async function killAtFirstWrite(server: ServerProcess, segment: string, random: Random): Promise<void> {
   const written = () => statSync(segment, { bigint: true }).mtimeNs;
   const before = written();
@@ -251,7 +265,10 @@ async function killAtFirstWrite(server: ServerProcess, segment: string, random: 
   await server.kill();
 }
 
-/** Load, a quiet moment, more load, and a kill in it. The model is what a start finds there. */
+/**
+ * Runs load, lets the server go idle, then kills it under more load. The model is the state that a restart
+ * recovers.
+ */
 async function prepareKilled(options: Options, name: string, kill: Killing): Promise<Prepared> {
   const { trial, folder: dir } = await loaded(options, name);
   const running = trial.server as ServerProcess;
@@ -260,7 +277,7 @@ async function prepareKilled(options: Options, name: string, kill: Killing): Pro
   const quietBytes = endOfData(segment);
   const journal = await trial.load(0, (server) => kill(server, segment, options.random));
   if (newestSegment(dir) !== segment) return prepareKilled(options, `${name}+`, kill);
-  // The undamaged folder is checked on a copy, so that the start does not tidy up the original.
+  // Keep a copy from before the verifying restart, because recovery modifies the directory.
   const pristine = `${dir}-pristine`;
   cpSync(running.dataDir, join(pristine, "data"), { recursive: true });
   await trial.start(false);
@@ -269,7 +286,7 @@ async function prepareKilled(options: Options, name: string, kill: Killing): Pro
   rmSync(dir, { recursive: true, force: true });
   const lateAcknowledged = journal.acknowledged.length;
   if (kill === killAtFirstWrite && endOfData(newestSegment(pristine)) === quietBytes) {
-    return prepareKilled(options, `${name}+`, kill); // killed before anything was written: nothing could be torn
+    return prepareKilled(options, `${name}+`, kill); // killed before any write, so there is no tail to tear
   }
   return { name, folder: pristine, model: trial.model, quietRevision, quietBytes, lateAcknowledged };
 }
@@ -288,7 +305,7 @@ async function prepareStopped(options: Options): Promise<Prepared> {
   };
 }
 
-/** A server on a folder of its own, after some load and a restart, with everything checked. */
+/** Starts a server in its own directory, runs load, restarts it and verifies its data. */
 async function loaded(options: Options, name: string): Promise<{ trial: Trial; folder: string }> {
   const dir = join(options.folder, name);
   const trial = new Trial({ ...options, folder: dir, kills: 0 });
@@ -301,7 +318,7 @@ async function loaded(options: Options, name: string): Promise<{ trial: Trial; f
   return { trial, folder: dir };
 }
 
-/** Those with data: neither SQLite's index of its journal nor the text for an etcd. */
+/** Lists the files that hold data, which excludes SQLite's WAL index and the etcd guard file. */
 const filesWithData = (dir: string): string[] =>
   filesIn(dir).filter((file) => file.endsWith(".wal") || /store\.db(-wal)?$/.test(file));
 

@@ -1,11 +1,11 @@
-/** Ways to damage a file. */
+/** Ways to corrupt a file. */
 import { closeSync, openSync, readFileSync, readSync, statSync, truncateSync, writeSync } from "node:fs";
 import { basename } from "node:path";
 import type { Random } from "../../support/random.ts";
 
 export interface Damage {
   readonly file: string;
-  /** For the report. */
+  /** Description for the report. */
   readonly what: string;
 }
 
@@ -15,7 +15,7 @@ export function cutTo(file: string, length: number): Damage {
   return { file, what: `${basename(file)} cut from ${size} to ${length} bytes` };
 }
 
-/** As if the end had not been written in a file that was made longer before: zeros from there on. */
+/** Zeroes the file from `offset` to its end, simulating lost writes to a preallocated file. */
 export function zeroFrom(file: string, offset: number): Damage {
   const size = statSync(file).size;
   truncateSync(file, offset);
@@ -23,7 +23,7 @@ export function zeroFrom(file: string, offset: number): Damage {
   return { file, what: `${basename(file)}, zeros from ${offset} to ${size}` };
 }
 
-/** Where the zeros begin that end a file. */
+/** Returns the offset at which the file's trailing zeros start. */
 export function endOfData(file: string): number {
   const bytes = readFileSync(file);
   let end = bytes.length;
@@ -31,7 +31,7 @@ export function endOfData(file: string): number {
   return end;
 }
 
-/** Flips a bit, or overwrites some bytes, or a sector, with something else. */
+/** Flips one bit, or overwrites a few bytes or a sector, at a random offset. */
 export function changeBytes(file: string, random: Random): Damage {
   const size = statSync(file).size;
   const kind = random.pick(["bit", "byte", "some", "sector", "zeros"] as const);

@@ -1,19 +1,20 @@
 /**
- * A disk that stalls or is slow, for one process and some of its files: strace holds its writes back. Linux only, and not
- * for Go's programs: its runtime interrupts threads with signals, for which strace 6 gives up while it holds a call back.
+ * Simulates a stalled or slow disk by using strace to delay one process's writes to selected files. Linux
+ * only. It does not work on Go binaries: the Go runtime preempts threads with signals, and strace 6 aborts if
+ * one arrives during a delayed system call.
  */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { killOnExit } from "../../support/exec.ts";
 
-/** Why disks cannot be made to stall here; undefined if they can. */
+/** Returns why disk stalls cannot be simulated on this host, or undefined if they can. */
 export function whyNoStalls(): string | undefined {
   if (process.platform !== "linux") return "strace holds the writes back, and that is for Linux";
   return spawnSync("strace", ["-V"]).status === 0 ? undefined : "strace is not installed";
 }
 
-/** Which files of a data folder. */
+/** Selects files in a data directory: the WAL or the store. */
 export type Part = "log" | "store";
 
 export function filesOf(dataDir: string, parts: readonly Part[]): string[] {
@@ -31,9 +32,9 @@ export function filesOf(dataDir: string, parts: readonly Part[]): string[] {
 export interface Stalled {
   readonly pid: number;
   readonly files: readonly string[];
-  /** How long each write is held back; by default until `end`. */
+  /** Delay per write. By default, writes block until `end` is called. */
   readonly delayMs?: number;
-  /** Gets a line for each write. */
+  /** Output file for strace, one line per write. */
   readonly traceFile: string;
 }
 
@@ -41,7 +42,7 @@ const calls = "write,pwrite64,pwritev,pwritev2,fsync,fdatasync,ftruncate";
 const attachTimeoutMs = 15_000;
 
 export class DiskStall {
-  /** `performance.now()` from when on all writes are held back. */
+  /** The `performance.now()` time from which all writes are delayed. */
   readonly beganAt = performance.now();
   readonly #child: ChildProcess;
   readonly #traceFile: string;
@@ -53,7 +54,7 @@ export class DiskStall {
     this.#exited = new Promise((resolve) => child.once("exit", resolve));
   }
 
-  /** Resolves when writes are held back. Rejects with strace's words if it may not. */
+  /** Resolves once writes are being delayed. Rejects with strace's output if it cannot attach. */
   static async begin({ pid, files, delayMs = 3_600_000, traceFile }: Stalled): Promise<DiskStall> {
     if (files.length === 0) throw new Error("no files to hold back");
     rmSync(traceFile, { force: true });
@@ -82,7 +83,7 @@ export class DiskStall {
     return new DiskStall(child, traceFile);
   }
 
-  /** Lets all writes go on. Rejects if there was none to hold back, for then nothing was tried. */
+  /** Ends the stall. Rejects if no write was delayed, because the test then exercised nothing. */
   async end(): Promise<void> {
     this.#child.kill("SIGTERM");
     await this.#exited;
@@ -90,7 +91,10 @@ export class DiskStall {
     if (!/^\d+ +(p?write|fsync|fdatasync)/m.test(trace)) throw new Error("nothing was written to the files");
   }
 
-  /** The process was killed: strace waits for it to come back from what it holds back, and it for strace. */
+  /**
+   * Use after killing the traced process. Otherwise strace and the process wait for each other on the delayed
+   * call.
+   */
   async abandon(): Promise<void> {
     this.#child.kill("SIGKILL");
     await this.#exited;

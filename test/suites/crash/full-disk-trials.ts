@@ -1,4 +1,7 @@
-/** Real disks that get full, under one member and under the leader of three. Mounting them takes root on Linux. */
+/**
+ * Fills real file systems under a single member and under members of a three-member cluster. Mounting
+ * requires root on Linux.
+ */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -78,7 +81,7 @@ async function fillAndEmpty(placed: readonly Placed[]): Promise<void> {
   }, noSpace);
   assert.ok(written > 20, `${written} values`);
   assert.equal(await value("small"), "1");
-  // All that was acknowledged is there, after a kill as well.
+  // Every acknowledged write must also survive a kill.
   await member.stop("SIGKILL");
   member.start(flags);
   await until("it can be read", async () => (await value("small")) === "1");

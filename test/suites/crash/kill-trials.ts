@@ -15,11 +15,11 @@ export interface KillOptions {
   readonly workers: number;
   readonly leaseRestart: LeaseRestart;
   readonly flags: readonly string[];
-  /** Makes the connections of the load. */
+  /** Creates the connections that the workload uses. */
   readonly api?: (url: string) => Api;
 }
 
-/** The numbers of a run, to see that it did what it was meant to. */
+/** Statistics that show whether a run exercised what it was meant to. */
 export interface KillTotals {
   kills: number;
   killsWhileStarting: number;
@@ -31,7 +31,7 @@ export interface KillTotals {
   readonly startMs: number[];
 }
 
-/** The server under trial with all that is known of it. */
+/** The server under test, together with its expected state. */
 export class Trial {
   readonly model = new Model();
   readonly leases: LeaseBook;
@@ -55,7 +55,7 @@ export class Trial {
     this.leases = new LeaseBook(options.leaseRestart);
   }
 
-  /** Starts the server; now and then it is killed before it is ready. */
+  /** Starts the server. If `mayBeKilled` is set, some attempts are killed before the server is ready. */
   async start(mayBeKilled: boolean): Promise<ServerProcess> {
     const { program, folder: dir, random, flags } = this.#options;
     const ports = this.server && { clientPort: this.server.clientPort, peerPort: this.server.peerPort };
@@ -72,7 +72,7 @@ export class Trial {
   }
 
   /**
-   * Lets the load run for a while, then ends the server in the way that `end` says, if it does, and waits for the load.
+   * Runs the workload for `ms`, stops the server with `end` if given, and waits for the workload to finish.
    */
   async load(ms: number, end?: (server: ServerProcess) => Promise<unknown>): Promise<Journal> {
     const server = this.server as ServerProcess;
@@ -108,7 +108,7 @@ export class Trial {
   }
   #endedAt = 0;
 
-  /** Checks the server, which has just started again. */
+  /** Verifies the server after a restart. */
   async check(journal: Journal): Promise<Findings> {
     this.leases.restarted(this.#endedAt);
     return this.checkWithoutRestart(journal);
@@ -131,7 +131,7 @@ export class Trial {
     }
   }
 
-  /** All leases end in their time when the server is left alone, and their keys with them. */
+  /** Checks that on an idle server all leases expire on time and their keys are deleted. */
   async checkLeasesEnd(): Promise<void> {
     const api = new Api((this.server as ServerProcess).url);
     const timeoutMs = this.leases.allGoneBy - performance.now();
@@ -144,7 +144,10 @@ export class Trial {
   }
 }
 
-/** Throws `WrongData` at the first thing that is wrong. */
+/**
+ * Repeatedly kills the server under load and verifies it after each restart.
+ * @throws WrongDataError on the first violation.
+ */
 export async function killTrials(options: KillOptions): Promise<KillTotals> {
   const { random } = options;
   const trial = new Trial(options);
@@ -172,5 +175,4 @@ function progress(totals: KillTotals): void {
   console.error(`${totals.kills} kills, revision ${totals.revision}, ${totals.acknowledged} acknowledged`);
 }
 
-/** True for errors that say that the server could not be asked, and not that it answered wrongly. */
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

@@ -1,4 +1,7 @@
-/** Three members, and the disk of the one that leads stalls: the others go on, and so do the leases of their clients. */
+/**
+ * Stalls the leader's disk in a three-member cluster. Its peers must keep serving, and renewed leases must
+ * survive.
+ */
 import { join } from "node:path";
 import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/report.ts";
@@ -54,7 +57,7 @@ export async function leaderStalls(
   }
 }
 
-/** The owner of a lease renews it each second, and is never told that it is gone. */
+/** Renews the lease once per second and fails if it is ever reported as expired. */
 async function renewals(api: Api, stopping: { now: boolean }): Promise<void> {
   while (!stopping.now) {
     if ((await api.keepAlive(leaseId)) <= 0)
@@ -63,7 +66,7 @@ async function renewals(api: Api, stopping: { now: boolean }): Promise<void> {
   }
 }
 
-/** What was acknowledged is there, also at the one that has to catch up. */
+/** Checks that a member has every acknowledged write, even if it has to catch up first. */
 async function has(url: string, written: ReadonlyMap<string, string>): Promise<void> {
   const api = new Api(url);
   try {

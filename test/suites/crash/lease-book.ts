@@ -1,26 +1,26 @@
 /**
- * What is known of the leases from outside: the earliest moment at which each may end, which is what its owner was
- * last told, and the latest moment at which it must.
+ * Tracks client-side bounds on each lease's expiry: the earliest time it may expire, based on the last
+ * acknowledged TTL, and the time by which it must have expired.
  */
 import { WrongData } from "./model.ts";
 
-/** How much longer a lease may live after a kill: as src/lease/DESIGN.md says, or from the start as in etcd. */
+/** How much a kill may extend a lease: by the bound in src/lease/DESIGN.md, or to its full TTL as in etcd. */
 export type LeaseRestart = "bounded" | "full";
 
 interface Lease {
   readonly ttlMs: number;
-  /** Nobody may see it end before this (performance.now()). */
+  /** The lease must not be seen to expire before this `performance.now()` time. */
   earliest: number;
-  /** It must be gone after this, if the server runs. */
+  /** The lease must have expired by this time, provided that the server is running. */
   latest: number;
-  /** Asked for: it may be gone. Done: it must be. */
+  /** Once revocation is requested the lease may be gone; once it is done the lease must be gone. */
   revocation: "none" | "asked" | "done";
 }
 
 const secondMs = 1000;
-/** Whole seconds are told, and answers take a moment on a busy machine. */
+/** TTLs are reported in whole seconds, and responses are slow on a busy host. */
 const toleranceMs = 2 * secondMs;
-/** A server ends due leases now and then, not at the instant. */
+/** Allowance for the server revoking expired leases periodically rather than immediately. */
 const dueMs = 5 * secondMs;
 
 export class LeaseBook {
@@ -39,7 +39,7 @@ export class LeaseBook {
     return this.#leases.has(id);
   }
 
-  /** Before a grant is sent. */
+  /** Call before sending a grant request. */
   granting(id: bigint, ttlSeconds: number): void {
     const ttlMs = ttlSeconds * secondMs;
     this.#leases.set(id, {
@@ -50,7 +50,7 @@ export class LeaseBook {
     });
   }
 
-  /** A grant or a renewal that was sent at `sentAt` was answered. */
+  /** Records the response to a grant or renewal that was sent at `sentAt`. */
   promised(id: bigint, sentAt: number, answeredAt = performance.now()): void {
     const lease = this.#leases.get(id);
     if (!lease) return;
@@ -58,7 +58,7 @@ export class LeaseBook {
     lease.latest = answeredAt + lease.ttlMs;
   }
 
-  /** A renewal was sent and not answered: it may have happened. */
+  /** Records a renewal that has no response yet and may have been applied. */
   mayBeRenewed(id: bigint): void {
     const lease = this.#leases.get(id);
     if (lease) lease.latest = Math.max(lease.latest, performance.now() + lease.ttlMs);
@@ -69,35 +69,41 @@ export class LeaseBook {
     if (lease) lease.revocation = state;
   }
 
-  /** It was refused, or a check has found that it is not there. */
+  /** Stops tracking a lease whose grant was rejected or that verification found to be gone. */
   forget(id: bigint): void {
     this.#leases.delete(id);
   }
 
-  /** The server was killed at `killedAt` and runs again now. */
+  /** Records that the server was killed at `killedAt` and has just restarted. */
   restarted(killedAt: number): void {
     const now = performance.now();
     for (const lease of this.#leases.values()) {
       const left = Math.max(0, lease.latest - killedAt);
       const bounded = Math.min(lease.ttlMs, 2 * left + 10 * secondMs);
-      // The election timeout is granted on top.
+      // The server adds the election timeout to each lease.
       lease.latest = now + 2 * secondMs + (this.#restart === "full" ? lease.ttlMs : bounded);
     }
   }
 
-  /** For so long the server could write nothing, and so end no lease. */
+  /** Records that for `ms` the server could not write, and therefore could not revoke leases. */
   stalled(ms: number): void {
     for (const lease of this.#leases.values()) lease.latest += ms;
   }
 
-  /** The lease was seen to be gone. Throws if that is too early. */
+  /**
+   * Records that the lease no longer exists.
+   * @throws WrongDataError if it expired too early.
+   */
   gone(id: bigint, at = performance.now()): void {
     const lease = this.#leases.get(id);
     if (lease?.revocation !== "none" || at >= lease.earliest) return;
     throw new WrongData(`lease ${id} is gone ${Math.round(lease.earliest - at)} ms before its time`);
   }
 
-  /** The server has the lease, and says how many seconds are left: negative if it is due and not yet ended. */
+  /**
+   * Checks a remaining TTL, in seconds, reported by the server. A negative TTL means expired but not yet
+   * revoked.
+   */
   told(id: bigint, ttl: number): void {
     const lease = this.#leases.get(id);
     if (!lease) return;
@@ -122,7 +128,7 @@ export class LeaseBook {
     }
   }
 
-  /** The moment after which no lease may be left. */
+  /** The time by which all leases must have expired. */
   get allGoneBy(): number {
     const latest = [...this.#leases.values()].map((lease) => lease.latest).filter(Number.isFinite);
     return Math.max(performance.now(), ...latest) + dueMs;

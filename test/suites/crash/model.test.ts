@@ -1,4 +1,4 @@
-/** The checkers of this folder must find what they are for. */
+/** Tests that the suite's own checkers detect violations. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Change } from "./api.ts";
@@ -105,7 +105,7 @@ describe("the lease book", () => {
   });
   it("finds a lease that a kill has started over", () => {
     const killed = (restart: "bounded" | "full") => {
-      const book = granted(1000, 900_000, restart); // killed with a hundred seconds left
+      const book = granted(1000, 900_000, restart); // killed with 100 s remaining
       book.restarted(performance.now());
       return book;
     };

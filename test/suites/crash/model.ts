@@ -1,9 +1,11 @@
-/** What the server must hold: the history of all keys by revision, and the states that follow from it. */
+/**
+ * Reference model of the server's data: the history of all keys by revision, and the states derived from it.
+ */
 import type { Change, Event, Row } from "./api.ts";
 
-/** Something that the server showed and that cannot be. */
+/** The server returned data that contradicts the model. */
 export class WrongData extends Error {
-  /** The key that it is about, if it is one. */
+  /** The affected key, if there is one. */
   readonly key: string | undefined;
 
   constructor(message: string, key?: string) {
@@ -13,16 +15,16 @@ export class WrongData extends Error {
   }
 }
 
-/** The first revision of a store is 1 and has no changes. */
+/** Revision history and derived key states. As in etcd, an empty store is at revision 1. */
 export class Model {
-  /** Where the history that is kept begins: nothing is known of what was before, but for the rows at that point. */
+  /** The revision at which retained history starts. Of earlier history, only the resulting rows are kept. */
   #base = 1;
   #baseRows: ReadonlyMap<string, Row> = new Map();
-  /** The changes of the revisions behind the base. */
+  /** Changes for each revision after the base. */
   #history: (readonly Change[])[] = [];
   readonly #rows = new Map<string, Row>();
 
-  /** The newest revision. */
+  /** The latest revision. */
   get revision(): number {
     return this.#base + this.#history.length;
   }
@@ -33,12 +35,15 @@ export class Model {
     return changes;
   }
 
-  /** True if its changes are kept. */
+  /** Whether the changes of this revision are retained. */
   has(revision: number): boolean {
     return revision > this.#base && revision <= this.revision;
   }
 
-  /** True if that row was put at its revision; also for a revision whose changes are no longer kept. */
+  /**
+   * Whether this value was put at `modRevision`. Always true for compacted revisions, which cannot be
+   * checked.
+   */
   hadRow(key: string, value: string, modRevision: number): boolean {
     if (modRevision > this.revision) return false;
     if (modRevision <= this.#base) return true;
@@ -68,7 +73,7 @@ export class Model {
     return rows;
   }
 
-  /** Forgets the history up to a revision, which stays as a state. */
+  /** Discards history up to `revision`, keeping the state at that revision. */
   compact(revision: number): void {
     if (revision <= this.#base) return;
     this.#baseRows = this.#replay(revision);
@@ -76,7 +81,7 @@ export class Model {
     this.#base = revision;
   }
 
-  /** The keys that hang on a lease now, in order. */
+  /** Returns the keys currently attached to a lease, sorted. */
   keysOf(lease: bigint): string[] {
     return [...this.#rows.values()]
       .filter((row) => row.lease === lease)
@@ -101,12 +106,15 @@ function apply(rows: Map<string, Row>, change: Change, revision: number): void {
   });
 }
 
-/** Keys here are ASCII, so that the order of strings is the order of bytes. */
+/** Test keys are ASCII, so string order equals byte order. */
 function sorted(rows: ReadonlyMap<string, Row>): Row[] {
   return [...rows.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
 }
 
-/** Events, in the order a watch gave them, by revision. Throws unless they begin at `from` and leave none out. */
+/**
+ * Groups watch events by revision.
+ * @throws WrongDataError unless the revisions start at `from` and are consecutive.
+ */
 export function byRevision(events: readonly Event[], from: number): Change[][] {
   const revisions: Change[][] = [];
   for (const event of events) {
@@ -125,14 +133,14 @@ export function sameChanges(a: readonly Change[], b: readonly Change[]): boolean
     a.length === b.length &&
     a.every((change, i) => {
       const other = b[i];
-      // A delete says nothing of a lease.
+      // Delete events carry no lease.
       const lease = change.value === undefined || change.lease === other?.lease;
       return change.key === other?.key && change.value === other.value && lease;
     })
   );
 }
 
-/** Throws at the first row that differs. */
+/** @throws WrongDataError at the first row that differs. */
 export function checkRows(what: string, found: readonly Row[], wanted: readonly Row[]): void {
   for (let i = 0; i < Math.max(found.length, wanted.length); i++) {
     const [a, b] = [found[i], wanted[i]];

@@ -1,6 +1,6 @@
 /**
- * A disk that the kernel makes read-only after an error, as it does with a failing drive. ext4 has a file in /sys that makes it
- * find an error. Mounting the disk, an image in a file, takes root on Linux.
+ * Tests a file system that the kernel remounts read-only after an error, as with a failing drive. The error
+ * is injected through ext4's trigger file in /sys. Mounting the disk image requires root on Linux.
  */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, truncateSync, writeFileSync } from "node:fs";
@@ -12,7 +12,7 @@ import { type Report, skip } from "../../support/report.ts";
 
 const diskBytes = 128 * 1024 * 1024;
 const writers = 16;
-/** Acknowledged writes before the error. */
+/** Number of writes to acknowledge before injecting the error. */
 const writesMin = 2_000;
 
 interface Place {
@@ -43,7 +43,7 @@ export async function readOnlyTrials(report: Report, { program, folder: dir }: P
   );
 }
 
-/** Gives the file that makes ext4 find an error there. */
+/** Mounts the image and returns the path of its error trigger file. */
 async function mount(image: string, dir: string): Promise<string> {
   mkdirSync(dir, { recursive: true });
   await mustExec("mount", ["-o", "loop,errors=remount-ro", image, dir]);
@@ -72,7 +72,7 @@ async function breakAndMend(member: MemberProcess, image: string, trigger: strin
   assert.match(lastLine(member), /"failed to start etcd".*read-only file system/);
 
   await mustExec("umount", [member.dataDir]);
-  // 1: it has mended something.
+  // Exit status 1 means that fsck repaired something.
   const { status, stdout } = await exec("fsck.ext4", ["-f", "-y", image]);
   assert.ok(status === 0 || status === 1, stdout);
   await mount(image, member.dataDir);

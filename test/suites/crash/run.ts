@@ -1,4 +1,4 @@
-/** `npm run suite -- crash`: kills, damage, and disks that stall. DESIGN.md beside this says what is checked. */
+/** `npm run suite -- crash`: tests kills, corruption and disk stalls. See DESIGN.md for the checks. */
 import { join } from "node:path";
 import { Random, seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
@@ -73,7 +73,7 @@ if (parts.includes("damage")) {
   try {
     await damageTrials({ ...common, random: random.fork(), trials: Number(options.damages), report });
   } catch (error) {
-    // What the undamaged server did was wrong already.
+    // The server misbehaved before any corruption was injected.
     report.fail("the load before the damage", error instanceof Error ? `${error.stack}` : String(error));
   }
 }

@@ -1,4 +1,4 @@
-/** Disks that stall and disks that are slow, under the same load as the kills. */
+/** Tests stalled and slow disks under the same workload as the kill trials. */
 import { join } from "node:path";
 import { httpGet } from "../../support/http.ts";
 import type { Random } from "../../support/random.ts";
@@ -16,10 +16,13 @@ export interface StallOptions extends Omit<KillOptions, "kills" | "random"> {
   readonly report: Report;
 }
 
-/** A request is given up after so long (etcd's 5 s and two election timeouts), and a busy machine takes a moment more. */
+/**
+ * The server's request timeout: etcd's 5 s plus two election timeouts. `busyMs` is the extra allowance for a
+ * busy host.
+ */
 export const givenUpMs = 7_000;
 export const busyMs = 3_000;
-/** What has come to the disk when a stall begins is still acknowledged, for so long. */
+/** Writes that reached the disk before a stall may still be acknowledged for this long. */
 const graceMs = 1_000;
 
 export async function stallTrials(options: StallOptions): Promise<void> {
@@ -64,7 +67,10 @@ class StallTrials {
     return DiskStall.begin({ pid: server.pid, files, traceFile, ...(delayMs && { delayMs }) });
   }
 
-  /** Load with a stall in its middle, in which `during` runs. Then everything is checked. */
+  /**
+   * Runs the workload with a stall in the middle, calls `during` just before the stall ends, then verifies
+   * the server.
+   */
   async #under(parts: readonly Part[], ms: number, during: (began: number) => void, delayMs?: number) {
     const server = await this.#server();
     this.#endings = new Endings();
@@ -114,7 +120,7 @@ class StallTrials {
     this.#mustHaveRefused(journal, false);
   }
 
-  /** Ends the server two seconds into a stall of the whole disk, and looks what is there at the next start. */
+  /** Signals the server 2 s into a stall of the entire disk, then restarts and verifies it. */
   async ended(signal: "SIGTERM" | "SIGKILL"): Promise<void> {
     await this.#server();
     const journal = await this.#trial.load(800, async (server) => {
@@ -139,7 +145,7 @@ class StallTrials {
   }
 }
 
-/** A reader while the disk stalls: none of its questions needs a write. */
+/** Issues reads during a stall. None of them requires a disk write. */
 class Reads {
   #stopping = false;
   readonly #done: Promise<void>;
@@ -147,7 +153,7 @@ class Reads {
 
   constructor(server: ServerProcess) {
     this.#done = this.#run(server);
-    this.#done.catch(() => undefined); // told by `stop`
+    this.#done.catch(() => undefined); // rethrown by `stop`
   }
 
   async stop(): Promise<void> {

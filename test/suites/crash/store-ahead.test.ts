@@ -1,6 +1,6 @@
 /**
- * A store that was written further than its log, or not as far as its log says, on real files: what a kill leaves, which does
- * no harm, and what a disk leaves that lost writes after it had called them durable.
+ * Tests, on real files, a store that is ahead of or behind its WAL. Covers both the harmless state left by a
+ * kill and the state left by a disk that lost writes after reporting them durable.
  */
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
@@ -21,9 +21,9 @@ after(() => rmSync(root, { recursive: true, force: true }));
 
 const keys = ["a", "b", "c", "d"];
 
-/** A member that was started twice, and has everything in its store. */
+/** Data directory of a member that was started twice and has all keys in its store. */
 const made = join(root, "made");
-/** Its store after the first start, when it had half of everything. */
+/** Copy of that store after the first start, with half of the keys. */
 const olderStore = join(root, "older-store");
 before(async () => {
   for (const half of [keys.slice(0, 2), keys.slice(2)]) {
@@ -34,7 +34,10 @@ before(async () => {
   }
 });
 
-/** A copy of the member with another log: with the same head, and in it what `change` makes of the first. */
+/**
+ * Copies the data directory and rewrites its WAL with the same metadata and the contents returned by
+ * `change`.
+ */
 async function withLog(name: string, change: (found: WalContents) => Partial<WalBatch>): Promise<string> {
   const dataDir = join(root, name);
   cpSync(made, dataDir, { recursive: true });
@@ -52,7 +55,7 @@ async function withLog(name: string, change: (found: WalContents) => Partial<Wal
   return dataDir;
 }
 
-/** Each time that it is tried. */
+/** Asserts that startup fails, and fails the same way on a retry. */
 async function refuses(dataDir: string, message: RegExp): Promise<void> {
   for (let start = 1; start <= 2; start++) await assert.rejects(Etcd.start({ dataDir }), message);
 }

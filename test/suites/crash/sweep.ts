@@ -1,4 +1,4 @@
-/** Changes one byte of a store after the other. DESIGN.md beside this says what must follow. */
+/** Corrupts the bytes of a store one at a time. See DESIGN.md for the expected behaviour. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { objectionTo, someChange, storeToSweep, tryByte } from "../../../src/backend/testing/damage-sweep.ts";

@@ -1,14 +1,13 @@
-/** The calls of the load with how each ended, and how long that took. */
+/** Records the outcome and latency of the workload's writes. */
 import { Api, type Change } from "./api.ts";
 
 export interface Ending {
-  /** `performance.now()` when it was sent and when it ended. */
+  /** `performance.now()` times of the request and of its completion. */
   readonly sentAt: number;
   readonly endedAt: number;
   readonly error: string | undefined;
 }
 
-/** The endings of writes. */
 export class Endings {
   readonly all: Ending[] = [];
 
@@ -25,7 +24,7 @@ export class Endings {
     }
   }
 
-  /** The writes that were acknowledged between two times. */
+  /** Counts the writes acknowledged in [fromMs, untilMs). */
   acknowledged(fromMs: number, untilMs: number): number {
     return this.all.filter(({ error, endedAt }) => !error && endedAt >= fromMs && endedAt < untilMs).length;
   }

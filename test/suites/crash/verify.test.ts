@@ -1,4 +1,4 @@
-/** `verify` against a server that is made up: it must accept what is right and refuse each kind of wrong. */
+/** Runs `verify` against a fake server: it must accept correct data and reject each kind of violation. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Random } from "../../support/random.ts";
@@ -11,7 +11,7 @@ import { Journal, type Operation } from "./workload.ts";
 const put = (key: string, value: string, lease = 0n): Change => ({ key, value, lease });
 const del = (key: string): Change => ({ key, value: undefined, lease: 0n });
 
-/** A server that holds a history from revision 2 on. */
+/** Creates a fake server whose history starts at revision 2. */
 function serverOf(history: readonly (readonly Change[])[], changed: Partial<Api> = {}): Api {
   const model = new Model();
   for (const changes of history) model.append(changes);
@@ -37,7 +37,7 @@ function serverOf(history: readonly (readonly Change[])[], changed: Partial<Api>
 
 const plain = (_: string, value: unknown) => (typeof value === "bigint" ? String(value) : value);
 
-/** What the load knows: an acknowledged put, a transaction, and a delete whose outcome is open. */
+/** Creates a journal with an acknowledged put, an acknowledged transaction and an indeterminate one. */
 function journalOf(): Journal {
   const journal = new Journal();
   const acknowledged: Operation[] = [

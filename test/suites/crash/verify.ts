@@ -1,4 +1,4 @@
-/** Holds a server that has just started against what is known. DESIGN.md beside this lists what is checked. */
+/** Verifies a restarted server against the model. See DESIGN.md for the checks. */
 import { GrpcError } from "../../support/grpc-client.ts";
 import type { Random } from "../../support/random.ts";
 import { withTimeout } from "../../support/report.ts";
@@ -7,12 +7,12 @@ import type { LeaseBook } from "./lease-book.ts";
 import { byRevision, checkRows, type Model, sameChanges, show, WrongData } from "./model.ts";
 import type { Journal, Operation } from "./workload.ts";
 
-/** What one check found, for the numbers at the end and for the next check. */
+/** The result of one verification, used for the final statistics and by the next verification. */
 export interface Findings {
   readonly revision: number;
   readonly compactRevision: number;
   readonly acknowledged: number;
-  /** Open operations that turned out to have happened. */
+  /** Number of indeterminate operations that turned out to have been applied. */
   readonly openDone: number;
   readonly leaseEnds: number;
   readonly hash: number;
@@ -23,11 +23,14 @@ interface Known {
   readonly model: Model;
   readonly leases: LeaseBook;
   readonly random: Random;
-  /** What the last check found. */
+  /** The result of the previous verification. */
   readonly before: Findings | undefined;
 }
 
-/** Checks, and brings the model up to date. */
+/**
+ * Verifies the server and brings the model up to date.
+ * @throws WrongDataError on the first violation.
+ */
 export async function verify(known: Known, journal: Journal): Promise<Findings> {
   const { api, model, leases } = known;
   const revision = await api.revision();
@@ -52,7 +55,10 @@ export async function verify(known: Known, journal: Journal): Promise<Findings> 
   return { revision, compactRevision, acknowledged: journal.acknowledged.length, hash, ...counts };
 }
 
-/** What was wrong, with all that is known of its key: whether a change is missing, was made twice, or was not read. */
+/**
+ * Adds the affected key's history to an error, to show whether a change was lost, applied twice or missed by
+ * a read.
+ */
 async function withHistory(
   api: Api,
   revision: number,
@@ -78,7 +84,7 @@ async function withHistory(
   return new WrongData(lines.join("\n"), key);
 }
 
-/** All there is behind the compacted revision, as changes by revision. */
+/** Reads all history after the compaction revision, grouped by revision. */
 export async function readHistory(
   api: Api,
   revision: number,
@@ -107,7 +113,7 @@ export async function readHistory(
   return { compactRevision, history: byRevision(events, from) };
 }
 
-/** What is compacted cannot be read. */
+/** Checks that compacted revisions cannot be read. */
 async function checkCompacted(api: Api, compactRevision: number): Promise<void> {
   if (compactRevision < 2) return;
   const rows = await api.all(compactRevision - 1).catch((error) => {
@@ -126,7 +132,7 @@ function checkCompaction(journal: Journal, before: Findings | undefined, found: 
   }
 }
 
-/** No revision that was checked before may be something else now. */
+/** Checks that previously verified revisions are unchanged. */
 function checkOldHistory(model: Model, history: readonly Change[][], compactRevision: number): void {
   const first = Math.max(compactRevision, 1) + 1;
   for (let revision = first; revision <= model.revision; revision++) {
@@ -137,7 +143,7 @@ function checkOldHistory(model: Model, history: readonly Change[][], compactRevi
   }
 }
 
-/** Explains each new revision by an operation or by the end of a lease, and adds it to the model. */
+/** Attributes each new revision to an operation or a lease revocation, and appends it to the model. */
 function extendModel(
   model: Model,
   leases: LeaseBook,
@@ -189,7 +195,10 @@ function takeOpen(journal: Journal, changes: readonly Change[]): boolean {
   return false;
 }
 
-/** True if that is the deletion of all the keys of one lease. Throws if its time had not come. */
+/**
+ * Whether the changes delete all keys of one lease.
+ * @throws WrongDataError if the lease expired early or the keys do not match.
+ */
 function isEndOfLease(model: Model, leases: LeaseBook, changes: readonly Change[]): boolean {
   const lease = model.row(changes[0]?.key ?? "")?.lease ?? 0n;
   if (lease === 0n || changes.some((change) => change.value !== undefined)) return false;
@@ -202,7 +211,7 @@ function isEndOfLease(model: Model, leases: LeaseBook, changes: readonly Change[
   return true;
 }
 
-/** What watchers and readers were shown must be in the history. */
+/** Checks that everything watchers and readers observed is in the history. */
 function checkShown(model: Model, journal: Journal): void {
   for (const event of journal.watched) {
     const { revision } = event;
@@ -229,13 +238,16 @@ async function checkLeases({ api, model, leases }: Known): Promise<void> {
     const { ttl, keys } = await api.timeToLive(id);
     leases.told(id, ttl);
     const wanted = model.keysOf(id);
-    // Since the history was read it may have ended, and its keys with it.
+    // The lease may have expired, deleting its keys, since the history was read.
     if (keys.join() === wanted.join() || (ttl < 0 && keys.length === 0)) continue;
     throw new WrongData(`lease ${id} has ${show(keys)}, should have ${show(wanted)}`);
   }
 }
 
-/** The hash of the last check's revision must not have changed, unless there was a compaction since. */
+/**
+ * Checks that the hash of the previously verified revision is unchanged, unless a compaction has happened
+ * since.
+ */
 async function checkHash({ api, before }: Known, revision: number, compactRevision: number): Promise<number> {
   if (before && before.revision >= compactRevision && before.compactRevision === compactRevision) {
     const { hash } = await api.hash(before.revision);

@@ -1,4 +1,4 @@
-/** Writes a log as fast as it can and says on standard output what was acknowledged, until it is killed. */
+/** Appends to a WAL as fast as possible until killed, printing each acknowledged index to stdout. */
 import type { MemberId, RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { type Entry, EntryType } from "../../../src/lib/raft-entry.ts";
 import { openWal } from "../../../src/wal/open.ts";

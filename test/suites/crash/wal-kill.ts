@@ -1,4 +1,4 @@
-/** Kills a process that writes a log, at random moments, and looks at what is there afterwards. */
+/** Kills a WAL writer process at random times and verifies the recovered WAL. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -12,14 +12,14 @@ import { openWal } from "../../../src/wal/open.ts";
 export const killMetadata = Uint8Array.from([7]);
 export const killSegmentBytes = 512 * 1024;
 
-/** The data of entry `index`: told by its index alone. */
+/** Returns the payload of an entry, derived only from its index. */
 export function contentOf(index: number): Uint8Array {
   const data = new Uint8Array(index % 700);
   for (let i = 0; i < data.length; i++) data[i] = (index * 31 + i) & 255;
   return data;
 }
 
-/** Kills a writer `rounds` times, each time on the log that the one before left. Throws at the first thing wrong. */
+/** Kills a writer `rounds` times, reusing the same WAL in each round. Throws on the first violation. */
 export async function killTrials(
   seed: number,
   rounds: number,
@@ -57,7 +57,7 @@ export async function killTrials(
   return { entries, repaired };
 }
 
-/** The last index that the child said was acknowledged. */
+/** Returns the last index that the child reported as acknowledged. */
 async function runAndKill(dir: string, seed: number, afterMs: number): Promise<number> {
   const script = fileURLToPath(new URL("./wal-child.ts", import.meta.url));
   const deno = process.versions["deno"] !== undefined;
@@ -69,7 +69,7 @@ async function runAndKill(dir: string, seed: number, afterMs: number): Promise<n
   child.stdout.on("data", (chunk) => {
     said += chunk;
   });
-  // Time is counted from the moment it is at work.
+  // Start the timer only once the child is writing.
   await once(child.stdout, "data");
   setTimeout(() => child.kill("SIGKILL"), afterMs);
   const [code] = await once(child, "close");

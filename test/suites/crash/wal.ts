@@ -1,7 +1,7 @@
 /**
- * The log under crashes, longer than the unit tests have time for: `bun test/suites/crash/wal.ts [seed] [runs] [kills]`.
- * Each run loses the power of a simulated disk at every second of its operations; each kill is a SIGKILL of a real
- * process. Ends with status 1 and the seed at the first thing that is wrong.
+ * WAL crash tests that take too long for the unit tests: `bun test/suites/crash/wal.ts [seed] [runs]
+ * [kills]`. Each run simulates a power failure at every second disk operation. Each kill sends SIGKILL to a
+ * real process. On the first violation, prints the seed and exits with status 1.
  */
 import { crashTrial } from "../../../src/wal/testing/crash-trial.ts";
 import { killTrials } from "./wal-kill.ts";
@@ -9,7 +9,7 @@ import { killTrials } from "./wal-kill.ts";
 const [seed = 1, runs = 40, kills = 30] = process.argv.slice(2).map(Number);
 let crashes = 0;
 for (let run = 0; run < runs; run++) {
-  // In every other run the disk is full now and then.
+  // In every other run, the disk is intermittently full.
   const trial = { seed: seed + run, batches: 60, step: 2, losses: 2, fullness: run % 2 === 0 ? 0 : 0.2 };
   crashes += (await crashTrial(trial)).crashes;
 }

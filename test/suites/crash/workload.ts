@@ -1,6 +1,6 @@
 /**
- * Concurrent load of which everything is recorded. Each worker has keys of its own and one operation under way at a
- * time, so what it knows of its keys is exact as long as the server answers.
+ * A concurrent workload that records every operation. Each worker owns its keys and has one operation in
+ * flight at a time, so it knows their exact values as long as the server responds.
  */
 import { deadlineExceeded, GrpcError, unavailable } from "../../support/grpc-client.ts";
 import type { Random } from "../../support/random.ts";
@@ -10,22 +10,22 @@ import { type Model, show, WrongData } from "./model.ts";
 
 export interface Operation {
   readonly changes: readonly Change[];
-  /** The revision that the server gave it; undefined while its outcome is open. */
+  /** The revision assigned by the server; undefined while the outcome is unknown. */
   revision: number | undefined;
 }
 
-/** What happened between two checks. */
+/** Everything that happened between two verifications. */
 export class Journal {
   readonly acknowledged: Operation[] = [];
   readonly open = new Set<Operation>();
   readonly watched: Event[] = [];
-  /** Rows that readers were shown: key, value and revision. */
+  /** Rows that readers observed. */
   readonly read: { key: string; value: string; modRevision: number }[] = [];
   compactedTo = 0;
   compactionAsked = 0;
-  /** Calls that a server gave up answering, though nobody had ended it. */
+  /** Number of calls that timed out while the server was not being stopped. */
   timeouts = 0;
-  /** The first thing that was wrong already during the load. */
+  /** The first violation detected while the workload was running. */
   wrong: WrongData | undefined;
 }
 
@@ -36,15 +36,15 @@ export interface Load {
   readonly journal: Journal;
   readonly random: Random;
   readonly workers: number;
-  /** Names the part of the run: values are made from it, so that none is used twice. */
+  /** Identifies this round. It is embedded in values to keep them unique. */
   readonly round: string;
-  /** Set to end the load in order: workers finish what they do. */
+  /** Set to stop the workload gracefully: workers finish their current operation. */
   readonly stopping: { now: boolean };
-  /** Whether the server is being ended. As long as it is not, every call has to be answered. */
+  /** Whether the server is being stopped. Until then, every call must get a response. */
   readonly isEnding: () => boolean;
 }
 
-/** Starts all workers. Resolves when each has ended: by an error of the connection, or because of `stopping`. */
+/** Starts all workers. Resolves once each has finished, because of a connection error or `stopping`. */
 export async function runLoad(load: Load): Promise<void> {
   const watchFrom = load.model.revision + 1;
   const watch = load.apis[0]?.watch(watchFrom, (events) => load.journal.watched.push(...events));
@@ -58,8 +58,8 @@ export async function runLoad(load: Load): Promise<void> {
 const keysOfWorker = 40;
 
 /**
- * Ends quietly when the connection breaks with the server, and when a disk that stalls leaves a call unanswered; anything
- * wrong goes to the journal.
+ * Runs `body`, tolerating connection errors while the server is being stopped and timeouts from a stalled
+ * disk. Any other error is recorded in the journal.
  */
 async function guarded({ journal, isEnding }: Load, body: () => Promise<void>): Promise<void> {
   try {
@@ -74,24 +74,25 @@ async function guarded({ journal, isEnding }: Load, body: () => Promise<void>): 
   }
 }
 
-/** Errors after which it is not known whether the call was done. */
+/** Whether the error leaves the outcome of the call unknown. */
 function isOpen(error: unknown): boolean {
   return error instanceof GrpcError && (error.code === unavailable || error.code === deadlineExceeded);
 }
 
-/** Where several members serve, one that is ended may have led; what needs a leader is refused then. */
+/** In a cluster, the stopped member may have been the leader, so requests that need a leader are rejected. */
 const isOfNoLeader = (error: unknown): boolean =>
   error instanceof GrpcError && error.message === "etcdserver: not leader";
 
-/** The server's own, or that of the client. */
+/** Matches both server-side and client-side timeouts. */
 function isTimeout(error: unknown): boolean {
   if (!(error instanceof GrpcError)) return false;
   return error.code === deadlineExceeded || error.message === "etcdserver: request timed out";
 }
 
 /**
- * Waits until all that the server was asked for is done or never will be: what it gave up answering may still be on its
- * way to the log. A change that is acknowledged came after it.
+ * Waits until every earlier request has either been applied or can no longer be. A timed-out request may
+ * still be on its way to the log, so this writes a barrier key: once acknowledged, it is ordered after such
+ * requests.
  */
 export async function settle(api: Api, journal: Journal, round: string): Promise<void> {
   for (let attempt = 0; ; attempt++) {
@@ -110,9 +111,9 @@ class Worker {
   readonly #api: Api;
   readonly #name: string;
   readonly #random: Random;
-  /** What this worker's keys hold. */
+  /** Current values of this worker's keys. */
   readonly #values = new Map<string, string>();
-  /** At which revision this worker changed a key last, for the report. */
+  /** Revision of this worker's last change to each key, for error messages. */
   readonly #changedAt = new Map<string, number>();
   #count = 0;
 
@@ -165,7 +166,7 @@ class Worker {
         ? { key, value: undefined, lease: 0n }
         : this.#put(key),
     );
-    // Deletes alone could be told from those of nobody else, but not from each other's.
+    // Skip delete-only transactions: they carry no unique value, so the verifier could not distinguish them.
     if (changes.every((change) => change.value === undefined)) return;
     await this.#change(changes);
   }
@@ -202,7 +203,7 @@ class Worker {
   async #read(key: string): Promise<void> {
     const row = await this.#api.get(key);
     if (row?.value !== this.#values.get(key)) {
-      // Whether it is the read that is wrong, or what was written.
+      // Read again to show whether the read or the stored data is wrong.
       const again = show(await this.#api.get(key).catch(String));
       const changed = `changed last at ${this.#changedAt.get(key) ?? "a revision of an earlier load"}`;
       const want = `want ${show(this.#values.get(key))} at ${key}`;
@@ -215,7 +216,7 @@ class Worker {
   }
 }
 
-/** Records an operation before and after it, and gives its revision. */
+/** Runs an operation, records it in the journal before and after, and returns its revision. */
 async function perform(
   journal: Journal,
   changes: readonly Change[],
@@ -227,7 +228,7 @@ async function perform(
   try {
     revision = await call();
   } catch (error) {
-    if (!isOpen(error)) journal.open.delete(operation); // refused: it must not be found
+    if (!isOpen(error)) journal.open.delete(operation); // rejected, so it must not appear in the history
     throw error;
   }
   operation.revision = revision;
@@ -236,7 +237,7 @@ async function perform(
   return revision;
 }
 
-/** Grants leases, attaches keys, renews some, revokes some and forgets the others. */
+/** Grants leases and attaches keys. Renews some, revokes some and lets the rest expire. */
 async function leaseOwner(load: Load, index: number): Promise<void> {
   const { apis, journal, leases, random, round, stopping } = load;
   const api = apis.at(-1) as Api;
@@ -295,7 +296,7 @@ async function revoke(api: Api, leases: LeaseBook, id: bigint): Promise<void> {
   leases.revoking(id, "done");
 }
 
-/** Compacts and defragments now and then. */
+/** Compacts and defragments at random intervals. */
 async function compactor({ apis, journal, model, random, stopping }: Load): Promise<void> {
   const api = apis[0] as Api;
   while (!stopping.now) {
