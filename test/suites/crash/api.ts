@@ -228,7 +228,7 @@ function rowOf(kv: Kv): Row {
 
 function eventOf(event: WatchEvent): Event {
   const kv = event.kv;
-  if (!kv) throw new Error("an event without a key");
+  if (!kv) throw new Error("watch event has no key-value pair");
   const isDelete = event.type === Event_EventType.DELETE;
   return {
     key: text(kv.key),

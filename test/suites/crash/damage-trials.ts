@@ -33,7 +33,7 @@ interface Prepared {
 export type Outcome =
   | { readonly kind: "right" }
   | { readonly kind: "older"; readonly revision: number }
-  | { readonly kind: "refused"; readonly log: string }
+  | { readonly kind: "rejected"; readonly log: string }
   | { readonly kind: "wrong"; readonly why: string };
 
 interface Kind {
@@ -51,7 +51,7 @@ const trims = ["--snapshot-count=100", "--snapshot-catchup-entries=10", "--max-w
 
 const kinds: readonly Kind[] = [
   {
-    title: "the log cut within its last writes",
+    title: "WAL truncated within its last writes",
     prepare: (options) => prepareKilled(options, "torn", killAtFirstWrite),
     damage: ({ quietBytes }, copy, random) => {
       const file = newestSegment(copy);
@@ -60,48 +60,50 @@ const kinds: readonly Kind[] = [
     },
     objection: (outcome, damage, { quietRevision, lateAcknowledged }) => {
       // Acknowledged writes may already be in the store, in which case a WAL without them really is corrupt.
-      if (outcome.kind === "refused") {
+      if (outcome.kind === "rejected") {
         return lateAcknowledged > 0
           ? unnamed(outcome.log, damage)
-          : `refused, though only its end is torn: ${outcome.log}`;
+          : `rejected although only the WAL tail is torn: ${outcome.log}`;
       }
       const lost = outcome.kind === "older" && outcome.revision < quietRevision;
-      return lost ? `only revision ${outcome.revision} of ${quietRevision} acknowledged ones` : undefined;
+      return lost
+        ? `recovered revision ${outcome.revision}, but ${quietRevision} was acknowledged`
+        : undefined;
     },
   },
   {
-    title: "bytes changed after a kill",
+    title: "bytes corrupted after a kill",
     prepare: (options) => prepareKilled(options, "killed", killSoon),
     damage: (_, copy, random) => changeBytes(random.pick(filesWithData(copy)), random),
     objection: damageObjection,
   },
   {
-    title: "bytes of the store changed after its log was trimmed",
+    title: "store bytes corrupted after the WAL was trimmed",
     prepare: (options) =>
       prepareKilled({ ...options, flags: [...options.flags, ...trims] }, "trimmed", killSoon),
     damage: (_, copy, random) => changeBytes(random.pick(filesOfStore(copy)), random),
     objection: damageObjection,
   },
   {
-    title: "bytes changed after a clean end",
+    title: "bytes corrupted after a clean shutdown",
     prepare: (options) => prepareStopped(options),
     damage: (_, copy, random) => changeBytes(random.pick(filesWithData(copy)), random),
     objection: damageObjection,
   },
   {
-    title: "the log cut anywhere",
+    title: "WAL truncated at a random offset",
     prepare: (options) => prepareKilled(options, "cut", killSoon),
     damage: (_, copy, random) => {
       const file = newestSegment(copy);
       return cutTo(file, random.below(statSync(file).size));
     },
-    objection: (outcome, damage) => (outcome.kind === "refused" ? unnamed(outcome.log, damage) : undefined),
+    objection: (outcome, damage) => (outcome.kind === "rejected" ? unnamed(outcome.log, damage) : undefined),
   },
 ];
 
 function damageObjection(outcome: Outcome, damage: Damage): string | undefined {
-  if (outcome.kind === "older") return `serves revision ${outcome.revision} as if nothing came after it`;
-  return outcome.kind === "refused" ? unnamed(outcome.log, damage) : undefined;
+  if (outcome.kind === "older") return `silently rolled back to revision ${outcome.revision}`;
+  return outcome.kind === "rejected" ? unnamed(outcome.log, damage) : undefined;
 }
 
 /**
@@ -110,7 +112,7 @@ function damageObjection(outcome: Outcome, damage: Damage): string | undefined {
  */
 function unnamed(log: string, { file }: Damage): string | undefined {
   const stem = basename(file).replace(/-(wal|shm|journal)$/, "");
-  return log.includes(stem) ? undefined : `the log does not name ${basename(file)}:\n${log}`;
+  return log.includes(stem) ? undefined : `server log does not name ${basename(file)}:\n${log}`;
 }
 
 /** Number of trials after which a fresh data directory is prepared. */
@@ -135,7 +137,7 @@ export async function damageTrials(options: Options): Promise<void> {
       const damage = kind.damage(prepared, copy, options.random);
       const outcome = await tryOut(options, prepared, copy);
       counts[outcome.kind]++;
-      const fileKind = basename(damage.file).endsWith(".wal") ? "log segments" : basename(damage.file);
+      const fileKind = basename(damage.file).endsWith(".wal") ? "WAL segments" : basename(damage.file);
       const ofFile = byFile.get(fileKind) ?? newCounts();
       byFile.set(fileKind, ofFile);
       ofFile[outcome.kind]++;
@@ -146,11 +148,14 @@ export async function damageTrials(options: Options): Promise<void> {
     if (objections.length === 0) options.report.pass(`${kind.title}: ${options.trials} times`);
     else {
       const first = objections.slice(0, 3).join("\n");
-      options.report.fail(kind.title, `${objections.length} of ${options.trials}; the first:\n${first}`);
+      options.report.fail(
+        kind.title,
+        `${objections.length} of ${options.trials} trials failed, starting with:\n${first}`,
+      );
     }
     rmSync(prepared.folder, { recursive: true, force: true });
   }
-  const head = ["all right", "an older state", "refused", "wrong"];
+  const head = ["correct", "older state", "rejected", "wrong"];
   printTable(["damage", ...head], rows);
   printTable(
     ["file", ...head],
@@ -160,8 +165,8 @@ export async function damageTrials(options: Options): Promise<void> {
 
 type Counts = Record<Outcome["kind"], number>;
 
-const newCounts = (): Counts => ({ right: 0, older: 0, refused: 0, wrong: 0 });
-const cells = ({ right, older, refused, wrong }: Counts): number[] => [right, older, refused, wrong];
+const newCounts = (): Counts => ({ right: 0, older: 0, rejected: 0, wrong: 0 });
+const cells = ({ right, older, rejected, wrong }: Counts): number[] => [right, older, rejected, wrong];
 
 /** Starts the server on a corrupted copy and reads all of its data. */
 async function tryOut(options: Options, prepared: Prepared, copy: string): Promise<Outcome> {
@@ -177,8 +182,8 @@ async function tryOut(options: Options, prepared: Prepared, copy: string): Promi
     const isReported = ended || (await reportsCorruption(server));
     await server.kill();
     return isReported
-      ? { kind: "refused", log }
-      : { kind: "wrong", why: `neither serves nor reports: ${error}` };
+      ? { kind: "rejected", log }
+      : { kind: "wrong", why: `server neither serves nor reports corruption: ${error}` };
   }
   const api = new Api(server.url);
   try {
@@ -187,9 +192,12 @@ async function tryOut(options: Options, prepared: Prepared, copy: string): Promi
     if (error instanceof WrongData) return { kind: "wrong", why: error.message };
     // A read has detected the corruption. The server must stay up and report it, and its log must name the file.
     if (!(await reportsCorruption(server))) {
-      return { kind: "wrong", why: `does not report corruption after ${error}:\n${server.logTail(30)}` };
+      return {
+        kind: "wrong",
+        why: `server does not report corruption after ${error}:\n${server.logTail(30)}`,
+      };
     }
-    return { kind: "refused", log: server.logTail(30) };
+    return { kind: "rejected", log: server.logTail(30) };
   } finally {
     api.close();
     await server.kill();
@@ -241,7 +249,7 @@ function checkOnlyLeasesEnded(
     const isEnd = changes.every(
       (change) => change.value === undefined && (model.row(change.key)?.lease ?? 0n) !== 0n,
     );
-    if (!isEnd) throw new WrongData("there is a revision that nobody made");
+    if (!isEnd) throw new WrongData("found a revision that no client created");
   }
 }
 
@@ -335,6 +343,6 @@ export function newestSegment(dir: string): string {
   const data = existsSync(join(dir, "data")) ? join(dir, "data") : dir;
   const segments = filesIn(data).filter((file) => file.endsWith(".wal"));
   const newest = segments.toSorted((a, b) => (basename(a) < basename(b) ? -1 : 1)).at(-1);
-  if (!newest) throw new Error(`no log segment in ${dir}`);
+  if (!newest) throw new Error(`no WAL segment in ${dir}`);
   return newest;
 }

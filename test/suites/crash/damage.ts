@@ -12,7 +12,7 @@ export interface Damage {
 export function cutTo(file: string, length: number): Damage {
   const size = statSync(file).size;
   truncateSync(file, length);
-  return { file, what: `${basename(file)} cut from ${size} to ${length} bytes` };
+  return { file, what: `${basename(file)} truncated from ${size} to ${length} bytes` };
 }
 
 /** Zeroes the file from `offset` to its end, simulating lost writes to a preallocated file. */
@@ -49,6 +49,6 @@ export function changeBytes(file: string, random: Random): Damage {
   }
   writeSync(descriptor, changed, 0, length, offset);
   closeSync(descriptor);
-  const same = changed.equals(old) ? " (which changes nothing)" : "";
+  const same = changed.equals(old) ? " (no effect)" : "";
   return { file, what: `${basename(file)}, ${kind}: ${length} bytes at ${offset} of ${size}${same}` };
 }

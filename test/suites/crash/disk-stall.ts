@@ -10,7 +10,7 @@ import { killOnExit } from "../../support/exec.ts";
 
 /** Returns why disk stalls cannot be simulated on this host, or undefined if they can. */
 export function whyNoStalls(): string | undefined {
-  if (process.platform !== "linux") return "strace holds the writes back, and that is for Linux";
+  if (process.platform !== "linux") return "disk stalls need strace, which is Linux-only";
   return spawnSync("strace", ["-V"]).status === 0 ? undefined : "strace is not installed";
 }
 
@@ -56,7 +56,7 @@ export class DiskStall {
 
   /** Resolves once writes are being delayed. Rejects with strace's output if it cannot attach. */
   static async begin({ pid, files, delayMs = 3_600_000, traceFile }: Stalled): Promise<DiskStall> {
-    if (files.length === 0) throw new Error("no files to hold back");
+    if (files.length === 0) throw new Error("no files to stall");
     rmSync(traceFile, { force: true });
     const paths = files.flatMap((file) => ["-P", file]);
     const inject = [`trace=${calls}`, `inject=${calls}:delay_enter=${delayMs * 1000}`].flatMap((e) => [
@@ -70,7 +70,7 @@ export class DiskStall {
     let said = "";
     await new Promise<void>((resolve, reject) => {
       const giveUp = (why: string) => reject(new Error(`strace ${why}: ${said}`));
-      const timer = setTimeout(() => giveUp("attached to nothing in time"), attachTimeoutMs);
+      const timer = setTimeout(() => giveUp("timed out attaching"), attachTimeoutMs);
       child.once("exit", () => giveUp("ended"));
       child.once("error", (error) => giveUp(error.message));
       child.stderr?.on("data", (chunk: Buffer) => {

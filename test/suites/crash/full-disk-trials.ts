@@ -27,17 +27,17 @@ interface Placed {
 
 export async function fullDiskTrials(report: Report, place: Place): Promise<void> {
   await report.check(
-    "a member that fills its disk can be read, emptied and started again, and then takes writes by itself",
+    "a member with a full disk serves reads, restarts, and accepts writes again once keys are deleted",
     () => onDisks(place, ["alone"], fillAndEmpty),
     timeoutMs,
   );
   await report.check(
-    "a leader whose disk is full hands over, and the others go on",
+    "a leader with a full disk transfers leadership and its peers keep serving",
     () => onDisks(place, ["one", "two", "three"], fillTheLeaders),
     timeoutMs,
   );
   await report.check(
-    "a follower without any room left sends readers to the others, and catches up when it has some",
+    "a follower with a full disk rejects linearizable reads and catches up once space is freed",
     () => onDisks(place, ["four", "five", "six"], fillAFollower),
     timeoutMs,
   );
@@ -73,7 +73,7 @@ async function fillAndEmpty(placed: readonly Placed[]): Promise<void> {
   };
   member.start(flags);
   await member.ready();
-  await until("room is reserved", () => existsSync(join(member.dataDir, "member", "reserve")));
+  await until("the reserve file exists", () => existsSync(join(member.dataDir, "member", "reserve")));
   await member.put("small", "1");
   let written = 0;
   await assert.rejects(async () => {
@@ -84,7 +84,7 @@ async function fillAndEmpty(placed: readonly Placed[]): Promise<void> {
   // Every acknowledged write must also survive a kill.
   await member.stop("SIGKILL");
   member.start(flags);
-  await until("it can be read", async () => (await value("small")) === "1");
+  await until("reads succeed", async () => (await value("small")) === "1");
   const { count } = await member.call<{ count: string }>("kv/range", {
     key: btoa("big/"),
     range_end: btoa("big0"),
@@ -96,7 +96,7 @@ async function fillAndEmpty(placed: readonly Placed[]): Promise<void> {
     key: btoa("small"),
   });
   await member.call("kv/compaction", { revision: header.revision });
-  await until("writes are taken again", async () => {
+  await until("writes are accepted again", async () => {
     await member.put("small", "2");
     return true;
   });
@@ -114,7 +114,7 @@ async function fillTheLeaders(placed: readonly Placed[]): Promise<void> {
   const others = members.filter((member) => member !== full);
   await disk.fill(0);
   let written = 0;
-  await until("another member leads", async () => {
+  await until("another member is the leader", async () => {
     await others[0]!.put(`key${written++}`, big.slice(0, 100_000));
     return (await leaderOf(members)) !== full;
   });
@@ -124,7 +124,7 @@ async function fillTheLeaders(placed: readonly Placed[]): Promise<void> {
     assert.match(await (await fetch(`${member.url}/health`)).text(), /true/);
   }
   await disk.free();
-  await until("it takes writes again", async () => {
+  await until("the former leader accepts writes again", async () => {
     await full.put("k", "v");
     return true;
   });
@@ -141,7 +141,7 @@ async function fillAFollower(placed: readonly Placed[]): Promise<void> {
   await leader.put("first", "1");
   const read = (key: string, serializable: boolean) =>
     follower.call<{ kvs?: unknown[] }>("kv/range", { key: btoa(key), serializable });
-  await until("it has no room for what the others write", async () => {
+  await until("the follower has no disk space for new entries", async () => {
     await leader.put("big", big);
     return await read("first", false).then(
       () => false,
@@ -151,5 +151,5 @@ async function fillAFollower(placed: readonly Placed[]): Promise<void> {
   assert.equal((await read("first", true)).kvs?.length, 1);
   await leader.put("last", "1");
   await disk.free();
-  await until("it has caught up", async () => (await read("last", false)).kvs?.length === 1);
+  await until("the follower has caught up", async () => (await read("last", false)).kvs?.length === 1);
 }

@@ -100,7 +100,7 @@ export class Trial {
     await end?.(server);
     stopping.now = true;
     await load;
-    if (journal.timeouts > 0) console.error(`${journal.timeouts} calls timed out: does the disk stall?`);
+    if (journal.timeouts > 0) console.error(`${journal.timeouts} calls timed out; the disk may be stalling`);
     if (!isEnding && journal.open.size > 0) await settle(apis[0] as Api, journal, round);
     for (const api of apis) api.close();
     this.#endedAt = endedAt;
@@ -135,7 +135,7 @@ export class Trial {
   async checkLeasesEnd(): Promise<void> {
     const api = new Api((this.server as ServerProcess).url);
     const timeoutMs = this.leases.allGoneBy - performance.now();
-    await eventually("all leases have ended", async () => (await api.leases()).length === 0, {
+    await eventually("all leases have expired", async () => (await api.leases()).length === 0, {
       timeoutMs,
       intervalMs: 200,
     });

@@ -40,7 +40,8 @@ export async function leaderStalls(
     await stall.end();
     stopping.now = true;
     await all;
-    if (now === undefined || now === leader) throw new Error(`${now?.name ?? "nobody"} leads after ${ms} ms`);
+    if (now === undefined || now === leader)
+      throw new Error(`expected a new leader after ${ms} ms, got ${now?.name ?? "nobody"}`);
     for (const { url } of cluster.members) await has(url, written);
     for (const api of apis) api.close();
 
@@ -60,8 +61,7 @@ export async function leaderStalls(
 /** Renews the lease once per second and fails if it is ever reported as expired. */
 async function renewals(api: Api, stopping: { now: boolean }): Promise<void> {
   while (!stopping.now) {
-    if ((await api.keepAlive(leaseId)) <= 0)
-      throw new WrongData("a lease ended that was renewed all the time");
+    if ((await api.keepAlive(leaseId)) <= 0) throw new WrongData("lease expired despite continuous renewal");
     await sleep(1_000);
   }
 }
@@ -71,7 +71,7 @@ async function has(url: string, written: ReadonlyMap<string, string>): Promise<v
   const api = new Api(url);
   try {
     await eventually(
-      `${url} answers`,
+      `${url} responds`,
       () =>
         api.revision().then(
           () => true,
@@ -79,12 +79,11 @@ async function has(url: string, written: ReadonlyMap<string, string>): Promise<v
         ),
       { timeoutMs: 20_000, intervalMs: 200 },
     );
-    if ((await api.get("leased")) === undefined)
-      throw new WrongData("the key of a lease is gone that was renewed");
+    if ((await api.get("leased")) === undefined) throw new WrongData("key of a renewed lease is missing");
     for (const [key, value] of written) {
       const row = await api.get(key);
       if (row?.value !== value)
-        throw new WrongData(`${key} is ${row?.value} at ${url}, and ${value} was acknowledged`);
+        throw new WrongData(`${key} is ${row?.value} at ${url}, but ${value} was acknowledged`);
     }
   } finally {
     api.close();

@@ -14,7 +14,7 @@ interface Lease {
   /** The lease must have expired by this time, provided that the server is running. */
   latest: number;
   /** Once revocation is requested the lease may be gone; once it is done the lease must be gone. */
-  revocation: "none" | "asked" | "done";
+  revocation: "none" | "requested" | "done";
 }
 
 const secondMs = 1000;
@@ -64,7 +64,7 @@ export class LeaseBook {
     if (lease) lease.latest = Math.max(lease.latest, performance.now() + lease.ttlMs);
   }
 
-  revoking(id: bigint, state: "asked" | "done"): void {
+  revoking(id: bigint, state: "requested" | "done"): void {
     const lease = this.#leases.get(id);
     if (lease) lease.revocation = state;
   }
@@ -97,7 +97,7 @@ export class LeaseBook {
   gone(id: bigint, at = performance.now()): void {
     const lease = this.#leases.get(id);
     if (lease?.revocation !== "none" || at >= lease.earliest) return;
-    throw new WrongData(`lease ${id} is gone ${Math.round(lease.earliest - at)} ms before its time`);
+    throw new WrongData(`lease ${id} expired ${Math.round(lease.earliest - at)} ms early`);
   }
 
   /**
@@ -108,7 +108,7 @@ export class LeaseBook {
     const lease = this.#leases.get(id);
     if (!lease) return;
     if (lease.revocation === "done")
-      throw new WrongData(`lease ${id} is there, and its revocation was acknowledged`);
+      throw new WrongData(`lease ${id} still exists after its revocation was acknowledged`);
     if (ttl < 0) {
       this.gone(id);
       return;
@@ -118,13 +118,11 @@ export class LeaseBook {
     const end = now + ttl * secondMs;
     if (lease.revocation === "none" && end + toleranceMs < lease.earliest) {
       throw new WrongData(
-        `lease ${id} has ${ttl} s left, but ${seconds(lease.earliest - now)} s are promised`,
+        `lease ${id} has ${ttl} s left, expected at least ${seconds(lease.earliest - now)} s`,
       );
     }
     if (end > lease.latest + toleranceMs) {
-      throw new WrongData(
-        `lease ${id} has ${ttl} s left and should have at most ${seconds(lease.latest - now)} s`,
-      );
+      throw new WrongData(`lease ${id} has ${ttl} s left, expected at most ${seconds(lease.latest - now)} s`);
     }
   }
 

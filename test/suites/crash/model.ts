@@ -10,7 +10,7 @@ export class WrongData extends Error {
 
   constructor(message: string, key?: string) {
     super(message);
-    this.name = "WrongData";
+    this.name = "WrongDataError";
     this.key = key;
   }
 }
@@ -121,7 +121,7 @@ export function byRevision(events: readonly Event[], from: number): Change[][] {
     const index = event.revision - from;
     if (index === revisions.length) revisions.push([]);
     else if (index !== revisions.length - 1) {
-      throw new WrongData(`revision ${event.revision} comes after ${from + revisions.length - 1}`);
+      throw new WrongData(`revision ${event.revision} follows ${from + revisions.length - 1}`);
     }
     revisions[index]?.push({ key: event.key, value: event.value, lease: event.lease });
   }

@@ -22,7 +22,7 @@ interface Place {
 
 export async function readOnlyTrials(report: Report, { program, folder: dir }: Place): Promise<void> {
   await report.check(
-    "a disk that becomes read-only ends the server, which says why, and loses nothing that was acknowledged",
+    "the server exits with the cause when its disk becomes read-only, and loses no acknowledged write",
     async () => {
       const ports = { clientPort: await freePort(), peerPort: await freePort() };
       const member = new MemberProcess({ name: "m", folder: join(dir, "read-only"), program, ...ports });
@@ -32,7 +32,7 @@ export async function readOnlyTrials(report: Report, { program, folder: dir }: P
       await mustExec("mkfs.ext4", ["-q", image]);
       const trigger = await mount(image, member.dataDir);
       try {
-        if (!existsSync(trigger)) skip(`there is no ${trigger}, which makes ext4 find an error`);
+        if (!existsSync(trigger)) skip(`cannot inject an ext4 error: ${trigger} does not exist`);
         await breakAndMend(member, image, trigger);
       } finally {
         await member.stop("SIGKILL");
@@ -85,7 +85,7 @@ async function breakAndMend(member: MemberProcess, image: string, trigger: strin
   const found = new Map(kvs.map(({ key, value }) => [atob(key), atob(value)]));
   assert.ok(acknowledged.length >= writesMin);
   for (const key of acknowledged) assert.equal(found.get(key), key);
-  console.log(`${acknowledged.length} writes were acknowledged, ${found.size} keys are there`);
+  console.log(`${acknowledged.length} writes acknowledged, ${found.size} keys found`);
 }
 
 const lastLine = (member: MemberProcess): string => member.log().trimEnd().split("\n").at(-1)!;

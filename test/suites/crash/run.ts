@@ -27,14 +27,14 @@ const {
     "lease-restart": { type: "string", default: "bounded" },
     flag: { type: "string", multiple: true, default: [] },
   },
-  `  --only LIST     of kill,damage,sweep,stall,full,read-only (default the first three; stall needs Linux and strace, full and
-                  read-only need root on Linux, for disks of their own)
-  --kills N       how often the server is killed (default 100)
-  --damages N     how many copies of the data are damaged, of each kind (default 60)
-  --sweep-step N  in a store alone each Nth byte is changed, one by one (default 64)
+  `  --only LIST     any of kill,damage,sweep,stall,full,read-only (default: the first three; stall needs Linux and strace, full and
+                  read-only need root on Linux, to mount disks)
+  --kills N       number of kills (default 100)
+  --damages N     trials per kind of corruption (default 60)
+  --sweep-step N  corrupt every Nth byte of a standalone store, one at a time (default 64)
   --workers N     concurrent writers (default 48)
-  --seed S        repeats the choices of a run, though not its timing
-  --lease-restart full   leases may start over after a kill, as etcd's do
+  --seed S        reproduces a run's random choices, but not its timing
+  --lease-restart full   allow a kill to reset lease TTLs, as in etcd
   --flag F        a flag for the server; may be repeated`,
 );
 
@@ -55,14 +55,14 @@ const report = new Report();
 if (parts.includes("kill")) {
   const kills = Number(options.kills);
   await report.check(
-    `${kills} kills under load lose nothing that was acknowledged`,
+    `${kills} kills under load lose no acknowledged write`,
     async () => {
       const totals = await killTrials({ ...common, random: random.fork(), kills });
       const starts = totals.startMs.toSorted((a, b) => a - b);
       console.log(
-        `${totals.kills} kills (${totals.killsWhileStarting} while starting), ${totals.terms} clean ends; ` +
-          `${totals.acknowledged} operations acknowledged, ${totals.openDone} open ones done, ` +
-          `${totals.leaseEnds} leases with keys ended; revision ${totals.revision}; start to healthy: median ` +
+        `${totals.kills} kills (${totals.killsWhileStarting} while starting), ${totals.terms} clean shutdowns; ` +
+          `${totals.acknowledged} operations acknowledged, ${totals.openDone} indeterminate ones applied, ` +
+          `${totals.leaseEnds} leases with keys expired or revoked; revision ${totals.revision}; start to healthy: median ` +
           `${Math.round(starts[starts.length >> 1] ?? 0)} ms, longest ${Math.round(starts.at(-1) ?? 0)} ms`,
       );
     },
@@ -74,7 +74,7 @@ if (parts.includes("damage")) {
     await damageTrials({ ...common, random: random.fork(), trials: Number(options.damages), report });
   } catch (error) {
     // The server misbehaved before any corruption was injected.
-    report.fail("the load before the damage", error instanceof Error ? `${error.stack}` : String(error));
+    report.fail("workload before corruption", error instanceof Error ? `${error.stack}` : String(error));
   }
 }
 if (parts.includes("stall")) await stallTrials({ ...common, random: random.fork(), report });
@@ -83,7 +83,7 @@ if (parts.includes("read-only")) await readOnlyTrials(report, common);
 if (parts.includes("sweep")) {
   const step = Number(options["sweep-step"]);
   await report.check(
-    `damage to each ${step}th byte of a store is reported, and never served`,
+    `corruption of every ${step}th byte of a store is reported and never served`,
     () => sweepStore(join(dir, "sweep"), { seed, step }),
     3_600_000,
   );

@@ -29,22 +29,24 @@ export async function stallTrials(options: StallOptions): Promise<void> {
   const { report } = options;
   const why = whyNoStalls();
   if (why !== undefined) {
-    await report.check("disks that stall", () => skip(why));
+    await report.check("disk stalls", () => skip(why));
     return;
   }
   const trials = new StallTrials(options);
-  await report.check("a log that stalls for 3 s acknowledges nothing, and then all", () => trials.log(3_000));
-  await report.check("a log that stalls for 9 s refuses in etcd's time, and reads go on", () =>
+  await report.check("a 3 s WAL stall delays all acknowledgements but fails no write", () =>
+    trials.log(3_000),
+  );
+  await report.check("a 9 s WAL stall fails writes at etcd's timeout while reads continue", () =>
     trials.log(9_000),
   );
-  await report.check("a store that stalls for 5 s holds nobody up", () => trials.store(5_000));
-  await report.check("each write to the log takes 200 ms", () => trials.slow(200, 4_000));
-  await report.check("SIGTERM while the disk stalls ends the server when it does", () =>
+  await report.check("a 5 s store stall does not block requests", () => trials.store(5_000));
+  await report.check("writes succeed when each WAL write takes 200 ms", () => trials.slow(200, 4_000));
+  await report.check("after SIGTERM during a stall, the server exits once the disk resumes", () =>
     trials.ended("SIGTERM"),
   );
-  await report.check("SIGKILL while the disk stalls loses nothing", () => trials.ended("SIGKILL"));
-  await report.check("leases end in their time after all that", () => trials.finish());
-  await report.check("a leader whose log stalls for 9 s hands over", () => leaderStalls(options, 9_000));
+  await report.check("SIGKILL during a stall loses no acknowledged write", () => trials.ended("SIGKILL"));
+  await report.check("leases expire on time after the stalls", () => trials.finish());
+  await report.check("a leader whose WAL stalls for 9 s is replaced", () => leaderStalls(options, 9_000));
 }
 
 class StallTrials {
@@ -85,14 +87,14 @@ class StallTrials {
     this.#trial.leases.stalled(ms);
     await this.#trial.checkWithoutRestart(journal);
     const longestMs = this.#endings.longestMs;
-    if (longestMs > givenUpMs + busyMs) throw new Error(`a write ended after ${Math.round(longestMs)} ms`);
+    if (longestMs > givenUpMs + busyMs) throw new Error(`a write took ${Math.round(longestMs)} ms`);
     return { journal, reads };
   }
 
   async log(ms: number): Promise<void> {
     const { journal } = await this.#under(["log"], ms, (began) => {
       const count = this.#endings.acknowledged(began + graceMs, performance.now());
-      if (count > 0) throw new Error(`${count} writes were acknowledged while the log stalled`);
+      if (count > 0) throw new Error(`${count} writes were acknowledged while the WAL was stalled`);
     });
     this.#mustHaveRefused(journal, ms > givenUpMs);
   }
@@ -116,7 +118,7 @@ class StallTrials {
       acknowledged = this.#endings.acknowledged(began + graceMs, performance.now());
     };
     const { journal } = await this.#under(["log"], ms, during, delayMs);
-    if (acknowledged === 0) throw new Error("nothing was acknowledged by a slow log");
+    if (acknowledged === 0) throw new Error("no write was acknowledged with a slow WAL");
     this.#mustHaveRefused(journal, false);
   }
 
@@ -133,7 +135,7 @@ class StallTrials {
       if (signal === "SIGTERM") await server.stop(20_000);
       else await server.exited;
       const tookMs = performance.now() - endedAt;
-      if (tookMs > busyMs) throw new Error(`it ended ${Math.round(tookMs)} ms after the disk went on`);
+      if (tookMs > busyMs) throw new Error(`server exited ${Math.round(tookMs)} ms after the disk resumed`);
     });
     await this.#trial.start(false);
     await this.#trial.check(journal);
@@ -159,7 +161,7 @@ class Reads {
   async stop(): Promise<void> {
     this.#stopping = true;
     await this.#done;
-    if (this.#answers === 0) throw new Error("no read was answered");
+    if (this.#answers === 0) throw new Error("no read completed");
   }
 
   async #run(server: ServerProcess): Promise<void> {

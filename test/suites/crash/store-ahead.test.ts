@@ -62,8 +62,8 @@ async function refuses(dataDir: string, message: RegExp): Promise<void> {
 
 const commit = 1 as RaftIndex;
 
-describe("a store that is ahead of its log", () => {
-  it("goes on when the log only does not say yet that its entries are committed", async () => {
+describe("a store that is ahead of its WAL", () => {
+  it("starts when only the WAL's commit index lags", async () => {
     const dataDir = await withLog("commit", ({ hardState }) => ({ hardState: { ...hardState!, commit } }));
     await using etcd = await Etcd.start({ dataDir });
     const { kv } = etcd.client;
@@ -75,7 +75,7 @@ describe("a store that is ahead of its log", () => {
     );
   });
 
-  it("is refused when the log lost its end", async () => {
+  it("is rejected when the WAL lost its tail", async () => {
     const dataDir = await withLog("short", ({ entries, hardState }) => ({
       entries: entries.slice(0, -1),
       hardState: { ...hardState!, commit },
@@ -83,7 +83,7 @@ describe("a store that is ahead of its log", () => {
     await refuses(dataDir, /the log ends with entry \d+, but entries up to \d+ were applied, in .*\.wal/);
   });
 
-  it("is refused when the log has older entries in the place of those that it lost", async () => {
+  it("is rejected when the WAL has entries of an older term in place of the lost ones", async () => {
     const dataDir = await withLog("older", ({ entries, lastIndex, lastTerm, hardState }) => {
       const term = (lastTerm - 1) as Term;
       const older = entries.map((entry) => ({ ...entry, term: Math.min(entry.term, term) as Term }));
@@ -98,8 +98,8 @@ describe("a store that is ahead of its log", () => {
   });
 });
 
-describe("a store that lost what its log calls synced", () => {
-  it("is refused by its name, though the log has all entries", async () => {
+describe("a store that lost entries recorded as synced in the WAL", () => {
+  it("is rejected with its file name even though the WAL has all entries", async () => {
     const dataDir = await withLog("behind", ({ lastIndex, lastTerm }) => ({
       snapshot: { index: lastIndex, term: lastTerm, confState: emptyConfState },
     }));

@@ -29,6 +29,8 @@ export async function sweepStore(
     [...counts].map(([kind, count]) => [...kind.split(" "), count]),
   );
   if (objections.length > 0) {
-    throw new Error(`${objections.length} of the trials; the first:\n${objections.slice(0, 10).join("\n")}`);
+    throw new Error(
+      `${objections.length} trials failed, starting with:\n${objections.slice(0, 10).join("\n")}`,
+    );
   }
 }

@@ -67,29 +67,29 @@ function check(
   return verify(known, options.journal ?? journalOf());
 }
 
-describe("the check after a kill", () => {
-  it("accepts what is right, the open operation done or not", async () => {
+describe("verification after a kill", () => {
+  it("accepts a correct history whether or not the indeterminate operation was applied", async () => {
     assert.equal((await check(serverOf([first, second]))).openDone, 0);
     assert.equal((await check(serverOf([first, second, open]))).openDone, 1);
     assert.equal((await check(serverOf([first, second]))).acknowledged, 2);
   });
   const wrong: [string, readonly (readonly Change[])[]][] = [
-    ["an acknowledged operation that is lost", [first]],
-    ["one that is half there", [first, [put("b", "2")]]],
-    ["one at another revision", [second, first]],
-    ["another value", [first, [put("b", "2"), put("c", "other")]]],
-    ["an open operation that is half done", [first, second, [put("d", "4")]]],
-    ["an open operation that is done twice", [first, second, open, open]],
-    ["something that nobody did", [first, second, [put("x", "1")]]],
+    ["a lost acknowledged operation", [first]],
+    ["a partially applied operation", [first, [put("b", "2")]]],
+    ["an operation at the wrong revision", [second, first]],
+    ["a wrong value", [first, [put("b", "2"), put("c", "other")]]],
+    ["a partially applied indeterminate operation", [first, second, [put("d", "4")]]],
+    ["an indeterminate operation applied twice", [first, second, open, open]],
+    ["a change that no client made", [first, second, [put("x", "1")]]],
   ];
   for (const [what, history] of wrong) {
-    it(`refuses ${what}`, () => assert.rejects(check(serverOf(history)), WrongData));
+    it(`rejects ${what}`, () => assert.rejects(check(serverOf(history)), WrongData));
   }
-  it("refuses a state that does not follow from the history", async () => {
+  it("rejects a state that does not match the history", async () => {
     const all = async () => [];
     await assert.rejects(check(serverOf([first, second], { all })), WrongData);
   });
-  it("refuses what a watcher or a reader was shown and is not there", async () => {
+  it("rejects watch events and reads that are missing from the history", async () => {
     const watched = journalOf();
     watched.watched.push({ ...put("d", "4"), revision: 4 });
     await assert.rejects(check(serverOf([first, second]), { journal: watched }), WrongData);
@@ -97,7 +97,7 @@ describe("the check after a kill", () => {
     read.read.push({ key: "d", value: "4", modRevision: 4 });
     await assert.rejects(check(serverOf([first, second]), { journal: read }), WrongData);
   });
-  it("refuses a revision that has become something else", async () => {
+  it("rejects a previously verified revision that has changed", async () => {
     const model = new Model();
     const before = await check(serverOf([first, second]), { model });
     await check(serverOf([first, second]), { model, before, journal: new Journal() });
@@ -105,7 +105,7 @@ describe("the check after a kill", () => {
     await assert.rejects(check(other, { model, before, journal: new Journal() }), WrongData);
     await assert.rejects(check(serverOf([first]), { model, before, journal: new Journal() }), WrongData);
   });
-  it("refuses another hash of the same revision", async () => {
+  it("rejects a changed hash for the same revision", async () => {
     const model = new Model();
     const before = await check(serverOf([first, second]), { model });
     const hash = async () => ({ hash: 1, compactRevision: 0 });
@@ -115,7 +115,7 @@ describe("the check after a kill", () => {
       /hash of revision 3 has changed/,
     );
   });
-  it("refuses a compaction that is undone, or that nobody asked for", async () => {
+  it("rejects a lost or unrequested compaction", async () => {
     const journal = journalOf();
     journal.compactionAsked = 2;
     journal.compactedTo = 2;
@@ -143,13 +143,13 @@ describe("leases after a kill", () => {
     timeToLive: async () => ({ ttl: 998, grantedTtl: 1000, keys: ["a"] }),
   };
 
-  it("accepts one that is there, and one that ended in its time", async () => {
+  it("accepts a live lease and one that expired on time", async () => {
     await check(serverOf(history, alive), { journal: journal(), leases: book(performance.now()) });
     const ended = serverOf([...history, [del("a")]]);
     const found = await check(ended, { journal: journal(), leases: book(performance.now() - 1_001_000) });
     assert.equal(found.leaseEnds, 1);
   });
-  it("refuses one that ended early, with or without its keys", async () => {
+  it("rejects a lease that expired early, whether or not its keys were deleted", async () => {
     const now = () => book(performance.now());
     await assert.rejects(
       check(serverOf([...history, [del("a")]]), { journal: journal(), leases: now() }),
@@ -157,7 +157,7 @@ describe("leases after a kill", () => {
     );
     await assert.rejects(check(serverOf(history), { journal: journal(), leases: now() }), WrongData);
   });
-  it("refuses one that nobody asked for, and one with other keys", async () => {
+  it("rejects an unrequested lease and one with the wrong keys", async () => {
     const unknown = new LeaseBook("bounded");
     await assert.rejects(check(serverOf(history, alive), { journal: journal(), leases: unknown }), WrongData);
     const timeToLive = async () => ({ ttl: 998, grantedTtl: 1000, keys: [] });

@@ -41,10 +41,10 @@ export async function verify(known: Known, journal: Journal): Promise<Findings> 
   checkOldHistory(model, history, compactRevision);
   const counts = extendModel(model, leases, journal, history, compactRevision);
   if (model.revision !== revision)
-    throw new WrongData(`the store is at ${revision}, its history at ${model.revision}`);
+    throw new WrongData(`store is at revision ${revision}, but its history ends at ${model.revision}`);
   checkShown(model, journal);
 
-  checkRows(`now, revision ${revision}`, await api.all(revision), model.rowsAt(revision));
+  checkRows(`at current revision ${revision}`, await api.all(revision), model.rowsAt(revision));
   for (let i = 0; i < 2 && revision > Math.max(compactRevision, 2); i++) {
     const past = Math.max(compactRevision, 2) + known.random.below(revision - Math.max(compactRevision, 2));
     checkRows(`at revision ${past}`, await api.all(past), model.rowsAt(past));
@@ -71,16 +71,16 @@ async function withHistory(
   const { compactRevision, history } = await readHistory(api, revision);
   const lines = [
     wrong.message,
-    `the history of ${key} behind ${compactRevision}, and what was acknowledged:`,
+    `history of ${key} after revision ${compactRevision}, and acknowledged operations:`,
   ];
   for (const [i, changes] of history.entries()) {
     const at = Math.max(compactRevision, 1) + 1 + i;
     for (const change of ofKey(changes)) lines.push(`  ${at} ${show(change)}`);
   }
   for (const operation of journal.acknowledged) {
-    if (ofKey(operation.changes).length > 0) lines.push(`  said ${show(operation)}`);
+    if (ofKey(operation.changes).length > 0) lines.push(`  acknowledged ${show(operation)}`);
   }
-  lines.push(`compactions asked to ${journal.compactionAsked}, done to ${journal.compactedTo}`);
+  lines.push(`compaction requested to ${journal.compactionAsked}, acknowledged to ${journal.compactedTo}`);
   return new WrongData(lines.join("\n"), key);
 }
 
@@ -102,7 +102,9 @@ export async function readHistory(
       };
       const onCompacted = (to: number) => {
         reject(
-          new WrongData(`the history from ${from} is compacted to ${to}, HashKV says ${compactRevision}`),
+          new WrongData(
+            `watch from ${from} reports compaction at ${to}, but HashKV reports ${compactRevision}`,
+          ),
         );
         call.cancel();
       };
@@ -121,14 +123,18 @@ async function checkCompacted(api: Api, compactRevision: number): Promise<void> 
     throw error;
   });
   if (rows)
-    throw new WrongData(`revision ${compactRevision - 1} can be read, compacted is ${compactRevision}`);
+    throw new WrongData(
+      `revision ${compactRevision - 1} is readable despite compaction at ${compactRevision}`,
+    );
 }
 
 function checkCompaction(journal: Journal, before: Findings | undefined, found: number): void {
   const least = Math.max(journal.compactedTo, before?.compactRevision ?? 0);
   const most = Math.max(journal.compactionAsked, least);
   if (found < least || found > most) {
-    throw new WrongData(`compacted to ${found}: acknowledged was ${least}, asked for ${most}`);
+    throw new WrongData(
+      `compacted to ${found}, expected between ${least} (acknowledged) and ${most} (requested)`,
+    );
   }
 }
 
@@ -138,7 +144,7 @@ function checkOldHistory(model: Model, history: readonly Change[][], compactRevi
   for (let revision = first; revision <= model.revision; revision++) {
     const found = history[revision - first];
     if (!found || !sameChanges(found, model.at(revision))) {
-      throw new WrongData(`revision ${revision} was ${show(model.at(revision))} and is ${show(found)}`);
+      throw new WrongData(`revision ${revision} changed from ${show(model.at(revision))} to ${show(found)}`);
     }
   }
 }
@@ -154,7 +160,7 @@ function extendModel(
   const first = Math.max(compactRevision, 1) + 1;
   const acknowledged = acknowledgedByRevision(journal, model.revision);
   const counts = { openDone: 0, leaseEnds: 0 };
-  if (first > model.revision + 1) throw new Error("compacted further than what was checked");
+  if (first > model.revision + 1) throw new Error("compaction is beyond the last verified revision");
   for (let revision = model.revision + 1; revision - first < history.length; revision++) {
     const changes = history[revision - first] as Change[];
     const operation = acknowledged.get(revision);
@@ -162,12 +168,12 @@ function extendModel(
     if (operation) {
       if (!sameChanges(changes, operation.changes)) {
         throw new WrongData(
-          `revision ${revision} is ${show(changes)}, acknowledged was ${show(operation.changes)}`,
+          `revision ${revision} is ${show(changes)}, but ${show(operation.changes)} was acknowledged`,
         );
       }
     } else if (takeOpen(journal, changes)) counts.openDone++;
     else if (isEndOfLease(model, leases, changes)) counts.leaseEnds++;
-    else throw new WrongData(`revision ${revision} is of nobody: ${show(changes)}`);
+    else throw new WrongData(`revision ${revision} matches no operation: ${show(changes)}`);
     model.append(changes);
   }
   for (const [revision, { changes }] of acknowledged) {
@@ -181,8 +187,8 @@ function acknowledgedByRevision(journal: Journal, newest: number): Map<number, O
   for (const operation of journal.acknowledged) {
     const revision = operation.revision as number;
     if (revision <= newest)
-      throw new WrongData(`revision ${revision} was given out, but ${newest} was there before`);
-    if (found.has(revision)) throw new WrongData(`revision ${revision} was given to two operations`);
+      throw new WrongData(`revision ${revision} was assigned although ${newest} already existed`);
+    if (found.has(revision)) throw new WrongData(`revision ${revision} was assigned to two operations`);
     found.set(revision, operation);
   }
   return found;
@@ -205,7 +211,7 @@ function isEndOfLease(model: Model, leases: LeaseBook, changes: readonly Change[
   const found = changes.map((change) => change.key).sort();
   const wanted = model.keysOf(lease);
   if (found.join() !== wanted.join()) {
-    throw new WrongData(`lease ${lease} ended with ${show(found)} and had ${show(wanted)}`);
+    throw new WrongData(`revoking lease ${lease} deleted ${show(found)}, expected ${show(wanted)}`);
   }
   leases.gone(lease);
   return true;
@@ -216,18 +222,21 @@ function checkShown(model: Model, journal: Journal): void {
   for (const event of journal.watched) {
     const { revision } = event;
     if (model.has(revision) && model.at(revision).some((change) => sameChanges([change], [event]))) continue;
-    throw new WrongData(`a watcher was shown ${show(event)}, which is not there`);
+    throw new WrongData(`a watcher observed ${show(event)}, which is not in the history`);
   }
   for (const { key, value, modRevision } of journal.read) {
     if (model.hadRow(key, value, modRevision)) continue;
-    throw new WrongData(`a reader was shown ${key} = ${show(value)} of ${modRevision}, which is not there`);
+    throw new WrongData(
+      `a reader observed ${key} = ${show(value)} at revision ${modRevision}, which is not in the history`,
+    );
   }
 }
 
 async function checkLeases({ api, model, leases }: Known): Promise<void> {
   const listed = new Set(await api.leases());
   for (const id of listed) {
-    if (!leases.has(id)) throw new WrongData(`lease ${id} is there, and nobody asked for it or it was gone`);
+    if (!leases.has(id))
+      throw new WrongData(`lease ${id} exists, but was never requested or had already expired`);
   }
   for (const id of leases.ids()) {
     if (!listed.has(id)) {
@@ -240,7 +249,7 @@ async function checkLeases({ api, model, leases }: Known): Promise<void> {
     const wanted = model.keysOf(id);
     // The lease may have expired, deleting its keys, since the history was read.
     if (keys.join() === wanted.join() || (ttl < 0 && keys.length === 0)) continue;
-    throw new WrongData(`lease ${id} has ${show(keys)}, should have ${show(wanted)}`);
+    throw new WrongData(`lease ${id} has keys ${show(keys)}, expected ${show(wanted)}`);
   }
 }
 

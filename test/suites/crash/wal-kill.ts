@@ -73,7 +73,7 @@ async function runAndKill(dir: string, seed: number, afterMs: number): Promise<n
   await once(child.stdout, "data");
   setTimeout(() => child.kill("SIGKILL"), afterMs);
   const [code] = await once(child, "close");
-  if (code !== null) throw new Error(`seed ${seed}: the writer ended by itself, status ${code}`);
+  if (code !== null) throw new Error(`seed ${seed}: writer exited unexpectedly with status ${code}`);
   // A killed process may have written half of its last line.
   const lines = said.slice(0, said.lastIndexOf("\n")).split("\n");
   return Number(lines.at(-1));

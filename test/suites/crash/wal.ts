@@ -14,7 +14,7 @@ for (let run = 0; run < runs; run++) {
   crashes += (await crashTrial(trial)).crashes;
 }
 console.log(
-  `power lost ${crashes} times in ${runs} runs (seeds ${seed} to ${seed + runs - 1}): nothing acknowledged is gone`,
+  `${crashes} power failures in ${runs} runs (seeds ${seed} to ${seed + runs - 1}): no acknowledged entry lost`,
 );
 const { entries, repaired } = await killTrials(seed, kills);
-console.log(`killed ${kills} times: ${entries} entries, all there; ${repaired} torn tails repaired`);
+console.log(`killed ${kills} times: all ${entries} entries recovered; ${repaired} torn tails repaired`);

@@ -182,7 +182,7 @@ class Worker {
     await this.#do(changes, async () => {
       const { revision, deleted } = await this.#api.deletePrefix(this.#name);
       if (deleted !== keys.length)
-        throw new WrongData(`${deleted} keys deleted of ${keys.length}: ${this.#name}`);
+        throw new WrongData(`deleted ${deleted} keys, expected ${keys.length}: ${this.#name}`);
       return revision;
     });
   }
@@ -289,7 +289,7 @@ async function renew(api: Api, leases: LeaseBook, id: bigint): Promise<void> {
 }
 
 async function revoke(api: Api, leases: LeaseBook, id: bigint): Promise<void> {
-  leases.revoking(id, "asked");
+  leases.revoking(id, "requested");
   await api.revoke(id).catch((error) => {
     if (!leaseNotFound(error)) throw error;
   });
