@@ -67,8 +67,8 @@ export class Api {
     const [only] = changes;
     if (changes.length === 1 && only?.value !== undefined) {
       const put = { key: bytes(only.key), value: bytes(only.value), lease: only.lease };
-      const answer = await this.#call("KV/Put", rpc.PutRequestSchema, rpc.PutResponseSchema, put);
-      return Number(answer.header?.revision);
+      const response = await this.#call("KV/Put", rpc.PutRequestSchema, rpc.PutResponseSchema, put);
+      return Number(response.header?.revision);
     }
     const success = changes.map((c) => ({
       request:
@@ -79,31 +79,31 @@ export class Api {
               value: { key: bytes(c.key), value: bytes(c.value), lease: c.lease },
             },
     }));
-    const answer = await this.#call("KV/Txn", rpc.TxnRequestSchema, rpc.TxnResponseSchema, { success });
-    return Number(answer.header?.revision);
+    const response = await this.#call("KV/Txn", rpc.TxnRequestSchema, rpc.TxnResponseSchema, { success });
+    return Number(response.header?.revision);
   }
 
   /** Deletes all keys with the prefix. Returns the revision and the number of deleted keys. */
   async deletePrefix(prefix: string): Promise<{ revision: number; deleted: number }> {
     const range = { key: bytes(prefix), rangeEnd: bytes(`${prefix.slice(0, -1)}${next(prefix.slice(-1))}`) };
     const schema = rpc.DeleteRangeRequestSchema;
-    const answer = await this.#call("KV/DeleteRange", schema, rpc.DeleteRangeResponseSchema, range);
-    return { revision: Number(answer.header?.revision), deleted: Number(answer.deleted) };
+    const response = await this.#call("KV/DeleteRange", schema, rpc.DeleteRangeResponseSchema, range);
+    return { revision: Number(response.header?.revision), deleted: Number(response.deleted) };
   }
 
   async get(key: string): Promise<Row | undefined> {
-    const answer = await this.#call("KV/Range", rpc.RangeRequestSchema, rpc.RangeResponseSchema, {
+    const response = await this.#call("KV/Range", rpc.RangeRequestSchema, rpc.RangeResponseSchema, {
       key: bytes(key),
     });
-    const [kv] = answer.kvs;
+    const [kv] = response.kvs;
     return kv && rowOf(kv);
   }
 
   /** Returns the current revision, using a linearizable read. */
   async revision(): Promise<number> {
     const request = { key: bytes("none"), countOnly: true };
-    const answer = await this.#call("KV/Range", rpc.RangeRequestSchema, rpc.RangeResponseSchema, request);
-    return Number(answer.header?.revision);
+    const response = await this.#call("KV/Range", rpc.RangeRequestSchema, rpc.RangeResponseSchema, request);
+    return Number(response.header?.revision);
   }
 
   /** Reads all keys at a revision, with pagination. */
@@ -112,10 +112,10 @@ export class Api {
     let from = everything.key;
     for (;;) {
       const request = { key: from, rangeEnd: everything.rangeEnd, revision: BigInt(revision), limit: 1000n };
-      const answer = await this.#call("KV/Range", rpc.RangeRequestSchema, rpc.RangeResponseSchema, request);
-      rows.push(...answer.kvs.map(rowOf));
-      const last = answer.kvs.at(-1);
-      if (!answer.more || !last) return rows;
+      const response = await this.#call("KV/Range", rpc.RangeRequestSchema, rpc.RangeResponseSchema, request);
+      rows.push(...response.kvs.map(rowOf));
+      const last = response.kvs.at(-1);
+      if (!response.more || !last) return rows;
       from = Uint8Array.of(...last.key, 0);
     }
   }
@@ -131,24 +131,24 @@ export class Api {
 
   async hash(revision: number): Promise<{ hash: number; compactRevision: number }> {
     const request = { revision: BigInt(revision) };
-    const answer = await this.#call(
+    const response = await this.#call(
       "Maintenance/HashKV",
       rpc.HashKVRequestSchema,
       rpc.HashKVResponseSchema,
       request,
     );
-    return { hash: answer.hash, compactRevision: Number(answer.compactRevision) };
+    return { hash: response.hash, compactRevision: Number(response.compactRevision) };
   }
 
   async grant(id: bigint, ttl: number): Promise<number> {
     const request = { ID: id, TTL: BigInt(ttl) };
-    const answer = await this.#call(
+    const response = await this.#call(
       "Lease/LeaseGrant",
       rpc.LeaseGrantRequestSchema,
       rpc.LeaseGrantResponseSchema,
       request,
     );
-    return Number(answer.TTL);
+    return Number(response.TTL);
   }
 
   async revoke(id: bigint): Promise<void> {
@@ -162,31 +162,31 @@ export class Api {
     // half-closes.
     const path = "Lease/LeaseKeepAlive";
     const schema = rpc.LeaseKeepAliveRequestSchema;
-    const answer = await this.#call(path, schema, rpc.LeaseKeepAliveResponseSchema, { ID: id });
-    return Number(answer.TTL);
+    const response = await this.#call(path, schema, rpc.LeaseKeepAliveResponseSchema, { ID: id });
+    return Number(response.TTL);
   }
 
   /** Returns the remaining TTL in seconds (-1 if the lease does not exist) and the attached keys. */
   async timeToLive(id: bigint): Promise<{ ttl: number; grantedTtl: number; keys: string[] }> {
     const schema = rpc.LeaseTimeToLiveRequestSchema;
     const request = { ID: id, keys: true };
-    const answer = await this.#call(
+    const response = await this.#call(
       "Lease/LeaseTimeToLive",
       schema,
       rpc.LeaseTimeToLiveResponseSchema,
       request,
     );
     return {
-      ttl: Number(answer.TTL),
-      grantedTtl: Number(answer.grantedTTL),
-      keys: answer.keys.map(text).sort(),
+      ttl: Number(response.TTL),
+      grantedTtl: Number(response.grantedTTL),
+      keys: response.keys.map(text).sort(),
     };
   }
 
   async leases(): Promise<bigint[]> {
     const schema = rpc.LeaseLeasesRequestSchema;
-    const answer = await this.#call("Lease/LeaseLeases", schema, rpc.LeaseLeasesResponseSchema, {});
-    return answer.leases.map((lease) => lease.ID);
+    const response = await this.#call("Lease/LeaseLeases", schema, rpc.LeaseLeasesResponseSchema, {});
+    return response.leases.map((lease) => lease.ID);
   }
 
   /**
@@ -200,10 +200,10 @@ export class Api {
     onCreated: () => void = () => undefined,
   ): GrpcCall {
     const call = this.#client.call("/etcdserverpb.Watch/Watch", (message) => {
-      const answer = fromBinary(rpc.WatchResponseSchema, message);
-      if (answer.canceled) onCompacted(Number(answer.compactRevision));
-      else if (answer.created) onCreated();
-      if (answer.events.length > 0) onEvents(answer.events.map(eventOf));
+      const response = fromBinary(rpc.WatchResponseSchema, message);
+      if (response.canceled) onCompacted(Number(response.compactRevision));
+      else if (response.created) onCreated();
+      if (response.events.length > 0) onEvents(response.events.map(eventOf));
     });
     const value = { ...everything, startRevision: BigInt(from) };
     const request = { requestUnion: { case: "createRequest" as const, value } };

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { killOnExit } from "../../support/exec.ts";
 
 /** Returns why disk stalls cannot be simulated on this host, or undefined if they can. */
-export function whyNoStalls(): string | undefined {
+export function stallsUnsupportedReason(): string | undefined {
   if (process.platform !== "linux") return "disk stalls need strace, which is Linux-only";
   return spawnSync("strace", ["-V"]).status === 0 ? undefined : "strace is not installed";
 }
@@ -29,7 +29,7 @@ export function filesOf(dataDir: string, parts: readonly Part[]): string[] {
   return files.filter((file) => parts.includes(partOf(file) as Part));
 }
 
-export interface Stalled {
+export interface StallOptions2 {
   readonly pid: number;
   readonly files: readonly string[];
   /** Delay per write. By default, writes block until `end` is called. */
@@ -43,7 +43,7 @@ const attachTimeoutMs = 15_000;
 
 export class DiskStall {
   /** The `performance.now()` time from which all writes are delayed. */
-  readonly beganAt = performance.now();
+  readonly startedAt = performance.now();
   readonly #child: ChildProcess;
   readonly #traceFile: string;
   readonly #exited: Promise<unknown>;
@@ -55,7 +55,7 @@ export class DiskStall {
   }
 
   /** Resolves once writes are being delayed. Rejects with strace's output if it cannot attach. */
-  static async begin({ pid, files, delayMs = 3_600_000, traceFile }: Stalled): Promise<DiskStall> {
+  static async begin({ pid, files, delayMs = 3_600_000, traceFile }: StallOptions2): Promise<DiskStall> {
     if (files.length === 0) throw new Error("no files to stall");
     rmSync(traceFile, { force: true });
     const paths = files.flatMap((file) => ["-P", file]);
@@ -67,15 +67,15 @@ export class DiskStall {
       stdio: ["ignore", "ignore", "pipe"],
     });
     killOnExit(child);
-    let said = "";
+    let output = "";
     await new Promise<void>((resolve, reject) => {
-      const giveUp = (why: string) => reject(new Error(`strace ${why}: ${said}`));
-      const timer = setTimeout(() => giveUp("timed out attaching"), attachTimeoutMs);
-      child.once("exit", () => giveUp("ended"));
-      child.once("error", (error) => giveUp(error.message));
+      const fail = (why: string) => reject(new Error(`strace ${why}: ${output}`));
+      const timer = setTimeout(() => fail("timed out attaching"), attachTimeoutMs);
+      child.once("exit", () => fail("ended"));
+      child.once("error", (error) => fail(error.message));
       child.stderr?.on("data", (chunk: Buffer) => {
-        said += chunk.toString();
-        if (!/Process \d+ attached/.test(said)) return;
+        output += chunk.toString();
+        if (!/Process \d+ attached/.test(output)) return;
         clearTimeout(timer);
         resolve();
       });

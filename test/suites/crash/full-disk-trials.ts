@@ -15,40 +15,40 @@ const noSpace = /database space exceeded/;
 const big = "x".repeat(700_000);
 const timeoutMs = 240_000;
 
-interface Place {
+interface TrialOptions {
   readonly program: string;
   readonly folder: string;
 }
 
-interface Placed {
+interface MemberOnDisk {
   readonly member: MemberProcess;
   readonly disk: SmallDisk;
 }
 
-export async function fullDiskTrials(report: Report, place: Place): Promise<void> {
+export async function fullDiskTrials(report: Report, options: TrialOptions): Promise<void> {
   await report.check(
     "a member with a full disk serves reads, restarts, and accepts writes again once keys are deleted",
-    () => onDisks(place, ["alone"], fillAndEmpty),
+    () => onDisks(options, ["alone"], fillAndEmpty),
     timeoutMs,
   );
   await report.check(
     "a leader with a full disk transfers leadership and its peers keep serving",
-    () => onDisks(place, ["one", "two", "three"], fillTheLeaders),
+    () => onDisks(options, ["one", "two", "three"], fillLeaderDisk),
     timeoutMs,
   );
   await report.check(
     "a follower with a full disk rejects linearizable reads and catches up once space is freed",
-    () => onDisks(place, ["four", "five", "six"], fillAFollower),
+    () => onDisks(options, ["four", "five", "six"], fillFollowerDisk),
     timeoutMs,
   );
 }
 
 async function onDisks(
-  { program, folder: dir }: Place,
+  { program, folder: dir }: TrialOptions,
   names: readonly string[],
-  run: (placed: readonly Placed[]) => Promise<void>,
+  run: (mounted: readonly MemberOnDisk[]) => Promise<void>,
 ): Promise<void> {
-  const placed: Placed[] = [];
+  const placed: MemberOnDisk[] = [];
   try {
     for (const name of names) {
       const ports = { clientPort: await freePort(), peerPort: await freePort() };
@@ -64,8 +64,8 @@ async function onDisks(
   }
 }
 
-async function fillAndEmpty(placed: readonly Placed[]): Promise<void> {
-  const { member } = placed[0]!;
+async function fillAndEmpty(mounted: readonly MemberOnDisk[]): Promise<void> {
+  const { member } = mounted[0]!;
   const flags = flagsOf([member]);
   const value = async (key: string): Promise<string | undefined> => {
     const { kvs } = await member.call<{ kvs?: { value: string }[] }>("kv/range", { key: btoa(key) });
@@ -104,13 +104,13 @@ async function fillAndEmpty(placed: readonly Placed[]): Promise<void> {
   assert.equal(await member.stop(), 0);
 }
 
-async function fillTheLeaders(placed: readonly Placed[]): Promise<void> {
-  const members = placed.map(({ member }) => member);
+async function fillLeaderDisk(mounted: readonly MemberOnDisk[]): Promise<void> {
+  const members = mounted.map(({ member }) => member);
   const flags = flagsOf(members);
   for (const member of members) member.start(flags);
   await Promise.all(members.map((member) => member.ready()));
   const full = await leaderOf(members);
-  const { disk } = placed.find(({ member }) => member === full)!;
+  const { disk } = mounted.find(({ member }) => member === full)!;
   const others = members.filter((member) => member !== full);
   await disk.fill(0);
   let written = 0;
@@ -131,12 +131,12 @@ async function fillTheLeaders(placed: readonly Placed[]): Promise<void> {
   assert.equal(await full.stop(), 0);
 }
 
-async function fillAFollower(placed: readonly Placed[]): Promise<void> {
-  const members = placed.map(({ member }) => member);
+async function fillFollowerDisk(mounted: readonly MemberOnDisk[]): Promise<void> {
+  const members = mounted.map(({ member }) => member);
   for (const member of members) member.start(flagsOf(members));
   await Promise.all(members.map((member) => member.ready()));
   const leader = await leaderOf(members);
-  const { member: follower, disk } = placed.find(({ member }) => member !== leader)!;
+  const { member: follower, disk } = mounted.find(({ member }) => member !== leader)!;
   await disk.fill(0);
   await leader.put("first", "1");
   const read = (key: string, serializable: boolean) =>

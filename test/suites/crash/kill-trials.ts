@@ -2,10 +2,10 @@ import type { Random } from "../../support/random.ts";
 import { eventually } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { Api } from "./api.ts";
-import { LeaseBook, type LeaseRestart } from "./lease-book.ts";
+import { type LeaseRestart, LeaseTracker } from "./lease-tracker.ts";
 import { Model } from "./model.ts";
 import { type Findings, verify } from "./verify.ts";
-import { Journal, runLoad, settle } from "./workload.ts";
+import { Journal, runLoad, writeBarrier } from "./workload.ts";
 
 export interface KillOptions {
   readonly program: string;
@@ -34,7 +34,7 @@ export interface KillTotals {
 /** The server under test, together with its expected state. */
 export class Trial {
   readonly model = new Model();
-  readonly leases: LeaseBook;
+  readonly leases: LeaseTracker;
   readonly totals: KillTotals = {
     kills: 0,
     killsWhileStarting: 0,
@@ -52,7 +52,7 @@ export class Trial {
 
   constructor(options: KillOptions) {
     this.#options = options;
-    this.leases = new LeaseBook(options.leaseRestart);
+    this.leases = new LeaseTracker(options.leaseRestart);
   }
 
   /** Starts the server. If `mayBeKilled` is set, some attempts are killed before the server is ready. */
@@ -101,7 +101,7 @@ export class Trial {
     stopping.now = true;
     await load;
     if (journal.timeouts > 0) console.error(`${journal.timeouts} calls timed out; the disk may be stalling`);
-    if (!isEnding && journal.open.size > 0) await settle(apis[0] as Api, journal, round);
+    if (!isEnding && journal.open.size > 0) await writeBarrier(apis[0] as Api, journal, round);
     for (const api of apis) api.close();
     this.#endedAt = endedAt;
     return journal;

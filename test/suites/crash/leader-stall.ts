@@ -8,7 +8,7 @@ import { eventually } from "../../support/report.ts";
 import { Api } from "./api.ts";
 import { DiskStall, filesOf } from "./disk-stall.ts";
 import { type KillOptions, sleep } from "./kill-trials.ts";
-import { WrongData } from "./model.ts";
+import { WrongDataError } from "./model.ts";
 
 const leaseId = 77n;
 const ttlSeconds = 5;
@@ -61,7 +61,8 @@ export async function leaderStalls(
 /** Renews the lease once per second and fails if it is ever reported as expired. */
 async function renewals(api: Api, stopping: { now: boolean }): Promise<void> {
   while (!stopping.now) {
-    if ((await api.keepAlive(leaseId)) <= 0) throw new WrongData("lease expired despite continuous renewal");
+    if ((await api.keepAlive(leaseId)) <= 0)
+      throw new WrongDataError("lease expired despite continuous renewal");
     await sleep(1_000);
   }
 }
@@ -79,11 +80,12 @@ async function has(url: string, written: ReadonlyMap<string, string>): Promise<v
         ),
       { timeoutMs: 20_000, intervalMs: 200 },
     );
-    if ((await api.get("leased")) === undefined) throw new WrongData("key of a renewed lease is missing");
+    if ((await api.get("leased")) === undefined)
+      throw new WrongDataError("key of a renewed lease is missing");
     for (const [key, value] of written) {
       const row = await api.get(key);
       if (row?.value !== value)
-        throw new WrongData(`${key} is ${row?.value} at ${url}, but ${value} was acknowledged`);
+        throw new WrongDataError(`${key} is ${row?.value} at ${url}, but ${value} was acknowledged`);
     }
   } finally {
     api.close();

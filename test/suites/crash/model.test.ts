@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Change } from "./api.ts";
-import { LeaseBook } from "./lease-book.ts";
-import { byRevision, checkRows, Model, sameChanges, WrongData } from "./model.ts";
+import { LeaseTracker } from "./lease-tracker.ts";
+import { byRevision, checkRows, Model, sameChanges, WrongDataError } from "./model.ts";
 
 const put = (key: string, value: string, lease = 0n): Change => ({ key, value, lease });
 const del = (key: string): Change => ({ key, value: undefined, lease: 0n });
@@ -62,56 +62,56 @@ describe("comparison helpers", () => {
     const at = (revision: number) => ({ ...put("a", "1"), revision });
     assert.equal(byRevision([at(5), at(5), at(6)], 5).length, 2);
     for (const revisions of [[6], [5, 7], [5, 6, 5], [5, 4]]) {
-      assert.throws(() => byRevision(revisions.map(at), 5), WrongData, revisions.join());
+      assert.throws(() => byRevision(revisions.map(at), 5), WrongDataError, revisions.join());
     }
   });
   it("detects missing, extra and differing rows", () => {
     const row = { key: "a", value: "1", createRevision: 2, modRevision: 3, version: 2, lease: 7n };
     checkRows("x", [row], [{ ...row }]);
-    assert.throws(() => checkRows("x", [], [row]), WrongData);
-    assert.throws(() => checkRows("x", [row], []), WrongData);
+    assert.throws(() => checkRows("x", [], [row]), WrongDataError);
+    assert.throws(() => checkRows("x", [row], []), WrongDataError);
     const others = { key: "b", value: "2", createRevision: 9, modRevision: 9, version: 9, lease: 9n };
     for (const [field, value] of Object.entries(others)) {
-      assert.throws(() => checkRows("x", [{ ...row, [field]: value }], [row]), WrongData, field);
+      assert.throws(() => checkRows("x", [{ ...row, [field]: value }], [row]), WrongDataError, field);
     }
   });
 });
 
 describe("LeaseTracker", () => {
-  const granted = (ttl: number, agoMs = 0, restart: "bounded" | "full" = "bounded"): LeaseBook => {
-    const book = new LeaseBook(restart);
-    book.granting(7n, ttl);
-    book.promised(7n, performance.now() - agoMs, performance.now() - agoMs);
-    return book;
+  const granted = (ttl: number, agoMs = 0, restart: "bounded" | "full" = "bounded"): LeaseTracker => {
+    const tracker = new LeaseTracker(restart);
+    tracker.granting(7n, ttl);
+    tracker.acknowledged(7n, performance.now() - agoMs, performance.now() - agoMs);
+    return tracker;
   };
 
   it("detects a lease that expires early", () => {
-    assert.throws(() => granted(1000).gone(7n), WrongData);
+    assert.throws(() => granted(1000).gone(7n), WrongDataError);
     granted(1000).gone(7n, performance.now() + 1_000_001);
-    assert.throws(() => granted(1000).told(7n, -1), WrongData);
-    assert.throws(() => granted(1000).told(7n, 500), WrongData);
-    granted(1000).told(7n, 998);
+    assert.throws(() => granted(1000).checkTtl(7n, -1), WrongDataError);
+    assert.throws(() => granted(1000).checkTtl(7n, 500), WrongDataError);
+    granted(1000).checkTtl(7n, 998);
   });
   it("allows a lease to disappear after an unacknowledged grant or a revocation", () => {
-    const open = new LeaseBook("bounded");
+    const open = new LeaseTracker("bounded");
     open.granting(7n, 10);
     open.gone(7n);
     const revoked = granted(1000);
     revoked.revoking(7n, "requested");
     revoked.gone(7n);
-    revoked.told(7n, 900);
+    revoked.checkTtl(7n, 900);
     revoked.revoking(7n, "done");
-    assert.throws(() => revoked.told(7n, 900), WrongData);
+    assert.throws(() => revoked.checkTtl(7n, 900), WrongDataError);
   });
   it("detects a TTL that was reset by a kill", () => {
     const killed = (restart: "bounded" | "full") => {
-      const book = granted(1000, 900_000, restart); // killed with 100 s remaining
-      book.restarted(performance.now());
-      return book;
+      const tracker = granted(1000, 900_000, restart); // killed with 100 s remaining
+      tracker.restarted(performance.now());
+      return tracker;
     };
-    killed("bounded").told(7n, 150);
-    assert.throws(() => killed("bounded").told(7n, 220), WrongData);
-    killed("full").told(7n, 950);
-    assert.throws(() => killed("full").told(7n, 1010), WrongData);
+    killed("bounded").checkTtl(7n, 150);
+    assert.throws(() => killed("bounded").checkTtl(7n, 220), WrongDataError);
+    killed("full").checkTtl(7n, 950);
+    assert.throws(() => killed("full").checkTtl(7n, 1010), WrongDataError);
   });
 });

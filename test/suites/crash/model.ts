@@ -4,7 +4,7 @@
 import type { Change, Event, Row } from "./api.ts";
 
 /** The server returned data that contradicts the model. */
-export class WrongData extends Error {
+export class WrongDataError extends Error {
   /** The affected key, if there is one. */
   readonly key: string | undefined;
 
@@ -121,7 +121,7 @@ export function byRevision(events: readonly Event[], from: number): Change[][] {
     const index = event.revision - from;
     if (index === revisions.length) revisions.push([]);
     else if (index !== revisions.length - 1) {
-      throw new WrongData(`revision ${event.revision} follows ${from + revisions.length - 1}`);
+      throw new WrongDataError(`revision ${event.revision} follows ${from + revisions.length - 1}`);
     }
     revisions[index]?.push({ key: event.key, value: event.value, lease: event.lease });
   }
@@ -151,7 +151,7 @@ export function checkRows(what: string, found: readonly Row[], wanted: readonly 
       a?.modRevision === b?.modRevision &&
       a?.version === b?.version &&
       a?.lease === b?.lease;
-    if (!same) throw new WrongData(`${what}: found ${show(a)}, want ${show(b)}`);
+    if (!same) throw new WrongDataError(`${what}: found ${show(a)}, want ${show(b)}`);
   }
 }
 

@@ -15,12 +15,12 @@ const writers = 16;
 /** Number of writes to acknowledge before injecting the error. */
 const writesMin = 2_000;
 
-interface Place {
+interface TrialOptions {
   readonly program: string;
   readonly folder: string;
 }
 
-export async function readOnlyTrials(report: Report, { program, folder: dir }: Place): Promise<void> {
+export async function readOnlyTrials(report: Report, { program, folder: dir }: TrialOptions): Promise<void> {
   await report.check(
     "the server exits with the cause when its disk becomes read-only, and loses no acknowledged write",
     async () => {
@@ -33,7 +33,7 @@ export async function readOnlyTrials(report: Report, { program, folder: dir }: P
       const trigger = await mount(image, member.dataDir);
       try {
         if (!existsSync(trigger)) skip(`cannot inject an ext4 error: ${trigger} does not exist`);
-        await breakAndMend(member, image, trigger);
+        await injectErrorAndRepair(member, image, trigger);
       } finally {
         await member.stop("SIGKILL");
         await mustExec("umount", [member.dataDir]);
@@ -51,7 +51,7 @@ async function mount(image: string, dir: string): Promise<string> {
   return join("/sys/fs/ext4", basename(stdout.trim()), "trigger_fs_error");
 }
 
-async function breakAndMend(member: MemberProcess, image: string, trigger: string): Promise<void> {
+async function injectErrorAndRepair(member: MemberProcess, image: string, trigger: string): Promise<void> {
   member.start(flagsOf([member]));
   await member.ready();
   const acknowledged: string[] = [];

@@ -4,7 +4,7 @@ import { Random, seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
-import { damageTrials } from "./damage-trials.ts";
+import { corruptionTrials } from "./corruption-trials.ts";
 import { fullDiskTrials } from "./full-disk-trials.ts";
 import { killTrials } from "./kill-trials.ts";
 import { readOnlyTrials } from "./read-only-trials.ts";
@@ -71,7 +71,7 @@ if (parts.includes("kill")) {
 }
 if (parts.includes("damage")) {
   try {
-    await damageTrials({ ...common, random: random.fork(), trials: Number(options.damages), report });
+    await corruptionTrials({ ...common, random: random.fork(), trials: Number(options.damages), report });
   } catch (error) {
     // The server misbehaved before any corruption was injected.
     report.fail("workload before corruption", error instanceof Error ? `${error.stack}` : String(error));

@@ -5,10 +5,10 @@ import type { Random } from "../../support/random.ts";
 import { type Report, skip } from "../../support/report.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
 import { Api } from "./api.ts";
-import { DiskStall, filesOf, type Part, whyNoStalls } from "./disk-stall.ts";
+import { DiskStall, filesOf, type Part, stallsUnsupportedReason } from "./disk-stall.ts";
 import { type KillOptions, sleep, Trial } from "./kill-trials.ts";
 import { leaderStalls } from "./leader-stall.ts";
-import { Endings, TimedApi } from "./timed-api.ts";
+import { TimedApi, WriteOutcomes } from "./timed-api.ts";
 import type { Journal } from "./workload.ts";
 
 export interface StallOptions extends Omit<KillOptions, "kills" | "random"> {
@@ -20,14 +20,14 @@ export interface StallOptions extends Omit<KillOptions, "kills" | "random"> {
  * The server's request timeout: etcd's 5 s plus two election timeouts. `busyMs` is the extra allowance for a
  * busy host.
  */
-export const givenUpMs = 7_000;
+export const requestTimeoutMs = 7_000;
 export const busyMs = 3_000;
 /** Writes that reached the disk before a stall may still be acknowledged for this long. */
 const graceMs = 1_000;
 
 export async function stallTrials(options: StallOptions): Promise<void> {
   const { report } = options;
-  const why = whyNoStalls();
+  const why = stallsUnsupportedReason();
   if (why !== undefined) {
     await report.check("disk stalls", () => skip(why));
     return;
@@ -52,11 +52,11 @@ export async function stallTrials(options: StallOptions): Promise<void> {
 class StallTrials {
   readonly #options: StallOptions;
   readonly #trial: Trial;
-  #endings = new Endings();
+  #outcomes = new WriteOutcomes();
 
   constructor(options: StallOptions) {
     this.#options = options;
-    this.#trial = new Trial({ ...options, kills: 0, api: (url) => new TimedApi(url, this.#endings) });
+    this.#trial = new Trial({ ...options, kills: 0, api: (url) => new TimedApi(url, this.#outcomes) });
   }
 
   async #server(): Promise<ServerProcess> {
@@ -73,53 +73,58 @@ class StallTrials {
    * Runs the workload with a stall in the middle, calls `during` just before the stall ends, then verifies
    * the server.
    */
-  async #under(parts: readonly Part[], ms: number, during: (began: number) => void, delayMs?: number) {
+  async #runWithStall(
+    parts: readonly Part[],
+    ms: number,
+    during: (startedAt: number) => void,
+    delayMs?: number,
+  ) {
     const server = await this.#server();
-    this.#endings = new Endings();
+    this.#outcomes = new WriteOutcomes();
     const load = this.#trial.load(ms + 3_000);
     await sleep(800);
     const stall = await this.#stall(server, parts, delayMs);
     const reads = new Reads(server);
     await sleep(ms);
-    during(stall.beganAt);
+    during(stall.startedAt);
     await Promise.all([stall.end(), reads.stop()]);
     const journal = await load;
     this.#trial.leases.stalled(ms);
     await this.#trial.checkWithoutRestart(journal);
-    const longestMs = this.#endings.longestMs;
-    if (longestMs > givenUpMs + busyMs) throw new Error(`a write took ${Math.round(longestMs)} ms`);
+    const longestMs = this.#outcomes.longestMs;
+    if (longestMs > requestTimeoutMs + busyMs) throw new Error(`a write took ${Math.round(longestMs)} ms`);
     return { journal, reads };
   }
 
   async log(ms: number): Promise<void> {
-    const { journal } = await this.#under(["log"], ms, (began) => {
-      const count = this.#endings.acknowledged(began + graceMs, performance.now());
+    const { journal } = await this.#runWithStall(["log"], ms, (startedAt) => {
+      const count = this.#outcomes.acknowledged(startedAt + graceMs, performance.now());
       if (count > 0) throw new Error(`${count} writes were acknowledged while the WAL was stalled`);
     });
-    this.#mustHaveRefused(journal, ms > givenUpMs);
+    this.#assertTimeouts(journal, ms > requestTimeoutMs);
   }
 
-  #mustHaveRefused({ timeouts }: Journal, must: boolean): void {
+  #assertTimeouts({ timeouts }: Journal, must: boolean): void {
     if (timeouts > 0 !== must) throw new Error(`${timeouts} calls timed out`);
   }
 
   async store(ms: number): Promise<void> {
     let acknowledged = 0;
-    const { journal } = await this.#under(["store"], ms, (began) => {
-      acknowledged = this.#endings.acknowledged(began + graceMs, performance.now());
+    const { journal } = await this.#runWithStall(["store"], ms, (startedAt) => {
+      acknowledged = this.#outcomes.acknowledged(startedAt + graceMs, performance.now());
     });
     if (acknowledged === 0) throw new Error("nothing was acknowledged while the store stalled");
-    this.#mustHaveRefused(journal, false);
+    this.#assertTimeouts(journal, false);
   }
 
   async slow(delayMs: number, ms: number): Promise<void> {
     let acknowledged = 0;
-    const during = (began: number) => {
-      acknowledged = this.#endings.acknowledged(began + graceMs, performance.now());
+    const during = (startedAt: number) => {
+      acknowledged = this.#outcomes.acknowledged(startedAt + graceMs, performance.now());
     };
-    const { journal } = await this.#under(["log"], ms, during, delayMs);
+    const { journal } = await this.#runWithStall(["log"], ms, during, delayMs);
     if (acknowledged === 0) throw new Error("no write was acknowledged with a slow WAL");
-    this.#mustHaveRefused(journal, false);
+    this.#assertTimeouts(journal, false);
   }
 
   /** Signals the server 2 s into a stall of the entire disk, then restarts and verifies it. */
@@ -151,7 +156,7 @@ class StallTrials {
 class Reads {
   #stopping = false;
   readonly #done: Promise<void>;
-  #answers = 0;
+  #responses = 0;
 
   constructor(server: ServerProcess) {
     this.#done = this.#run(server);
@@ -161,20 +166,20 @@ class Reads {
   async stop(): Promise<void> {
     this.#stopping = true;
     await this.#done;
-    if (this.#answers === 0) throw new Error("no read completed");
+    if (this.#responses === 0) throw new Error("no read completed");
   }
 
   async #run(server: ServerProcess): Promise<void> {
     const api = new Api(server.url);
     const livez = async () => {
-      const { status, body } = await httpGet(server.clientPort, "/livez", givenUpMs);
+      const { status, body } = await httpGet(server.clientPort, "/livez", requestTimeoutMs);
       if (status !== 200) throw new Error(`/livez: ${status} ${body}`);
     };
     try {
       while (!this.#stopping) {
-        await inTime("a linearizable read", api.revision());
-        await inTime("/livez", livez());
-        this.#answers++;
+        await assertFast("a linearizable read", api.revision());
+        await assertFast("/livez", livez());
+        this.#responses++;
         await sleep(100);
       }
     } finally {
@@ -183,9 +188,9 @@ class Reads {
   }
 }
 
-async function inTime(what: string, question: Promise<unknown>): Promise<void> {
-  const askedAt = performance.now();
-  await question;
-  const tookMs = performance.now() - askedAt;
+async function assertFast(what: string, request: Promise<unknown>): Promise<void> {
+  const sentAt = performance.now();
+  await request;
+  const tookMs = performance.now() - sentAt;
   if (tookMs > busyMs) throw new Error(`${what} took ${Math.round(tookMs)} ms`);
 }

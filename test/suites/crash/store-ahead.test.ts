@@ -56,7 +56,7 @@ async function withLog(name: string, change: (found: WalContents) => Partial<Wal
 }
 
 /** Asserts that startup fails, and fails the same way on a retry. */
-async function refuses(dataDir: string, message: RegExp): Promise<void> {
+async function assertStartFails(dataDir: string, message: RegExp): Promise<void> {
   for (let start = 1; start <= 2; start++) await assert.rejects(Etcd.start({ dataDir }), message);
 }
 
@@ -80,7 +80,10 @@ describe("a store that is ahead of its WAL", () => {
       entries: entries.slice(0, -1),
       hardState: { ...hardState!, commit },
     }));
-    await refuses(dataDir, /the log ends with entry \d+, but entries up to \d+ were applied, in .*\.wal/);
+    await assertStartFails(
+      dataDir,
+      /the log ends with entry \d+, but entries up to \d+ were applied, in .*\.wal/,
+    );
   });
 
   it("is rejected when the WAL has entries of an older term in place of the lost ones", async () => {
@@ -90,7 +93,7 @@ describe("a store that is ahead of its WAL", () => {
       const more = older.slice(-2).map((entry, i) => ({ ...entry, index: (lastIndex + i + 1) as RaftIndex }));
       return { entries: [...older, ...more], hardState: { ...hardState!, term, commit } };
     });
-    await refuses(dataDir, /the log ends in term 2, but the store holds entries of term 3/);
+    await assertStartFails(dataDir, /the log ends in term 2, but the store holds entries of term 3/);
     await assert.rejects(
       exportToEtcd({ dataDir, walDir: undefined, to: join(root, "exported") }, silentLogger),
       /the log ends in term 2, but the store holds entries of term 3/,
@@ -106,6 +109,6 @@ describe("a store that lost entries recorded as synced in the WAL", () => {
     const store = join(dataDir, "member", "store");
     rmSync(store, { recursive: true });
     cpSync(olderStore, store, { recursive: true });
-    await refuses(dataDir, /\S+store\.db holds entries only up to \d+, but the log says/);
+    await assertStartFails(dataDir, /\S+store\.db holds entries only up to \d+, but the log says/);
   });
 });

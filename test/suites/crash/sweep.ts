@@ -13,12 +13,12 @@ export async function sweepStore(
   const source = join(dir, "store");
   mkdirSync(source, { recursive: true });
   const store = await storeToSweep(source, seed);
-  const objections: string[] = [];
+  const violations: string[] = [];
   const counts = new Map<string, number>();
   for (let offset = random.below(step); offset < store.bytes.length; offset += step) {
     const trial = await tryByte(join(dir, "copy"), store, offset, someChange(random));
-    const objection = objectionTo(trial);
-    if (objection) objections.push(objection);
+    const violation = objectionTo(trial);
+    if (violation) violations.push(violation);
     const outcome = typeof trial.read === "object" ? "wrong" : trial.read;
     const use = trial.isStructure ? "structure" : trial.used ? "yes" : "no";
     const kind = [use, trial.reported ? "yes" : "no", outcome].join(" ");
@@ -28,9 +28,9 @@ export async function sweepStore(
     ["in use", "reported", "reads", "bytes"],
     [...counts].map(([kind, count]) => [...kind.split(" "), count]),
   );
-  if (objections.length > 0) {
+  if (violations.length > 0) {
     throw new Error(
-      `${objections.length} trials failed, starting with:\n${objections.slice(0, 10).join("\n")}`,
+      `${violations.length} trials failed, starting with:\n${violations.slice(0, 10).join("\n")}`,
     );
   }
 }

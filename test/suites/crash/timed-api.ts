@@ -1,15 +1,15 @@
 /** Records the outcome and latency of the workload's writes. */
 import { Api, type Change } from "./api.ts";
 
-export interface Ending {
+export interface WriteOutcome {
   /** `performance.now()` times of the request and of its completion. */
   readonly sentAt: number;
   readonly endedAt: number;
   readonly error: string | undefined;
 }
 
-export class Endings {
-  readonly all: Ending[] = [];
+export class WriteOutcomes {
+  readonly all: WriteOutcome[] = [];
 
   async of<T>(call: Promise<T>): Promise<T> {
     const sentAt = performance.now();
@@ -35,14 +35,14 @@ export class Endings {
 }
 
 export class TimedApi extends Api {
-  readonly #endings: Endings;
+  readonly #outcomes: WriteOutcomes;
 
-  constructor(url: string, endings: Endings) {
+  constructor(url: string, outcomes: WriteOutcomes) {
     super(url);
-    this.#endings = endings;
+    this.#outcomes = outcomes;
   }
 
   override change(changes: readonly Change[]): Promise<number> {
-    return this.#endings.of(super.change(changes));
+    return this.#outcomes.of(super.change(changes));
   }
 }

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Random } from "../../support/random.ts";
 import type { Api, Change, Event } from "./api.ts";
-import { LeaseBook } from "./lease-book.ts";
-import { Model, WrongData } from "./model.ts";
+import { LeaseTracker } from "./lease-tracker.ts";
+import { Model, WrongDataError } from "./model.ts";
 import { type Findings, verify } from "./verify.ts";
 import { Journal, type Operation } from "./workload.ts";
 
@@ -55,16 +55,16 @@ const [first, second, open] = [[put("a", "1")], [put("b", "2"), put("c", "3")], 
 
 function check(
   api: Api,
-  options: { journal?: Journal; model?: Model; before?: Findings; leases?: LeaseBook } = {},
+  options: { journal?: Journal; model?: Model; before?: Findings; leases?: LeaseTracker } = {},
 ) {
-  const known = {
+  const context = {
     api,
     model: options.model ?? new Model(),
-    leases: options.leases ?? new LeaseBook("bounded"),
+    leases: options.leases ?? new LeaseTracker("bounded"),
     random: new Random(1),
     before: options.before,
   };
-  return verify(known, options.journal ?? journalOf());
+  return verify(context, options.journal ?? journalOf());
 }
 
 describe("verification after a kill", () => {
@@ -83,27 +83,27 @@ describe("verification after a kill", () => {
     ["a change that no client made", [first, second, [put("x", "1")]]],
   ];
   for (const [what, history] of wrong) {
-    it(`rejects ${what}`, () => assert.rejects(check(serverOf(history)), WrongData));
+    it(`rejects ${what}`, () => assert.rejects(check(serverOf(history)), WrongDataError));
   }
   it("rejects a state that does not match the history", async () => {
     const all = async () => [];
-    await assert.rejects(check(serverOf([first, second], { all })), WrongData);
+    await assert.rejects(check(serverOf([first, second], { all })), WrongDataError);
   });
   it("rejects watch events and reads that are missing from the history", async () => {
     const watched = journalOf();
     watched.watched.push({ ...put("d", "4"), revision: 4 });
-    await assert.rejects(check(serverOf([first, second]), { journal: watched }), WrongData);
+    await assert.rejects(check(serverOf([first, second]), { journal: watched }), WrongDataError);
     const read = journalOf();
     read.read.push({ key: "d", value: "4", modRevision: 4 });
-    await assert.rejects(check(serverOf([first, second]), { journal: read }), WrongData);
+    await assert.rejects(check(serverOf([first, second]), { journal: read }), WrongDataError);
   });
   it("rejects a previously verified revision that has changed", async () => {
     const model = new Model();
     const before = await check(serverOf([first, second]), { model });
     await check(serverOf([first, second]), { model, before, journal: new Journal() });
     const other = serverOf([[put("a", "other")], second]);
-    await assert.rejects(check(other, { model, before, journal: new Journal() }), WrongData);
-    await assert.rejects(check(serverOf([first]), { model, before, journal: new Journal() }), WrongData);
+    await assert.rejects(check(other, { model, before, journal: new Journal() }), WrongDataError);
+    await assert.rejects(check(serverOf([first]), { model, before, journal: new Journal() }), WrongDataError);
   });
   it("rejects a changed hash for the same revision", async () => {
     const model = new Model();
@@ -117,11 +117,11 @@ describe("verification after a kill", () => {
   });
   it("rejects a lost or unrequested compaction", async () => {
     const journal = journalOf();
-    journal.compactionAsked = 2;
+    journal.compactionRequested = 2;
     journal.compactedTo = 2;
-    await assert.rejects(check(serverOf([first, second]), { journal }), WrongData);
+    await assert.rejects(check(serverOf([first, second]), { journal }), WrongDataError);
     const hash = async () => ({ hash: 1, compactRevision: 3 });
-    await assert.rejects(check(serverOf([first, second], { hash })), WrongData);
+    await assert.rejects(check(serverOf([first, second], { hash })), WrongDataError);
   });
 });
 
@@ -131,10 +131,10 @@ describe("leases after a kill", () => {
     made.acknowledged.push({ changes: [put("a", "1", 7n)], revision: 2 });
     return made;
   };
-  const book = (sentAt: number) => {
-    const leases = new LeaseBook("bounded");
+  const tracker = (sentAt: number) => {
+    const leases = new LeaseTracker("bounded");
     leases.granting(7n, 1000);
-    leases.promised(7n, sentAt);
+    leases.acknowledged(7n, sentAt);
     return leases;
   };
   const history = [[put("a", "1", 7n)]];
@@ -144,24 +144,30 @@ describe("leases after a kill", () => {
   };
 
   it("accepts a live lease and one that expired on time", async () => {
-    await check(serverOf(history, alive), { journal: journal(), leases: book(performance.now()) });
+    await check(serverOf(history, alive), { journal: journal(), leases: tracker(performance.now()) });
     const ended = serverOf([...history, [del("a")]]);
-    const found = await check(ended, { journal: journal(), leases: book(performance.now() - 1_001_000) });
+    const found = await check(ended, { journal: journal(), leases: tracker(performance.now() - 1_001_000) });
     assert.equal(found.leaseEnds, 1);
   });
   it("rejects a lease that expired early, whether or not its keys were deleted", async () => {
-    const now = () => book(performance.now());
+    const now = () => tracker(performance.now());
     await assert.rejects(
       check(serverOf([...history, [del("a")]]), { journal: journal(), leases: now() }),
-      WrongData,
+      WrongDataError,
     );
-    await assert.rejects(check(serverOf(history), { journal: journal(), leases: now() }), WrongData);
+    await assert.rejects(check(serverOf(history), { journal: journal(), leases: now() }), WrongDataError);
   });
   it("rejects an unrequested lease and one with the wrong keys", async () => {
-    const unknown = new LeaseBook("bounded");
-    await assert.rejects(check(serverOf(history, alive), { journal: journal(), leases: unknown }), WrongData);
+    const unknown = new LeaseTracker("bounded");
+    await assert.rejects(
+      check(serverOf(history, alive), { journal: journal(), leases: unknown }),
+      WrongDataError,
+    );
     const timeToLive = async () => ({ ttl: 998, grantedTtl: 1000, keys: [] });
     const other = serverOf(history, { ...alive, timeToLive });
-    await assert.rejects(check(other, { journal: journal(), leases: book(performance.now()) }), WrongData);
+    await assert.rejects(
+      check(other, { journal: journal(), leases: tracker(performance.now()) }),
+      WrongDataError,
+    );
   });
 });

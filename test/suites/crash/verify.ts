@@ -3,8 +3,8 @@ import { GrpcError } from "../../support/grpc-client.ts";
 import type { Random } from "../../support/random.ts";
 import { withTimeout } from "../../support/report.ts";
 import type { Api, Change, Event } from "./api.ts";
-import type { LeaseBook } from "./lease-book.ts";
-import { byRevision, checkRows, type Model, sameChanges, show, WrongData } from "./model.ts";
+import type { LeaseTracker } from "./lease-tracker.ts";
+import { byRevision, checkRows, type Model, sameChanges, show, WrongDataError } from "./model.ts";
 import type { Journal, Operation } from "./workload.ts";
 
 /** The result of one verification, used for the final statistics and by the next verification. */
@@ -18,10 +18,10 @@ export interface Findings {
   readonly hash: number;
 }
 
-interface Known {
+interface VerifyContext {
   readonly api: Api;
   readonly model: Model;
-  readonly leases: LeaseBook;
+  readonly leases: LeaseTracker;
   readonly random: Random;
   /** The result of the previous verification. */
   readonly before: Findings | undefined;
@@ -31,26 +31,26 @@ interface Known {
  * Verifies the server and brings the model up to date.
  * @throws WrongDataError on the first violation.
  */
-export async function verify(known: Known, journal: Journal): Promise<Findings> {
-  const { api, model, leases } = known;
+export async function verify(context: VerifyContext, journal: Journal): Promise<Findings> {
+  const { api, model, leases } = context;
   const revision = await api.revision();
   if (journal.wrong) throw await withHistory(api, revision, journal, journal.wrong);
   const { compactRevision, history } = await readHistory(api, revision);
-  checkCompaction(journal, known.before, compactRevision);
+  checkCompaction(journal, context.before, compactRevision);
   await checkCompacted(api, compactRevision);
   checkOldHistory(model, history, compactRevision);
   const counts = extendModel(model, leases, journal, history, compactRevision);
   if (model.revision !== revision)
-    throw new WrongData(`store is at revision ${revision}, but its history ends at ${model.revision}`);
-  checkShown(model, journal);
+    throw new WrongDataError(`store is at revision ${revision}, but its history ends at ${model.revision}`);
+  checkObserved(model, journal);
 
   checkRows(`at current revision ${revision}`, await api.all(revision), model.rowsAt(revision));
   for (let i = 0; i < 2 && revision > Math.max(compactRevision, 2); i++) {
-    const past = Math.max(compactRevision, 2) + known.random.below(revision - Math.max(compactRevision, 2));
+    const past = Math.max(compactRevision, 2) + context.random.below(revision - Math.max(compactRevision, 2));
     checkRows(`at revision ${past}`, await api.all(past), model.rowsAt(past));
   }
-  await checkLeases(known);
-  const hash = await checkHash(known, revision, compactRevision);
+  await checkLeases(context);
+  const hash = await checkHash(context, revision, compactRevision);
   model.compact(compactRevision);
   return { revision, compactRevision, acknowledged: journal.acknowledged.length, hash, ...counts };
 }
@@ -63,8 +63,8 @@ async function withHistory(
   api: Api,
   revision: number,
   journal: Journal,
-  wrong: WrongData,
-): Promise<WrongData> {
+  wrong: WrongDataError,
+): Promise<WrongDataError> {
   const { key } = wrong;
   if (key === undefined) return wrong;
   const ofKey = (changes: readonly Change[]) => changes.filter((change) => change.key === key);
@@ -80,8 +80,10 @@ async function withHistory(
   for (const operation of journal.acknowledged) {
     if (ofKey(operation.changes).length > 0) lines.push(`  acknowledged ${show(operation)}`);
   }
-  lines.push(`compaction requested to ${journal.compactionAsked}, acknowledged to ${journal.compactedTo}`);
-  return new WrongData(lines.join("\n"), key);
+  lines.push(
+    `compaction requested to ${journal.compactionRequested}, acknowledged to ${journal.compactedTo}`,
+  );
+  return new WrongDataError(lines.join("\n"), key);
 }
 
 /** Reads all history after the compaction revision, grouped by revision. */
@@ -102,7 +104,7 @@ export async function readHistory(
       };
       const onCompacted = (to: number) => {
         reject(
-          new WrongData(
+          new WrongDataError(
             `watch from ${from} reports compaction at ${to}, but HashKV reports ${compactRevision}`,
           ),
         );
@@ -123,16 +125,16 @@ async function checkCompacted(api: Api, compactRevision: number): Promise<void> 
     throw error;
   });
   if (rows)
-    throw new WrongData(
+    throw new WrongDataError(
       `revision ${compactRevision - 1} is readable despite compaction at ${compactRevision}`,
     );
 }
 
 function checkCompaction(journal: Journal, before: Findings | undefined, found: number): void {
   const least = Math.max(journal.compactedTo, before?.compactRevision ?? 0);
-  const most = Math.max(journal.compactionAsked, least);
+  const most = Math.max(journal.compactionRequested, least);
   if (found < least || found > most) {
-    throw new WrongData(
+    throw new WrongDataError(
       `compacted to ${found}, expected between ${least} (acknowledged) and ${most} (requested)`,
     );
   }
@@ -144,7 +146,9 @@ function checkOldHistory(model: Model, history: readonly Change[][], compactRevi
   for (let revision = first; revision <= model.revision; revision++) {
     const found = history[revision - first];
     if (!found || !sameChanges(found, model.at(revision))) {
-      throw new WrongData(`revision ${revision} changed from ${show(model.at(revision))} to ${show(found)}`);
+      throw new WrongDataError(
+        `revision ${revision} changed from ${show(model.at(revision))} to ${show(found)}`,
+      );
     }
   }
 }
@@ -152,7 +156,7 @@ function checkOldHistory(model: Model, history: readonly Change[][], compactRevi
 /** Attributes each new revision to an operation or a lease revocation, and appends it to the model. */
 function extendModel(
   model: Model,
-  leases: LeaseBook,
+  leases: LeaseTracker,
   journal: Journal,
   history: readonly Change[][],
   compactRevision: number,
@@ -167,28 +171,30 @@ function extendModel(
     acknowledged.delete(revision);
     if (operation) {
       if (!sameChanges(changes, operation.changes)) {
-        throw new WrongData(
+        throw new WrongDataError(
           `revision ${revision} is ${show(changes)}, but ${show(operation.changes)} was acknowledged`,
         );
       }
     } else if (takeOpen(journal, changes)) counts.openDone++;
     else if (isEndOfLease(model, leases, changes)) counts.leaseEnds++;
-    else throw new WrongData(`revision ${revision} matches no operation: ${show(changes)}`);
+    else throw new WrongDataError(`revision ${revision} matches no operation: ${show(changes)}`);
     model.append(changes);
   }
   for (const [revision, { changes }] of acknowledged) {
-    throw new WrongData(`revision ${revision} is lost, the store is at ${model.revision}: ${show(changes)}`);
+    throw new WrongDataError(
+      `revision ${revision} is lost, the store is at ${model.revision}: ${show(changes)}`,
+    );
   }
   return counts;
 }
 
-function acknowledgedByRevision(journal: Journal, newest: number): Map<number, Operation> {
+function acknowledgedByRevision(journal: Journal, latest: number): Map<number, Operation> {
   const found = new Map<number, Operation>();
   for (const operation of journal.acknowledged) {
     const revision = operation.revision as number;
-    if (revision <= newest)
-      throw new WrongData(`revision ${revision} was assigned although ${newest} already existed`);
-    if (found.has(revision)) throw new WrongData(`revision ${revision} was assigned to two operations`);
+    if (revision <= latest)
+      throw new WrongDataError(`revision ${revision} was assigned although ${latest} already existed`);
+    if (found.has(revision)) throw new WrongDataError(`revision ${revision} was assigned to two operations`);
     found.set(revision, operation);
   }
   return found;
@@ -205,38 +211,38 @@ function takeOpen(journal: Journal, changes: readonly Change[]): boolean {
  * Whether the changes delete all keys of one lease.
  * @throws WrongDataError if the lease expired early or the keys do not match.
  */
-function isEndOfLease(model: Model, leases: LeaseBook, changes: readonly Change[]): boolean {
+function isEndOfLease(model: Model, leases: LeaseTracker, changes: readonly Change[]): boolean {
   const lease = model.row(changes[0]?.key ?? "")?.lease ?? 0n;
   if (lease === 0n || changes.some((change) => change.value !== undefined)) return false;
   const found = changes.map((change) => change.key).sort();
   const wanted = model.keysOf(lease);
   if (found.join() !== wanted.join()) {
-    throw new WrongData(`revoking lease ${lease} deleted ${show(found)}, expected ${show(wanted)}`);
+    throw new WrongDataError(`revoking lease ${lease} deleted ${show(found)}, expected ${show(wanted)}`);
   }
   leases.gone(lease);
   return true;
 }
 
 /** Checks that everything watchers and readers observed is in the history. */
-function checkShown(model: Model, journal: Journal): void {
+function checkObserved(model: Model, journal: Journal): void {
   for (const event of journal.watched) {
     const { revision } = event;
     if (model.has(revision) && model.at(revision).some((change) => sameChanges([change], [event]))) continue;
-    throw new WrongData(`a watcher observed ${show(event)}, which is not in the history`);
+    throw new WrongDataError(`a watcher observed ${show(event)}, which is not in the history`);
   }
   for (const { key, value, modRevision } of journal.read) {
     if (model.hadRow(key, value, modRevision)) continue;
-    throw new WrongData(
+    throw new WrongDataError(
       `a reader observed ${key} = ${show(value)} at revision ${modRevision}, which is not in the history`,
     );
   }
 }
 
-async function checkLeases({ api, model, leases }: Known): Promise<void> {
+async function checkLeases({ api, model, leases }: VerifyContext): Promise<void> {
   const listed = new Set(await api.leases());
   for (const id of listed) {
     if (!leases.has(id))
-      throw new WrongData(`lease ${id} exists, but was never requested or had already expired`);
+      throw new WrongDataError(`lease ${id} exists, but was never requested or had already expired`);
   }
   for (const id of leases.ids()) {
     if (!listed.has(id)) {
@@ -245,11 +251,11 @@ async function checkLeases({ api, model, leases }: Known): Promise<void> {
       continue;
     }
     const { ttl, keys } = await api.timeToLive(id);
-    leases.told(id, ttl);
+    leases.checkTtl(id, ttl);
     const wanted = model.keysOf(id);
     // The lease may have expired, deleting its keys, since the history was read.
     if (keys.join() === wanted.join() || (ttl < 0 && keys.length === 0)) continue;
-    throw new WrongData(`lease ${id} has keys ${show(keys)}, expected ${show(wanted)}`);
+    throw new WrongDataError(`lease ${id} has keys ${show(keys)}, expected ${show(wanted)}`);
   }
 }
 
@@ -257,10 +263,14 @@ async function checkLeases({ api, model, leases }: Known): Promise<void> {
  * Checks that the hash of the previously verified revision is unchanged, unless a compaction has happened
  * since.
  */
-async function checkHash({ api, before }: Known, revision: number, compactRevision: number): Promise<number> {
+async function checkHash(
+  { api, before }: VerifyContext,
+  revision: number,
+  compactRevision: number,
+): Promise<number> {
   if (before && before.revision >= compactRevision && before.compactRevision === compactRevision) {
     const { hash } = await api.hash(before.revision);
-    if (hash !== before.hash) throw new WrongData(`the hash of revision ${before.revision} has changed`);
+    if (hash !== before.hash) throw new WrongDataError(`the hash of revision ${before.revision} has changed`);
   }
   return (await api.hash(revision)).hash;
 }

@@ -65,9 +65,9 @@ async function runAndKill(dir: string, seed: number, afterMs: number): Promise<n
   const child = spawn(process.execPath, [...args, dir, String(seed)], {
     stdio: ["ignore", "pipe", "inherit"],
   });
-  let said = "";
+  let output = "";
   child.stdout.on("data", (chunk) => {
-    said += chunk;
+    output += chunk;
   });
   // Start the timer only once the child is writing.
   await once(child.stdout, "data");
@@ -75,6 +75,6 @@ async function runAndKill(dir: string, seed: number, afterMs: number): Promise<n
   const [code] = await once(child, "close");
   if (code !== null) throw new Error(`seed ${seed}: writer exited unexpectedly with status ${code}`);
   // A killed process may have written half of its last line.
-  const lines = said.slice(0, said.lastIndexOf("\n")).split("\n");
+  const lines = output.slice(0, output.lastIndexOf("\n")).split("\n");
   return Number(lines.at(-1));
 }

@@ -5,8 +5,8 @@
 import { deadlineExceeded, GrpcError, unavailable } from "../../support/grpc-client.ts";
 import type { Random } from "../../support/random.ts";
 import type { Api, Change, Event } from "./api.ts";
-import type { LeaseBook } from "./lease-book.ts";
-import { type Model, show, WrongData } from "./model.ts";
+import type { LeaseTracker } from "./lease-tracker.ts";
+import { type Model, show, WrongDataError } from "./model.ts";
 
 export interface Operation {
   readonly changes: readonly Change[];
@@ -22,17 +22,17 @@ export class Journal {
   /** Rows that readers observed. */
   readonly read: { key: string; value: string; modRevision: number }[] = [];
   compactedTo = 0;
-  compactionAsked = 0;
+  compactionRequested = 0;
   /** Number of calls that timed out while the server was not being stopped. */
   timeouts = 0;
   /** The first violation detected while the workload was running. */
-  wrong: WrongData | undefined;
+  wrong: WrongDataError | undefined;
 }
 
 export interface Load {
   readonly apis: readonly Api[];
   readonly model: Model;
-  readonly leases: LeaseBook;
+  readonly leases: LeaseTracker;
   readonly journal: Journal;
   readonly random: Random;
   readonly workers: number;
@@ -55,7 +55,7 @@ export async function runLoad(load: Load): Promise<void> {
   watch?.cancel();
 }
 
-const keysOfWorker = 40;
+const keysPerWorker = 40;
 
 /**
  * Runs `body`, tolerating connection errors while the server is being stopped and timeouts from a stalled
@@ -65,22 +65,23 @@ async function guarded({ journal, isEnding }: Load, body: () => Promise<void>): 
   try {
     await body();
   } catch (error) {
-    if ((isOpen(error) || isOfNoLeader(error)) && isEnding()) return;
+    if ((isIndeterminate(error) || isNotLeader(error)) && isEnding()) return;
     if (isTimeout(error)) {
       journal.timeouts++;
       return;
     }
-    journal.wrong ??= error instanceof WrongData ? error : new WrongData(String((error as Error).stack));
+    journal.wrong ??=
+      error instanceof WrongDataError ? error : new WrongDataError(String((error as Error).stack));
   }
 }
 
 /** Whether the error leaves the outcome of the call unknown. */
-function isOpen(error: unknown): boolean {
+function isIndeterminate(error: unknown): boolean {
   return error instanceof GrpcError && (error.code === unavailable || error.code === deadlineExceeded);
 }
 
 /** In a cluster, the stopped member may have been the leader, so requests that need a leader are rejected. */
-const isOfNoLeader = (error: unknown): boolean =>
+const isNotLeader = (error: unknown): boolean =>
   error instanceof GrpcError && error.message === "etcdserver: not leader";
 
 /** Matches both server-side and client-side timeouts. */
@@ -94,7 +95,7 @@ function isTimeout(error: unknown): boolean {
  * still be on its way to the log, so this writes a barrier key: once acknowledged, it is ordered after such
  * requests.
  */
-export async function settle(api: Api, journal: Journal, round: string): Promise<void> {
+export async function writeBarrier(api: Api, journal: Journal, round: string): Promise<void> {
   for (let attempt = 0; ; attempt++) {
     const changes = [{ key: "settled", value: `${round}.${attempt}`, lease: 0n }];
     try {
@@ -122,7 +123,7 @@ class Worker {
     this.#api = load.apis[index % load.apis.length] as Api;
     this.#name = `w${String(index).padStart(3, "0")}/`;
     this.#random = load.random;
-    for (let i = 0; i < keysOfWorker; i++) {
+    for (let i = 0; i < keysPerWorker; i++) {
       const key = this.#key(i);
       const row = load.model.row(key);
       if (row) this.#values.set(key, row.value);
@@ -138,7 +139,7 @@ class Worker {
   }
 
   #anyKey(): string {
-    return this.#key(this.#random.below(keysOfWorker));
+    return this.#key(this.#random.below(keysPerWorker));
   }
 
   #value(): string {
@@ -182,7 +183,7 @@ class Worker {
     await this.#do(changes, async () => {
       const { revision, deleted } = await this.#api.deletePrefix(this.#name);
       if (deleted !== keys.length)
-        throw new WrongData(`deleted ${deleted} keys, expected ${keys.length}: ${this.#name}`);
+        throw new WrongDataError(`deleted ${deleted} keys, expected ${keys.length}: ${this.#name}`);
       return revision;
     });
   }
@@ -207,7 +208,7 @@ class Worker {
       const again = show(await this.#api.get(key).catch(String));
       const changed = `changed last at ${this.#changedAt.get(key) ?? "a revision of an earlier load"}`;
       const want = `want ${show(this.#values.get(key))} at ${key}`;
-      throw new WrongData(
+      throw new WrongDataError(
         `round ${this.#load.round}: read ${show(row)}, ${want}, ${changed}; read again: ${again}`,
         key,
       );
@@ -228,7 +229,7 @@ async function perform(
   try {
     revision = await call();
   } catch (error) {
-    if (!isOpen(error)) journal.open.delete(operation); // rejected, so it must not appear in the history
+    if (!isIndeterminate(error)) journal.open.delete(operation); // rejected, so it must not appear in the history
     throw error;
   }
   operation.revision = revision;
@@ -249,7 +250,7 @@ async function leaseOwner(load: Load, index: number): Promise<void> {
     leases.granting(id, ttl);
     const sentAt = performance.now();
     await api.grant(id, ttl);
-    leases.promised(id, sentAt);
+    leases.acknowledged(id, sentAt);
     mine.push(id);
     for (let i = random.below(4); i > 0; i--) {
       const key = `l${index}/${String(random.below(30)).padStart(2, "0")}`;
@@ -267,7 +268,7 @@ const leaseNotFound = (error: unknown): boolean => error instanceof GrpcError &&
 
 async function attach(
   journal: Journal,
-  leases: LeaseBook,
+  leases: LeaseTracker,
   id: bigint,
   changes: readonly Change[],
   api: Api,
@@ -280,15 +281,15 @@ async function attach(
   }
 }
 
-async function renew(api: Api, leases: LeaseBook, id: bigint): Promise<void> {
+async function renew(api: Api, leases: LeaseTracker, id: bigint): Promise<void> {
   const sentAt = performance.now();
   leases.mayBeRenewed(id);
   const ttl = await api.keepAlive(id);
-  if (ttl > 0) leases.promised(id, sentAt);
+  if (ttl > 0) leases.acknowledged(id, sentAt);
   else leases.gone(id);
 }
 
-async function revoke(api: Api, leases: LeaseBook, id: bigint): Promise<void> {
+async function revoke(api: Api, leases: LeaseTracker, id: bigint): Promise<void> {
   leases.revoking(id, "requested");
   await api.revoke(id).catch((error) => {
     if (!leaseNotFound(error)) throw error;
@@ -304,8 +305,8 @@ async function compactor({ apis, journal, model, random, stopping }: Load): Prom
     try {
       if (random.chance(0.1)) await api.defragment();
       const target = model.revision - random.below(2000);
-      if (target <= journal.compactionAsked || target < 2 || random.chance(0.5)) continue;
-      journal.compactionAsked = target;
+      if (target <= journal.compactionRequested || target < 2 || random.chance(0.5)) continue;
+      journal.compactionRequested = target;
       await api.compact(target);
       journal.compactedTo = target;
     } catch (error) {

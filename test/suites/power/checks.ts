@@ -1,6 +1,6 @@
 import { exec } from "../../support/exec.ts";
 import type { Trial } from "../crash/kill-trials.ts";
-import { WrongData } from "../crash/model.ts";
+import { WrongDataError } from "../crash/model.ts";
 import type { Journal } from "../crash/workload.ts";
 
 /** How much longer than it should a lease may live. That is for the suite `crash` to judge; here members start over and over. */
@@ -17,5 +17,5 @@ export async function checkData(trial: Trial, journal: Journal): Promise<void> {
 export async function checkDir(program: string, dataDir: string, allowed?: RegExp): Promise<void> {
   const { status, stdout, stderr } = await exec(program, ["utl", "check", "--data-dir", dataDir]);
   if (status !== 0 && !allowed?.test(stderr))
-    throw new WrongData(`utl check of ${dataDir}: ${stdout}${stderr}`);
+    throw new WrongDataError(`utl check of ${dataDir}: ${stdout}${stderr}`);
 }

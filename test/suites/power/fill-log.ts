@@ -4,7 +4,7 @@ import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { callOnce } from "../../support/cluster/calls.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
 import { bytes } from "../crash/api.ts";
-import { newestSegment } from "../crash/damage-trials.ts";
+import { lastSegment } from "../crash/corruption-trials.ts";
 
 /** Of a segment of the log, and of a request. */
 const segmentBytes = 16 * 1024 * 1024;
@@ -27,7 +27,7 @@ async function fill({ url }: ServerProcess): Promise<void> {
 
 /** Resolves when the next request of this kind needs another segment, or the one after it. */
 export async function fillSegment(server: ServerProcess): Promise<void> {
-  while (statSync(newestSegment(server.dataDir)).size < segmentBytes - 2 * requestBytes) await fill(server);
+  while (statSync(lastSegment(server.dataDir)).size < segmentBytes - 2 * requestBytes) await fill(server);
 }
 
 /** Goes on until the server is gone. */

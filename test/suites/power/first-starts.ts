@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { freePort } from "../../support/ports.ts";
 import { type ServerOptions, ServerProcess } from "../../support/server-process.ts";
 import { Api } from "../crash/api.ts";
-import { WrongData } from "../crash/model.ts";
+import { WrongDataError } from "../crash/model.ts";
 import { checkDir } from "./checks.ts";
 import { newTook, PowerDisk, tookText } from "./power-disk.ts";
 import type { TrialOptions } from "./trial-options.ts";
@@ -115,7 +115,7 @@ class FirstStart {
     await checkDir(this.#options.program, this.#disk.left);
     await (await this.#start()).ready();
     const found = await this.#ask((api) => api.get("new"));
-    if (found?.value !== value) throw new WrongData(`the first write is ${found?.value}`);
+    if (found?.value !== value) throw new WrongDataError(`the first write is ${found?.value}`);
     return made;
   }
 

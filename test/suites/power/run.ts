@@ -4,7 +4,7 @@ import { Random, seedFrom } from "../../support/random.ts";
 import { Report, skip } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
-import { WrongData } from "../crash/model.ts";
+import { WrongDataError } from "../crash/model.ts";
 import { firstStarts } from "./first-starts.ts";
 import { whyNoPowerDisk } from "./power-disk.ts";
 import { type SingleOptions, singleTrials } from "./single-trials.ts";
@@ -106,7 +106,7 @@ if (chosen.includes("lies")) {
         );
         if (found === undefined)
           throw new Error(`${lossesUntilFound} losses of power, and nothing was wrong`);
-        const isLoss = found instanceof WrongData || /before it was healthy/.test(found.message);
+        const isLoss = found instanceof WrongDataError || /before it was healthy/.test(found.message);
         if (!isLoss) throw found;
       },
       600_000,

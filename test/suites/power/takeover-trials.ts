@@ -2,9 +2,9 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { tool } from "../../support/tools.ts";
-import { compare } from "../crash/damage-trials.ts";
+import { compare } from "../crash/corruption-trials.ts";
 import { Trial } from "../crash/kill-trials.ts";
-import { WrongData } from "../crash/model.ts";
+import { WrongDataError } from "../crash/model.ts";
 import { firstStarts } from "./first-starts.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
@@ -14,7 +14,7 @@ export async function takeoverTrials(options: TrialOptions): Promise<string> {
     from: dataDir,
     check: async (api) => {
       const outcome = await compare(api, model);
-      if (outcome.kind !== "right") throw new WrongData(`the server has ${JSON.stringify(outcome)}`);
+      if (outcome.kind !== "right") throw new WrongDataError(`the server has ${JSON.stringify(outcome)}`);
     },
   });
 }

@@ -2,7 +2,7 @@
  * Tracks client-side bounds on each lease's expiry: the earliest time it may expire, based on the last
  * acknowledged TTL, and the time by which it must have expired.
  */
-import { WrongData } from "./model.ts";
+import { WrongDataError } from "./model.ts";
 
 /** How much a kill may extend a lease: by the bound in src/lease/DESIGN.md, or to its full TTL as in etcd. */
 export type LeaseRestart = "bounded" | "full";
@@ -23,7 +23,7 @@ const toleranceMs = 2 * secondMs;
 /** Allowance for the server revoking expired leases periodically rather than immediately. */
 const dueMs = 5 * secondMs;
 
-export class LeaseBook {
+export class LeaseTracker {
   readonly #leases = new Map<bigint, Lease>();
   readonly #restart: LeaseRestart;
 
@@ -51,11 +51,11 @@ export class LeaseBook {
   }
 
   /** Records the response to a grant or renewal that was sent at `sentAt`. */
-  promised(id: bigint, sentAt: number, answeredAt = performance.now()): void {
+  acknowledged(id: bigint, sentAt: number, respondedAt = performance.now()): void {
     const lease = this.#leases.get(id);
     if (!lease) return;
     lease.earliest = Math.max(lease.earliest, sentAt + lease.ttlMs);
-    lease.latest = answeredAt + lease.ttlMs;
+    lease.latest = respondedAt + lease.ttlMs;
   }
 
   /** Records a renewal that has no response yet and may have been applied. */
@@ -97,18 +97,18 @@ export class LeaseBook {
   gone(id: bigint, at = performance.now()): void {
     const lease = this.#leases.get(id);
     if (lease?.revocation !== "none" || at >= lease.earliest) return;
-    throw new WrongData(`lease ${id} expired ${Math.round(lease.earliest - at)} ms early`);
+    throw new WrongDataError(`lease ${id} expired ${Math.round(lease.earliest - at)} ms early`);
   }
 
   /**
    * Checks a remaining TTL, in seconds, reported by the server. A negative TTL means expired but not yet
    * revoked.
    */
-  told(id: bigint, ttl: number): void {
+  checkTtl(id: bigint, ttl: number): void {
     const lease = this.#leases.get(id);
     if (!lease) return;
     if (lease.revocation === "done")
-      throw new WrongData(`lease ${id} still exists after its revocation was acknowledged`);
+      throw new WrongDataError(`lease ${id} still exists after its revocation was acknowledged`);
     if (ttl < 0) {
       this.gone(id);
       return;
@@ -117,12 +117,14 @@ export class LeaseBook {
     if (lease.latest === Number.POSITIVE_INFINITY) lease.latest = now + lease.ttlMs + 2 * secondMs;
     const end = now + ttl * secondMs;
     if (lease.revocation === "none" && end + toleranceMs < lease.earliest) {
-      throw new WrongData(
+      throw new WrongDataError(
         `lease ${id} has ${ttl} s left, expected at least ${seconds(lease.earliest - now)} s`,
       );
     }
     if (end > lease.latest + toleranceMs) {
-      throw new WrongData(`lease ${id} has ${ttl} s left, expected at most ${seconds(lease.latest - now)} s`);
+      throw new WrongDataError(
+        `lease ${id} has ${ttl} s left, expected at most ${seconds(lease.latest - now)} s`,
+      );
     }
   }
 

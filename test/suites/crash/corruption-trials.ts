@@ -6,9 +6,9 @@ import type { Report } from "../../support/report.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { printTable } from "../../support/table.ts";
 import { Api } from "./api.ts";
-import { changeBytes, cutTo, type Damage, endOfData, zeroFrom } from "./damage.ts";
+import { type Corruption, changeBytes, endOfData, truncateTo, zeroFrom } from "./corruption.ts";
 import { type KillOptions, sleep, Trial } from "./kill-trials.ts";
-import { checkRows, type Model, sameChanges, WrongData } from "./model.ts";
+import { checkRows, type Model, sameChanges, WrongDataError } from "./model.ts";
 import { readHistory } from "./verify.ts";
 
 interface Options extends Omit<KillOptions, "kills"> {
@@ -39,9 +39,9 @@ export type Outcome =
 interface Kind {
   readonly title: string;
   readonly prepare: (options: Options) => Promise<Prepared>;
-  readonly damage: (prepared: Prepared, copy: string, random: Random) => Damage;
+  readonly corrupt: (prepared: Prepared, copy: string, random: Random) => Corruption;
   /** Returns why the outcome is not allowed, or undefined if it is allowed. */
-  readonly objection: (outcome: Outcome, damage: Damage, prepared: Prepared) => string | undefined;
+  readonly violation: (outcome: Outcome, corruption: Corruption, prepared: Prepared) => string | undefined;
 }
 
 /**
@@ -53,16 +53,16 @@ const kinds: readonly Kind[] = [
   {
     title: "WAL truncated within its last writes",
     prepare: (options) => prepareKilled(options, "torn", killAtFirstWrite),
-    damage: ({ quietBytes }, copy, random) => {
-      const file = newestSegment(copy);
+    corrupt: ({ quietBytes }, copy, random) => {
+      const file = lastSegment(copy);
       const offset = random.between(quietBytes, endOfData(file));
-      return random.chance(0.5) ? cutTo(file, offset) : zeroFrom(file, offset);
+      return random.chance(0.5) ? truncateTo(file, offset) : zeroFrom(file, offset);
     },
-    objection: (outcome, damage, { quietRevision, lateAcknowledged }) => {
+    violation: (outcome, corruption, { quietRevision, lateAcknowledged }) => {
       // Acknowledged writes may already be in the store, in which case a WAL without them really is corrupt.
       if (outcome.kind === "rejected") {
         return lateAcknowledged > 0
-          ? unnamed(outcome.log, damage)
+          ? checkLogNamesFile(outcome.log, corruption)
           : `rejected although only the WAL tail is torn: ${outcome.log}`;
       }
       const lost = outcome.kind === "older" && outcome.revision < quietRevision;
@@ -74,59 +74,60 @@ const kinds: readonly Kind[] = [
   {
     title: "bytes corrupted after a kill",
     prepare: (options) => prepareKilled(options, "killed", killSoon),
-    damage: (_, copy, random) => changeBytes(random.pick(filesWithData(copy)), random),
-    objection: damageObjection,
+    corrupt: (_, copy, random) => changeBytes(random.pick(filesWithData(copy)), random),
+    violation: corruptionViolation,
   },
   {
     title: "store bytes corrupted after the WAL was trimmed",
     prepare: (options) =>
       prepareKilled({ ...options, flags: [...options.flags, ...trims] }, "trimmed", killSoon),
-    damage: (_, copy, random) => changeBytes(random.pick(filesOfStore(copy)), random),
-    objection: damageObjection,
+    corrupt: (_, copy, random) => changeBytes(random.pick(filesOfStore(copy)), random),
+    violation: corruptionViolation,
   },
   {
     title: "bytes corrupted after a clean shutdown",
     prepare: (options) => prepareStopped(options),
-    damage: (_, copy, random) => changeBytes(random.pick(filesWithData(copy)), random),
-    objection: damageObjection,
+    corrupt: (_, copy, random) => changeBytes(random.pick(filesWithData(copy)), random),
+    violation: corruptionViolation,
   },
   {
     title: "WAL truncated at a random offset",
     prepare: (options) => prepareKilled(options, "cut", killSoon),
-    damage: (_, copy, random) => {
-      const file = newestSegment(copy);
-      return cutTo(file, random.below(statSync(file).size));
+    corrupt: (_, copy, random) => {
+      const file = lastSegment(copy);
+      return truncateTo(file, random.below(statSync(file).size));
     },
-    objection: (outcome, damage) => (outcome.kind === "rejected" ? unnamed(outcome.log, damage) : undefined),
+    violation: (outcome, corruption) =>
+      outcome.kind === "rejected" ? checkLogNamesFile(outcome.log, corruption) : undefined,
   },
 ];
 
-function damageObjection(outcome: Outcome, damage: Damage): string | undefined {
+function corruptionViolation(outcome: Outcome, corruption: Corruption): string | undefined {
   if (outcome.kind === "older") return `silently rolled back to revision ${outcome.revision}`;
-  return outcome.kind === "rejected" ? unnamed(outcome.log, damage) : undefined;
+  return outcome.kind === "rejected" ? checkLogNamesFile(outcome.log, corruption) : undefined;
 }
 
 /**
  * Returns an error message unless the server log names the corrupt file. For SQLite's auxiliary files, the
  * database name suffices.
  */
-function unnamed(log: string, { file }: Damage): string | undefined {
+function checkLogNamesFile(log: string, { file }: Corruption): string | undefined {
   const stem = basename(file).replace(/-(wal|shm|journal)$/, "");
   return log.includes(stem) ? undefined : `server log does not name ${basename(file)}:\n${log}`;
 }
 
 /** Number of trials after which a fresh data directory is prepared. */
-const trialsOfADir = 20;
+const trialsPerDir = 20;
 
-export async function damageTrials(options: Options): Promise<void> {
+export async function corruptionTrials(options: Options): Promise<void> {
   const rows: (string | number)[][] = [];
   const byFile = new Map<string, Counts>();
   for (const kind of kinds) {
     let prepared = await kind.prepare(options);
     const counts = newCounts();
-    const objections: string[] = [];
+    const violations: string[] = [];
     for (let i = 0; i < options.trials; i++) {
-      if (i > 0 && i % trialsOfADir === 0) {
+      if (i > 0 && i % trialsPerDir === 0) {
         rmSync(prepared.folder, { recursive: true, force: true });
         prepared = await kind.prepare(options);
       }
@@ -134,23 +135,26 @@ export async function damageTrials(options: Options): Promise<void> {
       rmSync(copy, { recursive: true, force: true });
       cpSync(prepared.folder, copy, { recursive: true });
       rmSync(join(copy, "log"), { force: true });
-      const damage = kind.damage(prepared, copy, options.random);
-      const outcome = await tryOut(options, prepared, copy);
+      const corruption = kind.corrupt(prepared, copy, options.random);
+      const outcome = await runOnCopy(options, prepared, copy);
       counts[outcome.kind]++;
-      const fileKind = basename(damage.file).endsWith(".wal") ? "WAL segments" : basename(damage.file);
+      const fileKind = basename(corruption.file).endsWith(".wal")
+        ? "WAL segments"
+        : basename(corruption.file);
       const ofFile = byFile.get(fileKind) ?? newCounts();
       byFile.set(fileKind, ofFile);
       ofFile[outcome.kind]++;
-      const objection = outcome.kind === "wrong" ? outcome.why : kind.objection(outcome, damage, prepared);
-      if (objection) objections.push(`${damage.what}: ${objection}`);
+      const violation =
+        outcome.kind === "wrong" ? outcome.why : kind.violation(outcome, corruption, prepared);
+      if (violation) violations.push(`${corruption.what}: ${violation}`);
     }
     rows.push([kind.title, ...cells(counts)]);
-    if (objections.length === 0) options.report.pass(`${kind.title}: ${options.trials} times`);
+    if (violations.length === 0) options.report.pass(`${kind.title}: ${options.trials} times`);
     else {
-      const first = objections.slice(0, 3).join("\n");
+      const first = violations.slice(0, 3).join("\n");
       options.report.fail(
         kind.title,
-        `${objections.length} of ${options.trials} trials failed, starting with:\n${first}`,
+        `${violations.length} of ${options.trials} trials failed, starting with:\n${first}`,
       );
     }
     rmSync(prepared.folder, { recursive: true, force: true });
@@ -169,7 +173,7 @@ const newCounts = (): Counts => ({ right: 0, older: 0, rejected: 0, wrong: 0 });
 const cells = ({ right, older, rejected, wrong }: Counts): number[] => [right, older, rejected, wrong];
 
 /** Starts the server on a corrupted copy and reads all of its data. */
-async function tryOut(options: Options, prepared: Prepared, copy: string): Promise<Outcome> {
+async function runOnCopy(options: Options, prepared: Prepared, copy: string): Promise<Outcome> {
   const server = await ServerProcess.start({ program: options.program, folder: copy, flags: options.flags });
   const halted = server
     .logged(/member halted by corruption/, 20_000)
@@ -189,7 +193,7 @@ async function tryOut(options: Options, prepared: Prepared, copy: string): Promi
   try {
     return await compare(api, prepared.model);
   } catch (error) {
-    if (error instanceof WrongData) return { kind: "wrong", why: error.message };
+    if (error instanceof WrongDataError) return { kind: "wrong", why: error.message };
     // A read has detected the corruption. The server must stay up and report it, and its log must name the file.
     if (!(await reportsCorruption(server))) {
       return {
@@ -224,14 +228,14 @@ export async function compare(api: Api, model: Model): Promise<Outcome> {
   const { compactRevision, history } = await readHistory(api, revision);
   const first = Math.max(compactRevision, 1) + 1;
   if (revision > model.revision) checkOnlyLeasesEnded(history, model, first);
-  const known = Math.min(revision, model.revision);
-  for (let at = first; at <= known; at++) {
+  const context = Math.min(revision, model.revision);
+  for (let at = first; at <= context; at++) {
     const found = history[at - first];
     if (model.has(at) && (!found || !sameChanges(found, model.at(at))))
-      throw new WrongData(`revision ${at} differs`);
+      throw new WrongDataError(`revision ${at} differs`);
   }
-  if (model.has(known + 1) || known === model.revision) {
-    checkRows(`revision ${known}`, await api.all(known), model.rowsAt(known));
+  if (model.has(context + 1) || context === model.revision) {
+    checkRows(`revision ${context}`, await api.all(context), model.rowsAt(context));
   }
   return revision < model.revision ? { kind: "older", revision } : { kind: "right" };
 }
@@ -249,7 +253,7 @@ function checkOnlyLeasesEnded(
     const isEnd = changes.every(
       (change) => change.value === undefined && (model.row(change.key)?.lease ?? 0n) !== 0n,
     );
-    if (!isEnd) throw new WrongData("found a revision that no client created");
+    if (!isEnd) throw new WrongDataError("found a revision that no client created");
   }
 }
 
@@ -257,7 +261,7 @@ function checkOnlyLeasesEnded(
  * Decides when to kill the server during the load that follows the idle point. `segment` is the last WAL
  * segment.
  */
-type Killing = (server: ServerProcess, segment: string, random: Random) => Promise<void>;
+type KillStrategy = (server: ServerProcess, segment: string, random: Random) => Promise<void>;
 
 async function killSoon(server: ServerProcess): Promise<void> {
   await sleep(150);
@@ -277,14 +281,14 @@ async function killAtFirstWrite(server: ServerProcess, segment: string, random: 
  * Runs load, lets the server go idle, then kills it under more load. The model is the state that a restart
  * recovers.
  */
-async function prepareKilled(options: Options, name: string, kill: Killing): Promise<Prepared> {
+async function prepareKilled(options: Options, name: string, kill: KillStrategy): Promise<Prepared> {
   const { trial, folder: dir } = await loaded(options, name);
   const running = trial.server as ServerProcess;
   const quietRevision = trial.model.revision;
-  const segment = newestSegment(dir);
+  const segment = lastSegment(dir);
   const quietBytes = endOfData(segment);
   const journal = await trial.load(0, (server) => kill(server, segment, options.random));
-  if (newestSegment(dir) !== segment) return prepareKilled(options, `${name}+`, kill);
+  if (lastSegment(dir) !== segment) return prepareKilled(options, `${name}+`, kill);
   // Keep a copy from before the verifying restart, because recovery modifies the directory.
   const pristine = `${dir}-pristine`;
   cpSync(running.dataDir, join(pristine, "data"), { recursive: true });
@@ -293,7 +297,7 @@ async function prepareKilled(options: Options, name: string, kill: Killing): Pro
   await trial.server?.kill();
   rmSync(dir, { recursive: true, force: true });
   const lateAcknowledged = journal.acknowledged.length;
-  if (kill === killAtFirstWrite && endOfData(newestSegment(pristine)) === quietBytes) {
+  if (kill === killAtFirstWrite && endOfData(lastSegment(pristine)) === quietBytes) {
     return prepareKilled(options, `${name}+`, kill); // killed before any write, so there is no tail to tear
   }
   return { name, folder: pristine, model: trial.model, quietRevision, quietBytes, lateAcknowledged };
@@ -308,7 +312,7 @@ async function prepareStopped(options: Options): Promise<Prepared> {
     folder: dir,
     model: trial.model,
     quietRevision: trial.model.revision,
-    quietBytes: endOfData(newestSegment(dir)),
+    quietBytes: endOfData(lastSegment(dir)),
     lateAcknowledged: 0,
   };
 }
@@ -339,10 +343,10 @@ function filesIn(dir: string): string[] {
     .filter((file) => statSync(file).size > 0);
 }
 
-export function newestSegment(dir: string): string {
+export function lastSegment(dir: string): string {
   const data = existsSync(join(dir, "data")) ? join(dir, "data") : dir;
   const segments = filesIn(data).filter((file) => file.endsWith(".wal"));
-  const newest = segments.toSorted((a, b) => (basename(a) < basename(b) ? -1 : 1)).at(-1);
-  if (!newest) throw new Error(`no WAL segment in ${dir}`);
-  return newest;
+  const latest = segments.toSorted((a, b) => (basename(a) < basename(b) ? -1 : 1)).at(-1);
+  if (!latest) throw new Error(`no WAL segment in ${dir}`);
+  return latest;
 }

@@ -3,20 +3,20 @@ import { closeSync, openSync, readFileSync, readSync, statSync, truncateSync, wr
 import { basename } from "node:path";
 import type { Random } from "../../support/random.ts";
 
-export interface Damage {
+export interface Corruption {
   readonly file: string;
   /** Description for the report. */
   readonly what: string;
 }
 
-export function cutTo(file: string, length: number): Damage {
+export function truncateTo(file: string, length: number): Corruption {
   const size = statSync(file).size;
   truncateSync(file, length);
   return { file, what: `${basename(file)} truncated from ${size} to ${length} bytes` };
 }
 
 /** Zeroes the file from `offset` to its end, simulating lost writes to a preallocated file. */
-export function zeroFrom(file: string, offset: number): Damage {
+export function zeroFrom(file: string, offset: number): Corruption {
   const size = statSync(file).size;
   truncateSync(file, offset);
   truncateSync(file, size);
@@ -32,7 +32,7 @@ export function endOfData(file: string): number {
 }
 
 /** Flips one bit, or overwrites a few bytes or a sector, at a random offset. */
-export function changeBytes(file: string, random: Random): Damage {
+export function changeBytes(file: string, random: Random): Corruption {
   const size = statSync(file).size;
   const kind = random.pick(["bit", "byte", "some", "sector", "zeros"] as const);
   const wanted = { bit: 1, byte: 1, some: 2 + random.below(30), sector: 512, zeros: 64 }[kind];
