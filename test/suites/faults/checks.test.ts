@@ -1,4 +1,4 @@
-/** The checks of a fault run find what is planted. */
+/** Tests that the fault run's checkers detect injected violations. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RegisterOp, RegisterResult } from "../../support/linearizability/history.ts";
@@ -6,14 +6,14 @@ import { longestGaps } from "./faults.ts";
 import { RegisterKeys } from "./register-keys.ts";
 import { Broken, Revisions } from "./revisions.ts";
 
-/** Calls to one key, one after the other. */
+/** Returns a function that records sequential calls to one key and checks their history. */
 function check(...calls: readonly (readonly [RegisterOp, RegisterResult | undefined])[]): () => void {
   return () => {
     const keys = new RegisterKeys(1);
     for (const [op, result] of calls) {
       const call = keys.begin("r/0", 1, op);
       call.result = result;
-      // Strictly later: calls of one moment count as concurrent.
+      // Wait for the clock to advance, because calls with equal timestamps count as concurrent.
       for (const now = performance.now(); performance.now() <= now; );
       keys.ended("r/0", call, result === undefined ? "unknown" : "answer");
       for (const now = performance.now(); performance.now() <= now; );

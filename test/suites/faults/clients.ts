@@ -1,4 +1,7 @@
-/** The clients of a fault run: registers that are checked for linearizability, and writers of more and larger values. */
+/**
+ * Clients for a fault run: register clients, whose calls are checked for linearizability, and bulk writers of
+ * larger values.
+ */
 import type { RegisterOp } from "../../support/linearizability/history.ts";
 import type { Random } from "../../support/random.ts";
 import { EndpointClient } from "./endpoint-client.ts";
@@ -10,7 +13,7 @@ export interface Counts {
   answered: number;
   refused: number;
   unknown: number;
-  /** Unknown outcomes, by what was said. */
+  /** Number of unknown outcomes per error message. */
   readonly why: Map<string, number>;
   /** `performance.now()` of each acknowledged write. */
   readonly writesAtMs: number[];
@@ -26,7 +29,10 @@ export interface ClientOptions {
   readonly onBroken: (error: unknown) => void;
 }
 
-/** Between two calls of a client: the run is about faults, and the history should stay of a size that can be checked. */
+/**
+ * Maximum pause between a client's calls. It keeps the history small enough to check; the run tests faults,
+ * not throughput.
+ */
 const thinkMsMax = 8;
 const largeValueBytes = 4096;
 const largeKeys = 200;
@@ -72,9 +78,9 @@ abstract class Client {
 }
 
 export class RegisterClient extends Client {
-  /** The values that this client saw last, for exchanges that may succeed. */
+  /** The last value this client saw per key, so that compare-and-swap calls can succeed. */
   readonly #seen = new Map<string, string | undefined>();
-  /** The newest revision that it was told of: never goes back for a linearizable call. */
+  /** The latest revision this client has seen. Linearizable calls must never return a lower one. */
   #revision = 0;
 
   protected async step(): Promise<boolean> {
@@ -127,7 +133,7 @@ export class RegisterClient extends Client {
   }
 }
 
-/** Puts larger values, some of them two in one transaction. */
+/** Puts larger values, sometimes two in one transaction. */
 export class BulkClient extends Client {
   protected async step(): Promise<boolean> {
     const { random, number, counts } = this.options;

@@ -1,20 +1,19 @@
-/** A client that has the addresses of all members, stays with one for a while, and goes to another when that fails. */
+/** A client that knows all endpoints, sticks to one, and fails over to a random one on error. */
 import { GrpcClient, GrpcError } from "../../support/grpc-client.ts";
 import type { Random } from "../../support/random.ts";
 import { withTimeout } from "../../support/report.ts";
 
 export type Outcome =
   | { readonly kind: "answer"; readonly bytes: Uint8Array }
-  /** It certainly had no effect. */
+  /** The call definitely had no effect. */
   | { readonly kind: "refused"; readonly why: string }
-  /** It may have happened, or may still. */
+  /** The call may have been applied, or may still be. */
   | { readonly kind: "unknown"; readonly why: string };
 
 const connectTimeoutMs = 500;
-/** After so long a client does not wait for the answer any more. */
 const callTimeoutMs = 3_000;
 
-/** Errors with which a member says that it has not done, and will not do, what it was asked. */
+/** Errors that guarantee that the request was not and will not be applied. */
 const certainErrors = ["etcdserver: too many requests", "etcdserver: rpc not supported for learner"];
 
 export class EndpointClient {
@@ -33,7 +32,7 @@ export class EndpointClient {
     return this.#at;
   }
 
-  /** Uses any endpoint from now on. */
+  /** Disconnects, so that the next call picks a random endpoint. */
   move(): void {
     this.#connection?.close();
     this.#connection = undefined;

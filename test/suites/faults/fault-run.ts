@@ -1,4 +1,7 @@
-/** One run: a cluster, clients, watchers and faults for a while, then calm, and what has to hold then. */
+/**
+ * One fault run: runs clients and watchers against a cluster while injecting faults, then heals the cluster
+ * and checks invariants.
+ */
 import { join } from "node:path";
 import { compact, hashKv, status } from "../../support/cluster/calls.ts";
 import { PeerNetwork } from "../../support/cluster/peer-network.ts";
@@ -19,9 +22,9 @@ export interface FaultRunOptions {
   readonly trouble: (stage: Stage) => Trouble;
   /** Entries between two snapshots. */
   readonly snapshotCount?: number;
-  /** Further settings of the members. */
+  /** Additional member settings. */
   readonly settings?: Settings;
-  /** Whether a network that can be cut is between the members. It is by default. */
+  /** Whether peer traffic passes through proxies that can partition it. Defaults to true. */
   readonly hasNetwork?: boolean;
   readonly onHistory?: OnHistory;
   readonly log: (line: string) => void;
@@ -46,10 +49,10 @@ export interface FaultRunReport {
 const registerClients = 12;
 const bulkClients = 4;
 const registerKeys = 6;
-/** Few, so that members that were away need a snapshot. */
+/** Low, so that members that were down need a snapshot to catch up. */
 const snapshotCountByDefault = 2_000;
 const compactEveryMs = 15_000;
-/** So many revisions behind the last watcher stay. */
+/** Number of revisions that compaction retains before the slowest watcher. */
 const keptRevisions = 1_000;
 const calmMs = 90_000;
 
@@ -107,7 +110,7 @@ export class FaultRun {
       await this.#orFailure(faults.run());
       log("calm");
       await this.#orFailure(cluster.ready(calmMs));
-      await this.#orFailure(pause(3_000)); // clients go on in the mended cluster
+      await this.#orFailure(pause(3_000)); // let clients run against the healed cluster
     } finally {
       faults.stop();
       stopCompacting();
@@ -152,7 +155,7 @@ export class FaultRun {
     });
   }
 
-  /** One at each member, and one that goes from member to member. */
+  /** Creates one watcher per member, plus one that moves between members. */
   #watchers(cluster: ProcessCluster): Watcher[] {
     const random = this.#random.fork();
     const common = { revisions: this.#revisions, onBroken: this.#fail };
@@ -183,7 +186,10 @@ export class FaultRun {
     return () => clearInterval(timer);
   }
 
-  /** Nothing is lost, all watchers have everything, and all members hold the same. */
+  /**
+   * Checks that no write was lost, all watchers have caught up and all members have the same data. Returns
+   * the HashKV result.
+   */
   async #atTheEnd(cluster: ProcessCluster, watchers: readonly Watcher[]): Promise<string> {
     const revisions = await Promise.all(cluster.urls.map(async (url) => (await readAll(url, 0)).revision));
     const revision = Math.max(...revisions);

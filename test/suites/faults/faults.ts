@@ -1,11 +1,11 @@
-/** What goes wrong, from a seed: kills, pauses, cuts between members, full disks, several at a time. */
+/** Seeded fault injection: kills, pauses, network partitions and full disks, several at a time. */
 import type { CutKind, PeerNetwork } from "../../support/cluster/peer-network.ts";
 import type { ClusterMember, ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import type { SmallDisk } from "../../support/cluster/small-disk.ts";
 import type { Random } from "../../support/random.ts";
 import { describeExit } from "../../support/server-process.ts";
 
-/** What happens to a cluster is done to. */
+/** The cluster and network into which faults are injected. */
 export interface Stage {
   readonly cluster: ProcessCluster;
   readonly network: PeerNetwork;
@@ -13,18 +13,18 @@ export interface Stage {
   readonly log: (line: string) => void;
 }
 
-/** Something that happens to a cluster while clients use it. */
+/** Disrupts a cluster while clients use it. */
 export interface Trouble {
-  /** How often what happened. */
+  /** Number of disruptions per kind. */
   readonly counts: ReadonlyMap<string, number>;
   readonly quorumTimes: readonly QuorumTime[];
-  /** Resolves when it is over, and all members run that are to run. */
+  /** Resolves when the disruption is over and all expected members are running. */
   run(): Promise<void>;
-  /** Ends it early. */
+  /** Ends the disruption early. */
   stop(): void;
 }
 
-/** Something that is wrong now. */
+/** A fault that is currently in effect. */
 interface Active {
   readonly kind: string;
   readonly untilMs: number;
@@ -34,16 +34,16 @@ interface Active {
 
 const killAll = "kill all";
 const atOnceMax = 3;
-/** What a throw of the dice under this begins happens to members alone, the rest between two of them. */
+/** Random rolls (0 to 99) below this value select a process fault; the rest select a network partition. */
 const cutsFrom = 55;
-/** A run in which nobody can work says little: after so long without a majority something is mended early. */
+/** After this long without a quorum, a fault is healed early, because a run without progress tests little. */
 const noQuorumMsMax = 3_000;
-/** A server that starts on a full disk may end by itself within this time. */
+/** A server started on a full disk may exit within this time. */
 const endsWithinMs = 1_500;
-/** What a full disk may still take: enough for a part of what a server writes next. */
+/** Maximum free space left on a "full" disk: enough for the server's next write to be partial. */
 const leftBytesMax = 64 * 1024;
 
-/** A time during which a majority of members ran and could talk to each other in both directions. */
+/** An interval during which a majority of members were running and connected in both directions. */
 export interface QuorumTime {
   readonly fromMs: number;
   toMs: number;
@@ -58,14 +58,14 @@ export class Faults implements Trouble {
   #active: Active[] = [];
   #stopped = false;
 
-  /** Goes on after `minutes` until there was a fault for each pattern of `required`. */
+  /** The run continues past `minutes` until each pattern in `required` has matched an injected fault. */
   constructor(options: Stage, minutes: number, required: readonly RegExp[] = []) {
     this.#required = required;
     this.#options = options;
     this.#minutes = minutes;
   }
 
-  /** Begins faults and ends them. */
+  /** Injects and heals faults until the run ends. */
   async run(): Promise<void> {
     const { random } = this.#options;
     const endMs = performance.now() + this.#minutes * 60_000;
@@ -75,7 +75,8 @@ export class Faults implements Trouble {
       const nowMs = performance.now();
       for (const fault of this.#active.filter(({ untilMs }) => untilMs <= nowMs)) await this.#end(fault);
       if (nowMs - this.#noQuorumSinceMs() > noQuorumMsMax) await this.#end(random.pick(this.#active));
-      // Sometimes nothing is wrong for a while; with a single member always, or nobody would get anything done.
+      // Sometimes leave a fault-free interval. A single-member cluster always gets one, or clients would make
+      // no progress.
       const calmChance = this.#options.cluster.members.length > 1 ? 0.25 : 1;
       if (this.#active.length === 0 && random.chance(calmChance)) await pause(random.between(1_000, 4_000));
       if (!this.#stopped && this.#active.length < atOnceMax && random.chance(0.6)) await this.#begin();
@@ -122,7 +123,10 @@ export class Faults implements Trouble {
     this.#noteQuorum();
   }
 
-  /** A server that nothing has been done to runs. Otherwise the next start would hide why it ended. */
+  /**
+   * Checks that members without an active fault are still running. Otherwise a later restart would hide an
+   * unexpected exit.
+   */
   #checkNobodyEnded(whole: readonly ClusterMember[]): void {
     if (this.#active.some(({ kind }) => kind === killAll)) return;
     const ended = whole.find(({ isUp }) => !isUp)?.server;
@@ -130,7 +134,7 @@ export class Faults implements Trouble {
     throw new Error(`a server ended by itself (${describeExit(ended.exit)})\n${ended.logTail()}`);
   }
 
-  /** Infinity while there is one. */
+  /** Returns when quorum was lost, or Infinity while there is a quorum. */
   #noQuorumSinceMs(): number {
     return this.#active.length === 0 ? Number.POSITIVE_INFINITY : this.quorumTimes.at(-1)!.toMs;
   }
@@ -167,7 +171,7 @@ export class Faults implements Trouble {
     await disk.fill(random.chance(0.5) ? 0 : random.below(leftBytesMax));
     this.#add("full disk", victim, 4_000, async () => {
       if (random.chance(0.5)) {
-        // It goes on by itself.
+        // The server must recover without a restart.
         await disk.free();
         return;
       }
@@ -224,7 +228,7 @@ export class Faults implements Trouble {
     this.#noteQuorum();
   }
 
-  /** Notes since when a majority can work, and until when it could. */
+  /** Opens or closes the current quorum interval. */
   #noteQuorum(): void {
     const { cluster, network } = this.#options;
     const serving = cluster.members.filter((member) => member.isServing);
@@ -251,7 +255,7 @@ const bothWays = (a: ClusterMember, b: ClusterMember): Link[] => [
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** The longest times without a write: in the whole run, and within times that had a quorum. */
+/** Returns the longest gap between acknowledged writes, both overall and within quorum intervals. */
 export function longestGaps(
   writesAtMs: readonly number[],
   quorumTimes: readonly QuorumTime[],

@@ -1,4 +1,7 @@
-/** Two of three members are lost for good: the third goes on with `--force-new-cluster`, keeps the data, and grows again. */
+/**
+ * Permanently loses two of three members. The survivor restarts with `--force-new-cluster`, keeps its data
+ * and grows back to three.
+ */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { PutRequestSchema, PutResponseSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
@@ -17,8 +20,8 @@ export async function lostMajority(program: string, dir: string): Promise<void> 
   try {
     for (let i = 0; i < keys; i++) await put(cluster.urls[i % 3]!, `k${i}`, `${i}`);
     const survivor = cluster.members[2]!;
-    // A log says that an entry is committed when the next one is written; without that the survivor gives the entry up, as
-    // etcd does. So the last key is put twice.
+    // The WAL records an entry as committed only when the next entry is written. Without that record the
+    // survivor discards the entry, as etcd does, so put the last key twice.
     await put(cluster.urls[0]!, `k${keys - 1}`, `${keys - 1}`);
     const hasAll = async () => (await status(survivor.url)).revision > keys + 1;
     await eventually("the survivor has everything", hasAll);
@@ -32,7 +35,7 @@ export async function lostMajority(program: string, dir: string): Promise<void> 
     if (members.length !== 1) throw new Broken(`it has ${members.length} members and should be alone`);
     await put(survivor.url, "alone", "1");
 
-    // The next start is an ordinary one.
+    // Restart without `--force-new-cluster`.
     await survivor.kill();
     await cluster.startMember(survivor);
     await cluster.ready();

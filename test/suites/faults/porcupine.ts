@@ -1,14 +1,17 @@
-/** A second judge of linearizability: porcupine, which etcd's robustness tests use. The suite's own judge was written here. */
+/** Cross-checks the suite's own linearizability checker with porcupine, which etcd's robustness tests use. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { mustExec } from "../../support/exec.ts";
 import type { RegisterCall } from "../../support/linearizability/history.ts";
 import { goProgram } from "../../support/tools.ts";
 
-/** The part of the histories that porcupine has to decide in its time. */
+/** Minimum fraction of histories that porcupine must decide before its timeout. */
 const decidedPartMin = 0.9;
 
-/** `file` has the calls to one key in each line. Rejects if porcupine refuses a history, or accepts a falsified one. */
+/**
+ * Checks `file`, which has one key's history per line. Rejects if porcupine finds a history illegal or
+ * accepts one with an injected stale read.
+ */
 export async function judgeByPorcupine(file: string): Promise<void> {
   const histories = readFileSync(file, "utf8").trimEnd().split("\n");
   const verdicts = await verdictsOn(histories);
@@ -33,7 +36,10 @@ async function verdictsOn(histories: readonly string[]): Promise<string[]> {
   return stdout.trimEnd().split("\n");
 }
 
-/** Repeats a read, with its old answer, after a later put has ended. Undefined if there are no such calls, or unanswered ones. */
+/**
+ * Injects a stale read by repeating a read, with its old result, after a later put has completed. Returns
+ * undefined if the history has no such pair or has calls without a response.
+ */
 function withStaleRead(history: string): string | undefined {
   const calls = JSON.parse(history) as RegisterCall[];
   if (calls.some(({ result }) => result === undefined)) return undefined;

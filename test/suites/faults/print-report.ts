@@ -1,4 +1,4 @@
-/** What a run came to, in a few lines. */
+/** Prints the summary of a fault run. */
 import type { FaultRunReport } from "./fault-run.ts";
 
 export function printReport(report: FaultRunReport): void {

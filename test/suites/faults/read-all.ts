@@ -1,4 +1,4 @@
-/** All keys of one member, page by page. */
+/** Reads all keys from one member, with pagination. */
 import { RangeRequestSchema, RangeResponseSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { callOnce } from "../../support/cluster/calls.ts";
 import { textOf } from "./requests.ts";
@@ -10,7 +10,7 @@ export interface Row {
   readonly version: number;
 }
 
-/** At a revision; 0 for the current one, asked for linearizably. */
+/** Reads at `revision`. Revision 0 means the current one, read linearizably. */
 export async function readAll(url: string, revision: number): Promise<{ rows: Row[]; revision: number }> {
   const rows: Row[] = [];
   let key = Uint8Array.of(0);

@@ -1,6 +1,6 @@
 /**
- * The keys in use. A key is given up after a number of calls, and its history checked when the last of them has ended: so
- * histories stay short, and a run of any length takes the same memory.
+ * The register keys in use. A key is retired after a fixed number of calls, and its history is checked once
+ * the last call completes. This keeps histories short and memory use constant however long the run is.
  */
 import { History, type RegisterCall, type RegisterOp } from "../../support/linearizability/history.ts";
 import { checkLinearizable } from "../../support/linearizability/linearizability.ts";
@@ -8,7 +8,7 @@ import type { Random } from "../../support/random.ts";
 import { Broken } from "./revisions.ts";
 
 const callsPerKey = 120;
-/** What nobody knows the outcome of makes the check longer. */
+/** Calls with an unknown outcome slow down the check, so a key is retired after this many. */
 const unknownPerKey = 6;
 
 interface KeyInUse {
@@ -19,7 +19,7 @@ interface KeyInUse {
   isGivenUp: boolean;
 }
 
-/** Gets all calls to a key, before they are checked. */
+/** Receives a key's complete history before it is checked. */
 export type OnHistory = (calls: readonly RegisterCall[]) => void;
 
 export class RegisterKeys {
@@ -45,7 +45,10 @@ export class RegisterKeys {
     return inUse.history.begin(key, client, op, performance.now());
   }
 
-  /** The call is over: `call` says with what. One that had no effect, or was a read that nobody answered, is forgotten. */
+  /**
+   * Records the completion of a call. Calls that had no effect and reads without a response are dropped from
+   * the history.
+   */
   ended(key: string, call: RegisterCall, outcome: "answer" | "unknown" | "none"): void {
     const inUse = this.#pairs.get(key)!;
     inUse.open--;

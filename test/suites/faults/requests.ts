@@ -1,4 +1,4 @@
-/** The requests of the fault runs, as bytes, and what their answers say. */
+/** Encodes the requests of a fault run and decodes their responses. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { RegisterOp, RegisterResult } from "../../support/linearizability/history.ts";
@@ -8,7 +8,7 @@ const fromUtf8 = new TextDecoder();
 export const bytesOf = (text: string): Uint8Array => utf8.encode(text);
 export const textOf = (bytes: Uint8Array): string => fromUtf8.decode(bytes);
 
-/** A change of a key; `value` undefined is a delete. */
+/** A change to one key. An undefined `value` means a delete. */
 export interface Change {
   readonly key: string;
   readonly value: string | undefined;
@@ -33,7 +33,7 @@ export function requestOf(key: string, op: RegisterOp): Request {
   }
 }
 
-/** Puts all of these in one revision. */
+/** Builds a transaction that puts all changes in one revision. */
 export function putAll(changes: readonly Change[]): Request {
   const success = changes.map(({ key, value }) => ({
     request: { case: "requestPut" as const, value: { key: bytesOf(key), value: bytesOf(value ?? "") } },
@@ -58,7 +58,7 @@ function exchange(key: Uint8Array, expected: string | undefined, value: string):
 export interface Answer {
   readonly revision: number;
   readonly result: RegisterResult;
-  /** What it did, if anything. */
+  /** The change that the operation made, if any. */
   readonly change: Change | undefined;
 }
 

@@ -1,11 +1,11 @@
 /**
- * The history of all keys as watchers are shown it, revision by revision, held against what clients were told: every
- * acknowledged change is at its revision, all watchers see the same, and no revision is missing.
+ * Compares the history observed by watchers with the responses to clients: every acknowledged change must be
+ * at its revision, all watchers must agree, and no revision may be missing.
  */
 import { createHash } from "node:crypto";
 import type { Change } from "./requests.ts";
 
-/** A promise that was broken. */
+/** A consistency guarantee was violated. */
 export class Broken extends Error {}
 
 export interface KeyState {
@@ -15,26 +15,26 @@ export interface KeyState {
 }
 
 export class Revisions {
-  /** What revision r did, as a fingerprint, at r. */
+  /** Fingerprint of each revision's changes, indexed by revision. */
   readonly #prints: number[] = [];
-  /** The acknowledged changes of revisions that no watcher has shown yet. */
+  /** Acknowledged changes that no watcher has observed yet, by revision. */
   readonly #acknowledged = new Map<number, readonly Change[]>();
-  /** What revisions did that were shown and not acknowledged: the answer may still come. */
+  /** Observed changes that are not acknowledged yet, by revision. The response may still arrive. */
   readonly #shown = new Map<number, readonly Change[]>();
   readonly #now = new Map<string, KeyState>();
   acknowledgements = 0;
 
-  /** The newest revision that a watcher was shown. */
+  /** The latest revision that any watcher has observed. */
   get newest(): number {
     return this.#prints.length - 1;
   }
 
-  /** The keys as they are at `newest`. */
+  /** The state of all keys at `latest`. */
   get now(): ReadonlyMap<string, KeyState> {
     return this.#now;
   }
 
-  /** A client was told that this happened at that revision. */
+  /** Records that the server acknowledged `changes` at `revision`. */
   acknowledged(revision: number, changes: readonly Change[]): void {
     this.acknowledgements++;
     if (revision > this.newest) {
@@ -50,7 +50,7 @@ export class Revisions {
     this.#shown.delete(revision);
   }
 
-  /** A watcher was shown all that revision did. */
+  /** Records that a watcher observed all changes of `revision`. */
   shown(revision: number, changes: readonly Change[], who: string): void {
     if (this.#prints.length === 0) this.#prints.push(0, 0); // revision 1 is the empty store
     const print = fingerprint(changes);
@@ -85,7 +85,7 @@ export class Revisions {
     throw new Broken(`revision ${revision} was acknowledged as ${show(told)} and is ${show(shown)}`);
   }
 
-  /** Everything acknowledged has been shown. */
+  /** Checks that every acknowledged change has been observed. */
   checkNothingLost(): void {
     const [lost] = this.#acknowledged;
     if (!lost) return;

@@ -1,4 +1,7 @@
-/** `npm run suite -- faults`: three processes, faults from a seed, and what clients were told. DESIGN.md beside this says more. */
+/**
+ * `npm run suite -- faults`: injects seeded faults into a three-member cluster and checks what clients
+ * observe. See DESIGN.md.
+ */
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { seedFrom } from "../../support/random.ts";

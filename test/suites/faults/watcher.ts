@@ -1,4 +1,7 @@
-/** A watch on all keys, over any number of streams and members: every revision once, in order, and whole. */
+/**
+ * Watches all keys across any number of streams and members, and checks that every revision arrives once, in
+ * order and complete.
+ */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { WatchRequestSchema, WatchResponseSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Event_EventType } from "../../../src/gen/mvccpb/kv_pb.ts";
@@ -9,9 +12,9 @@ import { Broken, type Revisions } from "./revisions.ts";
 export interface WatcherOptions {
   readonly name: string;
   readonly revisions: Revisions;
-  /** Where the next stream goes. */
+  /** Returns the endpoint for the next stream. */
   readonly nextUrl: () => string;
-  /** A stream is given up after so long. */
+  /** Returns how long to keep the next stream open. */
   readonly streamMs: () => number;
   readonly onBroken: (error: unknown) => void;
 }
@@ -20,7 +23,7 @@ const redialMs = 200;
 
 export class Watcher {
   readonly #options: WatcherOptions;
-  /** The revision it has to be shown next. */
+  /** The next expected revision. */
   next = 2;
   streams = 0;
   #stopped = false;
