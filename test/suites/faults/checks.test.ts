@@ -29,7 +29,7 @@ const get = (value: string, version: number) =>
   [{ kind: "get" }, { kind: "get", seen: { value, version } }] as const;
 
 describe("the history of a key", () => {
-  it("passes when every read sees the last write, and writes that were not answered happened or did not", () => {
+  it("passes when every read sees the last write, whether or not unacknowledged writes were applied", () => {
     check(put("1"), get("1", 1), put("2"), get("2", 2))();
     check(put("1"), lostPut("2"), get("1", 1), get("2", 2), get("2", 2))();
   });
@@ -39,11 +39,11 @@ describe("the history of a key", () => {
     assert.throws(check(put("1"), lostPut("2"), get("2", 2), get("1", 1)), Broken);
   });
 
-  it("fails with an acknowledged write that is lost", () => {
+  it("fails with a lost acknowledged write", () => {
     assert.throws(check(put("1"), put("2"), put("3"), get("3", 2)), Broken);
   });
 
-  it("is checked when the key has been given up and its last call has ended", () => {
+  it("is checked once the key is retired and its last call has completed", () => {
     const keys = new RegisterKeys(1);
     const last = keys.begin("r/0", 2, { kind: "put", value: "late" });
     for (let i = 0; i < 200 && keys.checkedKeys === 0; i++) {
@@ -58,11 +58,11 @@ describe("the history of a key", () => {
   });
 });
 
-describe("what watchers are shown", () => {
+describe("the history observed by watchers", () => {
   const a = [{ key: "a", value: "1" }];
   const b = [{ key: "b", value: "2" }];
 
-  it("agrees with what was acknowledged before and after", () => {
+  it("matches acknowledgements that arrive before or after the events", () => {
     const revisions = new Revisions();
     revisions.acknowledged(3, b);
     revisions.shown(2, a, "w");
@@ -74,7 +74,7 @@ describe("what watchers are shown", () => {
     assert.deepEqual([...revisions.now], [["b", { value: "2", modRevision: 3, version: 1 }]]);
   });
 
-  it("may not differ from it, nor between watchers, nor leave out a revision", () => {
+  it("must match acknowledgements, agree between watchers and have no gaps", () => {
     const revisions = new Revisions();
     revisions.acknowledged(2, a);
     assert.throws(() => revisions.shown(2, b, "w"), Broken);
@@ -85,7 +85,7 @@ describe("what watchers are shown", () => {
     assert.throws(() => others.shown(4, b, "v"), Broken);
   });
 
-  it("has everything that was acknowledged, once", () => {
+  it("must contain every acknowledged change exactly once", () => {
     const revisions = new Revisions();
     revisions.shown(2, a, "w");
     revisions.acknowledged(2, a);
@@ -97,7 +97,7 @@ describe("what watchers are shown", () => {
 });
 
 describe("the longest time without a write", () => {
-  it("is counted from the beginning, to the end, and only while a majority could talk", () => {
+  it("includes the start and end of the run, and is also measured within quorum intervals", () => {
     const quorum = [
       { fromMs: 0, toMs: 150 },
       { fromMs: 700, toMs: Number.POSITIVE_INFINITY },

@@ -117,7 +117,7 @@ export class RegisterClient extends Client {
     keys.ended(key, call, "answer");
     if (revision < this.#revision) {
       throw new Broken(
-        `client ${number} was told of revision ${revision} after ${this.#revision} by ${this.endpoint.at}`,
+        `client ${number} received revision ${revision} after ${this.#revision} from ${this.endpoint.at}`,
       );
     }
     this.#revision = revision;

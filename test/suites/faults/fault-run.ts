@@ -195,7 +195,7 @@ export class FaultRun {
     const revision = Math.max(...revisions);
     for (const watcher of watchers) {
       await eventually(
-        `${watcher.name} is shown revision ${revision} (next is ${watcher.next})`,
+        `${watcher.name} receives revision ${revision} (next is ${watcher.next})`,
         () => watcher.next > revision,
         { timeoutMs: calmMs },
       );
@@ -222,7 +222,7 @@ export class FaultRun {
       });
       if (wrong !== undefined || rows.length !== wanted.size) {
         throw new Broken(
-          `${name} holds other keys than watchers were shown: ${rows.length} of ${wanted.size}, ${JSON.stringify(wrong)}`,
+          `keys on ${name} differ from the watched history: ${rows.length} of ${wanted.size}, ${JSON.stringify(wrong)}`,
         );
       }
     }

@@ -131,7 +131,7 @@ export class Faults implements Trouble {
     if (this.#active.some(({ kind }) => kind === killAll)) return;
     const ended = whole.find(({ isUp }) => !isUp)?.server;
     if (ended?.exit === undefined) return;
-    throw new Error(`a server ended by itself (${describeExit(ended.exit)})\n${ended.logTail()}`);
+    throw new Error(`server exited unexpectedly (${describeExit(ended.exit)})\n${ended.logTail()}`);
   }
 
   /** Returns when quorum was lost, or Infinity while there is a quorum. */

@@ -24,7 +24,7 @@ export async function lostMajority(program: string, dir: string): Promise<void> 
     // survivor discards the entry, as etcd does, so put the last key twice.
     await put(cluster.urls[0]!, `k${keys - 1}`, `${keys - 1}`);
     const hasAll = async () => (await status(survivor.url)).revision > keys + 1;
-    await eventually("the survivor has everything", hasAll);
+    await eventually("the survivor has all keys", hasAll);
     await Promise.all(cluster.members.map((member) => member.kill()));
     for (const { name } of cluster.members.splice(0, 2)) rmSync(join(dir, name), { recursive: true });
 
@@ -32,7 +32,7 @@ export async function lostMajority(program: string, dir: string): Promise<void> 
     await cluster.ready();
     await holds(survivor.url, keys);
     const members = await memberList(survivor.url);
-    if (members.length !== 1) throw new Broken(`it has ${members.length} members and should be alone`);
+    if (members.length !== 1) throw new Broken(`expected 1 member, got ${members.length}`);
     await put(survivor.url, "alone", "1");
 
     // Restart without `--force-new-cluster`.

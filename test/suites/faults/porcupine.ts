@@ -16,18 +16,18 @@ export async function judgeByPorcupine(file: string): Promise<void> {
   const histories = readFileSync(file, "utf8").trimEnd().split("\n");
   const verdicts = await verdictsOn(histories);
   const refused = verdicts.indexOf("Illegal");
-  assert.ok(refused < 0, `porcupine refuses line ${refused + 1} of ${file}`);
+  assert.ok(refused < 0, `porcupine rejects line ${refused + 1} of ${file}`);
   const accepted = histories.filter((_, at) => verdicts[at] === "Ok");
-  console.log(`porcupine accepts ${accepted.length} of ${histories.length} keys, and refuses none`);
-  assert.ok(accepted.length >= decidedPartMin * histories.length, "porcupine ran out of time too often");
+  console.log(`porcupine accepts ${accepted.length} of ${histories.length} keys and rejects none`);
+  assert.ok(accepted.length >= decidedPartMin * histories.length, "porcupine timed out too often");
   const planted = accepted.flatMap((history) => withStaleRead(history) ?? []);
   assert.ok(planted.length > 0, "no history has a read that could be made stale");
   assert.deepEqual(
     new Set(await verdictsOn(planted)),
     new Set(["Illegal"]),
-    "planted stale reads were missed",
+    "injected stale reads were not detected",
   );
-  console.log(`porcupine refuses ${planted.length} planted stale reads`);
+  console.log(`porcupine refuses ${planted.length} injected stale reads`);
 }
 
 async function verdictsOn(histories: readonly string[]): Promise<string[]> {

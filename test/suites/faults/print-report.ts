@@ -10,14 +10,14 @@ export function printReport(report: FaultRunReport): void {
       .join(", ");
   const seconds = (ms: number) => `${(ms / 1000).toFixed(2)} s`;
   console.log(
-    `operations answered ${answered}, not known ${unknown}, refused ${refused}; acknowledged writes ${acknowledgedWrites}, revision ${revision}`,
+    `operations answered ${answered}, unknown ${unknown}, rejected ${refused}; acknowledged writes ${acknowledgedWrites}, revision ${revision}`,
   );
-  console.log(`not known because: ${list(report.why) || "none"}`);
+  console.log(`causes of unknown outcomes: ${list(report.why) || "none"}`);
   console.log(
     `linearizable: ${report.checkedCalls} calls to ${report.checkedKeys} keys; watch streams ${report.watchStreams}; HashKV ${report.hash}`,
   );
   console.log(`faults: ${list(report.faults)}`);
   console.log(
-    `longest time without a write: ${seconds(report.longestGapMs)}; while a majority could talk: ${seconds(report.longestGapWithQuorumMs)}`,
+    `longest time without a write: ${seconds(report.longestGapMs)}; with a quorum: ${seconds(report.longestGapWithQuorumMs)}`,
   );
 }

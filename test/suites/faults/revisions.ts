@@ -56,11 +56,11 @@ export class Revisions {
     const print = fingerprint(changes);
     if (revision <= this.newest) {
       if (this.#prints[revision] !== print)
-        throw new Broken(`${who} was shown another revision ${revision}: ${show(changes)}`);
+        throw new Broken(`${who} observed different changes at revision ${revision}: ${show(changes)}`);
       return;
     }
     if (revision !== this.newest + 1)
-      throw new Broken(`${who} was shown revision ${revision} after ${this.newest}`);
+      throw new Broken(`${who} observed revision ${revision} after ${this.newest}`);
     this.#prints.push(print);
     const told = this.#acknowledged.get(revision);
     if (told) {
@@ -82,7 +82,7 @@ export class Revisions {
 
   #same(revision: number, told: readonly Change[], shown: readonly Change[]): void {
     if (fingerprint(told) === fingerprint(shown)) return;
-    throw new Broken(`revision ${revision} was acknowledged as ${show(told)} and is ${show(shown)}`);
+    throw new Broken(`revision ${revision} was acknowledged as ${show(told)} but observed as ${show(shown)}`);
   }
 
   /** Checks that every acknowledged change has been observed. */

@@ -27,10 +27,10 @@ const {
     only: { type: "string", default: "lost-majority,faults" },
     verbose: { type: "boolean", short: "v", default: false },
   },
-  `  --only LIST     of lost-majority,faults
-  --minutes N     how long things go wrong (default 10)
-  --seed S        repeats the choices of a run, though not its timing
-  --verbose, -v   shows each fault`,
+  `  --only LIST     any of lost-majority,faults
+  --minutes N     duration of fault injection (default 10)
+  --seed S        reproduces a run's random choices, but not its timing
+  --verbose, -v   logs each fault`,
 );
 
 const seed = seedFrom(options.seed);
@@ -43,7 +43,7 @@ const report = new Report();
 console.log(`seed ${seed}`);
 
 if (parts.includes("lost-majority")) {
-  const name = "one of three members goes on alone after two are lost, and grows again";
+  const name = "the survivor of a lost majority recovers as a single member and grows back to three";
   await report.check(name, () => lostMajority(program, join(dir, "lost-majority")), 180_000);
 }
 if (parts.includes("faults")) {
@@ -52,7 +52,7 @@ if (parts.includes("faults")) {
   const histories = join(dir, "histories.jsonl");
   const onHistory: OnHistory = (calls) => appendFileSync(histories, `${JSON.stringify(calls)}\n`);
   await report.check(
-    `${minutes} minutes of faults break no promise`,
+    `${minutes} minutes of faults violate no guarantee`,
     async () =>
       printReport(await new FaultRun({ program, folder: dir, seed, trouble, onHistory, log }).run()),
     minutes * 60_000 + 600_000,

@@ -82,7 +82,9 @@ export class Watcher {
     const answer = fromBinary(WatchResponseSchema, message);
     if (this.#stopped) return;
     if (answer.canceled && answer.compactRevision > 0n) {
-      throw new Broken(`${this.name} was told that ${this.next} is compacted (${answer.compactRevision})`);
+      throw new Broken(
+        `${this.name}: revision ${this.next} was reported as compacted (${answer.compactRevision})`,
+      );
     }
     let changes: Change[] = [];
     let revision = 0;
@@ -100,7 +102,7 @@ export class Watcher {
 
   #take(revision: number, changes: readonly Change[]): void {
     if (revision !== this.next) {
-      throw new Broken(`${this.name} was shown revision ${revision} when ${this.next} was due`);
+      throw new Broken(`${this.name} received revision ${revision}, expected ${this.next}`);
     }
     this.#options.revisions.shown(revision, changes, this.name);
     this.next = revision + 1;
