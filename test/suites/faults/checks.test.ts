@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import type { RegisterOp, RegisterResult } from "../../support/linearizability/history.ts";
 import { longestGaps } from "./faults.ts";
 import { RegisterKeys } from "./register-keys.ts";
-import { Broken, Revisions } from "./revisions.ts";
+import { Revisions, ViolationError } from "./revisions.ts";
 
 /** Returns a function that records sequential calls to one key and checks their history. */
 function check(...calls: readonly (readonly [RegisterOp, RegisterResult | undefined])[]): () => void {
@@ -35,12 +35,12 @@ describe("the history of a key", () => {
   });
 
   it("fails with a stale read", () => {
-    assert.throws(check(put("1"), put("2"), get("1", 1)), Broken);
-    assert.throws(check(put("1"), lostPut("2"), get("2", 2), get("1", 1)), Broken);
+    assert.throws(check(put("1"), put("2"), get("1", 1)), ViolationError);
+    assert.throws(check(put("1"), lostPut("2"), get("2", 2), get("1", 1)), ViolationError);
   });
 
   it("fails with a lost acknowledged write", () => {
-    assert.throws(check(put("1"), put("2"), put("3"), get("3", 2)), Broken);
+    assert.throws(check(put("1"), put("2"), put("3"), get("3", 2)), ViolationError);
   });
 
   it("is checked once the key is retired and its last call has completed", () => {
@@ -65,11 +65,11 @@ describe("the history observed by watchers", () => {
   it("matches acknowledgements that arrive before or after the events", () => {
     const revisions = new Revisions();
     revisions.acknowledged(3, b);
-    revisions.shown(2, a, "w");
-    revisions.shown(3, b, "w");
+    revisions.observed(2, a, "w");
+    revisions.observed(3, b, "w");
     revisions.acknowledged(2, a);
-    revisions.shown(2, a, "v");
-    revisions.shown(4, [{ key: "a", value: undefined }], "w");
+    revisions.observed(2, a, "v");
+    revisions.observed(4, [{ key: "a", value: undefined }], "w");
     revisions.checkNothingLost();
     assert.deepEqual([...revisions.now], [["b", { value: "2", modRevision: 3, version: 1 }]]);
   });
@@ -77,22 +77,22 @@ describe("the history observed by watchers", () => {
   it("must match acknowledgements, agree between watchers and have no gaps", () => {
     const revisions = new Revisions();
     revisions.acknowledged(2, a);
-    assert.throws(() => revisions.shown(2, b, "w"), Broken);
+    assert.throws(() => revisions.observed(2, b, "w"), ViolationError);
     const others = new Revisions();
-    others.shown(2, a, "w");
-    assert.throws(() => others.acknowledged(2, b), Broken);
-    assert.throws(() => others.shown(2, b, "v"), Broken);
-    assert.throws(() => others.shown(4, b, "v"), Broken);
+    others.observed(2, a, "w");
+    assert.throws(() => others.acknowledged(2, b), ViolationError);
+    assert.throws(() => others.observed(2, b, "v"), ViolationError);
+    assert.throws(() => others.observed(4, b, "v"), ViolationError);
   });
 
   it("must contain every acknowledged change exactly once", () => {
     const revisions = new Revisions();
-    revisions.shown(2, a, "w");
+    revisions.observed(2, a, "w");
     revisions.acknowledged(2, a);
-    assert.throws(() => revisions.acknowledged(2, a), Broken);
+    assert.throws(() => revisions.acknowledged(2, a), ViolationError);
     revisions.acknowledged(3, b);
-    assert.throws(() => revisions.acknowledged(3, b), Broken);
-    assert.throws(() => revisions.checkNothingLost(), Broken);
+    assert.throws(() => revisions.acknowledged(3, b), ViolationError);
+    assert.throws(() => revisions.checkNothingLost(), ViolationError);
   });
 });
 

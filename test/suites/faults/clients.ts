@@ -6,8 +6,8 @@ import type { RegisterOp } from "../../support/linearizability/history.ts";
 import type { Random } from "../../support/random.ts";
 import { EndpointClient } from "./endpoint-client.ts";
 import type { RegisterKeys } from "./register-keys.ts";
-import { answerOf, type Change, putAll, requestOf, revisionOfTxn } from "./requests.ts";
-import { Broken, type Revisions } from "./revisions.ts";
+import { type Change, decodeResponse, putAll, requestOf, revisionOfTxn } from "./requests.ts";
+import { type Revisions, ViolationError } from "./revisions.ts";
 
 export interface Counts {
   answered: number;
@@ -26,7 +26,7 @@ export interface ClientOptions {
   readonly revisions: Revisions;
   readonly keys: RegisterKeys;
   readonly counts: Counts;
-  readonly onBroken: (error: unknown) => void;
+  readonly onViolation: (error: unknown) => void;
 }
 
 /**
@@ -51,10 +51,10 @@ abstract class Client {
   protected abstract step(): Promise<boolean>;
 
   async run(): Promise<void> {
-    const { random, onBroken } = this.options;
+    const { random, onViolation } = this.options;
     while (!this.#stopped) {
       if (random.chance(0.005)) this.endpoint.move();
-      const answered = await this.step().catch(onBroken);
+      const answered = await this.step().catch(onViolation);
       const pauseMs = answered ? random.below(thinkMsMax) : random.between(20, 60);
       await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
@@ -91,11 +91,11 @@ export class RegisterClient extends Client {
 
   #choose(key: string): RegisterOp {
     const { random, number } = this.options;
-    const dice = random.below(100);
+    const roll = random.below(100);
     const value = `${number}.${++this.serial}`;
-    if (dice < 35) return { kind: "get" };
-    if (dice < 70) return { kind: "put", value };
-    if (dice < 78) return { kind: "delete" };
+    if (roll < 35) return { kind: "get" };
+    if (roll < 70) return { kind: "put", value };
+    if (roll < 78) return { kind: "delete" };
     return { kind: "cas", expected: this.#seen.get(key), value };
   }
 
@@ -110,13 +110,13 @@ export class RegisterClient extends Client {
       return false;
     }
     counts.answered++;
-    const { revision, result, change } = answerOf(key, op, outcome.bytes);
+    const { revision, result, change } = decodeResponse(key, op, outcome.bytes);
     call.result = result;
     if (change) this.acknowledged(revision, [change]);
     this.#remember(key, op, result);
     keys.ended(key, call, "answer");
     if (revision < this.#revision) {
-      throw new Broken(
+      throw new ViolationError(
         `client ${number} received revision ${revision} after ${this.#revision} from ${this.endpoint.at}`,
       );
     }
@@ -124,7 +124,7 @@ export class RegisterClient extends Client {
     return true;
   }
 
-  #remember(key: string, op: RegisterOp, result: ReturnType<typeof answerOf>["result"]): void {
+  #remember(key: string, op: RegisterOp, result: ReturnType<typeof decodeResponse>["result"]): void {
     if (this.#seen.size > 100) this.#seen.clear();
     if (result.kind === "get") this.#seen.set(key, result.seen?.value);
     else if (op.kind === "delete") this.#seen.delete(key);

@@ -9,17 +9,17 @@ import { ProcessCluster, type Settings } from "../../support/cluster/process-clu
 import { Random } from "../../support/random.ts";
 import { eventually } from "../../support/report.ts";
 import { BulkClient, type Counts, RegisterClient } from "./clients.ts";
-import { longestGaps, type Stage, type Trouble } from "./faults.ts";
+import { longestGaps, type Nemesis, type NemesisContext } from "./faults.ts";
 import { readAll } from "./read-all.ts";
 import { type OnHistory, RegisterKeys } from "./register-keys.ts";
-import { Broken, Revisions } from "./revisions.ts";
+import { Revisions, ViolationError } from "./revisions.ts";
 import { Watcher } from "./watcher.ts";
 
 export interface FaultRunOptions {
   readonly program: string;
   readonly folder: string;
   readonly seed: number;
-  readonly trouble: (stage: Stage) => Trouble;
+  readonly nemesis: (stage: NemesisContext) => Nemesis;
   /** Entries between two snapshots. */
   readonly snapshotCount?: number;
   /** Additional member settings. */
@@ -50,11 +50,11 @@ const registerClients = 12;
 const bulkClients = 4;
 const registerKeys = 6;
 /** Low, so that members that were down need a snapshot to catch up. */
-const snapshotCountByDefault = 2_000;
+const defaultSnapshotCount = 2_000;
 const compactEveryMs = 15_000;
 /** Number of revisions that compaction retains before the slowest watcher. */
 const keptRevisions = 1_000;
-const calmMs = 90_000;
+const recoveryTimeoutMs = 90_000;
 
 export class FaultRun {
   readonly #options: FaultRunOptions;
@@ -76,7 +76,7 @@ export class FaultRun {
   }
 
   async run(): Promise<FaultRunReport> {
-    const { program, folder: dir, snapshotCount = snapshotCountByDefault } = this.#options;
+    const { program, folder: dir, snapshotCount = defaultSnapshotCount } = this.#options;
     const { settings, hasNetwork = true } = this.#options;
     const network = new PeerNetwork();
     const cluster = await ProcessCluster.start({
@@ -98,18 +98,18 @@ export class FaultRun {
   }
 
   async #with(cluster: ProcessCluster, network: PeerNetwork): Promise<FaultRunReport> {
-    const { log, trouble } = this.#options;
+    const { log, nemesis } = this.#options;
     const fromMs = performance.now();
     const clients = this.#clients(cluster);
     const running = clients.map((client) => client.run());
     const watchers = this.#watchers(cluster);
     for (const watcher of watchers) void watcher.run();
-    const stopCompacting = this.#compactNowAndThen(cluster, watchers);
-    const faults = trouble({ cluster, network, random: this.#random.fork(), log });
+    const stopCompacting = this.#compactPeriodically(cluster, watchers);
+    const faults = nemesis({ cluster, network, random: this.#random.fork(), log });
     try {
       await this.#orFailure(faults.run());
       log("calm");
-      await this.#orFailure(cluster.ready(calmMs));
+      await this.#orFailure(cluster.ready(recoveryTimeoutMs));
       await this.#orFailure(pause(3_000)); // let clients run against the healed cluster
     } finally {
       faults.stop();
@@ -119,7 +119,7 @@ export class FaultRun {
     const toMs = performance.now();
     await this.#orFailure(Promise.all(running));
     this.#keys.checkAll();
-    const hash = await this.#orFailure(this.#atTheEnd(cluster, watchers));
+    const hash = await this.#orFailure(this.#checkFinalState(cluster, watchers));
     for (const watcher of watchers) watcher.stop();
     const gaps = longestGaps(this.#counts.writesAtMs, faults.quorumTimes, { fromMs, toMs });
     return {
@@ -127,7 +127,7 @@ export class FaultRun {
       acknowledgedWrites: this.#revisions.acknowledgements,
       checkedKeys: this.#keys.checkedKeys,
       checkedCalls: this.#keys.checkedCalls,
-      revision: this.#revisions.newest,
+      revision: this.#revisions.latest,
       watchStreams: watchers.reduce((sum, { streams }) => sum + streams, 0),
       faults: faults.counts,
       longestGapMs: gaps.anyMs,
@@ -149,7 +149,7 @@ export class FaultRun {
         revisions: this.#revisions,
         keys: this.#keys,
         counts: this.#counts,
-        onBroken: this.#fail,
+        onViolation: this.#fail,
       };
       return number < registerClients ? new RegisterClient(options) : new BulkClient(options);
     });
@@ -158,7 +158,7 @@ export class FaultRun {
   /** Creates one watcher per member, plus one that moves between members. */
   #watchers(cluster: ProcessCluster): Watcher[] {
     const random = this.#random.fork();
-    const common = { revisions: this.#revisions, onBroken: this.#fail };
+    const common = { revisions: this.#revisions, onViolation: this.#fail };
     const atMembers = cluster.members.map(
       ({ name, url }) =>
         new Watcher({ ...common, name: `watcher at ${name}`, nextUrl: () => url, streamMs: () => 3_600_000 }),
@@ -172,7 +172,7 @@ export class FaultRun {
     return [...atMembers, rover];
   }
 
-  #compactNowAndThen(cluster: ProcessCluster, watchers: readonly Watcher[]): () => void {
+  #compactPeriodically(cluster: ProcessCluster, watchers: readonly Watcher[]): () => void {
     let last = 0;
     const timer = setInterval(() => {
       const revision = Math.min(...watchers.map(({ next }) => next)) - keptRevisions;
@@ -190,25 +190,26 @@ export class FaultRun {
    * Checks that no write was lost, all watchers have caught up and all members have the same data. Returns
    * the HashKV result.
    */
-  async #atTheEnd(cluster: ProcessCluster, watchers: readonly Watcher[]): Promise<string> {
+  async #checkFinalState(cluster: ProcessCluster, watchers: readonly Watcher[]): Promise<string> {
     const revisions = await Promise.all(cluster.urls.map(async (url) => (await readAll(url, 0)).revision));
     const revision = Math.max(...revisions);
     for (const watcher of watchers) {
       await eventually(
         `${watcher.name} receives revision ${revision} (next is ${watcher.next})`,
         () => watcher.next > revision,
-        { timeoutMs: calmMs },
+        { timeoutMs: recoveryTimeoutMs },
       );
     }
     this.#revisions.checkNothingLost();
     for (const { name, url } of cluster.members) {
       await eventually(`${name} is at ${revision}`, async () => (await status(url)).revision >= revision, {
-        timeoutMs: calmMs,
+        timeoutMs: recoveryTimeoutMs,
       });
     }
     await this.#sameKeys(cluster, revision);
     const hashes = await Promise.all(cluster.urls.map((url) => hashKv(url, revision)));
-    if (new Set(hashes).size > 1) throw new Broken(`HashKV of ${revision} differs: ${hashes.join(", ")}`);
+    if (new Set(hashes).size > 1)
+      throw new ViolationError(`HashKV of ${revision} differs: ${hashes.join(", ")}`);
     return hashes[0]!;
   }
 
@@ -221,7 +222,7 @@ export class FaultRun {
         return want?.value !== value || want.modRevision !== modRevision || want.version !== version;
       });
       if (wrong !== undefined || rows.length !== wanted.size) {
-        throw new Broken(
+        throw new ViolationError(
           `keys on ${name} differ from the watched history: ${rows.length} of ${wanted.size}, ${JSON.stringify(wrong)}`,
         );
       }

@@ -6,7 +6,7 @@ import type { Random } from "../../support/random.ts";
 import { describeExit } from "../../support/server-process.ts";
 
 /** The cluster and network into which faults are injected. */
-export interface Stage {
+export interface NemesisContext {
   readonly cluster: ProcessCluster;
   readonly network: PeerNetwork;
   readonly random: Random;
@@ -14,7 +14,7 @@ export interface Stage {
 }
 
 /** Disrupts a cluster while clients use it. */
-export interface Trouble {
+export interface Nemesis {
   /** Number of disruptions per kind. */
   readonly counts: ReadonlyMap<string, number>;
   readonly quorumTimes: readonly QuorumTime[];
@@ -29,17 +29,17 @@ interface Active {
   readonly kind: string;
   readonly untilMs: number;
   readonly member: ClusterMember | undefined;
-  mend(): Promise<void> | void;
+  heal(): Promise<void> | void;
 }
 
 const killAll = "kill all";
 const atOnceMax = 3;
 /** Random rolls (0 to 99) below this value select a process fault; the rest select a network partition. */
-const cutsFrom = 55;
+const partitionRollMin = 55;
 /** After this long without a quorum, a fault is healed early, because a run without progress tests little. */
 const noQuorumMsMax = 3_000;
 /** A server started on a full disk may exit within this time. */
-const endsWithinMs = 1_500;
+const exitWithinMs = 1_500;
 /** Maximum free space left on a "full" disk: enough for the server's next write to be partial. */
 const leftBytesMax = 64 * 1024;
 
@@ -49,8 +49,8 @@ export interface QuorumTime {
   toMs: number;
 }
 
-export class Faults implements Trouble {
-  readonly #options: Stage;
+export class Faults implements Nemesis {
+  readonly #options: NemesisContext;
   readonly #minutes: number;
   readonly #required: readonly RegExp[];
   readonly counts = new Map<string, number>();
@@ -59,7 +59,7 @@ export class Faults implements Trouble {
   #stopped = false;
 
   /** The run continues past `minutes` until each pattern in `required` has matched an injected fault. */
-  constructor(options: Stage, minutes: number, required: readonly RegExp[] = []) {
+  constructor(options: NemesisContext, minutes: number, required: readonly RegExp[] = []) {
     this.#required = required;
     this.#options = options;
     this.#minutes = minutes;
@@ -79,9 +79,9 @@ export class Faults implements Trouble {
       // no progress.
       const calmChance = this.#options.cluster.members.length > 1 ? 0.25 : 1;
       if (this.#active.length === 0 && random.chance(calmChance)) await pause(random.between(1_000, 4_000));
-      if (!this.#stopped && this.#active.length < atOnceMax && random.chance(0.6)) await this.#begin();
+      if (!this.#stopped && this.#active.length < atOnceMax && random.chance(0.6)) await this.#inject();
     }
-    await this.#mendAll();
+    await this.#healAll();
   }
 
   stop(): void {
@@ -93,32 +93,32 @@ export class Faults implements Trouble {
     return this.#required.some((pattern) => !kinds.some((kind) => pattern.test(kind)));
   }
 
-  async #mendAll(): Promise<void> {
+  async #healAll(): Promise<void> {
     for (const fault of [...this.#active]) await this.#end(fault);
     this.#options.network.healAll();
     this.#noteQuorum();
   }
 
-  async #begin(): Promise<void> {
+  async #inject(): Promise<void> {
     const { random, cluster } = this.#options;
-    const whole = cluster.members.filter((m) => !this.#active.some(({ member }) => member === m));
-    if (whole.length === 0) return;
-    this.#checkNobodyEnded(whole);
+    const healthy = cluster.members.filter((m) => !this.#active.some(({ member }) => member === m));
+    if (healthy.length === 0) return;
+    this.#checkNoneExited(healthy);
     const leader = random.chance(0.5) ? await cluster.leader() : undefined;
-    const victim = leader && whole.includes(leader) ? leader : random.pick(whole);
+    const victim = leader && healthy.includes(leader) ? leader : random.pick(healthy);
     if (victim.disk && random.chance(0.15)) {
       await this.#fillDisk(victim, victim.disk);
       this.#noteQuorum();
       return;
     }
-    const dice = random.below(cluster.members.length > 1 ? 100 : cutsFrom);
+    const roll = random.below(cluster.members.length > 1 ? 100 : partitionRollMin);
     const kind: CutKind = random.chance(0.6) ? "hold" : "reset";
-    if (dice < 22) await this.#kill([victim], "kill");
-    else if (dice < 25 && this.#active.length === 0) await this.#kill(cluster.members, killAll);
-    else if (dice < 33) await this.#terminate(victim);
-    else if (dice < cutsFrom) this.#pause(victim);
-    else if (dice < 70) this.#isolate(victim, kind);
-    else if (dice < 85) this.#cutPair(victim, kind);
+    if (roll < 22) await this.#kill([victim], "kill");
+    else if (roll < 25 && this.#active.length === 0) await this.#kill(cluster.members, killAll);
+    else if (roll < 33) await this.#terminate(victim);
+    else if (roll < partitionRollMin) this.#pause(victim);
+    else if (roll < 70) this.#isolate(victim, kind);
+    else if (roll < 85) this.#cutPair(victim, kind);
     else this.#cutOneWay(victim);
     this.#noteQuorum();
   }
@@ -127,9 +127,9 @@ export class Faults implements Trouble {
    * Checks that members without an active fault are still running. Otherwise a later restart would hide an
    * unexpected exit.
    */
-  #checkNobodyEnded(whole: readonly ClusterMember[]): void {
+  #checkNoneExited(healthy: readonly ClusterMember[]): void {
     if (this.#active.some(({ kind }) => kind === killAll)) return;
-    const ended = whole.find(({ isUp }) => !isUp)?.server;
+    const ended = healthy.find(({ isUp }) => !isUp)?.server;
     if (ended?.exit === undefined) return;
     throw new Error(`server exited unexpectedly (${describeExit(ended.exit)})\n${ended.logTail()}`);
   }
@@ -139,12 +139,12 @@ export class Faults implements Trouble {
     return this.#active.length === 0 ? Number.POSITIVE_INFINITY : this.quorumTimes.at(-1)!.toMs;
   }
 
-  #add(kind: string, member: ClusterMember | undefined, longestMs: number, mend: Active["mend"]): void {
+  #add(kind: string, member: ClusterMember | undefined, longestMs: number, heal: Active["heal"]): void {
     const { random, log } = this.#options;
     const forMs = random.between(200, longestMs);
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
     log(`${kind} ${member?.name ?? ""} for ${forMs} ms`);
-    this.#active.push({ kind, member, untilMs: performance.now() + forMs, mend });
+    this.#active.push({ kind, member, untilMs: performance.now() + forMs, heal });
   }
 
   async #kill(victims: readonly ClusterMember[], kind: string): Promise<void> {
@@ -178,7 +178,7 @@ export class Faults implements Trouble {
       await victim.kill();
       if (random.chance(0.5)) {
         await cluster.startMember(victim);
-        await Promise.race([victim.server?.exited, pause(endsWithinMs)]);
+        await Promise.race([victim.server?.exited, pause(exitWithinMs)]);
         await victim.kill();
       }
       await disk.free();
@@ -189,13 +189,13 @@ export class Faults implements Trouble {
   #isolate(victim: ClusterMember, kind: CutKind): void {
     const links = this.#others(victim).flatMap((other) => bothWays(victim, other));
     this.#cut(links, kind);
-    this.#add(`isolate (${kind})`, undefined, 8_000, () => this.#mend(links));
+    this.#add(`isolate (${kind})`, undefined, 8_000, () => this.#heal(links));
   }
 
   #cutPair(victim: ClusterMember, kind: CutKind): void {
     const links = bothWays(victim, this.#options.random.pick(this.#others(victim)));
     this.#cut(links, kind);
-    this.#add(`cut pair (${kind})`, undefined, 8_000, () => this.#mend(links));
+    this.#add(`cut pair (${kind})`, undefined, 8_000, () => this.#heal(links));
   }
 
   #cutOneWay(victim: ClusterMember): void {
@@ -206,7 +206,7 @@ export class Faults implements Trouble {
       (other) => (inwards ? [other.name, victim.name] : [victim.name, other.name]) as Link,
     );
     this.#cut(links, "hold");
-    this.#add(`one way ${inwards ? "in" : "out"}`, undefined, 8_000, () => this.#mend(links));
+    this.#add(`one way ${inwards ? "in" : "out"}`, undefined, 8_000, () => this.#heal(links));
   }
 
   #others(member: ClusterMember): ClusterMember[] {
@@ -217,13 +217,13 @@ export class Faults implements Trouble {
     for (const [from, to] of links) this.#options.network.cut(from, to, kind);
   }
 
-  #mend(links: readonly Link[]): void {
+  #heal(links: readonly Link[]): void {
     for (const [from, to] of links) this.#options.network.heal(from, to);
   }
 
   async #end(fault: Active): Promise<void> {
     this.#active = this.#active.filter((other) => other !== fault);
-    await fault.mend();
+    await fault.heal();
     this.#options.log(`ended: ${fault.kind} ${fault.member?.name ?? ""}`);
     this.#noteQuorum();
   }

@@ -11,7 +11,7 @@ import { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/report.ts";
 import { readAll } from "./read-all.ts";
 import { bytesOf } from "./requests.ts";
-import { Broken } from "./revisions.ts";
+import { ViolationError } from "./revisions.ts";
 
 const keys = 300;
 
@@ -32,7 +32,7 @@ export async function lostMajority(program: string, dir: string): Promise<void> 
     await cluster.ready();
     await holds(survivor.url, keys);
     const members = await memberList(survivor.url);
-    if (members.length !== 1) throw new Broken(`expected 1 member, got ${members.length}`);
+    if (members.length !== 1) throw new ViolationError(`expected 1 member, got ${members.length}`);
     await put(survivor.url, "alone", "1");
 
     // Restart without `--force-new-cluster`.
@@ -45,7 +45,7 @@ export async function lostMajority(program: string, dir: string): Promise<void> 
     for (const { url } of cluster.members) await holds(url, keys + 2);
     const { revision } = await status(survivor.url);
     const hashes = await Promise.all(cluster.urls.map((url) => hashKv(url, revision)));
-    if (new Set(hashes).size > 1) throw new Broken(`HashKV differs: ${hashes.join(", ")}`);
+    if (new Set(hashes).size > 1) throw new ViolationError(`HashKV differs: ${hashes.join(", ")}`);
   } finally {
     await cluster.close();
   }
@@ -58,7 +58,7 @@ async function put(url: string, key: string, value: string): Promise<void> {
 
 async function holds(url: string, count: number): Promise<void> {
   const { rows } = await readAll(url, 0);
-  if (rows.length !== count) throw new Broken(`${url} holds ${rows.length} keys of ${count}`);
+  if (rows.length !== count) throw new ViolationError(`${url} holds ${rows.length} keys of ${count}`);
   const wrong = rows.find(({ key, value }) => key.startsWith("k") && key !== `k${value}`);
-  if (wrong) throw new Broken(`${url} holds ${wrong.key}=${wrong.value}`);
+  if (wrong) throw new ViolationError(`${url} holds ${wrong.key}=${wrong.value}`);
 }

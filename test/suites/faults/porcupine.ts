@@ -6,28 +6,28 @@ import type { RegisterCall } from "../../support/linearizability/history.ts";
 import { goProgram } from "../../support/tools.ts";
 
 /** Minimum fraction of histories that porcupine must decide before its timeout. */
-const decidedPartMin = 0.9;
+const decidedFractionMin = 0.9;
 
 /**
  * Checks `file`, which has one key's history per line. Rejects if porcupine finds a history illegal or
  * accepts one with an injected stale read.
  */
-export async function judgeByPorcupine(file: string): Promise<void> {
+export async function checkWithPorcupine(file: string): Promise<void> {
   const histories = readFileSync(file, "utf8").trimEnd().split("\n");
   const verdicts = await verdictsOn(histories);
   const refused = verdicts.indexOf("Illegal");
   assert.ok(refused < 0, `porcupine rejects line ${refused + 1} of ${file}`);
   const accepted = histories.filter((_, at) => verdicts[at] === "Ok");
   console.log(`porcupine accepts ${accepted.length} of ${histories.length} keys and rejects none`);
-  assert.ok(accepted.length >= decidedPartMin * histories.length, "porcupine timed out too often");
-  const planted = accepted.flatMap((history) => withStaleRead(history) ?? []);
-  assert.ok(planted.length > 0, "no history has a read that could be made stale");
+  assert.ok(accepted.length >= decidedFractionMin * histories.length, "porcupine timed out too often");
+  const injected = accepted.flatMap((history) => withStaleRead(history) ?? []);
+  assert.ok(injected.length > 0, "no history has a read that could be made stale");
   assert.deepEqual(
-    new Set(await verdictsOn(planted)),
+    new Set(await verdictsOn(injected)),
     new Set(["Illegal"]),
     "injected stale reads were not detected",
   );
-  console.log(`porcupine refuses ${planted.length} injected stale reads`);
+  console.log(`porcupine refuses ${injected.length} injected stale reads`);
 }
 
 async function verdictsOn(histories: readonly string[]): Promise<string[]> {

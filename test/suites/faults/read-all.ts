@@ -17,9 +17,9 @@ export async function readAll(url: string, revision: number): Promise<{ rows: Ro
   for (let at = revision; ; ) {
     const request = { key, rangeEnd: Uint8Array.of(0), revision: BigInt(at), limit: 1_000n };
     const types = { input: RangeRequestSchema, output: RangeResponseSchema };
-    const answer = await callOnce(url, "KV/Range", types, request, 30_000);
-    if (at === 0) at = Number(answer.header!.revision);
-    for (const kv of answer.kvs) {
+    const response = await callOnce(url, "KV/Range", types, request, 30_000);
+    if (at === 0) at = Number(response.header!.revision);
+    for (const kv of response.kvs) {
       const { modRevision, version } = kv;
       rows.push({
         key: textOf(kv.key),
@@ -28,8 +28,8 @@ export async function readAll(url: string, revision: number): Promise<{ rows: Ro
         version: Number(version),
       });
     }
-    const last = answer.kvs.at(-1);
-    if (!answer.more || !last) return { rows, revision: at };
+    const last = response.kvs.at(-1);
+    if (!response.more || !last) return { rows, revision: at };
     key = Uint8Array.of(...last.key, 0);
   }
 }

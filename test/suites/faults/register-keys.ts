@@ -5,7 +5,7 @@
 import { History, type RegisterCall, type RegisterOp } from "../../support/linearizability/history.ts";
 import { checkLinearizable } from "../../support/linearizability/linearizability.ts";
 import type { Random } from "../../support/random.ts";
-import { Broken } from "./revisions.ts";
+import { ViolationError } from "./revisions.ts";
 
 const callsPerKey = 120;
 /** Calls with an unknown outcome slow down the check, so a key is retired after this many. */
@@ -16,7 +16,7 @@ interface KeyInUse {
   readonly history: History;
   open: number;
   unknown: number;
-  isGivenUp: boolean;
+  isRetired: boolean;
 }
 
 /** Receives a key's complete history before it is checked. */
@@ -26,7 +26,7 @@ export class RegisterKeys {
   readonly #keys: KeyInUse[];
   readonly #pairs = new Map<string, KeyInUse>();
   readonly #onHistory: OnHistory | undefined;
-  #made = 0;
+  #created = 0;
   checkedKeys = 0;
   checkedCalls = 0;
 
@@ -55,8 +55,8 @@ export class RegisterKeys {
     if (outcome === "answer") call.endMs = performance.now();
     else if (outcome === "none" || call.op.kind === "get") inUse.history.discard(key, call);
     else inUse.unknown++;
-    if (inUse.unknown >= unknownPerKey || inUse.history.countOf(key) >= callsPerKey) this.#giveUp(inUse);
-    if (inUse.isGivenUp && inUse.open === 0) this.#check(inUse);
+    if (inUse.unknown >= unknownPerKey || inUse.history.countOf(key) >= callsPerKey) this.#retire(inUse);
+    if (inUse.isRetired && inUse.open === 0) this.#check(inUse);
   }
 
   /** Checks the keys that are still in use. */
@@ -64,9 +64,9 @@ export class RegisterKeys {
     for (const inUse of [...this.#pairs.values()]) this.#check(inUse);
   }
 
-  #giveUp(inUse: KeyInUse): void {
-    if (inUse.isGivenUp) return;
-    inUse.isGivenUp = true;
+  #retire(inUse: KeyInUse): void {
+    if (inUse.isRetired) return;
+    inUse.isRetired = true;
     this.#keys[this.#keys.indexOf(inUse)] = this.#fresh();
   }
 
@@ -80,15 +80,15 @@ export class RegisterKeys {
     if (verdict.kind === "linearizable") return;
     const stuck = verdict.kind === "impossible" ? verdict.stuck : [];
     const lines = [...calls].sort((a, b) => a.startMs - b.startMs).map((call) => JSON.stringify(call));
-    throw new Broken(
+    throw new ViolationError(
       `the calls to ${key} are ${verdict.kind === "impossible" ? "not linearizable" : "too many to check"}; stuck at\n` +
         `${stuck.map((call) => JSON.stringify(call)).join("\n")}\nof\n${lines.join("\n")}`,
     );
   }
 
   #fresh(): KeyInUse {
-    const key = `r/${this.#made++}`;
-    const inUse = { key, history: new History(), open: 0, unknown: 0, isGivenUp: false };
+    const key = `r/${this.#created++}`;
+    const inUse = { key, history: new History(), open: 0, unknown: 0, isRetired: false };
     this.#pairs.set(key, inUse);
     return inUse;
   }

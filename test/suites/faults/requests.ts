@@ -29,7 +29,7 @@ export function requestOf(key: string, op: RegisterOp): Request {
     case "delete":
       return { path: "KV/DeleteRange", bytes: encode(rpc.DeleteRangeRequestSchema, { key: name }) };
     case "cas":
-      return { path: "KV/Txn", bytes: exchange(name, op.expected, op.value) };
+      return { path: "KV/Txn", bytes: compareAndSwap(name, op.expected, op.value) };
   }
 }
 
@@ -41,7 +41,7 @@ export function putAll(changes: readonly Change[]): Request {
   return { path: "KV/Txn", bytes: encode(rpc.TxnRequestSchema, { success }) };
 }
 
-function exchange(key: Uint8Array, expected: string | undefined, value: string): Uint8Array {
+function compareAndSwap(key: Uint8Array, expected: string | undefined, value: string): Uint8Array {
   const target =
     expected === undefined
       ? { target: rpc.Compare_CompareTarget.VERSION, targetUnion: { case: "version" as const, value: 0n } }
@@ -55,14 +55,14 @@ function exchange(key: Uint8Array, expected: string | undefined, value: string):
   });
 }
 
-export interface Answer {
+export interface DecodedResponse {
   readonly revision: number;
   readonly result: RegisterResult;
   /** The change that the operation made, if any. */
   readonly change: Change | undefined;
 }
 
-export function answerOf(key: string, op: RegisterOp, bytes: Uint8Array): Answer {
+export function decodeResponse(key: string, op: RegisterOp, bytes: Uint8Array): DecodedResponse {
   switch (op.kind) {
     case "get": {
       const { header, kvs } = fromBinary(rpc.RangeResponseSchema, bytes);

@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import type { Change } from "./requests.ts";
 
 /** A consistency guarantee was violated. */
-export class Broken extends Error {}
+export class ViolationError extends Error {}
 
 export interface KeyState {
   readonly value: string;
@@ -16,17 +16,17 @@ export interface KeyState {
 
 export class Revisions {
   /** Fingerprint of each revision's changes, indexed by revision. */
-  readonly #prints: number[] = [];
+  readonly #fingerprints: number[] = [];
   /** Acknowledged changes that no watcher has observed yet, by revision. */
   readonly #acknowledged = new Map<number, readonly Change[]>();
   /** Observed changes that are not acknowledged yet, by revision. The response may still arrive. */
-  readonly #shown = new Map<number, readonly Change[]>();
+  readonly #observed = new Map<number, readonly Change[]>();
   readonly #now = new Map<string, KeyState>();
   acknowledgements = 0;
 
   /** The latest revision that any watcher has observed. */
-  get newest(): number {
-    return this.#prints.length - 1;
+  get latest(): number {
+    return this.#fingerprints.length - 1;
   }
 
   /** The state of all keys at `latest`. */
@@ -37,37 +37,42 @@ export class Revisions {
   /** Records that the server acknowledged `changes` at `revision`. */
   acknowledged(revision: number, changes: readonly Change[]): void {
     this.acknowledgements++;
-    if (revision > this.newest) {
+    if (revision > this.latest) {
       const other = this.#acknowledged.get(revision);
       if (other)
-        throw new Broken(`revision ${revision} was acknowledged for ${show(other)} and ${show(changes)}`);
+        throw new ViolationError(
+          `revision ${revision} was acknowledged for ${show(other)} and ${show(changes)}`,
+        );
       this.#acknowledged.set(revision, changes);
       return;
     }
-    const shown = this.#shown.get(revision);
-    if (!shown) throw new Broken(`revision ${revision} was acknowledged twice, now for ${show(changes)}`);
-    this.#same(revision, changes, shown);
-    this.#shown.delete(revision);
+    const observed = this.#observed.get(revision);
+    if (!observed)
+      throw new ViolationError(`revision ${revision} was acknowledged twice, now for ${show(changes)}`);
+    this.#same(revision, changes, observed);
+    this.#observed.delete(revision);
   }
 
   /** Records that a watcher observed all changes of `revision`. */
-  shown(revision: number, changes: readonly Change[], who: string): void {
-    if (this.#prints.length === 0) this.#prints.push(0, 0); // revision 1 is the empty store
+  observed(revision: number, changes: readonly Change[], watcherName: string): void {
+    if (this.#fingerprints.length === 0) this.#fingerprints.push(0, 0); // revision 1 is the empty store
     const print = fingerprint(changes);
-    if (revision <= this.newest) {
-      if (this.#prints[revision] !== print)
-        throw new Broken(`${who} observed different changes at revision ${revision}: ${show(changes)}`);
+    if (revision <= this.latest) {
+      if (this.#fingerprints[revision] !== print)
+        throw new ViolationError(
+          `${watcherName} observed different changes at revision ${revision}: ${show(changes)}`,
+        );
       return;
     }
-    if (revision !== this.newest + 1)
-      throw new Broken(`${who} observed revision ${revision} after ${this.newest}`);
-    this.#prints.push(print);
-    const told = this.#acknowledged.get(revision);
-    if (told) {
-      this.#same(revision, told, changes);
+    if (revision !== this.latest + 1)
+      throw new ViolationError(`${watcherName} observed revision ${revision} after ${this.latest}`);
+    this.#fingerprints.push(print);
+    const acknowledged = this.#acknowledged.get(revision);
+    if (acknowledged) {
+      this.#same(revision, acknowledged, changes);
       this.#acknowledged.delete(revision);
     } else {
-      this.#shown.set(revision, changes);
+      this.#observed.set(revision, changes);
     }
     this.#apply(revision, changes);
   }
@@ -80,17 +85,19 @@ export class Revisions {
     }
   }
 
-  #same(revision: number, told: readonly Change[], shown: readonly Change[]): void {
-    if (fingerprint(told) === fingerprint(shown)) return;
-    throw new Broken(`revision ${revision} was acknowledged as ${show(told)} but observed as ${show(shown)}`);
+  #same(revision: number, acknowledged: readonly Change[], observed: readonly Change[]): void {
+    if (fingerprint(acknowledged) === fingerprint(observed)) return;
+    throw new ViolationError(
+      `revision ${revision} was acknowledged as ${show(acknowledged)} but observed as ${show(observed)}`,
+    );
   }
 
   /** Checks that every acknowledged change has been observed. */
   checkNothingLost(): void {
     const [lost] = this.#acknowledged;
     if (!lost) return;
-    throw new Broken(
-      `${this.#acknowledged.size} acknowledged revisions are lost, first ${lost[0]}: ${show(lost[1])} (the last is ${this.newest})`,
+    throw new ViolationError(
+      `${this.#acknowledged.size} acknowledged revisions are lost, first ${lost[0]}: ${show(lost[1])} (the last is ${this.latest})`,
     );
   }
 }

@@ -9,9 +9,9 @@ import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { FaultRun } from "./fault-run.ts";
-import { Faults, type Stage } from "./faults.ts";
+import { Faults, type NemesisContext } from "./faults.ts";
 import { lostMajority } from "./lost-majority.ts";
-import { judgeByPorcupine } from "./porcupine.ts";
+import { checkWithPorcupine } from "./porcupine.ts";
 import { printReport } from "./print-report.ts";
 import type { OnHistory } from "./register-keys.ts";
 
@@ -48,16 +48,16 @@ if (parts.includes("lost-majority")) {
 }
 if (parts.includes("faults")) {
   const minutes = Number(options.minutes);
-  const trouble = (stage: Stage) => new Faults(stage, minutes);
+  const nemesis = (stage: NemesisContext) => new Faults(stage, minutes);
   const histories = join(dir, "histories.jsonl");
   const onHistory: OnHistory = (calls) => appendFileSync(histories, `${JSON.stringify(calls)}\n`);
   await report.check(
     `${minutes} minutes of faults violate no guarantee`,
     async () =>
-      printReport(await new FaultRun({ program, folder: dir, seed, trouble, onHistory, log }).run()),
+      printReport(await new FaultRun({ program, folder: dir, seed, nemesis, onHistory, log }).run()),
     minutes * 60_000 + 600_000,
   );
-  await report.check("porcupine agrees", () => judgeByPorcupine(histories), 3_600_000);
+  await report.check("porcupine agrees", () => checkWithPorcupine(histories), 3_600_000);
 }
 report.finish();
 if (report.failures.length > 0) {

@@ -7,7 +7,7 @@ import { WatchRequestSchema, WatchResponseSchema } from "../../../src/gen/etcdse
 import { Event_EventType } from "../../../src/gen/mvccpb/kv_pb.ts";
 import { GrpcClient } from "../../support/grpc-client.ts";
 import { type Change, textOf } from "./requests.ts";
-import { Broken, type Revisions } from "./revisions.ts";
+import { type Revisions, ViolationError } from "./revisions.ts";
 
 export interface WatcherOptions {
   readonly name: string;
@@ -16,7 +16,7 @@ export interface WatcherOptions {
   readonly nextUrl: () => string;
   /** Returns how long to keep the next stream open. */
   readonly streamMs: () => number;
-  readonly onBroken: (error: unknown) => void;
+  readonly onViolation: (error: unknown) => void;
 }
 
 const redialMs = 200;
@@ -40,7 +40,7 @@ export class Watcher {
   async run(): Promise<void> {
     while (!this.#stopped) {
       await this.#stream().catch((error: unknown) => {
-        if (error instanceof Broken) this.#options.onBroken(error);
+        if (error instanceof ViolationError) this.#options.onViolation(error);
       });
       await new Promise((resolve) => setTimeout(resolve, redialMs));
     }
@@ -55,13 +55,13 @@ export class Watcher {
     const client = new GrpcClient(this.#options.nextUrl());
     this.#client = client;
     const timer = setTimeout(() => client.close(), this.#options.streamMs());
-    let broken: unknown;
+    let violation: unknown;
     try {
       const call = client.call("/etcdserverpb.Watch/Watch", (message) => {
         try {
           this.#received(message);
         } catch (error) {
-          broken = error;
+          violation = error;
           client.close();
         }
       });
@@ -71,7 +71,7 @@ export class Watcher {
       this.streams++;
       await call.ended;
     } catch (error) {
-      throw broken ?? error;
+      throw violation ?? error;
     } finally {
       clearTimeout(timer);
       client.close();
@@ -79,16 +79,16 @@ export class Watcher {
   }
 
   #received(message: Uint8Array): void {
-    const answer = fromBinary(WatchResponseSchema, message);
+    const response = fromBinary(WatchResponseSchema, message);
     if (this.#stopped) return;
-    if (answer.canceled && answer.compactRevision > 0n) {
-      throw new Broken(
-        `${this.name}: revision ${this.next} was reported as compacted (${answer.compactRevision})`,
+    if (response.canceled && response.compactRevision > 0n) {
+      throw new ViolationError(
+        `${this.name}: revision ${this.next} was reported as compacted (${response.compactRevision})`,
       );
     }
     let changes: Change[] = [];
     let revision = 0;
-    for (const { type, kv } of answer.events) {
+    for (const { type, kv } of response.events) {
       if (Number(kv!.modRevision) !== revision && changes.length > 0) {
         this.#take(revision, changes);
         changes = [];
@@ -102,9 +102,9 @@ export class Watcher {
 
   #take(revision: number, changes: readonly Change[]): void {
     if (revision !== this.next) {
-      throw new Broken(`${this.name} received revision ${revision}, expected ${this.next}`);
+      throw new ViolationError(`${this.name} received revision ${revision}, expected ${this.next}`);
     }
-    this.#options.revisions.shown(revision, changes, this.name);
+    this.#options.revisions.observed(revision, changes, this.name);
     this.next = revision + 1;
   }
 }

@@ -5,7 +5,7 @@ import type { ClusterMember } from "../../support/cluster/process-cluster.ts";
 import { mustExec } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually } from "../../support/report.ts";
-import type { QuorumTime, Stage, Trouble } from "../faults/faults.ts";
+import type { Nemesis, NemesisContext, QuorumTime } from "../faults/faults.ts";
 import { damage } from "./damage.ts";
 
 /** Clients write for so long between two steps. */
@@ -16,15 +16,15 @@ const backMs = 120_000;
 export const steps = ["lost", "damaged", "joins", "moves"] as const;
 export type Step = (typeof steps)[number];
 
-export class Comings implements Trouble {
+export class Comings implements Nemesis {
   readonly counts = new Map<string, number>();
   readonly quorumTimes: QuorumTime[] = [];
-  readonly #stage: Stage;
+  readonly #stage: NemesisContext;
   readonly #steps: readonly Step[];
   readonly #rounds: number;
   #isStopped = false;
 
-  constructor(stage: Stage, kinds: readonly Step[], rounds: number) {
+  constructor(stage: NemesisContext, kinds: readonly Step[], rounds: number) {
     this.#stage = stage;
     this.#steps = kinds;
     this.#rounds = rounds;

@@ -8,7 +8,7 @@ import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { FaultRun } from "../faults/fault-run.ts";
-import type { Stage } from "../faults/faults.ts";
+import type { NemesisContext } from "../faults/faults.ts";
 import { printReport } from "../faults/print-report.ts";
 import { Comings, type Step, steps } from "./comings.ts";
 
@@ -42,7 +42,7 @@ console.log(`seed ${seed}`);
 await report.check(
   "members come and go by themselves, and nothing is lost",
   async () => {
-    const trouble = (stage: Stage) => new Comings(stage, chosen, rounds);
+    const trouble = (stage: NemesisContext) => new Comings(stage, chosen, rounds);
     const settings = { "initial-cluster-state": "auto" };
     const run = { program, folder: join(dir, "cluster"), seed, trouble, settings, hasNetwork: false, log };
     printReport(await new FaultRun(run).run());

@@ -7,8 +7,8 @@ import { agreedState } from "../../release/state.ts";
 import { status } from "../../support/cluster/calls.ts";
 import type { ClusterMember } from "../../support/cluster/process-cluster.ts";
 import { eventually } from "../../support/report.ts";
-import type { QuorumTime, Stage, Trouble } from "../faults/faults.ts";
-import { Broken } from "../faults/revisions.ts";
+import type { Nemesis, NemesisContext, QuorumTime } from "../faults/faults.ts";
+import { ViolationError } from "../faults/revisions.ts";
 
 /** Entries between two snapshots of a member. */
 export const snapshotCount = 40;
@@ -18,15 +18,15 @@ const missedMax = 100 * snapshotCount;
 /** Clients write for so long between two steps. */
 const pauseMs = 3_000;
 
-export class Roll implements Trouble {
+export class Roll implements Nemesis {
   readonly counts = new Map<string, number>();
   readonly quorumTimes: QuorumTime[] = [{ fromMs: performance.now(), toMs: Number.POSITIVE_INFINITY }];
-  readonly #stage: Stage;
+  readonly #stage: NemesisContext;
   readonly #programs: ReadonlyMap<string, string>;
   #stopped = false;
 
   /** `programs` are the versions to go to, in this order, each with its path. */
-  constructor(stage: Stage, programs: ReadonlyMap<string, string>) {
+  constructor(stage: NemesisContext, programs: ReadonlyMap<string, string>) {
     this.#stage = stage;
     this.#programs = programs;
   }
@@ -53,7 +53,7 @@ export class Roll implements Trouble {
         .log()
         .split("\n")
         .find((text) => text.includes(unknownRequest));
-      if (line !== undefined) throw new Broken(`${name} said: ${line}`);
+      if (line !== undefined) throw new ViolationError(`${name} said: ${line}`);
     }
   }
 
@@ -98,7 +98,8 @@ export class Roll implements Trouble {
       for (const caller of callers) await leaseAndUser(caller);
       const [first, ...others] = await Promise.all(callers.map(agreedState));
       const other = others.find((state) => !isDeepStrictEqual(state, first));
-      if (other) throw new Broken(`members differ:\n${JSON.stringify(first)}\n${JSON.stringify(other)}`);
+      if (other)
+        throw new ViolationError(`members differ:\n${JSON.stringify(first)}\n${JSON.stringify(other)}`);
     } finally {
       for (const caller of callers) caller.close();
     }

@@ -13,7 +13,7 @@ import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { goProgram } from "../../support/tools.ts";
 import { FaultRun } from "../faults/fault-run.ts";
-import type { Stage } from "../faults/faults.ts";
+import type { NemesisContext } from "../faults/faults.ts";
 import { printReport } from "../faults/print-report.ts";
 import { Roll, snapshotCount } from "./roll.ts";
 
@@ -51,12 +51,12 @@ for (const version of releasedVersions) {
     ["today's program", program],
     [version, released],
   ]);
-  const trouble = (stage: Stage) => new Roll(stage, programs);
+  const trouble = (stage: NemesisContext) => new Roll(stage, programs);
   await report.check(
     `three members go from ${version} to today's program and back, and lose nothing`,
     async () => {
       const paths = { program: released, folder: join(dir, version) };
-      printReport(await new FaultRun({ ...paths, seed, trouble, snapshotCount, log }).run());
+      printReport(await new FaultRun({ ...paths, seed, nemesis: trouble, snapshotCount, log }).run());
     },
     900_000,
   );
