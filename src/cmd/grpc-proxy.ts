@@ -1,10 +1,10 @@
-/** The gRPC proxy as a program: what it takes from this process and what it counts of it. */
+/** Entry point of `etclite grpc-proxy`. Supplies the proxy with this process's profiles and metrics. */
 import { type CommandOutput, runCommand } from "../lib/command-line/command.ts";
 import { grpcProxyCommands } from "../proxy/grpc/grpc-proxy.ts";
 import { loadProfiles } from "./serve/debug.ts";
 import { registerProcessMetrics } from "./serve/process-metrics.ts";
 
-/** Gives the status to end with. */
+/** Runs the gRPC proxy and resolves to the exit status. */
 export function runGrpcProxy(args: readonly string[], output: CommandOutput): Promise<number> {
   const environment = {
     profiles: loadProfiles,

@@ -1,4 +1,4 @@
-/** Where every program of the executable begins. Loads only what the one that is asked for needs. */
+/** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
 import { writeSync } from "node:fs";
 import { surviveHarmlessSignals } from "../runtime/harmless-signals.ts";
 import { isForPeople, pickProgram } from "./program.ts";
@@ -14,7 +14,10 @@ const output = {
 
 surviveHarmlessSignals();
 const given = process.argv.slice(2);
-/** Archives that cannot hold links have a launcher for this name: it starts `etcd` with the name as first word. */
+/**
+ * Archive formats without links ship an `etclite` launcher, which runs `etcd` with "etclite" as its first
+ * argument.
+ */
 const isLaunched = given[0] === "etclite";
 
 async function start(words: readonly string[]): Promise<number> {
@@ -38,7 +41,7 @@ async function start(words: readonly string[]): Promise<number> {
       io.err(`Error: ${lostBytes}\n`);
       return 128;
     }
-    // Under etcdctl's name it says what etcdctl says, and nothing more.
+    // When invoked as etcdctl, print only what etcdctl prints.
     return runCtl(ctlWords, isNamed ? { ...io, isTerminal: false } : io, { showsBeyond: !isNamed });
   }
   if (name === "grpc-proxy") {
@@ -59,7 +62,8 @@ async function start(words: readonly string[]): Promise<number> {
     return answerPeople(args, output, start);
   }
   const { runServer } = await import("./run-server.ts");
-  // What reads etcd's output, as etcd's own tests do in a terminal, finds lines of its log and no others.
+  // Omit the banner when invoked as etcd: tools that parse its output, such as etcd's tests in a terminal,
+  // expect only log lines.
   return runServer(args, !isNamed);
 }
 

@@ -1,4 +1,4 @@
-/** What `etclite` says to people who ask for help, or say a word that is none of its commands. Under the name etcd it is etcd. */
+/** Top-level help and unknown-command errors of `etclite`. Not used when the binary is invoked as etcd. */
 
 import { processIo } from "../ctl/io.ts";
 import { ctlCommands } from "../ctl/main.ts";
@@ -37,7 +37,10 @@ Where a help text says "etcdctl" or "etcdutl", use "etclite ctl" or "etclite utl
 Invoked through a link named etcd, etcdctl or etcdutl, the binary behaves as that tool.
 `;
 
-/** Gives the status to end with. `start` runs the program that the words name. */
+/**
+ * Handles help, version and unknown commands, and resolves to the exit status. `start` runs the binary with
+ * other arguments.
+ */
 export async function answerPeople(
   [first = "", ...others]: readonly string[],
   { out, err }: CommandOutput,
@@ -62,7 +65,7 @@ export async function answerPeople(
   return 0;
 }
 
-/** Words of etcdctl and etcdutl are theirs, whoever forgot to say so. */
+/** Suggests the closest command, including etcdctl and etcdutl commands typed without `ctl` or `utl`. */
 function guess(word: string): string | undefined {
   const namesOf = (root: Command) => (root.commands ?? []).map(nameOf);
   const known = new Map<string, string>();

@@ -1,12 +1,12 @@
-/** Which of its programs this one is to be: told by the name it was started under, or by the first word. */
+/** The tools in this binary. One is selected by the executable's name or by the first argument. */
 
 export type ProgramName = "server" | "ctl" | "utl" | "gateway" | "grpc-proxy" | "run" | "dev";
 
 export interface Program {
   readonly name: ProgramName;
-  /** The words for that program. */
+  /** The arguments to pass to the tool. */
   readonly args: readonly string[];
-  /** Started under the program's own name, as etcd's is, and not by a word. */
+  /** True if the executable's name (etcd, etcdctl or etcdutl) selected the tool. */
   readonly isNamed: boolean;
 }
 
@@ -19,17 +19,19 @@ const byWord: Readonly<Record<string, ProgramName>> = {
   gateway: "gateway",
   "grpc-proxy": "grpc-proxy",
 };
-/** Words of ours, which etcd does not have. */
+/** etclite extensions, which are unavailable when the binary is invoked as etcd. */
 const byOwnWord: Readonly<Record<string, ProgramName>> = { run: "run", dev: "dev" };
 
-/** `argv0` is the name the program was started under, perhaps with a path; `args` are the words after it. */
+/**
+ * Selects the tool to run. `argv0` is the executable's name or path, and `args` are the remaining arguments.
+ */
 export function pickProgram(argv0: string, args: readonly string[]): Program {
   const name = argv0
     .split(/[\\/]/)
     .at(-1)
     ?.replace(/\.exe$/i, "");
   const named = name !== undefined && Object.hasOwn(byName, name) ? byName[name] : undefined;
-  // Under the name etcdctl every word is etcdctl's, "utl" too.
+  // When invoked as etcdctl or etcdutl, all arguments belong to that tool, even "utl".
   if (named === "ctl" || named === "utl") return { name: named, args, isNamed: true };
   const [word = "", ...rest] = args;
   const words = named === undefined ? { ...byWord, ...byOwnWord } : byWord;
@@ -40,8 +42,8 @@ export function pickProgram(argv0: string, args: readonly string[]): Program {
 }
 
 /**
- * Whether words for the server are none: they begin with a word that is no flag, or are nothing but a wish for help. Under the
- * name etcd they get etcd's answer.
+ * Returns true if the arguments start with a non-flag or consist of a single help or version flag. Not used
+ * when the binary is invoked as etcd.
  */
 export const isForPeople = ([first = "", ...others]: readonly string[]): boolean =>
   first !== "" && (!first.startsWith("-") || (others.length === 0 && /^(?:-h|-v|--?help)$/.test(first)));

@@ -1,4 +1,4 @@
-/** The server program: settings, log, server. Answers with the status to end with. */
+/** Entry point of the server: loads the configuration, opens the server log and starts serving. */
 import { readFileSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import type { Config, LoggingSettings, Notice } from "../config/config.ts";
@@ -14,7 +14,10 @@ import { banner, consoleUrl } from "./serve/banner.ts";
 const caller = "cmd/run-server.ts";
 const plainLogging: LoggingSettings = { level: "info", format: "json", outputs: ["stderr"] };
 
-/** With `showsUrls`, the client and console URLs are announced once the server is ready. */
+/**
+ * Runs the server and resolves to the exit status. With `showsUrls`, the client and console URLs are printed
+ * once it is ready.
+ */
 export async function runServer(args: readonly string[], showsUrls: boolean): Promise<number> {
   const loaded = await loadConfig({
     args,
@@ -74,7 +77,7 @@ async function start(
   });
   if (!opened) return 1;
   const { logger, output } = opened;
-  // The last resort for lines that are still on their way when something ends the process at once.
+  // Flush buffered lines if the process exits abruptly.
   process.once("exit", () => output.flushSync());
   announce(logger, args, notices);
   const { serve } = await import("./serve.ts");

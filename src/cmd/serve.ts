@@ -1,4 +1,4 @@
-/** The server as a program: runs until it is told to stop or cannot go on. */
+/** Lifecycle of the server process: startup, systemd notification, halting on corruption, and shutdown. */
 
 import { join, resolve } from "node:path";
 import { BackendCopyError } from "../backend/errors.ts";
@@ -17,8 +17,8 @@ import { startServer } from "./serve/start-server.ts";
 import { type Stop, untilStopped } from "./serve/until-stopped.ts";
 
 /**
- * Runs a server until it is told to stop or cannot go on. Returns the status to end with. `onReady` gets the ports that
- * clients were given.
+ * Runs a server until shutdown is requested or a fatal error occurs, and resolves to the exit status.
+ * `onReady` receives the bound client ports.
  */
 export async function serve(
   config: Config,

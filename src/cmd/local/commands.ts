@@ -1,4 +1,4 @@
-/** `etclite run` and `etclite dev`: etcds for the moment. */
+/** Command definitions of `etclite run` and `etclite dev`, which start temporary local clusters. */
 import { type Command, type CommandOutput, runCommand } from "../../lib/command-line/command.ts";
 import { runDev } from "./dev.ts";
 import { runWithServer } from "./run.ts";
@@ -32,13 +32,16 @@ memory unless --data-dir is set. The client ports are 2379, 22379, 32379 and so 
   ],
 };
 
-/** `word` is the command's name. Gives the status to end with. */
+/** Runs the subcommand named `subcommand` and resolves to the exit status. */
 export function runLocal(word: string, args: readonly string[], output: CommandOutput): Promise<number> {
   const words = word === "run" ? markCommand(args) : args;
   return runCommand(commands, [word, ...words], output, { helpEnd: "", isBrief: true });
 }
 
-/** Flags end with the first word that is none, so that the command's own are left to it: `etclite run npm test --watch`. */
+/**
+ * Inserts `--` before the first non-flag argument, so that later flags go to the child command, as in
+ * `etclite run npm test --watch`.
+ */
 export function markCommand(words: readonly string[]): string[] {
   const takesNext = (word: string) =>
     localFlags.some(({ name, kind }) => word === `--${name}` && kind !== "bool");

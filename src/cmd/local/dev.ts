@@ -1,4 +1,4 @@
-/** `etclite dev`: a cluster to play with, until Ctrl+C. */
+/** `etclite dev`: runs a local development cluster until Ctrl+C. */
 import { resolve } from "node:path";
 import type { CommandCall } from "../../lib/command-line/command.ts";
 import { silentLogger } from "../../lib/logger.ts";
@@ -6,7 +6,10 @@ import { untilStopped } from "../serve/until-stopped.ts";
 import { type LocalCluster, startLocalCluster } from "./members.ts";
 import { localSettings, wordsOf } from "./settings.ts";
 
-/** Members that keep their data may have to wait: for a folder that was removed, if most of them are gone. */
+/**
+ * Delay before a hint about slow startup is printed. Persistent members can wait indefinitely if most of
+ * their data directories were removed.
+ */
 const patienceMs = 10_000;
 
 export async function runDev({ flags, args, output }: CommandCall): Promise<number> {

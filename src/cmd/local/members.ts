@@ -1,4 +1,4 @@
-/** A cluster for the moment, all of its members in this process: for tests, and to play with. */
+/** Runs all members of a temporary cluster in this process, for tests and development. */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { ConfigError } from "../../config/config.ts";
@@ -9,24 +9,24 @@ import { type InProcessServer, openInProcess } from "../serve/in-process.ts";
 
 export interface LocalClusterOptions {
   readonly members: number;
-  /** The members' ports are those of etcd's own examples, where they are free: 2379, 22379, 32379. */
+  /** Prefer the client ports of etcd's examples (2379, 22379, 32379) when they are free. */
   readonly hasUsualPorts?: boolean;
-  /** Has a folder for each member. Without it everything is in memory. */
+  /** Contains one subdirectory per member. If undefined, data is kept in memory. */
   readonly dataDir?: string | undefined;
   readonly logger: Logger;
   readonly onFatal: (error: Error) => void;
-  /** Ends the start of a cluster whose members wait for each other. */
+  /** Aborts startup while the members are waiting for each other. */
   readonly signal?: AbortSignal;
 }
 
 export interface LocalCluster {
-  /** Of each member, `http://127.0.0.1:PORT`. */
+  /** One `http://127.0.0.1:PORT` URL per member. */
   readonly endpoints: readonly string[];
   readonly servers: readonly InProcessServer[];
   close(): Promise<void>;
 }
 
-/** More would have no port by that rule. */
+/** A seventh member's default port (72379) would be out of range. */
 export const localMembersMax = 6;
 
 interface Place {
@@ -35,7 +35,10 @@ interface Place {
   readonly peerUrl: string;
 }
 
-/** Rejects with a ConfigError, with the system's error, or with the signal's reason; then nothing is left open. */
+/**
+ * Starts a cluster and resolves when all members are ready. Nothing is left open on failure.
+ * @throws ConfigError, a system error, or the signal's abort reason.
+ */
 export async function startLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
   if (options.dataDir !== undefined) refuseFewer(options.dataDir, options.members);
   const places = await placesFor(options);
@@ -47,11 +50,11 @@ export async function startLocalCluster(options: LocalClusterOptions): Promise<L
     try {
       servers[at] = await openMember(place, places, { ...options, signal });
     } catch (error) {
-      // The others would wait for this one.
+      // Abort the other members, which would otherwise wait for this one.
       failed.abort(error);
     }
   };
-  // Side by side, since members that keep their data begin a cluster when all are there.
+  // Start concurrently: persistent members bootstrap only once all of them are running.
   await Promise.all(places.map(open));
   try {
     signal.throwIfAborted();
@@ -66,7 +69,7 @@ export async function startLocalCluster(options: LocalClusterOptions): Promise<L
 const aborted = (signal: AbortSignal): Promise<never> =>
   new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason), { once: true }));
 
-/** More members join those that are there. Fewer may be no majority, and then nothing would work. */
+/** An existing cluster may grow but not shrink, because fewer members might not form a quorum. */
 function refuseFewer(dataDir: string, members: number): void {
   const known = existsSync(dataDir) ? readdirSync(dataDir).filter((name) => /^m\d$/.test(name)).length : 0;
   if (known > members)
@@ -75,7 +78,10 @@ function refuseFewer(dataDir: string, members: number): void {
     );
 }
 
-/** Members that keep their data tell each other where they are now, so other ports do no harm. */
+/**
+ * Assigns names and URLs. Ports may differ between runs, because persistent members publish their current
+ * URLs to their peers.
+ */
 async function placesFor({ members, hasUsualPorts }: LocalClusterOptions): Promise<Place[]> {
   const numbers = Array.from({ length: members }, (_, at) => at + 1);
   const usual = numbers.flatMap((number) =>

@@ -1,10 +1,13 @@
-/** `etclite run -- COMMAND`: a command with an etcd of its own, which is there before it and gone after it. */
+/** `etclite run -- COMMAND`: starts a temporary cluster, runs the command, and stops the cluster. */
 import type { CommandCall } from "../../lib/command-line/command.ts";
 import { startLocalCluster } from "./members.ts";
 import { localSettings, wordsOf } from "./settings.ts";
 import { CommandError, SignalRelay, spawnCommand, statusOfSignal } from "./spawn-command.ts";
 
-/** What `env`, `timeout` and `docker run` end with when it is they who fail, so that it is not taken for the command's. */
+/**
+ * Exit status when etclite fails rather than the command. `env`, `timeout` and `docker run` use the same
+ * value.
+ */
 const ownFailure = 125;
 
 export async function runWithServer({ flags, args, output }: CommandCall): Promise<number> {

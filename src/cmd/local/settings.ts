@@ -33,7 +33,10 @@ export interface LocalSettings {
   readonly logger: Logger;
 }
 
-/** Throws a ConfigError. `write` takes lines of the log. */
+/**
+ * Validates the flags and creates a logger that passes each line to `write`.
+ * @throws ConfigError if a flag value is invalid.
+ */
 export function localSettings(flags: FlagValues, write: (line: string) => void): LocalSettings {
   const members = Number(flags.int("members"));
   if (members < 1 || members > localMembersMax)
@@ -50,7 +53,7 @@ export function localSettings(flags: FlagValues, write: (line: string) => void):
   return { members, logger };
 }
 
-/** What is not ours to explain has its stack. */
+/** Returns the message of a configuration or system error, and the stack trace of any other error. */
 export const wordsOf = (error: unknown): string =>
   error instanceof ConfigError ||
   error instanceof FlagError ||

@@ -1,11 +1,14 @@
-/** Runs somebody's command in the place of this process, as far as a process can: its terminal, signals and status are ours. */
+/**
+ * Runs a child command as if by `exec`: it inherits the terminal, receives forwarded signals, and determines
+ * the exit status.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { constants } from "node:os";
 import { isatty } from "node:tty";
 
 /** A command that could not be started. */
 export class CommandError extends Error {
-  /** What a shell ends with then: 127 for a command that is not there, 126 for one that may not be run. */
+  /** Follows the shell convention: 127 if the command was not found, 126 if it could not be executed. */
   readonly exitStatus: number;
 
   constructor(command: string, code: string | undefined) {
@@ -18,13 +21,15 @@ export class CommandError extends Error {
 
 const passedOn = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
-/** What a shell says of a program that `signal` ended. */
+/** Returns the exit status that a shell reports for a process killed by `signal`. */
 export const statusOfSignal = (signal: NodeJS.Signals): number => 128 + constants.signals[signal];
 
-/** Catches signals from now on, so that nothing ends without being put away. */
+/**
+ * Catches termination signals from construction onward, so that the process always cleans up before it exits.
+ */
 export class SignalRelay {
   #receive: ((signal: NodeJS.Signals) => void) | undefined;
-  /** The first that came while there was no command. */
+  /** The first signal received while no command was running. */
   early: NodeJS.Signals | undefined;
 
   constructor() {
@@ -43,30 +48,36 @@ export class SignalRelay {
 
 function start(command: string, args: readonly string[], env: NodeJS.ProcessEnv): ChildProcess {
   if (process.platform !== "win32") return spawn(command, args, { stdio: "inherit", env });
-  // On Windows npm and its like are scripts, which only a shell runs.
+  // On Windows, npm and similar tools are scripts that need a shell.
   const quoted = [command, ...args].map((word) =>
     /^[\w./:\\=@-]+$/.test(word) ? word : `"${word.replaceAll('"', '""')}"`,
   );
   return spawn(quoted.join(" "), { stdio: "inherit", env, shell: true });
 }
 
-/** Not with `child.kill()`: after it Deno says that the signal ended the command, whatever the command did. */
+/**
+ * Avoids `child.kill()`, after which Deno reports that the signal killed the command even if the command
+ * handled it.
+ */
 function sendSignal(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch (error) {
-    // It has ended, and we are about to hear of it.
+    // ESRCH: the child has already exited, and its exit event is pending.
     if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
   }
 }
 
-/** Gives the status that a shell would give. Rejects with a CommandError. */
+/**
+ * Runs the command and resolves to the exit status that a shell would report.
+ * @throws CommandError if the command cannot be started.
+ */
 export function spawnCommand(
   [command = "", ...args]: readonly string[],
   env: NodeJS.ProcessEnv,
   signals: SignalRelay,
 ): Promise<number> {
-  // Ctrl+C goes to all programs that a terminal runs at the moment: the command has had it already.
+  // A terminal sends SIGINT to the entire foreground process group, so the command has already received it.
   const hasTerminal = [0, 1, 2].some((fd) => isatty(fd));
   return new Promise((resolve, reject) => {
     const child = start(command, args, env);

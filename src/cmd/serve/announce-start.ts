@@ -1,4 +1,4 @@
-/** What a member is about to run with, as one line of the log: the first thing that anybody who helps asks for. */
+/** Logs the effective configuration at startup, for troubleshooting. */
 import type { Config } from "../../config/config.ts";
 import { changedGates } from "../../config/feature-gates.ts";
 import { redactValue } from "../../config/redact.ts";
@@ -10,14 +10,14 @@ import { etcliteVersion, gitSha, goArch, goOs, goVersion } from "../version.ts";
 
 const caller = "cmd/serve/announce-start.ts";
 
-/** Where a member's data is, and whether there is any yet. */
+/** The location of a member's data, and whether any exists yet. */
 export interface MemberPlace {
   readonly initialized: boolean;
-  /** Undefined: nothing is kept. */
+  /** Undefined for in-memory storage. */
   readonly memberDir: string | undefined;
 }
 
-/** Before anything is opened that a wrong setting could stop. The names and their order are etcd's. */
+/** Call before any step that a wrong setting could make fail. Field names and order match etcd's. */
 export function announceStart(config: Config, place: MemberPlace, logger: Logger): void {
   logger.at(caller).info("starting an etcd server", {
     "etcd-version": etcdVersion,
@@ -37,7 +37,7 @@ export function announceStart(config: Config, place: MemberPlace, logger: Logger
   });
 }
 
-/** Once all ports are open. */
+/** Call once all listeners are open. */
 export function announceServing(config: Config, localMemberId: string, logger: Logger): void {
   logger.at(caller).info("now serving peer/client/metrics", {
     "local-member-id": localMemberId,
@@ -93,7 +93,7 @@ const limitFields = (config: Config) => ({
   "auto-compaction-retention": retentionText(config),
 });
 
-/** Without the password. */
+/** Discovery settings, with passwords redacted. */
 const discoveryFields = (config: Config) => ({
   "discovery-token": config.discoveryToken,
   "discovery-endpoints": redactValue("discovery-endpoints", config.discoveryEndpoints.join(",")),

@@ -1,4 +1,7 @@
-/** What authentication is made with: tokens as `--auth-token` says, threads for passwords, names for logs. */
+/**
+ * Constructs the authentication dependencies: the `--auth-token` provider, password hashing threads, and
+ * token fingerprints for logs.
+ */
 import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { availableParallelism } from "node:os";
@@ -14,10 +17,10 @@ import { PasswordQueue } from "../../server/auth/password-queue.ts";
 import { TokenOptionsError } from "../../server/auth/token-options.ts";
 import { isSecure } from "./tls.ts";
 
-/** Half of the cores may be busy with passwords. */
+/** Password hashing may use half of the CPU cores, up to 4. */
 const threadsMax = Math.min(4, Math.max(1, Math.floor(availableParallelism() / 2)));
 
-/** Rejects if `--auth-token` cannot be used. */
+/** @throws ConfigError if `--auth-token` is invalid. */
 export async function openAuthentication(
   config: Config,
   logger: Logger,
@@ -56,7 +59,10 @@ export async function openAuthentication(
   };
 }
 
-/** Not with a pre-shared token, which acts as root, nor with tokens that others sign and that are only recognized here. */
+/**
+ * Returns true if a password is the only way to authenticate. Client certificates, a pre-shared root token
+ * and externally signed JWTs all bypass passwords.
+ */
 function takesOnlyPasswords({ authToken, clientCertAuth, listenClientUrls }: Config): boolean {
   if (clientCertAuth && listenClientUrls.some(isSecure)) return false;
   return /^(simple|jwt,(.*,)?priv-key=)/.test(authToken);

@@ -1,4 +1,4 @@
-/** What a server does by itself now and then: it forgets history, and tells of what will fail. */
+/** Starts the server's periodic tasks: auto-compaction, quota monitoring and certificate expiry warnings. */
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics.ts";
@@ -44,13 +44,13 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
   return { stop: () => started.forEach((work) => void work?.stop()) };
 }
 
-/** Undefined if nothing is known of that time, or the revision is compacted. */
+/** Returns the revision at `timeMs`, or undefined if it is unknown or has been compacted. */
 function keptRevisionAt(server: EtcdServer, timeMs: number): number | undefined {
   try {
     const { revision } = server.revisionAt(timeMs);
     return revision > server.store.compactRevision ? revision : undefined;
   } catch {
-    // If damage is the reason, the store has logged it. Compactions then count from the start, as etcd's do.
+    // The store has already logged any corruption. Retention is then measured from startup, as in etcd.
     return undefined;
   }
 }

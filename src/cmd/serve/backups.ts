@@ -21,11 +21,11 @@ import { RecentEntries } from "../../wal/recent-entries.ts";
 import type { DataDir } from "./open-data.ts";
 import type { PeerPort } from "./peer-port.ts";
 
-/** Where backups go, before there is a server. */
+/** Backup state that is created before the server starts. */
 export interface Backups {
-  /** What the log keeps for them. */
+  /** Tracks the WAL data that is retained until it has been backed up. */
   readonly backlog: Backlog;
-  /** What the log copies for them. */
+  /** In-memory copies of recent WAL entries. */
   readonly recent: RecentEntries;
   /** The encoded checkpoint, for peers. Empty until the writer has started. */
   readonly checkpoint: () => string;
@@ -40,7 +40,7 @@ interface BackedUp {
   readonly peerPort: Pick<PeerPort, "backupCheckpointOf"> | undefined;
 }
 
-/** Rejects if `--backup-to` is no place for backups. Whether it answers is found out later. */
+/** Opens the backup target without checking that it is reachable. Rejects if `--backup-to` is invalid. */
 export async function openBackups(config: Config): Promise<Backups> {
   const target = await openTarget(config.backupTo);
   const backlog = new Backlog(config.backupBacklogBytes);
@@ -57,7 +57,7 @@ export async function openBackups(config: Config): Promise<Backups> {
   };
 }
 
-/** Whoever loses the data folder loses such backups with it. */
+/** Returns true if the backup target is inside the data directory, and would therefore be lost with it. */
 export const isInDataDir = ({ backupTo, dataDir }: Pick<Config, "backupTo" | "dataDir">): boolean =>
   !backupTo.includes("://") && `${resolve(backupTo)}${sep}`.startsWith(`${resolve(dataDir)}${sep}`);
 

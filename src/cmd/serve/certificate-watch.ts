@@ -1,6 +1,6 @@
 /**
- * Tells of certificates before they end, whoever's work it is to renew them: as a metric, and in the log at the start and each
- * day of the last thirty. What counts is what is in the files now, so a new certificate ends the warnings.
+ * Reports certificate expiry as a metric, and logs a warning at startup and daily during the last 30 days.
+ * The files are reloaded, so renewing a certificate stops the warnings.
  */
 import type { X509Certificate } from "node:crypto";
 import type { Clock, Timer } from "../../lib/clock.ts";
@@ -12,9 +12,9 @@ import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 
 const dayMs = 24 * 3_600_000;
 const warnDays = 30;
-/** How often it is looked whether the files have changed. */
+/** Interval between checks for changed certificate files. */
 const lookMs = 60_000;
-/** A file may hold all the authorities of a system. Those that end first are enough. */
+/** A CA bundle may contain all of a system's CAs, so only those that expire first are reported. */
 const authoritiesMax = 10;
 
 interface Shown {
@@ -32,7 +32,7 @@ export interface CertificateWatchOptions {
 export class CertificateWatch {
   readonly #options: CertificateWatchOptions;
   #shown: readonly Shown[] = [];
-  /** When each was warned of, by what it is. */
+  /** Monotonic time of the last warning, keyed by the certificate's labels. */
   #warnedMs = new Map<string, number>();
   #timer: Timer | undefined;
   #isStopped = false;
@@ -91,7 +91,7 @@ function shownBy({ settings, serverOptions, shownToOthers }: TlsIdentity): Shown
   const { side, certFile, clientCertFile, trustedCaFile } = settings;
   const found = [
     ...shownIn({ endpoint: side, use: "server", file: certFile }, serverOptions.cert),
-    // The authorities of one file come as a list.
+    // `ca` is an array of the certificates in the CA bundle.
     ...shownIn({ endpoint: side, use: "authority", file: trustedCaFile }, serverOptions.ca)
       .toSorted((a, b) => a.endMs - b.endMs)
       .slice(0, authoritiesMax),

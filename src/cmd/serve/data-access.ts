@@ -1,13 +1,16 @@
-/** Whether the data folder can be made and written, asked before anything else is done with it; in etcd's words. */
+/** Checks at startup that the data directory can be created and written. Error texts match etcd's. */
 import { access, constants, stat } from "node:fs/promises";
 import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { refusalWords } from "../../runtime/refusal.ts";
 
-/** Folders that only their owner may read, as etcd makes them. */
+/** Owner-only access, as in etcd. */
 export const dirMode = 0o700;
 
-/** Makes the folder if it is not there. Rejects with an error that says what cannot be done with which folder. */
+/**
+ * Creates the directory if it does not exist.
+ * @throws Error naming the operation that failed and the path.
+ */
 export async function makeAccessible(what: "data" | "member", dir: string, logger: Logger): Promise<void> {
   const refused = (doing: string, path: string, cause: unknown) =>
     new Error(`cannot access ${what} directory: ${doing} ${path}: ${refusalWords(cause)}`, {
@@ -24,7 +27,7 @@ export async function makeAccessible(what: "data" | "member", dir: string, logge
   if (found) warnOfOthers(dir, found.mode, logger);
 }
 
-/** Windows has no such permissions. */
+/** Warns if the mode is not 0700. Skipped on Windows, which has no POSIX permissions. */
 function warnOfOthers(dir: string, mode: number, logger: Logger): void {
   const permissions = mode & 0o777;
   if (process.platform === "win32" || permissions === dirMode) return;

@@ -1,4 +1,7 @@
-/** The disks that a data folder is on, each with its reserve: a file of that name beside the stores, or beside the log. */
+/**
+ * The disks that hold a data directory. Each has a `reserve` file, next to the backend or the WAL, that is
+ * released when the disk fills up.
+ */
 import { rename, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import { diskSpace } from "../../runtime/disk-space.ts";
@@ -9,12 +12,12 @@ import type { DataPlaces } from "../../utl/data-folder/places.ts";
 
 export const reserveName = "reserve";
 
-/** Enough to write down what is in memory, and to bring home what SQLite has written ahead. */
+/** Enough to flush in-memory state and checkpoint SQLite's WAL. */
 const reserveBytesMax = 64 * 1024 * 1024;
-/** Of a small disk, so much. */
+/** Fraction of the disk to reserve when that is less than `reserveBytesMax`. */
 const reservePart = 1 / 16;
 
-/** The stores' folder exists, the log's may not yet. */
+/** Returns one entry per distinct device. The backend directory must exist; the WAL directory need not. */
 export async function dataDisksOf({ stores, log }: DataPlaces): Promise<DataDisk[]> {
   const logDir = await existingDir(log);
   const isOne = (await stat(stores)).dev === (await stat(logDir)).dev;
@@ -35,7 +38,7 @@ async function openDisk(dir: string): Promise<DataDisk> {
     async reservedBytes() {
       const found = await stat(path).catch(() => undefined);
       if (found === undefined) return undefined;
-      // A copy of a data folder may have a hole in its place.
+      // In a copied data directory the file may be sparse, and then reserves nothing.
       return found.blocks > 0 || process.platform === "win32" ? found.size : 0;
     },
     async makeReserve(signal) {
@@ -54,7 +57,7 @@ async function openDisk(dir: string): Promise<DataDisk> {
     async shrinkReserve(toBytes) {
       await rm(unfinished, { force: true });
       const found = await stat(path).catch(() => undefined);
-      // An empty file says that there was a reserve.
+      // Truncate instead of deleting: an empty file records that a reserve existed.
       if (found !== undefined && found.size > toBytes) await truncate(path, Math.floor(toBytes));
     },
   };

@@ -1,4 +1,4 @@
-/** What /debug/ shows of this process. */
+/** Data sources for the /debug/ endpoints. */
 import { redactArgs } from "../../config/redact.ts";
 import type { Profiles } from "../../http/debug/pprof.ts";
 import type { Variables } from "../../http/debug/vars.ts";
@@ -12,7 +12,7 @@ export function variablesOf(server: EtcdServer): Variables {
   return {
     cmdline: commandLine,
     file_descriptor_limit: () => processStats().maxFiles,
-    // Go's names for what there is of it.
+    // The available subset of Go's `runtime.MemStats` fields.
     memstats: () => {
       const { rss, heapTotal, heapUsed, external } = process.memoryUsage();
       return { Alloc: heapUsed, Sys: rss, HeapAlloc: heapUsed, HeapSys: heapTotal, OtherSys: external };

@@ -1,4 +1,4 @@
-/** Whom a new member begins a cluster with, from the flags, from DNS, or from a discovery service. */
+/** Determines the initial cluster from the flags, DNS SRV records or a discovery service. */
 import { readFile } from "node:fs/promises";
 import type { ConnectionOptions } from "node:tls";
 import { Client } from "../../client/client.ts";
@@ -21,11 +21,11 @@ import { systemClock } from "../../runtime/system-clock.ts";
 import { sha1 } from "../../server/members/initial-members.ts";
 import { clusterFromDns } from "./dns-discovery.ts";
 
-/** A cluster that is discovered has the token of its discovery. */
+/** Returns the cluster token. With a discovery service, this is the discovery token. */
 export const clusterTokenOf = (config: Config): string =>
   config.discoveryEndpoints.length > 0 ? config.discoveryToken : config.initialClusterToken;
 
-/** Rejects with a `ConfigError`. */
+/** @throws ConfigError if the initial cluster is invalid or discovery fails. */
 export async function initialClusterOf(config: Config, logger: Logger): Promise<InitialCluster> {
   const joins = config.initialClusterState === "existing";
   const byService = config.discoveryEndpoints.length > 0;
@@ -109,7 +109,7 @@ async function connect(config: Config): Promise<Client> {
   }
 }
 
-/** Undefined without TLS; an endpoint that says `https` gets it in any case. */
+/** Returns undefined if TLS is not configured. An `https` endpoint uses TLS regardless. */
 async function tlsOf(config: Config): Promise<ConnectionOptions | undefined> {
   const { discoveryCert, discoveryKey, discoveryCacert, discoveryInsecureSkipTlsVerify } = config;
   const files = [discoveryCert, discoveryKey, discoveryCacert];

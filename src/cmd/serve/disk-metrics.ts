@@ -1,4 +1,4 @@
-/** What is left on the disks of a member's data. */
+/** Metrics for the size and free space of the data disks. */
 import type { Metrics } from "../../lib/metrics.ts";
 import type { DiskRoom } from "../../server/disk/disk-room.ts";
 

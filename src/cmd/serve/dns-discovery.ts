@@ -1,24 +1,27 @@
-/** DNS discovery (`--discovery-srv`): the members of a cluster are the SRV records of a domain. */
+/** DNS discovery (`--discovery-srv`): reads the cluster's members from a domain's SRV records. */
 import { type Config, ConfigError } from "../../config/config.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
 import type { Logger } from "../../lib/logger.ts";
 
 export interface SrvRecord {
-  /** A host name, with the dot at its end. */
+  /** A host name with a trailing dot. */
   readonly name: string;
   readonly port: number;
 }
 
 export interface DnsLookups {
-  /** The records of `_service._tcp.domain`. Rejects if there are none. */
+  /** Resolves the SRV records of `_service._tcp.domain`. Rejects if there are none. */
   srv(name: string): Promise<readonly SrvRecord[]>;
-  /** The addresses of a host name. */
+  /** Resolves a host name to its addresses. */
   host(name: string): Promise<readonly { readonly address: string }[]>;
 }
 
 type DnsConfig = Pick<Config, "name" | "discoverySrv" | "discoverySrvName" | "initialAdvertisePeerUrls">;
 
-/** Gives the cluster as in `--initial-cluster`. Rejects with a `ConfigError` when this member is not in it. */
+/**
+ * Returns the cluster in `--initial-cluster` syntax.
+ * @throws ConfigError if no records are found or this member is not among them.
+ */
 export async function clusterFromDns(
   config: DnsConfig,
   lookups: DnsLookups,
@@ -67,7 +70,7 @@ export async function clusterFromDns(
 interface Service {
   readonly scheme: "http" | "https";
   readonly service: string;
-  /** Members whose names are not known are numbered, those of both services together. */
+  /** Counter that names the other members, shared by both services. */
   readonly names: { next: number };
 }
 

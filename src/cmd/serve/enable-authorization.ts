@@ -1,8 +1,10 @@
 /**
- * `enable-authorization` of a whole program: tries until there is authentication, and hands over the password of a root
- * user that was made for it. A terminal shows it. Without one, standard error is kept by somebody (systemd's journal, a
- * container's log) and read by others, so the password goes into a file that only the server's own user may read.
- * Nothing has to be handed over of a password that `--root-password-file` gives.
+ * Implements `--enable-authorization`: retries until authentication is enabled, and delivers the generated
+ * root password to the operator.
+ *
+ * On a terminal the password is printed. Otherwise stderr is usually stored where others can read it (the
+ * systemd journal, a container log), so the password is written to an owner-only file. A password from
+ * `--root-password-file` is not delivered.
  */
 import { randomBytes } from "node:crypto";
 import { writeSync } from "node:fs";
@@ -30,15 +32,18 @@ const notRoots =
   "docs/tokens.md says how to act as root without its password";
 
 export interface PasswordPlace {
-  /** Whether standard error is one. */
+  /** Whether stderr is a terminal. */
   readonly isTerminal: boolean;
-  /** For the password, where there is no terminal. */
+  /** The file that receives the generated password if stderr is not a terminal. */
   readonly file: string;
-  /** A password that somebody has chosen; one is made if it is undefined. */
+  /** The operator's chosen password. If undefined, one is generated. */
   readonly given?: string | undefined;
 }
 
-/** Rejects with a ConfigError if nobody could be root any more. */
+/**
+ * Enables authentication, creating the root user if necessary.
+ * @throws ConfigError if root exists without a password and could no longer authenticate.
+ */
 export async function enableAuthorization(
   server: EnablingServer,
   logger: Logger,
@@ -52,16 +57,16 @@ export async function enableAuthorization(
       log.info("the user root was made with the password of --root-password-file");
     };
     await untilBegun(server, () => given, tell, log);
-    // Nobody waits for this: the passwords of clients that come back may be looked at first.
+    // Not awaited, because password checks of reconnecting clients may be queued ahead of this one.
     if (!isMade) void warnOfOther(server, given, log);
     return;
   }
   let password: string | undefined;
   let isTold = false;
   const newPassword = async (): Promise<string> => {
-    // The same for every try: one that failed may have got through after all.
+    // Reuse the password across attempts, because an attempt that failed may still have been committed.
     password ??= randomBytes(18).toString("base64url");
-    // Before root has it: a crash must not leave a root user whose password nobody knows.
+    // Write the file first: a crash must not leave a root user with an unknown password.
     if (!isTerminal) await write(file, `${password}\n`);
     return password;
   };
@@ -73,13 +78,16 @@ export async function enableAuthorization(
   await untilBegun(server, newPassword, tell, log);
   if (password === undefined || isTold) return;
   if (await isRoots(server, password)) return tell(password);
-  // Another member was first: this password is nobody's.
+  // Another member created root first, so this password is unused.
   if (isTerminal) return;
   await nodeDisk.remove(file);
   await nodeDisk.syncDir(dirname(file));
 }
 
-/** What `--root-password-file` holds; undefined if it is not set. Rejects with a ConfigError if there is no password in it. */
+/**
+ * Reads `--root-password-file`. Returns undefined if the flag is not set.
+ * @throws ConfigError if the file is unreadable, or the password is empty or too long.
+ */
 export async function givenPassword({ rootPasswordFile: file }: Config): Promise<string | undefined> {
   if (file === "") return undefined;
   const wrong = (why: string) =>
@@ -87,7 +95,7 @@ export async function givenPassword({ rootPasswordFile: file }: Config): Promise
   const text = await readFile(file, "utf8").catch((cause: Error) => {
     throw wrong(cause.message);
   });
-  // Editors and `echo` end a file with a line break, which nobody means to type when they log in.
+  // Strip the trailing newline that editors and `echo` add.
   const password = text.replace(/\r?\n$/, "");
   if (password === "") throw wrong(`there is no password in ${file}`);
   if (Buffer.byteLength(password) > passwordBytesMax) {
@@ -96,7 +104,7 @@ export async function givenPassword({ rootPasswordFile: file }: Config): Promise
   return password;
 }
 
-/** Files of `nodeDisk` are their owner's alone. */
+/** Writes the file durably. `nodeDisk` creates files with owner-only permissions. */
 async function write(path: string, text: string): Promise<void> {
   const file = await nodeDisk.open(path, "create");
   try {
@@ -143,7 +151,7 @@ async function warnOfOther(server: EnablingServer, given: string, log: Logger): 
   if (!isKnown) log.warn(notRoots);
 }
 
-/** Past the log, which may go to a file. */
+/** Writes directly to stderr, because the server log may go to a file. */
 function show(password: string): void {
   writeSync(
     2,

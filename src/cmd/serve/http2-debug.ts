@@ -1,12 +1,12 @@
 /**
- * `GODEBUG=http2debug=2` makes etcd print the header fields that clients send, as text between the lines of its log.
- * It is how one finds out what a proxy or a client made of `:authority`, so it works here too.
+ * Supports `GODEBUG=http2debug=2`, which makes etcd print the header fields received from clients between its
+ * log lines. Operators use it to see which `:authority` a proxy or client sent.
  */
 import { writeSync } from "node:fs";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { TransportObserver } from "../../transport/rpc-server.ts";
 
-/** Fields whose values would let the reader of a log act for somebody else. */
+/** Credentials, which are redacted. */
 const secretFields: ReadonlySet<string> = new Set(["authorization", "token", "cookie"]);
 
 export function http2Debug(
@@ -27,7 +27,7 @@ function lineOf(name: string, value: string): string {
   return `http2: decoded hpack field header field ${goQuote(name)} = ${shown}`;
 }
 
-/** As Go's package log begins its lines. */
+/** Formats the current time like the line prefix of Go's `log` package. */
 function timeNow(): string {
   const now = new Date();
   const two = (number: number) => String(number).padStart(2, "0");

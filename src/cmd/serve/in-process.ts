@@ -1,4 +1,4 @@
-/** A server in a process that has other things to do too: the library's, and those of `etclite run` and `etclite dev`. */
+/** Runs a server embedded in another process. Used by the library, `etclite run` and `etclite dev`. */
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { AutoStart } from "../../server/members/auto/auto-bootstrap.ts";
@@ -8,26 +8,27 @@ import { type RunningServer, startServer } from "./start-server.ts";
 export interface InProcessOptions {
   readonly config: Config;
   readonly logger: Logger;
-  /** Whether there are, or will be, other members. */
+  /** Whether the cluster has, or will have, other members. */
   readonly peers: boolean;
-  /** The server cannot go on; it is to be closed then. */
+  /** Called on a fatal error. The caller must then close the server. */
   readonly onFatal: (error: Error) => void;
-  /** Ends the wait for other members, with `initialClusterState: "auto"`. */
+  /** Aborts the wait for other members when `initialClusterState` is "auto". */
   readonly signal?: AbortSignal;
 }
 
 export interface InProcessServer {
   readonly running: RunningServer;
-  /** `http://127.0.0.1:PORT`: where clients reach it. */
+  /** The client URL, such as `http://127.0.0.1:PORT`. */
   readonly endpoint: string;
-  /** Finishes what is under way and closes everything. */
+  /** Completes in-flight requests and releases all resources. */
   close(): Promise<void>;
 }
 
 /**
- * Resolves when the ports are open; `running.started` says when all calls are served, which in a cluster takes other members.
- * With `initialClusterState: "auto"` the ports of a member without data open only when it is part of a cluster. Rejects with a
- * ConfigError, with the system's error, or with the signal's reason; then nothing is left open.
+ * Resolves when the listeners are open. `running.started` resolves when the server is ready, which in a
+ * cluster requires other members. With `initialClusterState: "auto"`, a member without data opens its
+ * listeners only after joining a cluster. Nothing is left open on failure.
+ * @throws ConfigError, a system error, or the signal's abort reason.
  */
 export async function openInProcess(options: InProcessOptions): Promise<InProcessServer> {
   const { config, logger, signal } = options;
