@@ -50,9 +50,9 @@ export async function answerPeople(
   if (first !== "help" && !first.startsWith("-")) {
     const meant = guess(first);
     err(
-      `etclite: there is no command ${JSON.stringify(first)}${meant ? `; did you mean "etclite ${meant}"?` : ""}\n`,
+      `etclite: unknown command ${JSON.stringify(first)}${meant ? `; did you mean "etclite ${meant}"?` : ""}\n`,
     );
-    err("etclite help  shows what there is\n");
+    err('Run "etclite help" for usage.\n');
     return 2;
   }
   const [topic, ...more] = others;

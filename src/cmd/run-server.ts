@@ -110,7 +110,7 @@ function openLog(logging: LoggingSettings, onFailure?: (reason: string) => void)
 }
 
 function mustOpen({ level, format, outputs, rotation }: LoggingSettings): OpenLog {
-  const onDropped = (lines: number) => logger.warn("lines of the log were dropped", { lines });
+  const onDropped = (lines: number) => logger.warn("dropped log lines", { lines });
   const output = openLogOutput(outputs, onDropped, rotation);
   const logger = createLogger({
     sink: output,

@@ -17,10 +17,10 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
     output.err(`etclite dev: ${message}\n`);
     return 1;
   };
-  if (args.length > 0) return fail(`there is a word too many: ${args[0]} (a command is for etclite run)`);
+  if (args.length > 0) return fail(`unexpected argument: ${args[0]} (use etclite run to run a command)`);
   const stop = untilStopped(silentLogger);
   const onFatal = (error: Error) => {
-    fail(`a member cannot go on: ${error.message}`);
+    fail(`a member failed: ${error.message}`);
     stop.fatal(error);
   };
   const stopping = new AbortController();
@@ -29,7 +29,9 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
   const dataDir = flags.isGiven("data-dir") ? resolve(flags.string("data-dir")) : undefined;
   let cluster: LocalCluster;
   const patience = setTimeout(() => {
-    output.err("The members are still waiting for each other. With --log-level info they say for whom.\n");
+    output.err(
+      "The members are still waiting for each other. Use --log-level info to see which are missing.\n",
+    );
   }, patienceMs);
   try {
     const settings = localSettings(flags, output.err);
@@ -48,8 +50,7 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
 
 function welcome({ endpoints }: LocalCluster, dataDir: string | undefined): string {
   const members = endpoints.length === 1 ? "one member" : `${endpoints.length} members`;
-  const place =
-    dataDir === undefined ? "in memory: all is gone when this ends" : `with its data in ${dataDir}`;
+  const place = dataDir === undefined ? "in memory (data is lost on exit)" : `with its data in ${dataDir}`;
   return `An etcd with ${members}, ${place}.
 
 ${endpoints.map((endpoint, at) => `  m${at + 1}  ${endpoint}\n`).join("")}

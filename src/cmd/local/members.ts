@@ -74,7 +74,7 @@ function refuseFewer(dataDir: string, members: number): void {
   const known = existsSync(dataDir) ? readdirSync(dataDir).filter((name) => /^m\d$/.test(name)).length : 0;
   if (known > members)
     throw new ConfigError(
-      `${dataDir} has the data of ${known} members: --members is ${members}, and has to be ${known} or more`,
+      `${dataDir} contains data for ${known} members: --members is ${members}, but must be at least ${known}`,
     );
 }
 

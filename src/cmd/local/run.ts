@@ -15,12 +15,13 @@ export async function runWithServer({ flags, args, output }: CommandCall): Promi
     output.err(`etclite run: ${message}\n`);
     return status;
   };
-  if (args.length === 0) return fail("there is no command: etclite run -- COMMAND [ARGUMENT...]", ownFailure);
+  if (args.length === 0)
+    return fail("missing command; usage: etclite run -- COMMAND [ARGUMENT...]", ownFailure);
   const signals = new SignalRelay();
   let isBroken = false;
   const onFatal = (error: Error) => {
     isBroken = true;
-    fail(`the etcd cannot go on: ${error.message}`, ownFailure);
+    fail(`the server failed: ${error.message}`, ownFailure);
   };
   let cluster: Awaited<ReturnType<typeof startLocalCluster>>;
   try {

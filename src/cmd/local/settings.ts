@@ -40,12 +40,12 @@ export interface LocalSettings {
 export function localSettings(flags: FlagValues, write: (line: string) => void): LocalSettings {
   const members = Number(flags.int("members"));
   if (members < 1 || members > localMembersMax)
-    throw new ConfigError(`--members is ${members}, and has to be from 1 to ${localMembersMax}`);
+    throw new ConfigError(`--members is ${members}, but must be between 1 and ${localMembersMax}`);
   const level = parseLogLevel(flags.string("log-level"));
   if (level === undefined) {
     const known = logLevels.join(", ");
     throw new ConfigError(
-      `--log-level is ${JSON.stringify(flags.string("log-level"))}, and has to be one of ${known}`,
+      `--log-level is ${JSON.stringify(flags.string("log-level"))}, but must be one of ${known}`,
     );
   }
   const sink = { write: (line: string) => write(line) };

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// What `npx etclite` runs. An old Node must be able to read it, so that it can say what is wrong.
+// Entry point of `npx etclite`. Uses old syntax so that unsupported Node versions can print the error.
 "use strict";
 
 const needed = [22, 18];
@@ -10,6 +10,6 @@ if (!bun && !deno && (major < needed[0] || (major === needed[0] && minor < neede
   process.stderr.write(`etclite needs Node ${needed.join(".")} or newer, and this is Node ${node}.\n`);
   process.exitCode = 1;
 } else {
-  // A file of its own, because an old Node cannot read `import()`.
+  // A separate file, because old Node versions cannot parse `import()`.
   require("./start.cjs");
 }

@@ -76,11 +76,11 @@ async function startWriter(
   { backlog, recent }: Pick<Backups, "backlog" | "recent">,
   { server, data: { logDir }, logger, metrics, peerPort }: BackedUp,
 ): Promise<BackupWriter> {
-  assert(logDir !== undefined, "--backup-to without a log");
+  assert(logDir !== undefined, "--backup-to requires a WAL");
   if (isInDataDir(config)) {
     logger
       .at("cmd/serve/backups.ts")
-      .warn("the backups are in the data folder: who loses it loses them too", {
+      .warn("backup target is inside the data directory; losing the directory also loses the backups", {
         "backup-to": config.backupTo,
         "data-dir": config.dataDir,
       });

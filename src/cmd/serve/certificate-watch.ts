@@ -80,8 +80,8 @@ export class CertificateWatch {
       warnedMs.set(name, isDue ? clock.monotonicMs() : lastMs);
       if (!isDue) continue;
       const fields = { ...labels, "not-after": new Date(endMs).toISOString(), "days-left": daysLeft };
-      if (endMs > nowMs) logger.warn("a certificate in use ends soon", fields);
-      else logger.error("a certificate in use has ended", fields);
+      if (endMs > nowMs) logger.warn("TLS certificate expires soon", fields);
+      else logger.error("TLS certificate has expired", fields);
     }
     this.#warnedMs = warnedMs;
   }

@@ -33,7 +33,7 @@ export async function initialClusterOf(config: Config, logger: Logger): Promise<
   const log = logger.at("cmd/serve/discover.ts");
   if (byService && config.initialClusterState === "auto") {
     throw new ConfigError(
-      "--initial-cluster-state auto does not work with a discovery service, which serves a cluster once",
+      "--initial-cluster-state auto does not work with a discovery service, whose token can be used only once",
       {
         settings: ["initialClusterState"],
       },

@@ -25,11 +25,11 @@ import { passwordBytesMax } from "../../server/auth/password-queue.ts";
 const retryMs = 500;
 
 const newRoot =
-  "Remove it with `etcdctl user delete root`, by another member or after a start without this flag; then start with the flag, " +
-  "which makes root anew, with a password";
+  "Remove it with `etcdctl user delete root`, through another member or after starting without this flag; then restart with the flag, " +
+  "which recreates root with a password";
 const notRoots =
-  "the password in --root-password-file is not root's: this user was there already, and stays as it is. " +
-  "docs/tokens.md says how to act as root without its password";
+  "the password in --root-password-file does not match the existing root user, which was left unchanged. " +
+  "See docs/tokens.md for how to act as root without its password";
 
 export interface PasswordPlace {
   /** Whether stderr is a terminal. */
@@ -54,7 +54,7 @@ export async function enableAuthorization(
     let isMade = false;
     const tell = () => {
       isMade = true;
-      log.info("the user root was made with the password of --root-password-file");
+      log.info("created the root user with the password from --root-password-file");
     };
     await untilBegun(server, () => given, tell, log);
     // Not awaited, because password checks of reconnecting clients may be queued ahead of this one.
@@ -73,7 +73,7 @@ export async function enableAuthorization(
   const tell = (known: string): void => {
     isTold = true;
     if (isTerminal) show(known);
-    else log.info("the user root was made; its password is in a file", { file });
+    else log.info("created the root user and wrote its password to a file", { file });
   };
   await untilBegun(server, newPassword, tell, log);
   if (password === undefined || isTold) return;
@@ -97,7 +97,7 @@ export async function givenPassword({ rootPasswordFile: file }: Config): Promise
   });
   // Strip the trailing newline that editors and `echo` add.
   const password = text.replace(/\r?\n$/, "");
-  if (password === "") throw wrong(`there is no password in ${file}`);
+  if (password === "") throw wrong(`${file} contains no password`);
   if (Buffer.byteLength(password) > passwordBytesMax) {
     throw wrong(`the password in ${file} is longer than ${passwordBytesMax} bytes`);
   }
@@ -136,7 +136,7 @@ async function begin(
         settings: ["enableAuthorization"],
       });
     }
-    log.warn("failed to enable authentication; trying again", { error: (error as Error).message });
+    log.warn("failed to enable authentication; retrying", { error: (error as Error).message });
     return false;
   }
 }
@@ -155,7 +155,7 @@ async function warnOfOther(server: EnablingServer, given: string, log: Logger): 
 function show(password: string): void {
   writeSync(
     2,
-    `\nAuthentication is on. The user "root" was made, with the password\n\n    ${password}\n\n` +
-      "It is shown this once and kept nowhere: change it, or keep it safe.\n\n",
+    `\nAuthentication is enabled. The user "root" was created with the password\n\n    ${password}\n\n` +
+      "It is shown only once and is not stored. Change it or keep it safe.\n\n",
   );
 }
