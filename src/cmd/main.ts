@@ -1,7 +1,7 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
 import { writeSync } from "node:fs";
 import { surviveHarmlessSignals } from "../runtime/harmless-signals.ts";
-import { isForPeople, pickProgram } from "./program.ts";
+import { isHelpOrUnknownCommand, selectTool } from "./program.ts";
 
 const output = {
   out: (text: string): void => {
@@ -13,15 +13,15 @@ const output = {
 };
 
 surviveHarmlessSignals();
-const given = process.argv.slice(2);
+const argv = process.argv.slice(2);
 /**
  * Archive formats without links ship an `etclite` launcher, which runs `etcd` with "etclite" as its first
  * argument.
  */
-const isLaunched = given[0] === "etclite";
+const isLaunched = argv[0] === "etclite";
 
-async function start(words: readonly string[]): Promise<number> {
-  const { name, args, isNamed } = pickProgram(isLaunched ? "etclite" : process.argv0, words);
+async function start(argList: readonly string[]): Promise<number> {
+  const { name, args, isNamed } = selectTool(isLaunched ? "etclite" : process.argv0, argList);
   if (name === "utl") {
     const { runUtl } = await import("../utl/main.ts");
     return runUtl(args, output);
@@ -36,13 +36,13 @@ async function start(words: readonly string[]): Promise<number> {
     const { processIo } = await import("../ctl/io.ts");
     const io = processIo();
     const { givenWords, lostBytes } = await import("../ctl/given-words.ts");
-    const ctlWords = givenWords(args);
-    if (ctlWords === undefined) {
+    const ctlArgs = givenWords(args);
+    if (ctlArgs === undefined) {
       io.err(`Error: ${lostBytes}\n`);
       return 128;
     }
     // When invoked as etcdctl, print only what etcdctl prints.
-    return runCtl(ctlWords, isNamed ? { ...io, isTerminal: false } : io, { showsBeyond: !isNamed });
+    return runCtl(ctlArgs, isNamed ? { ...io, isTerminal: false } : io, { showsBeyond: !isNamed });
   }
   if (name === "grpc-proxy") {
     const { runGrpcProxy } = await import("./grpc-proxy.ts");
@@ -57,9 +57,9 @@ async function start(words: readonly string[]): Promise<number> {
     writeSync(1, versionText());
     return 0;
   }
-  if (!isNamed && isForPeople(args)) {
-    const { answerPeople } = await import("./overview.ts");
-    return answerPeople(args, output, start);
+  if (!isNamed && isHelpOrUnknownCommand(args)) {
+    const { answerPeople: printUsage } = await import("./overview.ts");
+    return printUsage(args, output, start);
   }
   const { runServer } = await import("./run-server.ts");
   // Omit the banner when invoked as etcd: tools that parse its output, such as etcd's tests in a terminal,
@@ -67,7 +67,7 @@ async function start(words: readonly string[]): Promise<number> {
   return runServer(args, !isNamed);
 }
 
-start(isLaunched ? given.slice(1) : given).then(
+start(isLaunched ? argv.slice(1) : argv).then(
   (status) => process.exit(status),
   (error: unknown) => {
     writeSync(2, `${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`);

@@ -25,7 +25,7 @@ Usage:
 
 Commands:
 ${Object.entries(commands)
-  .map(([name, does]) => `  ${name.padEnd(12)}${does}\n`)
+  .map(([name, description]) => `  ${name.padEnd(12)}${description}\n`)
   .join("")}
 Common server flags:
   --data-dir DIR               Path to the data directory (default: default.etcd)
@@ -44,13 +44,13 @@ Invoked through a link named etcd, etcdctl or etcdutl, the binary behaves as tha
 export async function answerPeople(
   [first = "", ...others]: readonly string[],
   { out, err }: CommandOutput,
-  start: (words: readonly string[]) => Promise<number>,
+  start: (argList: readonly string[]) => Promise<number>,
 ): Promise<number> {
   if (first === "version" || first === "-v") return start(["--version"]);
   if (first !== "help" && !first.startsWith("-")) {
-    const meant = guess(first);
+    const suggestion = suggestCommand(first);
     err(
-      `etclite: unknown command ${JSON.stringify(first)}${meant ? `; did you mean "etclite ${meant}"?` : ""}\n`,
+      `etclite: unknown command ${JSON.stringify(first)}${suggestion ? `; did you mean "etclite ${suggestion}"?` : ""}\n`,
     );
     err('Run "etclite help" for usage.\n');
     return 2;
@@ -66,13 +66,13 @@ export async function answerPeople(
 }
 
 /** Suggests the closest command, including etcdctl and etcdutl commands typed without `ctl` or `utl`. */
-function guess(word: string): string | undefined {
+function suggestCommand(subcommand: string): string | undefined {
   const namesOf = (root: Command) => (root.commands ?? []).map(nameOf);
   const known = new Map<string, string>();
   for (const name of namesOf(utlCommands)) known.set(name, `utl ${name}`);
   for (const name of namesOf(ctlCommands(processIo(), { showsBeyond: true }))) known.set(name, `ctl ${name}`);
   for (const name of Object.keys(commands)) known.set(name, name);
   for (const name of ["server", "serve", "start"]) known.set(name, "[flags]");
-  const near = nearMiss(word, [...known.keys()]);
+  const near = nearMiss(subcommand, [...known.keys()]);
   return near && known.get(near);
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { pickProgram } from "./program.ts";
+import { selectTool } from "./program.ts";
 
 it("goes by the name the program was started under", () => {
   const cases: [string, string[], string, string[]][] = [
@@ -14,28 +14,28 @@ it("goes by the name the program was started under", () => {
   ];
   for (const [argv0, args, name, rest] of cases) {
     const isNamed = /etc(?:d|dctl|dutl)(?:\.exe)?$/i.test(argv0);
-    assert.deepEqual(pickProgram(argv0, args), { name, args: rest, isNamed });
+    assert.deepEqual(selectTool(argv0, args), { name, args: rest, isNamed });
   }
 });
 
 it("keeps words that etcd does not have from whoever says etcd", () => {
-  assert.equal(pickProgram("etclite", ["run", "true"]).name, "run");
-  assert.equal(pickProgram("etcd", ["run", "true"]).name, "server");
+  assert.equal(selectTool("etclite", ["run", "true"]).name, "run");
+  assert.equal(selectTool("etcd", ["run", "true"]).name, "server");
 });
 
 it("goes by the first word", () => {
-  assert.deepEqual(pickProgram("etclite", ["ctl", "get", "a"]), {
+  assert.deepEqual(selectTool("etclite", ["ctl", "get", "a"]), {
     name: "ctl",
     args: ["get", "a"],
     isNamed: false,
   });
-  assert.deepEqual(pickProgram("etclite", ["utl"]), { name: "utl", args: [], isNamed: false });
-  assert.deepEqual(pickProgram("etcd", ["gateway", "start"]), {
+  assert.deepEqual(selectTool("etclite", ["utl"]), { name: "utl", args: [], isNamed: false });
+  assert.deepEqual(selectTool("etcd", ["gateway", "start"]), {
     name: "gateway",
     args: ["start"],
     isNamed: false,
   });
-  assert.deepEqual(pickProgram("etcd", ["--name", "ctl"]), {
+  assert.deepEqual(selectTool("etcd", ["--name", "ctl"]), {
     name: "server",
     args: ["--name", "ctl"],
     isNamed: true,

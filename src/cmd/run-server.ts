@@ -44,13 +44,13 @@ export async function runServer(args: readonly string[], showsUrls: boolean): Pr
       return 2;
     }
     case "refused":
-      return refuse(args, loaded.notices, loaded.logging, loaded.exitStatus);
+      return reportInvalidConfig(args, loaded.notices, loaded.logging, loaded.exitStatus);
     case "config":
       return start(args, loaded.config, loaded.notices, showsUrls);
   }
 }
 
-async function refuse(
+async function reportInvalidConfig(
   args: readonly string[],
   notices: readonly Notice[],
   logging: LoggingSettings | undefined,
@@ -71,8 +71,8 @@ async function start(
   const opened = openLog(config.logging, (reason) => {
     const { logger, output } = mustOpen(plainLogging);
     announce(logger, args, []);
-    const place = config.places.logOutputs;
-    logger.warn("failed to verify flags", { error: place === undefined ? reason : `${place}: ${reason}` });
+    const source = config.places.logOutputs;
+    logger.warn("failed to verify flags", { error: source === undefined ? reason : `${source}: ${reason}` });
     output.flushSync();
   });
   if (!opened) return 1;

@@ -10,7 +10,7 @@ import { giveBackWhenQuiet } from "../runtime/garbage.ts";
 import { notifySystemd } from "../runtime/notify-systemd.ts";
 import type { AutoStart } from "../server/members/auto/auto-bootstrap.ts";
 import { walExists } from "../wal/open.ts";
-import { announceServing, announceStart, type MemberPlace } from "./serve/announce-start.ts";
+import { announceServing, announceStart, type MemberDataInfo } from "./serve/announce-start.ts";
 import { probePorts } from "./serve/listen.ts";
 import { type DataDir, openData } from "./serve/open-data.ts";
 import { startServer } from "./serve/start-server.ts";
@@ -35,7 +35,7 @@ export async function serve(
       if (!isCorruption(error) || error instanceof BackendCopyError) throw error;
       const { serveHalted } = await import("./serve/halted.ts");
       // systemd restarts a unit that does not report readiness in time.
-      tellSystemd(logger, "READY=1\nSTATUS=halted by corruption");
+      reportToSystemd(logger, "READY=1\nSTATUS=halted by corruption");
       await serveHalted({ config, logger }, error, stop.asked);
       return await stop.asked;
     }
@@ -88,7 +88,7 @@ interface Run {
 
 async function run({ config, logger, data, stop, onReady, auto }: Run): Promise<number> {
   const ends = { onFatal: stop.fatal, onRemoved: stop.end };
-  announceStart(config, await placeOf(config, data), logger);
+  announceStart(config, await dataInfoOf(config, data), logger);
   const running = await startServer({ config, logger, data, ends, peers: true, auto });
   announceServing(config, formatId(running.server.cluster.localId), logger);
   const collector = giveBackWhenQuiet(running.activity);
@@ -99,23 +99,23 @@ async function run({ config, logger, data, stop, onReady, auto }: Run): Promise<
   });
   if (isStarted) {
     logger.at("cmd/serve.ts").info("ready to serve client requests");
-    tellSystemd(logger, "READY=1");
+    reportToSystemd(logger, "READY=1");
     onReady(running.clientPorts);
   }
   const status = await stop.asked;
   // After an error the process may continue, halted or with new data.
-  if (status === 0) tellSystemd(logger, "STOPPING=1");
+  if (status === 0) reportToSystemd(logger, "STOPPING=1");
   collector.stop();
   await running.stop();
   return status;
 }
 
-async function placeOf(config: Config, { logDir }: DataDir): Promise<MemberPlace> {
+async function dataInfoOf(config: Config, { logDir }: DataDir): Promise<MemberDataInfo> {
   if (logDir === undefined) return { initialized: false, memberDir: undefined };
   return { initialized: await walExists(logDir), memberDir: join(resolve(config.dataDir), "member") };
 }
 
-function tellSystemd(logger: Logger, state: string): void {
+function reportToSystemd(logger: Logger, state: string): void {
   notifySystemd(state).catch((error: Error) =>
     logger.at("cmd/serve.ts").warn("failed to notify systemd", { state, error: error.message }),
   );

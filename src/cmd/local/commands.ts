@@ -33,20 +33,24 @@ memory unless --data-dir is set. The client ports are 2379, 22379, 32379 and so 
 };
 
 /** Runs the subcommand named `subcommand` and resolves to the exit status. */
-export function runLocal(word: string, args: readonly string[], output: CommandOutput): Promise<number> {
-  const words = word === "run" ? markCommand(args) : args;
-  return runCommand(commands, [word, ...words], output, { helpEnd: "", isBrief: true });
+export function runLocal(
+  subcommand: string,
+  args: readonly string[],
+  output: CommandOutput,
+): Promise<number> {
+  const commandArgs = subcommand === "run" ? insertCommandSeparator(args) : args;
+  return runCommand(commands, [subcommand, ...commandArgs], output, { helpEnd: "", isBrief: true });
 }
 
 /**
  * Inserts `--` before the first non-flag argument, so that later flags go to the child command, as in
  * `etclite run npm test --watch`.
  */
-export function markCommand(words: readonly string[]): string[] {
-  const takesNext = (word: string) =>
-    localFlags.some(({ name, kind }) => word === `--${name}` && kind !== "bool");
+export function insertCommandSeparator(args: readonly string[]): string[] {
+  const takesValue = (arg: string) =>
+    localFlags.some(({ name, kind }) => arg === `--${name}` && kind !== "bool");
   let at = 0;
-  while (words[at]?.startsWith("-") && words[at] !== "--") at += takesNext(words[at]!) ? 2 : 1;
-  if (at >= words.length || words[at] === "--") return [...words];
-  return [...words.slice(0, at), "--", ...words.slice(at)];
+  while (args[at]?.startsWith("-") && args[at] !== "--") at += takesValue(args[at]!) ? 2 : 1;
+  if (at >= args.length || args[at] === "--") return [...args];
+  return [...args.slice(0, at), "--", ...args.slice(at)];
 }

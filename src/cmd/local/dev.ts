@@ -4,13 +4,13 @@ import type { CommandCall } from "../../lib/command-line/command.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { untilStopped } from "../serve/until-stopped.ts";
 import { type LocalCluster, startLocalCluster } from "./members.ts";
-import { localSettings, wordsOf } from "./settings.ts";
+import { describeError, localSettings } from "./settings.ts";
 
 /**
  * Delay before a hint about slow startup is printed. Persistent members can wait indefinitely if most of
  * their data directories were removed.
  */
-const patienceMs = 10_000;
+const startupHintDelayMs = 10_000;
 
 export async function runDev({ flags, args, output }: CommandCall): Promise<number> {
   const fail = (message: string): number => {
@@ -28,30 +28,30 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
   const { signal } = stopping;
   const dataDir = flags.isGiven("data-dir") ? resolve(flags.string("data-dir")) : undefined;
   let cluster: LocalCluster;
-  const patience = setTimeout(() => {
+  const hintTimer = setTimeout(() => {
     output.err(
       "The members are still waiting for each other. Use --log-level info to see which are missing.\n",
     );
-  }, patienceMs);
+  }, startupHintDelayMs);
   try {
     const settings = localSettings(flags, output.err);
-    cluster = await startLocalCluster({ ...settings, hasUsualPorts: true, dataDir, onFatal, signal });
+    cluster = await startLocalCluster({ ...settings, prefersDefaultPorts: true, dataDir, onFatal, signal });
   } catch (error) {
     if (signal.aborted) return stop.asked;
-    return fail(wordsOf(error));
+    return fail(describeError(error));
   } finally {
-    clearTimeout(patience);
+    clearTimeout(hintTimer);
   }
-  output.out(welcome(cluster, dataDir));
+  output.out(banner(cluster, dataDir));
   const status = await stop.asked;
   await cluster.close();
   return status;
 }
 
-function welcome({ endpoints }: LocalCluster, dataDir: string | undefined): string {
+function banner({ endpoints }: LocalCluster, dataDir: string | undefined): string {
   const members = endpoints.length === 1 ? "one member" : `${endpoints.length} members`;
-  const place = dataDir === undefined ? "in memory (data is lost on exit)" : `with its data in ${dataDir}`;
-  return `An etcd with ${members}, ${place}.
+  const storage = dataDir === undefined ? "in memory (data is lost on exit)" : `with its data in ${dataDir}`;
+  return `An etcd with ${members}, ${storage}.
 
 ${endpoints.map((endpoint, at) => `  m${at + 1}  ${endpoint}\n`).join("")}
 Console:  ${endpoints[0]}/console

@@ -10,7 +10,7 @@ import { type InProcessServer, openInProcess } from "../serve/in-process.ts";
 export interface LocalClusterOptions {
   readonly members: number;
   /** Prefer the client ports of etcd's examples (2379, 22379, 32379) when they are free. */
-  readonly hasUsualPorts?: boolean;
+  readonly prefersDefaultPorts?: boolean;
   /** Contains one subdirectory per member. If undefined, data is kept in memory. */
   readonly dataDir?: string | undefined;
   readonly logger: Logger;
@@ -29,7 +29,7 @@ export interface LocalCluster {
 /** A seventh member's default port (72379) would be out of range. */
 export const localMembersMax = 6;
 
-interface Place {
+interface MemberAddress {
   readonly name: string;
   readonly clientUrl: string;
   readonly peerUrl: string;
@@ -40,22 +40,22 @@ interface Place {
  * @throws ConfigError, a system error, or the signal's abort reason.
  */
 export async function startLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
-  if (options.dataDir !== undefined) refuseFewer(options.dataDir, options.members);
-  const places = await placesFor(options);
+  if (options.dataDir !== undefined) checkMemberCount(options.dataDir, options.members);
+  const addresses = await assignAddresses(options);
   const servers: InProcessServer[] = [];
   const close = async () => void (await Promise.all(servers.map((server) => server.close())));
   const failed = new AbortController();
   const signal = AbortSignal.any([failed.signal, ...(options.signal ? [options.signal] : [])]);
-  const open = async (place: Place, at: number): Promise<void> => {
+  const open = async (address: MemberAddress, at: number): Promise<void> => {
     try {
-      servers[at] = await openMember(place, places, { ...options, signal });
+      servers[at] = await openMember(address, addresses, { ...options, signal });
     } catch (error) {
       // Abort the other members, which would otherwise wait for this one.
       failed.abort(error);
     }
   };
   // Start concurrently: persistent members bootstrap only once all of them are running.
-  await Promise.all(places.map(open));
+  await Promise.all(addresses.map(open));
   try {
     signal.throwIfAborted();
     await Promise.race([Promise.all(servers.map(({ running }) => running.started)), aborted(signal)]);
@@ -70,7 +70,7 @@ const aborted = (signal: AbortSignal): Promise<never> =>
   new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason), { once: true }));
 
 /** An existing cluster may grow but not shrink, because fewer members might not form a quorum. */
-function refuseFewer(dataDir: string, members: number): void {
+function checkMemberCount(dataDir: string, members: number): void {
   const known = existsSync(dataDir) ? readdirSync(dataDir).filter((name) => /^m\d$/.test(name)).length : 0;
   if (known > members)
     throw new ConfigError(
@@ -82,12 +82,15 @@ function refuseFewer(dataDir: string, members: number): void {
  * Assigns names and URLs. Ports may differ between runs, because persistent members publish their current
  * URLs to their peers.
  */
-async function placesFor({ members, hasUsualPorts }: LocalClusterOptions): Promise<Place[]> {
+async function assignAddresses({
+  members,
+  prefersDefaultPorts,
+}: LocalClusterOptions): Promise<MemberAddress[]> {
   const numbers = Array.from({ length: members }, (_, at) => at + 1);
-  const usual = numbers.flatMap((number) =>
+  const defaultPorts = numbers.flatMap((number) =>
     [2379, 2380].map((port) => port + (number === 1 ? 0 : number * 10_000)),
   );
-  const ports = await freePorts(hasUsualPorts ? usual : usual.map(() => 0));
+  const ports = await freePorts(prefersDefaultPorts ? defaultPorts : defaultPorts.map(() => 0));
   const urlOf = (at: number) => `http://127.0.0.1:${ports[at]}`;
   return numbers.map((number, at) => ({
     name: `m${number}`,
@@ -97,8 +100,8 @@ async function placesFor({ members, hasUsualPorts }: LocalClusterOptions): Promi
 }
 
 function openMember(
-  { name, clientUrl, peerUrl }: Place,
-  all: readonly Place[],
+  { name, clientUrl, peerUrl }: MemberAddress,
+  all: readonly MemberAddress[],
   { dataDir, logger, onFatal, signal }: LocalClusterOptions & { readonly signal: AbortSignal },
 ): Promise<InProcessServer> {
   const config = configFromObject({

@@ -1,14 +1,14 @@
 /** `etclite run -- COMMAND`: starts a temporary cluster, runs the command, and stops the cluster. */
 import type { CommandCall } from "../../lib/command-line/command.ts";
 import { startLocalCluster } from "./members.ts";
-import { localSettings, wordsOf } from "./settings.ts";
+import { describeError, localSettings } from "./settings.ts";
 import { CommandError, SignalRelay, spawnCommand, statusOfSignal } from "./spawn-command.ts";
 
 /**
  * Exit status when etclite fails rather than the command. `env`, `timeout` and `docker run` use the same
  * value.
  */
-const ownFailure = 125;
+const internalFailureStatus = 125;
 
 export async function runWithServer({ flags, args, output }: CommandCall): Promise<number> {
   const fail = (message: string, status: number): number => {
@@ -16,25 +16,25 @@ export async function runWithServer({ flags, args, output }: CommandCall): Promi
     return status;
   };
   if (args.length === 0)
-    return fail("missing command; usage: etclite run -- COMMAND [ARGUMENT...]", ownFailure);
+    return fail("missing command; usage: etclite run -- COMMAND [ARGUMENT...]", internalFailureStatus);
   const signals = new SignalRelay();
   let isBroken = false;
   const onFatal = (error: Error) => {
     isBroken = true;
-    fail(`the server failed: ${error.message}`, ownFailure);
+    fail(`the server failed: ${error.message}`, internalFailureStatus);
   };
   let cluster: Awaited<ReturnType<typeof startLocalCluster>>;
   try {
     cluster = await startLocalCluster({ ...localSettings(flags, output.err), onFatal });
   } catch (error) {
-    return fail(wordsOf(error), ownFailure);
+    return fail(describeError(error), internalFailureStatus);
   }
   try {
     if (signals.early) return statusOfSignal(signals.early);
     const endpoints = cluster.endpoints.join(",");
     const env = { ...process.env, ETCDCTL_ENDPOINTS: endpoints, ETCD_ENDPOINTS: endpoints };
     const status = await spawnCommand(args, env, signals);
-    return isBroken && status === 0 ? ownFailure : status;
+    return isBroken && status === 0 ? internalFailureStatus : status;
   } catch (error) {
     if (!(error instanceof CommandError)) throw error;
     return fail(error.message, error.exitStatus);

@@ -54,7 +54,7 @@ export function localSettings(flags: FlagValues, write: (line: string) => void):
 }
 
 /** Returns the message of a configuration or system error, and the stack trace of any other error. */
-export const wordsOf = (error: unknown): string =>
+export const describeError = (error: unknown): string =>
   error instanceof ConfigError ||
   error instanceof FlagError ||
   (error as { code?: string }).code !== undefined

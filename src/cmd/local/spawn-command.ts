@@ -12,14 +12,14 @@ export class CommandError extends Error {
   readonly exitStatus: number;
 
   constructor(command: string, code: string | undefined) {
-    const why =
+    const reason =
       { ENOENT: "command not found", EACCES: "permission denied" }[code ?? ""] ?? `cannot run (${code})`;
-    super(`${command}: ${why}`);
+    super(`${command}: ${reason}`);
     this.exitStatus = code === "ENOENT" ? 127 : 126;
   }
 }
 
-const passedOn = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+const forwardedSignals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 /** Returns the exit status that a shell reports for a process killed by `signal`. */
 export const statusOfSignal = (signal: NodeJS.Signals): number => 128 + constants.signals[signal];
@@ -33,7 +33,7 @@ export class SignalRelay {
   early: NodeJS.Signals | undefined;
 
   constructor() {
-    for (const signal of passedOn) process.on(signal, () => this.#onSignal(signal));
+    for (const signal of forwardedSignals) process.on(signal, () => this.#onSignal(signal));
   }
 
   #onSignal(signal: NodeJS.Signals): void {
@@ -49,8 +49,8 @@ export class SignalRelay {
 function start(command: string, args: readonly string[], env: NodeJS.ProcessEnv): ChildProcess {
   if (process.platform !== "win32") return spawn(command, args, { stdio: "inherit", env });
   // On Windows, npm and similar tools are scripts that need a shell.
-  const quoted = [command, ...args].map((word) =>
-    /^[\w./:\\=@-]+$/.test(word) ? word : `"${word.replaceAll('"', '""')}"`,
+  const quoted = [command, ...args].map((arg) =>
+    /^[\w./:\\=@-]+$/.test(arg) ? arg : `"${arg.replaceAll('"', '""')}"`,
   );
   return spawn(quoted.join(" "), { stdio: "inherit", env, shell: true });
 }

@@ -11,14 +11,14 @@ import { etcliteVersion, gitSha, goArch, goOs, goVersion } from "../version.ts";
 const caller = "cmd/serve/announce-start.ts";
 
 /** The location of a member's data, and whether any exists yet. */
-export interface MemberPlace {
+export interface MemberDataInfo {
   readonly initialized: boolean;
   /** Undefined for in-memory storage. */
   readonly memberDir: string | undefined;
 }
 
 /** Call before any step that a wrong setting could make fail. Field names and order match etcd's. */
-export function announceStart(config: Config, place: MemberPlace, logger: Logger): void {
+export function announceStart(config: Config, dataInfo: MemberDataInfo, logger: Logger): void {
   logger.at(caller).info("starting an etcd server", {
     "etcd-version": etcdVersion,
     "etclite-version": etcliteVersion,
@@ -26,8 +26,8 @@ export function announceStart(config: Config, place: MemberPlace, logger: Logger
     "go-version": goVersion(),
     "go-os": goOs,
     "go-arch": goArch,
-    "member-initialized": place.initialized,
-    ...memberFields(config, place),
+    "member-initialized": dataInfo.initialized,
+    ...memberFields(config, dataInfo),
     ...clusterFields(config),
     ...limitFields(config),
     ...discoveryFields(config),
@@ -55,7 +55,7 @@ const urlFields = (config: Config) => ({
   "listen-metrics-urls": hrefs(config.listenMetricsUrls),
 });
 
-const memberFields = (config: Config, { memberDir }: MemberPlace) => ({
+const memberFields = (config: Config, { memberDir }: MemberDataInfo) => ({
   name: config.name,
   "data-dir": config.dataDir,
   "wal-dir": config.walDir,

@@ -26,7 +26,7 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
       revision: () => server.store.revision,
       isLeader: () => server.isLeader,
       compact: (revision) => server.compact(revision),
-      revisionAt: (timeMs) => keptRevisionAt(server, timeMs),
+      revisionAt: (timeMs) => retainedRevisionAt(server, timeMs),
     }),
     watchQuota({
       clock: systemClock,
@@ -45,7 +45,7 @@ export function startBackground(options: BackgroundOptions): { stop(): void } {
 }
 
 /** Returns the revision at `timeMs`, or undefined if it is unknown or has been compacted. */
-function keptRevisionAt(server: EtcdServer, timeMs: number): number | undefined {
+function retainedRevisionAt(server: EtcdServer, timeMs: number): number | undefined {
   try {
     const { revision } = server.revisionAt(timeMs);
     return revision > server.store.compactRevision ? revision : undefined;

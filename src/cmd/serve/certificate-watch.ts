@@ -13,13 +13,13 @@ import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 const dayMs = 24 * 3_600_000;
 const warnDays = 30;
 /** Interval between checks for changed certificate files. */
-const lookMs = 60_000;
+const pollIntervalMs = 60_000;
 /** A CA bundle may contain all of a system's CAs, so only those that expire first are reported. */
-const authoritiesMax = 10;
+const caCertificatesMax = 10;
 
-interface Shown {
+interface CertificateExpiry {
   readonly labels: Labels;
-  readonly endMs: number;
+  readonly expiryMs: number;
 }
 
 export interface CertificateWatchOptions {
@@ -31,7 +31,7 @@ export interface CertificateWatchOptions {
 
 export class CertificateWatch {
   readonly #options: CertificateWatchOptions;
-  #shown: readonly Shown[] = [];
+  #certificates: readonly CertificateExpiry[] = [];
   /** Monotonic time of the last warning, keyed by the certificate's labels. */
   #warnedMs = new Map<string, number>();
   #timer: Timer | undefined;
@@ -40,15 +40,15 @@ export class CertificateWatch {
   constructor(options: CertificateWatchOptions) {
     this.#options = options;
     const { clock, metrics } = options;
-    this.#look();
-    if (this.#shown.length === 0) return;
+    this.#check();
+    if (this.#certificates.length === 0) return;
     metrics.collected(
       "gauge",
       "etclite_certificate_days_left",
       "Days until a TLS certificate or CA certificate in use expires.",
-      () => this.#shown.map(({ labels, endMs }) => [labels, (endMs - clock.wallMs()) / dayMs]),
+      () => this.#certificates.map(({ labels, expiryMs }) => [labels, (expiryMs - clock.wallMs()) / dayMs]),
     );
-    this.#lookLater();
+    this.#scheduleCheck();
   }
 
   stop(): void {
@@ -56,51 +56,54 @@ export class CertificateWatch {
     this.#timer?.cancel();
   }
 
-  #lookLater(): void {
-    this.#timer = this.#options.clock.after(lookMs, () => {
+  #scheduleCheck(): void {
+    this.#timer = this.#options.clock.after(pollIntervalMs, () => {
       Promise.all(this.#options.identities.map((identity) => identity.refresh())).then(() => {
         if (this.#isStopped) return;
-        this.#look();
-        this.#lookLater();
+        this.#check();
+        this.#scheduleCheck();
       });
     });
   }
 
-  #look(): void {
+  #check(): void {
     const { identities, clock, logger } = this.#options;
-    this.#shown = identities.flatMap(shownBy);
+    this.#certificates = identities.flatMap(expiriesOf);
     const nowMs = clock.wallMs();
     const warnedMs = new Map<string, number>();
-    for (const { labels, endMs } of this.#shown) {
-      const daysLeft = Math.floor((endMs - nowMs) / dayMs);
+    for (const { labels, expiryMs } of this.#certificates) {
+      const daysLeft = Math.floor((expiryMs - nowMs) / dayMs);
       if (daysLeft >= warnDays) continue;
       const name = JSON.stringify(labels);
       const lastMs = this.#warnedMs.get(name);
       const isDue = lastMs === undefined || clock.monotonicMs() - lastMs >= dayMs;
       warnedMs.set(name, isDue ? clock.monotonicMs() : lastMs);
       if (!isDue) continue;
-      const fields = { ...labels, "not-after": new Date(endMs).toISOString(), "days-left": daysLeft };
-      if (endMs > nowMs) logger.warn("TLS certificate expires soon", fields);
+      const fields = { ...labels, "not-after": new Date(expiryMs).toISOString(), "days-left": daysLeft };
+      if (expiryMs > nowMs) logger.warn("TLS certificate expires soon", fields);
       else logger.error("TLS certificate has expired", fields);
     }
     this.#warnedMs = warnedMs;
   }
 }
 
-function shownBy({ settings, serverOptions, shownToOthers }: TlsIdentity): Shown[] {
+function expiriesOf({ settings, serverOptions, shownToOthers }: TlsIdentity): CertificateExpiry[] {
   const { side, certFile, clientCertFile, trustedCaFile } = settings;
   const found = [
-    ...shownIn({ endpoint: side, use: "server", file: certFile }, serverOptions.cert),
+    ...expiriesInPem({ endpoint: side, use: "server", file: certFile }, serverOptions.cert),
     // `ca` is an array of the certificates in the CA bundle.
-    ...shownIn({ endpoint: side, use: "authority", file: trustedCaFile }, serverOptions.ca)
-      .toSorted((a, b) => a.endMs - b.endMs)
-      .slice(0, authoritiesMax),
+    ...expiriesInPem({ endpoint: side, use: "authority", file: trustedCaFile }, serverOptions.ca)
+      .toSorted((a, b) => a.expiryMs - b.expiryMs)
+      .slice(0, caCertificatesMax),
   ];
   if (clientCertFile === "" || clientCertFile === certFile) return found;
-  return [...found, ...shownIn({ endpoint: side, use: "client", file: clientCertFile }, shownToOthers.cert)];
+  return [
+    ...found,
+    ...expiriesInPem({ endpoint: side, use: "client", file: clientCertFile }, shownToOthers.cert),
+  ];
 }
 
-function shownIn(labels: Labels, pem: unknown): Shown[] {
+function expiriesInPem(labels: Labels, pem: unknown): CertificateExpiry[] {
   if (pem === undefined) return [];
   const bySerial = new Map<string, X509Certificate>();
   for (const certificate of certificatesIn([pem].flat().join("\n"))) {
@@ -108,6 +111,6 @@ function shownIn(labels: Labels, pem: unknown): Shown[] {
   }
   return [...bySerial.values()].map(({ subject, serialNumber, validTo }) => ({
     labels: { ...labels, subject: nameInLine(subject), serial: serialNumber },
-    endMs: Date.parse(validTo),
+    expiryMs: Date.parse(validTo),
   }));
 }

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { createLogger } from "../../lib/logger.ts";
-import { makeAccessible } from "./data-access.ts";
+import { ensureAccessibleDir } from "./data-access.ts";
 
 describe("the data folder", () => {
   let dir: string;
@@ -23,18 +23,18 @@ describe("the data folder", () => {
 
   it("is made for its owner alone", async () => {
     const made = join(dir, "a", "b");
-    await makeAccessible("data", made, logger);
+    await ensureAccessibleDir("data", made, logger);
     assert.equal((await stat(made)).mode & 0o777, 0o700);
-    await makeAccessible("data", made, logger);
+    await ensureAccessibleDir("data", made, logger);
     assert.deepEqual(lines, []);
   });
 
   it("is warned of when others may read it", async () => {
     if (process.platform === "win32") return;
     const open = join(dir, "open");
-    await makeAccessible("member", open, logger);
+    await ensureAccessibleDir("member", open, logger);
     await chmod(open, 0o750);
-    await makeAccessible("member", open, logger);
+    await ensureAccessibleDir("member", open, logger);
     assert.equal(lines.length, 1);
     const { level, msg, error } = JSON.parse(lines[0]!);
     assert.deepEqual([level, msg], ["warn", "check file permission"]);
@@ -45,7 +45,7 @@ describe("the data folder", () => {
     if (process.platform === "win32" || process.getuid?.() === 0) return;
     const closed = join(dir, "closed");
     await mkdir(closed, { mode: 0o500 });
-    await assert.rejects(makeAccessible("data", join(closed, "below"), logger), {
+    await assert.rejects(ensureAccessibleDir("data", join(closed, "below"), logger), {
       message: `cannot access data directory: mkdir ${join(closed, "below")}: permission denied for user ${process.getuid?.()}`,
     });
   });
@@ -53,10 +53,10 @@ describe("the data folder", () => {
   it("is no file", async () => {
     const file = join(dir, "file");
     await writeFile(file, "");
-    await assert.rejects(makeAccessible("member", file, logger), {
+    await assert.rejects(ensureAccessibleDir("member", file, logger), {
       message: `cannot access member directory: open ${file}: not a directory`,
     });
-    await assert.rejects(makeAccessible("data", join(file, "below"), logger), {
+    await assert.rejects(ensureAccessibleDir("data", join(file, "below"), logger), {
       message: `cannot access data directory: mkdir ${join(file, "below")}: not a directory`,
     });
   });

@@ -11,24 +11,28 @@ export const dirMode = 0o700;
  * Creates the directory if it does not exist.
  * @throws Error naming the operation that failed and the path.
  */
-export async function makeAccessible(what: "data" | "member", dir: string, logger: Logger): Promise<void> {
-  const refused = (doing: string, path: string, cause: unknown) =>
-    new Error(`cannot access ${what} directory: ${doing} ${path}: ${refusalWords(cause)}`, {
+export async function ensureAccessibleDir(
+  what: "data" | "member",
+  dir: string,
+  logger: Logger,
+): Promise<void> {
+  const accessError = (operation: string, path: string, cause: unknown) =>
+    new Error(`cannot access ${what} directory: ${operation} ${path}: ${refusalWords(cause)}`, {
       cause,
     });
   const found = await stat(dir).catch(() => undefined);
-  if (found && !found.isDirectory()) throw refused("open", dir, { code: "ENOTDIR" });
+  if (found && !found.isDirectory()) throw accessError("open", dir, { code: "ENOTDIR" });
   await nodeDisk.makeDir(dir).catch((cause) => {
-    throw refused("mkdir", dir, cause);
+    throw accessError("mkdir", dir, cause);
   });
   await access(dir, constants.W_OK | constants.X_OK).catch((cause) => {
-    throw refused("open", dir, cause);
+    throw accessError("open", dir, cause);
   });
-  if (found) warnOfOthers(dir, found.mode, logger);
+  if (found) warnOnPermissions(dir, found.mode, logger);
 }
 
 /** Warns if the mode is not 0700. Skipped on Windows, which has no POSIX permissions. */
-function warnOfOthers(dir: string, mode: number, logger: Logger): void {
+function warnOnPermissions(dir: string, mode: number, logger: Logger): void {
   const permissions = mode & 0o777;
   if (process.platform === "win32" || permissions === dirMode) return;
   logger.at("cmd/serve/data-access.ts").warn("check file permission", {

@@ -15,22 +15,22 @@ export const reserveName = "reserve";
 /** Enough to flush in-memory state and checkpoint SQLite's WAL. */
 const reserveBytesMax = 64 * 1024 * 1024;
 /** Fraction of the disk to reserve when that is less than `reserveBytesMax`. */
-const reservePart = 1 / 16;
+const reserveFraction = 1 / 16;
 
 /** Returns one entry per distinct device. The backend directory must exist; the WAL directory need not. */
 export async function dataDisksOf({ stores, log }: DataPlaces): Promise<DataDisk[]> {
   const logDir = await existingDir(log);
-  const isOne = (await stat(stores)).dev === (await stat(logDir)).dev;
-  return Promise.all((isOne ? [stores] : [stores, logDir]).map(openDisk));
+  const isSameDevice = (await stat(stores)).dev === (await stat(logDir)).dev;
+  return Promise.all((isSameDevice ? [stores] : [stores, logDir]).map(openDisk));
 }
 
 async function openDisk(dir: string): Promise<DataDisk> {
   const path = join(dir, reserveName);
-  const unfinished = `${path}.tmp`;
+  const tempPath = `${path}.tmp`;
   const { totalBytes } = (await diskSpace(dir).catch(() => undefined)) ?? {
     totalBytes: Number.POSITIVE_INFINITY,
   };
-  const reserveBytes = Math.floor(Math.min(reserveBytesMax, totalBytes * reservePart));
+  const reserveBytes = Math.floor(Math.min(reserveBytesMax, totalBytes * reserveFraction));
   return {
     dir,
     reserveBytes,
@@ -43,19 +43,19 @@ async function openDisk(dir: string): Promise<DataDisk> {
     },
     async makeReserve(signal) {
       try {
-        await takeBlocks(unfinished, reserveBytes, signal);
-        if (!signal.aborted) await rename(unfinished, path);
+        await takeBlocks(tempPath, reserveBytes, signal);
+        if (!signal.aborted) await rename(tempPath, path);
         return true;
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;
         if (code !== "ENOSPC" && code !== "EDQUOT") throw error;
         return false;
       } finally {
-        await rm(unfinished, { force: true });
+        await rm(tempPath, { force: true });
       }
     },
     async shrinkReserve(toBytes) {
-      await rm(unfinished, { force: true });
+      await rm(tempPath, { force: true });
       const found = await stat(path).catch(() => undefined);
       // Truncate instead of deleting: an empty file records that a reserve existed.
       if (found !== undefined && found.size > toBytes) await truncate(path, Math.floor(toBytes));

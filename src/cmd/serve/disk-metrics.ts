@@ -2,20 +2,20 @@
 import type { Metrics } from "../../lib/metrics.ts";
 import type { DiskRoom } from "../../server/disk/disk-room.ts";
 
-export function registerDiskMetrics(metrics: Metrics, room: DiskRoom): void {
+export function registerDiskMetrics(metrics: Metrics, monitor: DiskRoom): void {
   metrics.observed(
     "gauge",
     "etclite_disk_full",
     "1 while the data disk is full and writes that add data are rejected, otherwise 0.",
-    () => Number(room.isFull),
+    () => Number(monitor.isFull),
   );
   metrics.collected(
     "gauge",
     "etclite_disk_available_bytes",
     "Available space on the data disk in bytes, sampled every 10 seconds.",
-    () => room.spaces.map(({ dir, space }) => [{ dir }, space.availableBytes]),
+    () => monitor.spaces.map(({ dir, space }) => [{ dir }, space.availableBytes]),
   );
   metrics.collected("gauge", "etclite_disk_size_bytes", "Total size of the data disk in bytes.", () =>
-    room.spaces.map(({ dir, space }) => [{ dir }, space.totalBytes]),
+    monitor.spaces.map(({ dir, space }) => [{ dir }, space.totalBytes]),
   );
 }

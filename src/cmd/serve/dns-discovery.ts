@@ -81,21 +81,21 @@ async function membersOf(
 ): Promise<string[]> {
   const own = new Map<string, EtcdUrl>();
   for (const url of config.initialAdvertisePeerUrls) {
-    for (const place of await placesOf(url.hostname, url.port, lookups)) own.set(place, url);
+    for (const address of await resolveAddresses(url.hostname, url.port, lookups)) own.set(address, url);
   }
   const pairs: string[] = [];
   let failure: Error | undefined;
   for (const { name, port } of await lookups.srv(`_${service}._tcp.${config.discoverySrv}`)) {
     const host = name.replace(/\.$/, "");
     const url = `${scheme}://${host.includes(":") ? `[${host}]` : host}:${port}`;
-    let places: string[];
+    let addresses: string[];
     try {
-      places = await placesOf(name, port, lookups);
+      addresses = await resolveAddresses(name, port, lookups);
     } catch (error) {
       failure = error as Error;
       continue;
     }
-    const local = own.get(places.find((place) => own.has(place)) ?? "");
+    const local = own.get(addresses.find((address) => own.has(address)) ?? "");
     const member = local ? config.name : String(names.next++);
     if (local && local.scheme !== scheme) {
       failure = new Error(
@@ -107,7 +107,7 @@ async function membersOf(
   return pairs;
 }
 
-async function placesOf(host: string, port: number, lookups: DnsLookups): Promise<string[]> {
+async function resolveAddresses(host: string, port: number, lookups: DnsLookups): Promise<string[]> {
   const found = host === "" ? [{ address: "0.0.0.0" }] : await lookups.host(host);
   return found.map(({ address }) => `${address} ${port}`);
 }

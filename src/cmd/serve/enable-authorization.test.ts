@@ -11,7 +11,7 @@ import type { EnablingServer } from "../../server/auth/begin-enabled.ts";
 import { fakeAuthentication } from "../../server/auth/testing/fake-tokens.ts";
 import { startTestServer, type TestServer } from "../../server/testing/test-server.ts";
 import { openAuthentication } from "./authentication.ts";
-import { enableAuthorization, givenPassword } from "./enable-authorization.ts";
+import { enableAuthorization, readRootPassword } from "./enable-authorization.ts";
 
 describe("the password of a root user that --enable-authorization makes", () => {
   let dir = "";
@@ -84,7 +84,7 @@ describe("--root-password-file", () => {
     rmSync(file, { force: true });
     if (text !== undefined) writeFileSync(file, text);
     const { config } = await loadGood({ args: ["--enable-authorization", `--root-password-file=${file}`] });
-    return givenPassword(config);
+    return readRootPassword(config);
   };
 
   it("gives the root user its password, without the line break at its end", async () => {

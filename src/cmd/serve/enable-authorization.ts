@@ -24,14 +24,14 @@ import { passwordBytesMax } from "../../server/auth/password-queue.ts";
 
 const retryMs = 500;
 
-const newRoot =
+const recreateRootHint =
   "Remove it with `etcdctl user delete root`, through another member or after starting without this flag; then restart with the flag, " +
   "which recreates root with a password";
-const notRoots =
+const passwordMismatchWarning =
   "the password in --root-password-file does not match the existing root user, which was left unchanged. " +
   "See docs/tokens.md for how to act as root without its password";
 
-export interface PasswordPlace {
+export interface RootPasswordOptions {
   /** Whether stderr is a terminal. */
   readonly isTerminal: boolean;
   /** The file that receives the generated password if stderr is not a terminal. */
@@ -47,22 +47,22 @@ export interface PasswordPlace {
 export async function enableAuthorization(
   server: EnablingServer,
   logger: Logger,
-  { isTerminal, file, given }: PasswordPlace,
+  { isTerminal, file, given }: RootPasswordOptions,
 ): Promise<void> {
   const log = logger.at("cmd/serve/enable-authorization.ts");
   if (given !== undefined) {
-    let isMade = false;
-    const tell = () => {
-      isMade = true;
+    let isCreated = false;
+    const onCreated = () => {
+      isCreated = true;
       log.info("created the root user with the password from --root-password-file");
     };
-    await untilBegun(server, () => given, tell, log);
+    await retryUntilEnabled(server, () => given, onCreated, log);
     // Not awaited, because password checks of reconnecting clients may be queued ahead of this one.
-    if (!isMade) void warnOfOther(server, given, log);
+    if (!isCreated) void warnOnMismatch(server, given, log);
     return;
   }
   let password: string | undefined;
-  let isTold = false;
+  let isDelivered = false;
   const newPassword = async (): Promise<string> => {
     // Reuse the password across attempts, because an attempt that failed may still have been committed.
     password ??= randomBytes(18).toString("base64url");
@@ -70,14 +70,14 @@ export async function enableAuthorization(
     if (!isTerminal) await write(file, `${password}\n`);
     return password;
   };
-  const tell = (known: string): void => {
-    isTold = true;
+  const onCreated = (known: string): void => {
+    isDelivered = true;
     if (isTerminal) show(known);
     else log.info("created the root user and wrote its password to a file", { file });
   };
-  await untilBegun(server, newPassword, tell, log);
-  if (password === undefined || isTold) return;
-  if (await isRoots(server, password)) return tell(password);
+  await retryUntilEnabled(server, newPassword, onCreated, log);
+  if (password === undefined || isDelivered) return;
+  if (await isRootPassword(server, password)) return onCreated(password);
   // Another member created root first, so this password is unused.
   if (isTerminal) return;
   await nodeDisk.remove(file);
@@ -88,18 +88,18 @@ export async function enableAuthorization(
  * Reads `--root-password-file`. Returns undefined if the flag is not set.
  * @throws ConfigError if the file is unreadable, or the password is empty or too long.
  */
-export async function givenPassword({ rootPasswordFile: file }: Config): Promise<string | undefined> {
+export async function readRootPassword({ rootPasswordFile: file }: Config): Promise<string | undefined> {
   if (file === "") return undefined;
-  const wrong = (why: string) =>
-    new ConfigError(`--root-password-file: ${why}`, { settings: ["rootPasswordFile"] });
+  const invalid = (reason: string) =>
+    new ConfigError(`--root-password-file: ${reason}`, { settings: ["rootPasswordFile"] });
   const text = await readFile(file, "utf8").catch((cause: Error) => {
-    throw wrong(cause.message);
+    throw invalid(cause.message);
   });
   // Strip the trailing newline that editors and `echo` add.
   const password = text.replace(/\r?\n$/, "");
-  if (password === "") throw wrong(`${file} contains no password`);
+  if (password === "") throw invalid(`${file} contains no password`);
   if (Buffer.byteLength(password) > passwordBytesMax) {
-    throw wrong(`the password in ${file} is longer than ${passwordBytesMax} bytes`);
+    throw invalid(`the password in ${file} is longer than ${passwordBytesMax} bytes`);
   }
   return password;
 }
@@ -115,24 +115,24 @@ async function write(path: string, text: string): Promise<void> {
   await nodeDisk.syncDir(dirname(path));
 }
 
-async function untilBegun(...attempt: Parameters<typeof begin>): Promise<void> {
-  while (!(await begin(...attempt))) {
+async function retryUntilEnabled(...attempt: Parameters<typeof tryEnable>): Promise<void> {
+  while (!(await tryEnable(...attempt))) {
     await new Promise<void>((resolve) => systemClock.after(retryMs, resolve));
   }
 }
 
-async function begin(
+async function tryEnable(
   server: EnablingServer,
   newPassword: () => string | Promise<string>,
-  tell: (password: string) => void,
+  onCreated: (password: string) => void,
   log: Logger,
 ): Promise<boolean> {
   try {
-    await beginEnabled(server, newPassword, tell);
+    await beginEnabled(server, newPassword, onCreated);
     return true;
   } catch (error) {
     if (error instanceof RootWithoutPasswordError) {
-      throw new ConfigError(`--enable-authorization: ${error.message}. ${newRoot}`, {
+      throw new ConfigError(`--enable-authorization: ${error.message}. ${recreateRootHint}`, {
         settings: ["enableAuthorization"],
       });
     }
@@ -141,14 +141,14 @@ async function begin(
   }
 }
 
-async function isRoots({ auth }: EnablingServer, password: string): Promise<boolean> {
+async function isRootPassword({ auth }: EnablingServer, password: string): Promise<boolean> {
   const root = auth.state.user(rootName);
   return root !== undefined && auth.hasher.matches(password, String.fromCharCode(...root.password));
 }
 
-async function warnOfOther(server: EnablingServer, given: string, log: Logger): Promise<void> {
-  const isKnown = await isRoots(server, given).catch(() => true);
-  if (!isKnown) log.warn(notRoots);
+async function warnOnMismatch(server: EnablingServer, given: string, log: Logger): Promise<void> {
+  const isKnown = await isRootPassword(server, given).catch(() => true);
+  if (!isKnown) log.warn(passwordMismatchWarning);
 }
 
 /** Writes directly to stderr, because the server log may go to a file. */

@@ -23,8 +23,8 @@ export function http2Debug(
 }
 
 function lineOf(name: string, value: string): string {
-  const shown = secretFields.has(name) ? `"" (sensitive)` : goQuote(value);
-  return `http2: decoded hpack field header field ${goQuote(name)} = ${shown}`;
+  const displayed = secretFields.has(name) ? `"" (sensitive)` : goQuote(value);
+  return `http2: decoded hpack field header field ${goQuote(name)} = ${displayed}`;
 }
 
 /** Formats the current time like the line prefix of Go's `log` package. */

@@ -17,7 +17,7 @@ import { databaseIn, isBeingAdopted, isEtcdMember, putNotice } from "../../utl/d
 import { type DataPlaces, placesIn } from "../../utl/data-folder/places.ts";
 import { rejectIncomplete } from "../../utl/data-folder/staging.ts";
 import { bindWal, lockWalDir, unbindWal, verifyWalBinding } from "../../utl/data-folder/wal-binding.ts";
-import { makeAccessible } from "./data-access.ts";
+import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
 import { storeCacheBytes } from "./settings.ts";
 import { openStoreSlots } from "./store-slots.ts";
@@ -113,9 +113,9 @@ async function lockDataDir(
   logger: Logger,
 ): Promise<DirLock & { readonly paths: DataPlaces }> {
   const member = join(dir, "member");
-  await makeAccessible("data", dir, logger);
+  await ensureAccessibleDir("data", dir, logger);
   await rejectIncomplete(dir);
-  await makeAccessible("member", member, logger);
+  await ensureAccessibleDir("member", member, logger);
   const locks = [await lockDir(member)];
   const release = () => {
     for (const lock of locks) lock.release();

@@ -25,7 +25,7 @@ import { openAuthentication } from "./authentication.ts";
 import { startBackground } from "./background.ts";
 import type { Backups } from "./backups.ts";
 import { clusterTokenOf, initialClusterOf } from "./discover.ts";
-import { enableAuthorization, givenPassword } from "./enable-authorization.ts";
+import { enableAuthorization, readRootPassword } from "./enable-authorization.ts";
 import { openPorts, type Ports } from "./listen.ts";
 import { localAddressOf } from "./local-address.ts";
 import type { DataDir } from "./open-data.ts";
@@ -104,7 +104,7 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
   await defragmentIfWorthIt(config, logger, data);
   const surroundings = { ...options, metrics: serverMetrics, peerPort, backups: await backupsOf(config) };
   const advertiseClientUrls = config.advertiseClientUrls.map(({ href }) => href);
-  const given = await givenPassword(config);
+  const given = await readRootPassword(config);
   const authentication = await openAuthentication(config, logger, openPeerPortWarning(options, tls));
   closers.push(() => authentication.close());
   const audit = config.auditLog === "" ? undefined : (await import("./audit.ts")).openAudit(config, metrics);

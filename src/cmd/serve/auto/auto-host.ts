@@ -41,7 +41,7 @@ export interface AutoOptions<T> {
  */
 export function startAuto<T>({ config, logger, isStopped, start }: AutoOptions<T>): Promise<T | undefined> {
   const log = logger.at("server/members/auto/auto-bootstrap.ts");
-  const makeNonce = () => randomBytes(16).toString("hex");
+  const createNonce = () => randomBytes(16).toString("hex");
   return runAutoBootstrap<DataDir, T>({
     flags: {
       name: config.name,
@@ -54,8 +54,8 @@ export function startAuto<T>({ config, logger, isStopped, start }: AutoOptions<T
     forceNewCluster: config.forceNewCluster,
     record:
       config.storageBackend === "memory"
-        ? memoryRecord(makeNonce())
-        : new RecordFile(() => nodeDisk, join(resolve(config.dataDir), "member"), makeNonce),
+        ? memoryRecord(createNonce())
+        : new RecordFile(() => nodeDisk, join(resolve(config.dataDir), "member"), createNonce),
     clock: systemClock,
     logger: log,
     isStopped,

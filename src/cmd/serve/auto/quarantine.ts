@@ -10,7 +10,7 @@ import { type FreeBytes, freeOnDisk, spareBytes } from "../../../utl/data-folder
 import { reserveName } from "../data-disks.ts";
 
 /** Name prefix of quarantine directories. */
-const keptPrefix = "lost-";
+const quarantinePrefix = "lost-";
 
 /** The files and directories of a member other than its WAL. */
 const names = ["store", "store.2", "snapshots", "founding"];
@@ -24,11 +24,11 @@ export async function quarantineDataDir(config: Config, now: Date): Promise<stri
   const walDir = config.walDir === "" ? undefined : resolve(config.walDir);
   const paths = await placesIn(dir, walDir);
   const suffix = await freeName([paths.log, paths.stores, join(dir, "member")], now);
-  const made = new Set<string>();
+  const created = new Set<string>();
   const move = async (path: string, to: string) => {
     if (!(await exists(path))) return;
     await nodeDisk.makeDir(to);
-    made.add(to);
+    created.add(to);
     await nodeDisk.rename(path, join(to, path.slice(dirname(path).length + 1)));
     await nodeDisk.syncDir(to);
     await nodeDisk.syncDir(dirname(path));
@@ -36,19 +36,19 @@ export async function quarantineDataDir(config: Config, now: Date): Promise<stri
   // The WAL directory may be a mount point, which cannot be renamed, so its files are moved.
   const logFiles = await nodeDisk.list(paths.log).catch(() => []);
   for (const name of logFiles
-    .filter((file) => !file.startsWith(keptPrefix) && file !== reserveName)
+    .filter((file) => !file.startsWith(quarantinePrefix) && file !== reserveName)
     .sort()
     .reverse()) {
     await move(join(paths.log, name), join(paths.log, suffix));
   }
   for (const name of names) await move(join(paths.stores, name), join(paths.stores, suffix));
   await move(join(dir, "member", "founding"), join(dir, "member", suffix));
-  return [...made];
+  return [...created];
 }
 
 /** Adds a counter if the name for this second is taken. */
 async function freeName(dirs: readonly string[], now: Date): Promise<string> {
-  const name = `${keptPrefix}${now.toISOString().replaceAll(/[-:]|\.\d+/g, "")}`;
+  const name = `${quarantinePrefix}${now.toISOString().replaceAll(/[-:]|\.\d+/g, "")}`;
   const taken = new Set((await Promise.all(dirs.map((dir) => nodeDisk.list(dir).catch(() => [])))).flat());
   for (let count = 1; ; count++) {
     const candidate = count === 1 ? name : `${name}-${count}`;
@@ -72,7 +72,7 @@ export async function checkDiskSpaceForSnapshot(
   const needed = (await bytesIn(join(stores, "store"))) + spareBytes;
   const free = await freeBytes(stores);
   if (free >= needed) return;
-  const kept = (await nodeDisk.list(stores)).filter((name) => name.startsWith(keptPrefix)).sort();
+  const kept = (await nodeDisk.list(stores)).filter((name) => name.startsWith(quarantinePrefix)).sort();
   const remove =
     kept.length === 0
       ? "free disk space there"
