@@ -1,4 +1,4 @@
-/** The checkers must find what they are for: each gets a small repository with one mistake. */
+/** Tests the tidy checks themselves: each runs on a small repository with one violation. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { banViolations, genericDirNames } from "./bans.ts";

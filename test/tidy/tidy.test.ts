@@ -1,4 +1,4 @@
-/** STYLE as a test: the repository's own sources against the checkers of this folder. */
+/** Runs the checks in this directory, which enforce the style guide, on the repository's sources. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,8 +1,8 @@
 /**
- * Ways around etcd's authorization that were found in etcd, tried here. Two further advisories are about TLS, and are tried
- * on a whole server in test/integration/processes/tls-callers.test.ts: GHSA-3wh4-j44w-pg92 (with a port of its own for HTTP, the gRPC
- * port let clients with revoked certificates in) and GHSA-6vch-q96h-7gc3 (handshakes without an end held connections, as many
- * as anybody cared to open).
+ * Regression tests for authorization bypasses that were found in etcd. Two further advisories concern TLS and
+ * are tested against a full server in test/integration/processes/tls-callers.test.ts: GHSA-3wh4-j44w-pg92
+ * (with a separate HTTP port, the gRPC port accepted revoked certificates) and GHSA-6vch-q96h-7gc3
+ * (unfinished handshakes could hold an unlimited number of connections).
  */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
@@ -39,7 +39,7 @@ type Headers = Readonly<Record<string, string>>;
 describe("advisories about authorization", () => {
   let server: SecuredServer;
   let root: { token: string };
-  /** May read the one key "readable" and write the one key "writable". */
+  /** May read only the key "readable" and write only the key "writable". */
   let eve: { token: string };
 
   const refused = (answer: Promise<unknown>, error: { readonly text: string }) =>

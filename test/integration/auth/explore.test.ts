@@ -1,4 +1,6 @@
-/** Who may call our own service: as those calls of etcd that tell the same. */
+/**
+ * Tests authorization of the Explore service, which matches that of the etcd calls that expose the same data.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { errors } from "../../../src/errors/table.ts";

@@ -1,4 +1,4 @@
-/** `--auth-token-persistent` by every door: what a role change leaves of a login, and what another password does. */
+/** Tests how role and password changes affect tokens under `--auth-token-persistent`, on every protocol. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
@@ -29,7 +29,7 @@ describe("a kept login", () => {
   let protocols: ProtocolClient[];
   let root = "";
   let alice = "";
-  /** How much later it is for tokens than for streams that begin. */
+  /** Offset of the token provider's clock from the clock that timestamps new streams. */
   let laterMs = 0;
 
   before(async () => {

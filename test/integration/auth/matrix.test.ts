@@ -19,7 +19,7 @@ import {
 } from "./protocols.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
-/** A key of each lease. */
+/** The key attached to each lease. */
 const leases = [
   [7n as LeaseId, "x"],
   [8n as LeaseId, "k8"],
@@ -61,7 +61,7 @@ describe("who may call what", () => {
     tokens = { anonymous: undefined, stranger, permitted, root, impostor: "made.1" };
   }
 
-  /** Rows change some of it, and each begins with the same. */
+  /** Restores the fixture, which some rows modify. */
   async function restore(): Promise<void> {
     if (!server.server.auth.enabled) {
       await server.auth("AuthEnable", AuthEnableRequestSchema, {});
@@ -94,7 +94,7 @@ describe("who may call what", () => {
         for (const { method, what = "", request, outcomes } of matrix) {
           it(`${method.parent.name}.${method.name} ${what}`, async () => {
             const protocol = makeDoor(server);
-            // What is not served yet is refused to everybody.
+            // Unimplemented methods are rejected for every caller.
             const isServed = server.routes.has(pathOf(method));
             server.tokens.isSlow = slow;
             for (const caller of callers) {

@@ -44,7 +44,7 @@ describe("a stream", () => {
     return { call, messages };
   }
 
-  /** A user and role of one name, permitted to use the prefix `NAME/` and the key `shared`. */
+  /** Creates a user and a role with the same name, with access to the prefix `NAME/` and the key `shared`. */
   async function newUser() {
     const name = `user${++users}`;
     await server.addUser(name, root);

@@ -14,7 +14,7 @@ describe("changes of roles", () => {
       await server.enable();
       const [token, other] = [await server.login("root"), await server.login("root")];
       for (let at = 0; at < 20; at++) {
-        // In one turn, and so in one batch of the log.
+        // Sent in one event-loop iteration, so they are appended to the log in one batch.
         const asked = Promise.all([
           server.addRole(`r${at}`, token),
           grpcCaller(server).call(KV.method.put, { key, value: key }, other),

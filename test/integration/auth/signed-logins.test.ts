@@ -1,4 +1,7 @@
-/** A signed token says as of when users and roles it speaks. What is left of it once these are changed, as in etcd 3.7.4. */
+/**
+ * A signed token carries the auth revision at which it was issued. Tests what it still permits after users or
+ * roles change, matching etcd 3.7.4.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { Permission_Type } from "../../../src/gen/authpb/auth_pb.ts";

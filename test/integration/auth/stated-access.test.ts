@@ -9,7 +9,10 @@ import { pathOf } from "./protocols.ts";
 
 const refusals: readonly string[] = [errors.userEmpty.text, errors.permissionDenied.text];
 
-/** Whom the guard refuses. Undefined where the answer depends on keys, leases or names: nobody is then let in unasked. */
+/**
+ * Returns the callers that the guard rejects, or undefined if that depends on keys, leases or names. In that
+ * case anonymous callers are always rejected.
+ */
 function refusedBy(access: Exclude<Access, (...args: never) => unknown>): CallerKind[] | undefined {
   if (access === "anyone") return [];
   if (access === "user") return ["anonymous"];

@@ -1,4 +1,7 @@
-/** A whole server with `--backup-to`: what it writes is there, also after a restart, and `endpoint status` says so. */
+/**
+ * Tests that a server with `--backup-to` backs up its writes across restarts and reports this in `endpoint
+ * status`.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -20,7 +23,7 @@ after(async () => {
   rmSync(dir, { recursive: true, force: true });
 });
 
-/** What a command prints for people, beside its result. */
+/** Runs a ctl command and returns its stderr, which carries the human-readable notes. */
 async function ctl(showsBeyond: boolean, ...words: string[]): Promise<string> {
   let said = "";
   const io: CtlIo = {

@@ -1,4 +1,7 @@
-/** Each flag by itself: it is taken, nothing but what docs/configuration.md says is passed over, and a server serves with it. */
+/**
+ * Tests each flag in isolation: it is accepted, it is ignored only if docs/configuration.md says so, and the
+ * server starts with it.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +16,7 @@ import { loadGood, warnings } from "../../../src/config/testing/load.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
 
-/** Servers that need others to start, or end at once: tried where there are others. */
+/** Flags that need other servers or make the server exit immediately, with the test that covers each. */
 const elsewhere: Readonly<Record<string, string>> = {
   "discovery-token": "test/integration/processes/discovery.test.ts",
   "discovery-endpoints": "test/integration/processes/discovery.test.ts",
@@ -22,7 +25,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "discovery-fallback": "only its default may be said",
 };
 
-/** In words for the command line; `@` stands for the folder of the test. */
+/** Command-line values. `@` stands for the test's temporary directory. */
 const values: Readonly<Record<string, string>> = {
   name: "other",
   "data-dir": "@/data",
@@ -76,7 +79,7 @@ const values: Readonly<Record<string, string>> = {
   "feature-gates": gateEntries.map(([name, gate]) => `${name}=${!gate.default}`).join(","),
 };
 
-/** The values that can be given to these, with nothing else changed, are their defaults. */
+/** Flags that accept only their default value unless other flags change too. */
 const onlyDefaults = new Set([
   "initial-cluster-state",
   "initial-cluster",
@@ -86,7 +89,7 @@ const onlyDefaults = new Set([
   "storage-backend",
 ]);
 
-/** Without which the flag is refused, or means nothing. */
+/** Additional flags without which a flag is rejected or has no effect. */
 const company: Readonly<Record<string, readonly string[]>> = {
   "auth-token-persistent": ["--auth-token=jwt,sign-method=HS256,priv-key=@/server.key"],
   "root-password-file": ["--enable-authorization"],

@@ -1,4 +1,4 @@
-/** Flags of elections and of talk between members reach those who act by them. */
+/** Tests that the election and peer timeout flags reach the components that use them. */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { describe, it } from "node:test";
@@ -13,7 +13,7 @@ import { Leadership, type LeadershipParts } from "../../../src/server/consensus/
 import { testSettings } from "../../../src/server/testing/test-server.ts";
 import { freePort } from "../../support/ports.ts";
 
-/** The first role that a member asks for whose only fellow is not there. */
+/** Starts a member whose only peer is absent and returns the role in which it first campaigns. */
 async function firstRole(flag: string): Promise<string> {
   const [own, other] = [await freePort(), await freePort()];
   const urls = [own, other].map((port) => `http://127.0.0.1:${port}`);
@@ -57,7 +57,7 @@ describe("--pre-vote", () => {
 });
 
 describe("--initial-election-tick-advance", () => {
-  /** How far a member that has found another has come with its first election, in ticks. */
+  /** Returns the number of ticks by which a member with an active peer advances its first election. */
   function ticks(initialElectionTickAdvance: boolean): number {
     let count = 0;
     const parts = {

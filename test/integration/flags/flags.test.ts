@@ -1,4 +1,6 @@
-/** A server with nearly every flag set to something else than its default: it serves, and no flag is passed over. */
+/**
+ * Tests that a server with non-default values for most flags serves requests and ignores none of the flags.
+ */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,7 +12,7 @@ import { freePort } from "../../support/ports.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
 import { startFromSource } from "../../support/source-server.ts";
 
-/** Values that change what a server does without making it another kind of server. */
+/** Values that tune the server without changing its mode of operation. */
 const values: Readonly<Record<string, string>> = {
   "snapshot-count": "500",
   "heartbeat-interval": "50",
@@ -48,7 +50,7 @@ const values: Readonly<Record<string, string>> = {
   "unsafe-no-fsync": "true",
 };
 
-/** Processes start slowly on a machine that does other things. */
+/** Processes start slowly on a loaded host. */
 const slow = { timeout: 120_000 };
 
 describe("a server with many flags", () => {
@@ -57,7 +59,7 @@ describe("a server with many flags", () => {
   let metricsPort = 0;
   const logFile = () => join(dir, "etcd.log");
 
-  // A test and not a hook, because not every runtime lets a hook take long.
+  // Setup is a test rather than a hook, because some runtimes do not allow long-running hooks.
   it("starts", slow, async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-flags-"));
     metricsPort = await freePort();
@@ -78,7 +80,7 @@ describe("a server with many flags", () => {
   const lines = () =>
     readFileSync(logFile(), "utf8")
       .split("\n")
-      .slice(0, -1) // what follows the last end of a line may be half a line
+      .slice(0, -1) // the text after the last newline may be a partial line
       .map((line) => JSON.parse(line) as Record<string, unknown>);
 
   it("passes no flag over that the tables say works", () => {

@@ -1,4 +1,4 @@
-/** `etclite dev`: a cluster to play with. */
+/** Tests `etclite dev`, which runs a local development cluster. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { it } from "node:test";

@@ -1,4 +1,4 @@
-/** `etclite run`: a command with an etcd of its own. */
+/** Tests `etclite run`, which runs a command against a temporary cluster. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { describe, it } from "node:test";

@@ -1,6 +1,7 @@
 /**
- * Our metrics against etcd's: `etcd-3.7.4.txt` has name, type and labels of all that etcd 3.7.4 showed under load, alone
- * and with others. Each is here with the same type and labels, or in docs/metrics.md with the reason why not.
+ * Compares etclite's metrics with etcd's. `etcd-3.7.4.txt` lists the name, type and labels of every metric
+ * that etcd 3.7.4 exposed under load, standalone and in a cluster. Each must exist with the same type and
+ * labels, or be listed in docs/metrics.md with the reason for its absence.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -15,7 +16,7 @@ import type { ServerProcess } from "../../support/server-process.ts";
 import { startFromSource } from "../../support/source-server.ts";
 import { Family, familiesOf } from "./families.ts";
 
-/** What the alerts and the dashboard of etcd's contrib/mixin ask for. */
+/** The series used by the alerts and dashboard in etcd's contrib/mixin. */
 const mixin = [
   "etcd_disk_backend_commit_duration_seconds_bucket",
   "etcd_disk_wal_fsync_duration_seconds_bucket",
@@ -43,10 +44,10 @@ const mixin = [
 ];
 
 const read = (path: string) => readFileSync(new URL(path, import.meta.url), "utf8");
-/** Series that come with an event that this test does not bring about. */
+/** Series that appear only after an event that this test does not trigger. */
 const onlyAfter = new Set(["etcd_server_learner_promote_failures"]);
 
-/** Processes start slowly on a machine that does other things. */
+/** Processes start slowly on a loaded host. */
 const slow = { timeout: 120_000 };
 
 describe("/metrics", () => {
@@ -54,14 +55,14 @@ describe("/metrics", () => {
   let server: ServerProcess;
   let text = "";
 
-  // A test and not a hook, because not every runtime lets a hook take long.
+  // Setup is a test rather than a hook, because some runtimes do not allow long-running hooks.
   it("starts", slow, async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-metrics-"));
     const flags = [
       "--metrics=extensive",
       `--audit-log=${join(dir, "audit.log")}`,
       `--backup-to=${join(dir, "backup")}`,
-      // For the metrics of certificates.
+      // Enables the certificate metrics.
       "--auto-tls",
       "--listen-metrics-urls=https://127.0.0.1:0",
     ];
@@ -82,7 +83,7 @@ describe("/metrics", () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  /** A member that is alone shows none of these. */
+  /** Returns the peer metrics, which a single-member cluster does not expose. */
   function peerMetrics(): string {
     const metrics = new Metrics();
     new PeerMetrics(metrics, 1n as MemberId).of(2n as MemberId);
@@ -148,7 +149,7 @@ describe("/metrics", () => {
   });
 });
 
-/** The names in the table of docs/metrics.md. */
+/** Returns the names in the table of absent metrics in docs/metrics.md. */
 function absentNames(): string[] {
   const docs = read("../../../docs/metrics.md");
   const table = docs.slice(docs.indexOf("<!-- absent: begin -->"), docs.indexOf("<!-- absent: end -->"));

@@ -1,4 +1,7 @@
-/** `--initial-cluster-state auto` in real processes. What must never happen is tested in test/sim/scenarios/auto.test.ts. */
+/**
+ * Tests `--initial-cluster-state auto` with real processes. Its safety properties are tested in
+ * test/sim/scenarios/auto.test.ts.
+ */
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -29,7 +32,7 @@ async function threeMembers(into: string): Promise<[MemberProcess, MemberProcess
 
 const auto = ["--initial-cluster-state=auto"];
 
-/** Names of the members that vote, as one of them knows them. */
+/** Returns the names of the voting members, as reported by `member`. */
 async function votersOf(member: MemberProcess): Promise<string[]> {
   const { members } = await member.call<{ members: { name: string; isLearner?: boolean }[] }>(
     "cluster/member/list",
@@ -83,7 +86,7 @@ it("a member without data, and one that is told it was removed, come back by the
     assert.equal(atob(kvs[0]!.value), "1");
 
     const { header } = await two.call<{ header: { member_id: string } }>("maintenance/status");
-    // In the first seconds of a connection members count as unhealthy.
+    // Members count as unhealthy for the first few seconds after connecting.
     await until("the cluster lets a member go", async () => {
       await one.call("cluster/member/remove", { ID: header.member_id });
       return true;
@@ -110,7 +113,7 @@ it("a member without data is told which leader cannot take it in, and what helps
   try {
     for (const member of members) member.start(flags);
     await Promise.all(members.map((member) => member.ready()));
-    // In the first seconds of a connection members count as unhealthy.
+    // Members count as unhealthy for the first few seconds after connecting.
     await until("the cluster takes one more", async () => {
       await one.call("cluster/member/add", { peerURLs: [plain.peerUrl] });
       return true;

@@ -1,4 +1,4 @@
-/** The policy of docs/corruption.md, as clients and operators observe it. */
+/** Tests the policy in docs/corruption.md as clients and operators observe it. */
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -81,14 +81,14 @@ class Member {
     return json;
   }
 
-  /** Each key as `key@revision`. */
+  /** Returns each key as `key@revision`. */
   async keys(): Promise<string[]> {
     const { kvs = [], count = 0 } = await this.call("kv/range", { ...all, keys_only: true });
     assert.equal(Number(count), kvs.length);
     return kvs.map((kv: Json) => `${atob(kv.key)}@${kv.mod_revision}`);
   }
 
-  /** The first response after the watch is created. */
+  /** Returns the first response after the watch is created. */
   async watch(request: object): Promise<Json> {
     const reader = (await this.post("watch", { create_request: request })).body!.getReader();
     let text = "";
@@ -122,7 +122,7 @@ class Member {
     this.zeroPageAt((rootpage - 1) * 4096);
   }
 
-  /** Runs the command of the documentation, and checks its result. */
+  /** Runs the repair command from the documentation and verifies the result with `utl check`. */
   async repair(...flags: string[]): Promise<string> {
     const page = readFileSync(new URL("../../../docs/corruption.md", import.meta.url), "utf8");
     const words = /^etclite utl (repair .*) \S+$/m.exec(page)![1]!.split(" ");
@@ -143,7 +143,10 @@ async function utl(...words: string[]): Promise<string> {
 
 let template: Promise<Member> | undefined;
 
-/** A stopped member with a@2, bad@4 (on lease 7), c@5 and z@6. Its WAL no longer has those writes, as after a long run. */
+/**
+ * Returns a stopped member with a@2, bad@4 (on lease 7), c@5 and z@6. Those writes are no longer in its WAL,
+ * as after a long run.
+ */
 async function prepared(name: string): Promise<Member> {
   template ??= (async () => {
     const member = await new Member("template").start();
@@ -240,7 +243,7 @@ describe("a single member", () => {
     await until("the backup has the last write", () => restore().then(() => true), 30_000);
     await member.stop();
 
-    // As after a crash before these writes reached the database, and with a row that is readable again.
+    // Simulate a crash before these writes reached the database, after which the row is readable again.
     writeFileSync(member.database, intact);
     assert.deepEqual(await (await member.start()).keys(), expected);
     assert.deepEqual(await (await restored.start()).keys(), expected);

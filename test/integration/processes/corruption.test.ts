@@ -1,4 +1,7 @@
-/** A member whose store was altered behind its back, with all checksums right, is found by each of the three checks. */
+/**
+ * Tests that each of the three corruption checks detects a member whose database was modified offline with
+ * valid checksums.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,7 +18,7 @@ interface AlarmAnswer {
 const alarmsOf = async (member: MemberProcess) =>
   (await member.call<AlarmAnswer>("maintenance/alarm", { action: "GET" })).alarms ?? [];
 
-/** Gives a key another value, as no server would. The member must not run. */
+/** Changes a key's value directly in the database. The member must be stopped. */
 async function alter(member: MemberProcess, key: string): Promise<void> {
   const file = join(member.dataDir, "member", "store", "store.db");
   const db = (await sqliteDriver()).open(file, { readOnly: false });
@@ -39,7 +42,7 @@ async function alter(member: MemberProcess, key: string): Promise<void> {
 const quick = ["--heartbeat-interval=50", "--election-timeout=500"];
 const compactHashes = [...quick, "--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=300ms"];
 
-/** Processes start slowly on a machine that does other things. */
+/** Processes start slowly on a loaded host. */
 const slow = { timeout: 120_000 };
 
 describe("a member with altered data", () => {
@@ -86,7 +89,8 @@ describe("a member with altered data", () => {
     await until("CORRUPT is raised for that member", async () => {
       const [found] = await alarmsOf(members[0]!);
       if (found?.memberID !== undefined) return true;
-      // Of two hashes nobody can tell which is right: on a busy machine the third member has not compacted yet.
+      // Two hashes give no majority. This happens on a loaded host when the third member has not compacted
+      // yet.
       if (found) {
         await members[0]!.call("maintenance/alarm", { action: "DEACTIVATE", alarm: "CORRUPT" });
         await compact();
@@ -109,7 +113,7 @@ describe("a member with altered data", () => {
     await assert.rejects(member.call("lease/revoke", { ID: "1" }), refused);
     const { kvs } = await member.call<{ kvs: { value: string }[] }>("kv/range", { key: btoa("key1") });
     assert.equal(kvs[0]?.value, btoa("value"));
-    // The next check raises it again, on a slow machine before the write comes.
+    // The next check raises the alarm again, which on a slow host can happen before the write.
     const disarm = { action: "DEACTIVATE", memberID: alteredId, alarm: "CORRUPT" };
     await until("a write is taken after the alarm was disarmed", async () => {
       await member.call("maintenance/alarm", disarm);
@@ -148,7 +152,7 @@ describe("a member with altered data", () => {
   it("is found by --corrupt-check-time, from any leader", slow, async () => {
     await Promise.all(members.map((member) => member.stop()));
     for (const member of members) member.start(flagsOf(members, [...quick, "--corrupt-check-time=300ms"]));
-    // They need not all be healthy before that: one that comes late finds the alarm there.
+    // Do not wait for all members to be healthy: one that starts late may find the alarm already raised.
     await until("CORRUPT is raised", async () =>
       (await alarmsOf(members[0]!)).some(({ alarm }) => alarm === "CORRUPT"),
     );

@@ -1,4 +1,4 @@
-/** Keys and values that are no UTF-8, on the command line and on standard input. */
+/** Tests keys and values that are not valid UTF-8, on the command line and on stdin. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decode } from "../../../src/codec/messages.ts";
@@ -11,7 +11,7 @@ import { sourceProgram } from "../../support/source-server.ts";
 const slow = { timeout: 120_000 };
 
 describe("bytes that are no UTF-8", () => {
-  /** What a server is asked to put. `script` has the program in "$@". */
+  /** Runs `script` with the ctl command in "$@" and returns the keys and values that the server received. */
   async function putBy(script: string): Promise<{ status: number; stderr: string; put: string[] }> {
     const put: string[] = [];
     const keep = (request: { key: Uint8Array; value: Uint8Array } | undefined) => {
@@ -68,12 +68,12 @@ describe("bytes that are no UTF-8", () => {
 });
 
 it("says that the output cannot be written, without a stack", slow, async () => {
-  // Other systems have no disk that is always full.
+  // Only Linux has /dev/full.
   if (process.platform !== "linux") return;
   const { program, words = [] } = sourceProgram();
   const script = '"$@" ctl help > /dev/full';
   const { status, stderr } = await exec("sh", ["-c", script, "sh", program, ...words]);
   assert.equal(status, 1);
-  // The words after the colon are the runtime's.
+  // The text after the colon comes from the runtime.
   assert.match(stderr, /^Error: the output cannot be written: (ENOSPC: no|No) space left on device[^\n]*\n$/);
 });

@@ -1,4 +1,4 @@
-/** Members find each other through a discovery service, which is another server. */
+/** Tests bootstrapping through a discovery service, which is another server. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-/** What a member says first: who asks early is told nothing that is not so. */
+/** Tests that a starting member gives no incorrect responses to early requests. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

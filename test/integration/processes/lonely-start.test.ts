@@ -1,4 +1,4 @@
-/** A member that waits for others that never come: what its log says, and that it can be stopped. */
+/** Tests the log output and shutdown of a member whose peers never start. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

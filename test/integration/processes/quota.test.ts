@@ -1,4 +1,7 @@
-/** A store that is full: refused writes, an alarm, and the way out that etcd's documentation gives, without its last step. */
+/**
+ * Tests a database at its quota: rejected writes, the NOSPACE alarm, and etcd's documented recovery procedure
+ * without the defragmentation step.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,7 +20,7 @@ interface Status {
 const full = /^Error: etcdserver: mvcc: database space exceeded$/;
 const quota = 512 * 1024;
 
-/** Processes start slowly on a machine that does other things. */
+/** Processes start slowly on a loaded host. */
 const slow = { timeout: 120_000 };
 
 describe("a member whose store is full", () => {
@@ -73,7 +76,8 @@ it("a member that may forget history for room takes writes of one key without an
   const flags = [`--quota-backend-bytes=${quota}`, "--auto-compaction-near-quota"];
   const [member] = (await startCluster({ folder: dir, size: 1, flags })) as [MemberProcess];
   try {
-    // Twice the quota, and quicker than anybody could forget: so the alarm comes, and ends by itself.
+    // Write twice the quota faster than compaction can keep up, so that the alarm is raised and then clears
+    // itself.
     for (let i = 0; i < 2 * 64; i++) {
       await until("the next version is taken", async () => {
         await member.put("key", `${i} ${"v".repeat(8_000)}`);

@@ -1,4 +1,4 @@
-/** Signals that etcd does not notice. */
+/** Tests the signals that etcd ignores. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

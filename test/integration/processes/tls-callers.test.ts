@@ -1,10 +1,10 @@
 /**
- * A whole server over TLS, with authentication: users by the names in their certificates, users by JWT, and the two ways
- * around TLS that etcd had.
+ * Tests a full server with TLS and authentication: users identified by certificate common name or by JWT, and
+ * two TLS advisories from etcd.
  *
- * GHSA-3wh4-j44w-pg92: with `--listen-client-http-urls`, etcd let clients with revoked certificates in by gRPC.
- * GHSA-6vch-q96h-7gc3: connections that never began their handshake were kept for ever, in any number. (That they end is
- * tried in src/transport/tls, where nobody has to wait for it so long.)
+ * GHSA-3wh4-j44w-pg92: with `--listen-client-http-urls`, etcd accepted revoked certificates over gRPC.
+ * GHSA-6vch-q96h-7gc3: an unlimited number of connections that never started a handshake were kept open
+ * indefinitely. (The handshake timeout is tested in src/transport/tls, where it can be shortened.)
  */
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
@@ -38,7 +38,7 @@ import { sourceProgram } from "../../support/source-server.ts";
 const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-/** Processes start slowly on a machine that does other things. */
+/** Processes start slowly on a loaded host. */
 const slow = { timeout: 120_000 };
 
 describe("a server with TLS and authentication", () => {
@@ -55,7 +55,7 @@ describe("a server with TLS and authentication", () => {
     return join(dir, name);
   };
 
-  // A test and not a hook, because not every runtime lets a hook take long.
+  // Setup is a test rather than a hook, because some runtimes do not allow long-running hooks.
   it("starts", slow, async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-callers-"));
     authority = await TestAuthority.make();
@@ -102,7 +102,7 @@ describe("a server with TLS and authentication", () => {
     key: people[name]!.key,
   });
 
-  /** A connection of somebody's. */
+  /** Opens a connection with the client certificate of `name`. */
   function as(name: string, port = server.clientPort): GrpcClient {
     const client = new GrpcClient(`https://127.0.0.1:${port}`, tlsOf(name));
     clients.push(client);
@@ -195,7 +195,7 @@ describe("a server with TLS and authentication", () => {
     });
   }
 
-  /** A counter of the method KV.Put. */
+  /** Returns the value of a counter for the method KV.Put. */
   async function counted(name: string, labels = ""): Promise<number> {
     const { body } = await json("nobody", "/metrics");
     const line = new RegExp(
@@ -241,7 +241,7 @@ describe("a server with TLS and authentication", () => {
     }
     await assert.rejects(json("mallory", "/version"));
     const { serialNumber } = people["mallory"]!;
-    // The log is written a moment later.
+    // The log is written asynchronously.
     await server.logged(new RegExp(`(certificate serial ${serialNumber} revoked[^]*){3}`));
     await put(as("alice"), "a1");
   });
@@ -252,7 +252,7 @@ describe("a server with TLS and authentication", () => {
       silent.push(socket);
       socket.on("error", () => {});
       await new Promise<void>((resolve) => socket.once("connect", () => resolve()));
-      // Every other one begins a handshake and does not go on.
+      // Every second connection starts a handshake and then stalls.
       if (i % 2 === 0) socket.write(Uint8Array.of(0x16, 3, 1, 0, 200, 1));
     }
     await put(as("alice"), "a1");

@@ -89,7 +89,7 @@ describe("the gRPC proxy", () => {
           "rpc error: code = InvalidArgument desc = etcdserver: user name is empty",
         ],
       );
-      // The one that the watch was begun with goes; the other one's goes on.
+      // Cancel the watch that was created first. The other client's watch must continue.
       await root!.unary(put, { key: bytes("k"), value: bytes("1") });
       assert.equal(text((await watches[0]!.next())?.events[0]?.kv?.value), "1");
       assert.equal(text((await watches[1]!.next())?.events[0]?.kv?.value), "1");
@@ -103,7 +103,7 @@ describe("the gRPC proxy", () => {
     await withProxy([], async ({ get, client }) => {
       await client.unary(range, { key: bytes("k") });
       assert.deepEqual(await get("/health"), { status: 200, text: '{"health":"true","reason":""}' });
-      // The address it advertises is nobody's here.
+      // Nothing listens on the proxy's advertised address in this test.
       assert.equal((await get("/proxy/health")).status, 503);
       assert.ok(metricIn((await get("/metrics")).text, "etcd_server_has_leader") === 1);
       const own = (await get("/proxy/metrics")).text;

@@ -20,7 +20,7 @@ describe("the gRPC proxy with TLS", () => {
   const start = (...words: string[]) =>
     startProxy(proxyFlagsFrom([`--endpoints=${etcd.endpoint}`, ...words]), silentLogger);
 
-  // A test and not a hook, because not every runtime lets a hook take long.
+  // Setup is a test rather than a hook, because some runtimes do not allow long-running hooks.
   it("has servers behind it", async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-proxy-"));
     const contents = { "ca.crt": authority, "server.crt": server1.cert, "server.key": server1.key };

@@ -38,7 +38,7 @@ async function next(stream: Stream): Promise<WatchResponse> {
   return answer;
 }
 
-/** Reads until that many events have come. */
+/** Reads until `count` events have arrived. */
 async function events(stream: Stream, count: number): Promise<string[]> {
   const seen: string[] = [];
   while (seen.length < count) {
@@ -64,7 +64,7 @@ describe("watches through the proxy", () => {
       const watches: Stream[] = [];
       for (let i = 0; i < 100; i++) {
         watches.push((await begin(client, { key: bytes("a") })).stream);
-        // Some of them come in the midst of changes.
+        // Some watches are created between writes.
         if (i % 10 === 0) await set(client, "a", `early ${i}`);
       }
       const last = await set(client, "a", "last");
@@ -203,7 +203,7 @@ describe("watches through the proxy", () => {
       const quickly = events(quick.stream, count);
       for (let i = 0; i < count; i++) revision = await set(client, "k", value);
       assert.equal((await quickly).length, count);
-      // The slow one has left, and waits for its reader.
+      // The slow watcher has been detached from the broadcast until its client reads.
       await waitFor("the watches to become few", () => proxy.watches.counts.broadcasts === 1);
       const { text: metrics } = await parts.get("/proxy/metrics");
       assert.equal(metricIn(metrics, "etcd_grpc_proxy_watchers_coalescing_total"), 0);

@@ -27,7 +27,7 @@ const planted: Readonly<Record<string, string>> = {
   "discovery-password": secret("discovery-password"),
 };
 
-/** Options that sound like credentials and are not. */
+/** Options that are named like credentials but are not secret. */
 const notSecret: Readonly<Record<string, string>> = {
   "initial-cluster-token": "names a cluster; etcd logs it",
   "discovery-token": "names a cluster; etcd logs it",
@@ -122,7 +122,7 @@ it("a signing key given in place of its path is not in the error", async () => {
   });
 });
 
-/** Every regular file below `root`, by path. */
+/** Returns the path and contents of every regular file under `root`. */
 function filesIn(root: string): [string, string][] {
   return readdirSync(root, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())

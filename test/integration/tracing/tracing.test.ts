@@ -1,4 +1,4 @@
-/** `--enable-distributed-tracing`, seen by a collector. */
+/** Tests `--enable-distributed-tracing` against a span collector. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,10 +14,10 @@ import { Collector, type ReceivedSpan } from "./collector.ts";
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 const traceId = "0af7651916cd43dd8448eb211c80319c";
 const parentId = "b7ad6b7169203331";
-/** Of the calls below, without their children. */
+/** The number of top-level spans that the calls below produce. */
 const calls = 8;
 
-/** Processes start slowly on a machine that does other things. */
+/** Processes start slowly on a loaded host. */
 const slow = { timeout: 120_000 };
 
 describe("distributed tracing", () => {
@@ -26,13 +26,13 @@ describe("distributed tracing", () => {
   let server: ServerProcess;
   let spans: readonly ReceivedSpan[] = [];
 
-  // A test and not a hook, because not every runtime lets a hook take long.
+  // Setup is a test rather than a hook, because some runtimes do not allow long-running hooks.
   it("starts, and tells of calls soon", slow, async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-tracing-"));
     collector = await Collector.start();
     server = await startFromSource({
       folder: dir,
-      // OpenTelemetry's own variable: the test need not wait for the usual five seconds.
+      // A standard OpenTelemetry variable, which shortens the default export delay of five seconds.
       env: { ...cleanEnvironment(), OTEL_BSP_SCHEDULE_DELAY: "50" },
       flags: [
         "--enable-distributed-tracing",

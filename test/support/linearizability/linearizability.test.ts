@@ -88,7 +88,7 @@ describe("calls to one key", () => {
     for (let seed = 1; seed <= 800; seed++) {
       const random = new Prng(seed);
       const calls = randomCalls(random).map((one) =>
-        // Of some histories, half of the ends were not heard.
+        // In every second history, half of the writes have an unknown outcome.
         seed % 2 === 0 || random.chance(0.5) || one.op.kind === "get"
           ? one
           : { ...one, endMs: never, result: undefined },
@@ -99,7 +99,9 @@ describe("calls to one key", () => {
   });
 });
 
-/** A few calls, often answered as one order of them would have it, and then sometimes not quite. */
+/**
+ * Generates a short linearizable history and, in half of the cases, replaces one call with an arbitrary read.
+ */
 function randomCalls(random: Prng): RegisterCall[] {
   const calls: RegisterCall[] = [];
   let state: SeenKey | undefined;
@@ -129,7 +131,7 @@ function randomCalls(random: Prng): RegisterCall[] {
   return calls;
 }
 
-/** Tries all orders. */
+/** Checks linearizability by trying all orders. */
 function canBeOrdered(calls: readonly RegisterCall[]): boolean {
   const go = (left: readonly RegisterCall[], state: SeenKey | undefined): boolean => {
     if (left.every(({ result }) => result === undefined)) return true;
