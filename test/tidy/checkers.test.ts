@@ -14,50 +14,56 @@ const found = (problems: readonly string[], pattern: RegExp): void => {
   assert.match(problems[0] as string, pattern);
 };
 
-it("documents must not name a file that is gone", () => {
+it("documents must not mention a missing file", () => {
   const files = repo({ "docs/a.md": "see\n`lib/b.ts`, `lib/c.ts`", "src/lib/b.ts": "" });
-  found(missingFiles(files), /docs\/a\.md:2: there is no file lib\/c\.ts/);
+  found(missingFiles(files), /docs\/a\.md:2: file lib\/c\.ts does not exist/);
 });
 
-describe("arrows", () => {
+describe("imports", () => {
   const to = (specifier: string) => `import { x } from "${specifier}";\n`;
 
-  it("may point down", () => {
+  it("may target a lower layer", () => {
     const down = {
       "src/server/a.ts": to("../raft/b.ts") + to("../lib/c.ts"),
       "src/codec/k.ts": to("../lib/c.ts"),
     };
     assert.deepEqual(layerViolations(repo(down)), []);
   });
-  it("must not point up", () => {
+  it("must not target a higher layer", () => {
     found(
       layerViolations(repo({ "src/raft/a.ts": `\n${to("../server/b.ts")}` })),
-      /src\/raft\/a\.ts:2: .*points up/,
+      /src\/raft\/a\.ts:2: .*higher layer/,
     );
-    found(layerViolations(repo({ "src/raft/a.ts": `export * from "../mvcc/b.ts";` })), /points up/);
+    found(layerViolations(repo({ "src/raft/a.ts": `export * from "../mvcc/b.ts";` })), /higher layer/);
     found(
       layerViolations(repo({ "src/raft/a.ts": `import type {\n  X,\n} from "../mvcc/b.ts";` })),
-      /points up/,
+      /higher layer/,
     );
-    found(layerViolations(repo({ "src/raft/a.ts": `const x = await import("../rpc/b.ts");` })), /points up/);
-    found(layerViolations(repo({ "src/wal/a.ts": `new URL("../rpc/w.ts", import.meta.url)` })), /points up/);
+    found(
+      layerViolations(repo({ "src/raft/a.ts": `const x = await import("../rpc/b.ts");` })),
+      /higher layer/,
+    );
+    found(
+      layerViolations(repo({ "src/wal/a.ts": `new URL("../rpc/w.ts", import.meta.url)` })),
+      /higher layer/,
+    );
   });
-  it("must not point along a line, except from a test", () => {
-    found(layerViolations(repo({ "src/raft/a.ts": to("../wal/b.ts") })), /on one line/);
+  it("must not target the same layer, except from a test", () => {
+    found(layerViolations(repo({ "src/raft/a.ts": to("../wal/b.ts") })), /same layer/);
     assert.deepEqual(layerViolations(repo({ "src/raft/a.test.ts": to("../wal/b.ts") })), []);
   });
   it("must not leave src, except from a test", () => {
     found(layerViolations(repo({ "src/cmd/a.ts": to("../../test/support/b.ts") })), /must not import/);
     assert.deepEqual(layerViolations(repo({ "src/cmd/a.test.ts": to("../../test/support/b.ts") })), []);
   });
-  it("know every folder", () =>
-    found(layerViolations(repo({ "src/odd/a.ts": "" })), /do not know the folder odd/));
-  it("in a comment are none", () => {
+  it("must come from a directory in the layer table", () =>
+    found(layerViolations(repo({ "src/odd/a.ts": "" })), /directory odd is not in the layer table/));
+  it("in comments are ignored", () => {
     assert.deepEqual(layerViolations(repo({ "src/raft/a.ts": `// import { x } from "../rpc/b.ts";` })), []);
   });
   it("end in .ts", () =>
-    found(missingExtensions(repo({ "src/raft/a.ts": to("./b") })), /without its ending/));
-  it("make no cycle", () => {
+    found(missingExtensions(repo({ "src/raft/a.ts": to("./b") })), /has no file extension/));
+  it("must not form a cycle", () => {
     const files = {
       "src/raft/a.ts": to("./b.ts"),
       "src/raft/b.ts": to("./c.ts"),
@@ -68,16 +74,16 @@ describe("arrows", () => {
   });
 });
 
-describe("sizes", () => {
+describe("size limits", () => {
   const lines = (n: number) => "  x();\n".repeat(n);
 
-  it("of files", () => {
+  it("apply to files", () => {
     found(longFiles(repo({ "src/raft/a.ts": lines(801) })), /801 lines/);
     assert.deepEqual(longFiles(repo({ "src/raft/a.ts": lines(800) })), []);
     const reason = "/**\n * Tables.\n *\n * Long because it is one table.\n */\n";
     assert.deepEqual(longFiles(repo({ "src/raft/a.ts": reason + lines(801) })), []);
   });
-  it("of functions", () => {
+  it("apply to functions", () => {
     const heads = [
       "function f() {",
       "export async function f(a: number): Promise<{ a: number }> {",
@@ -94,7 +100,7 @@ describe("sizes", () => {
       assert.deepEqual(longFunctions(repo({ "src/raft/a.ts": `${head}\n${lines(rest)}}\n` })), [], head);
     }
   });
-  it("not of classes, conditions or tests", () => {
+  it("do not apply to classes, control statements or tests", () => {
     for (const head of ["class A {", "if (x) {", "for (const x of y()) {", "export const table = {"]) {
       assert.deepEqual(longFunctions(repo({ "src/raft/a.ts": `${head}\n${lines(100)}}\n` })), [], head);
     }
@@ -134,8 +140,8 @@ describe("bans", () => {
     ["docs/a.md", "tests/network/x and https://etcd.io/"],
   ];
   for (const [path, text] of good) {
-    it(`let ${text} stand in ${path}`, () => assert.deepEqual(banViolations(repo({ [path]: text })), []));
+    it(`allow ${text} in ${path}`, () => assert.deepEqual(banViolations(repo({ [path]: text })), []));
   }
-  it("find folders for odds and ends", () =>
-    found(genericDirNames(repo({ "src/util/a.ts": "" })), /does not say/));
+  it("find generic directory names", () =>
+    found(genericDirNames(repo({ "src/util/a.ts": "" })), /does not describe/));
 });

@@ -19,15 +19,15 @@ describe("tidy", () => {
     assert.ok(sources.some((s) => s.path === "src/lib/ids.ts"));
     assert.ok(!sources.some((s) => s.path.startsWith("node_modules/")));
   });
-  it("lets imports only point down", () => none(layerViolations(sources)));
+  it("imports only from lower layers", () => none(layerViolations(sources)));
   it("has no import cycles", () => none(cycles(sources)));
-  it("names imported files with their ending", () => none(missingExtensions(sources)));
-  it("keeps files short, or says why not", () => none(longFiles(sources)));
+  it("imports files with their extension", () => none(missingExtensions(sources)));
+  it("keeps files short unless they state a reason", () => none(longFiles(sources)));
   it("keeps functions short", () => none(longFunctions(sources)));
-  it("keeps the bans", () => none(banViolations(sources)));
-  it("has no folders for odds and ends", () => none(genericDirNames(sources)));
+  it("contains no banned constructs", () => none(banViolations(sources)));
+  it("has no generic directory names", () => none(genericDirNames(sources)));
 
-  it("names in documents what is there", () => none(missingFiles(sources)));
+  it("mentions only existing files in documents", () => none(missingFiles(sources)));
 
   it("keeps the TypeScript sample in docs/browsers.md equal to its type-checked copy", () => {
     const page = readFileSync(join(repository, "docs", "browsers.md"), "utf8");
@@ -36,14 +36,14 @@ describe("tidy", () => {
     assert.equal(/^```ts\n([\s\S]*?)^```$/m.exec(page)?.[1], expected);
   });
 
-  it("type-checks as pure what the tests call pure", () => {
+  it("lists the same pure directories in tsconfig.pure.json as in the layer table", () => {
     const config = readFileSync(join(repository, "tsconfig.pure.json"), "utf8");
     const included = /"include": \[([^\]]*)\]/.exec(config)?.[1] ?? "";
     const dirs = [...included.matchAll(/"src\/(\w+)"/g)].map((match) => match[1]);
     assert.deepEqual(dirs.toSorted(), [...pureDirs].toSorted());
   });
 
-  it("draws in docs/architecture.md the layers that it checks", () => {
+  it("shows the enforced layers in docs/architecture.md", () => {
     const text = readFileSync(join(repository, "docs", "architecture.md"), "utf8");
     const blocks = [...text.matchAll(/```\w*\n([\s\S]*?)```/g)].map((match) => match[1] as string);
     const block = blocks.find((b) => /^library\b/.test(b.trim()));

@@ -36,7 +36,7 @@ const fromKey = new Uint8Array(1);
 
 type Headers = Readonly<Record<string, string>>;
 
-describe("advisories about authorization", () => {
+describe("authorization advisories", () => {
   let server: SecuredServer;
   let root: { token: string };
   /** May read only the key "readable" and write only the key "writable". */
@@ -88,7 +88,7 @@ describe("advisories about authorization", () => {
   });
   after(() => server.stop());
 
-  it("CVE-2026-33413: members, alarms, leases and compaction are not for everybody", async () => {
+  it("CVE-2026-33413: member, alarm, lease and compaction calls require authorization", async () => {
     const list = (as: Headers) =>
       server.call(
         "/etcdserverpb.Cluster/MemberList",
@@ -133,7 +133,7 @@ describe("advisories about authorization", () => {
     assert.equal(server.server.store.compactRevision, -1);
   });
 
-  it("CVE-2026-33343: a transaction in a transaction needs the same permission", async () => {
+  it("CVE-2026-33343: a nested transaction requires the same permissions", async () => {
     const secretRead = opOf({
       request: {
         case: "requestRange",
@@ -151,14 +151,14 @@ describe("advisories about authorization", () => {
     await txn({ success: [nested(nested(putOp({ key: "writable" })))] }, eve);
   });
 
-  it("CVE-2026-44283 (issue 21681): a put in a transaction tells nothing of what may not be read", async () => {
+  it("CVE-2026-44283 (issue 21681): a put in a transaction does not leak an unreadable previous value", async () => {
     const curious = putOp({ key: "writable", prevKv: true });
     await refused(txn({ success: [curious] }, eve), errors.permissionDenied);
     await refused(txn({ success: [nested(curious)] }, eve), errors.permissionDenied);
     await txn({ success: [putOp({ key: "writable" })] }, eve);
   });
 
-  it("CVE-2026-44283 (issue 21681): a put in a transaction cannot bind a key to a foreign lease", async () => {
+  it("CVE-2026-44283 (issue 21681): a put in a transaction cannot attach a key to another user's lease", async () => {
     const path = "/etcdserverpb.Lease/LeaseGrant";
     await server.call(path, LeaseGrantRequestSchema, LeaseGrantResponseSchema, { ID: 5n, TTL: 1000n }, root);
     await put("secret", root, 5n);
@@ -176,7 +176,7 @@ describe("advisories about authorization", () => {
     await refused(names, errors.permissionDenied);
   });
 
-  it("GHSA-xg4h-6gfc-h4m8: who may read one key cannot watch all that follow it", async () => {
+  it("GHSA-xg4h-6gfc-h4m8: read permission on one key does not allow watching all later keys", async () => {
     const open = watch({ key: bytes("readable"), rangeEnd: fromKey }, eve);
     const [answer] = await open.first(1);
     assert.equal(answer!.canceled, true);

@@ -17,7 +17,7 @@ import {
 } from "../../../src/gen/etclitepb/explore_pb.ts";
 import { bytes, SecuredServer } from "./secured-server.ts";
 
-describe("our own service, with users", () => {
+describe("Explore service with authentication enabled", () => {
   let server: SecuredServer;
   const tokens: Record<string, string> = {};
 
@@ -45,7 +45,7 @@ describe("our own service, with users", () => {
     return keys.map((found) => new TextDecoder().decode(found));
   }
 
-  it("finds keys only where all may be read", async () => {
+  it("searches keys only if the entire range is readable", async () => {
     assert.deepEqual(await find("root", "\0", "\0"), ["k/web-1", "secret/web-2"]);
     assert.deepEqual(await find("alice", "k/", "k0"), ["k/web-1"]);
     await assert.rejects(find("alice", "\0", "\0"), { message: errors.permissionDenied.text });
@@ -53,7 +53,7 @@ describe("our own service, with users", () => {
     await assert.rejects(find("nobody", "k/", "k0"), { message: errors.userEmpty.text });
   });
 
-  it("tells only root who made changes", async () => {
+  it("returns audit records only to root", async () => {
     const lines = (name: string) =>
       server.call(
         "/etclitepb.Explore/AuditLines",
@@ -67,7 +67,7 @@ describe("our own service, with users", () => {
     await assert.rejects(lines("nobody"), { message: errors.userEmpty.text });
   });
 
-  it("tells users how old the backup is, and nobody else", async () => {
+  it("returns the backup state only to authenticated users", async () => {
     const state = (name: string) =>
       server.call(
         "/etclitepb.Explore/BackupState",
@@ -80,7 +80,7 @@ describe("our own service, with users", () => {
     await assert.rejects(state("nobody"), { message: errors.userEmpty.text });
   });
 
-  it("tells users how the members are, and nobody else", async () => {
+  it("returns the cluster state only to authenticated users", async () => {
     const state = (name: string) =>
       server.call(
         "/etclitepb.Explore/ClusterState",

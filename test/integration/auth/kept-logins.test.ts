@@ -24,7 +24,7 @@ const key = bytes("a");
 const denied = "etcdserver: permission denied";
 const over = "etcdserver: invalid auth token";
 
-describe("a kept login", () => {
+describe("a persistent token", () => {
   let server: SecuredServer;
   let protocols: ProtocolClient[];
   let root = "";
@@ -67,7 +67,7 @@ describe("a kept login", () => {
     return [...outcomes];
   };
 
-  it("is good by every door, has the rights of the moment, and ends with its password", async () => {
+  it("works on every protocol, has the user's current permissions, and is invalidated by a password change", async () => {
     assert.deepEqual(await asked(alice), ["ok"]);
     await server.addRole("other", root);
     assert.deepEqual(await asked(alice), ["ok"]);
@@ -81,7 +81,7 @@ describe("a kept login", () => {
     assert.deepEqual(await asked(alice), [over]);
   });
 
-  it("is good for a stream that began before it was over", async () => {
+  it("remains valid for a stream opened before it expired", async () => {
     const token = await server.login("root");
     const answers: WatchResponse[] = [];
     let answered = Promise.withResolvers<void>();

@@ -32,7 +32,7 @@ const protocols: readonly ((server: SecuredServer) => ProtocolClient)[] = [
   connectCaller,
 ];
 
-describe("who may call what", () => {
+describe("authorization matrix", () => {
   let server: SecuredServer;
   let tokens: Readonly<Record<CallerKind, string | undefined>>;
 
@@ -81,7 +81,7 @@ describe("who may call what", () => {
 
   after(() => server.stop());
 
-  it("is told for every method", () => {
+  it("covers every method", () => {
     const told = new Set(matrix.map(({ method }) => pathOf(method)));
     const all = servicesInMatrix.flatMap((service) => service.methods.map(pathOf));
     assert.deepEqual([...told].sort(), all.sort());

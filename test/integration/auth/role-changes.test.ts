@@ -7,8 +7,8 @@ import { bytes, SecuredServer } from "./secured-server.ts";
 const key = bytes("a");
 const putOp = { request: { case: "requestPut", value: { key, value: key } } };
 
-describe("changes of roles", () => {
-  it("are not heard of by clients whose requests they overtake", async () => {
+describe("role changes", () => {
+  it("do not fail concurrent requests that they overtake", async () => {
     const server = await SecuredServer.start();
     try {
       await server.enable();

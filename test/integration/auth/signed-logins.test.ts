@@ -16,7 +16,7 @@ import { bytes, SecuredServer } from "./secured-server.ts";
 const old = "etcdserver: revision of auth store is old";
 const [without, withKey] = [5n, 6n];
 
-describe("after a change of users, a signed token", () => {
+describe("after an auth change, a signed token", () => {
   let server: SecuredServer;
   let root = "";
   let alice = "";
@@ -52,14 +52,20 @@ describe("after a change of users, a signed token", () => {
     return {
       renewed: await call(Lease.method.leaseKeepAlive, { ID: without }, token),
       renewedWithKey: await call(Lease.method.leaseKeepAlive, { ID: withKey }, token),
-      told: await call(Lease.method.leaseTimeToLive, { ID: without, keys: true }, token),
-      toldWithKey: await call(Lease.method.leaseTimeToLive, { ID: withKey, keys: true }, token),
+      timeToLive: await call(Lease.method.leaseTimeToLive, { ID: without, keys: true }, token),
+      timeToLiveWithKey: await call(Lease.method.leaseTimeToLive, { ID: withKey, keys: true }, token),
       listed: await call(Lease.method.leaseLeases, {}, token),
     };
   };
 
-  it("still does for leases without keys, and is root's for all leases", async () => {
-    const allowed = { renewed: "ok", renewedWithKey: "ok", told: "ok", toldWithKey: "ok", listed: "ok" };
+  it("still works for leases without keys, and for all leases if it belongs to root", async () => {
+    const allowed = {
+      renewed: "ok",
+      renewedWithKey: "ok",
+      timeToLive: "ok",
+      timeToLiveWithKey: "ok",
+      listed: "ok",
+    };
     assert.deepEqual(await leases(alice), allowed);
     const { call } = grpcCaller(server);
     const now = await server.login("alice");
@@ -72,7 +78,7 @@ describe("after a change of users, a signed token", () => {
     assert.deepEqual(await leases(alice), {
       ...allowed,
       renewedWithKey: old,
-      toldWithKey: old,
+      timeToLiveWithKey: old,
       listed: old,
     });
     assert.equal(await call(KV.method.range, { key: bytes("a") }, root), old);

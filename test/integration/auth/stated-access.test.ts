@@ -25,9 +25,9 @@ function accessOf({ method, request }: MatrixRow) {
   return access(toBinary(method.input, create(method.input, request as never)));
 }
 
-describe("Who may call a method, as its own file states it", () => {
+describe("the access level that each method declares", () => {
   for (const row of matrix) {
-    it(`is what is expected of ${pathOf(row.method)} ${row.what ?? ""}`, () => {
+    it(`matches the matrix for ${pathOf(row.method)} ${row.what ?? ""}`, () => {
       const refused = callers.filter((caller) => refusals.includes(row.outcomes[caller]));
       const stated = refusedBy(accessOf(row));
       if (stated) assert.deepEqual(refused, stated);

@@ -43,11 +43,11 @@ async function ctl(showsBeyond: boolean, ...words: string[]): Promise<string> {
 
 const flags = [`--backup-to=${place}`, "--backup-delay=500ms"];
 
-it("a server keeps its backup up to date, over restarts", { timeout: 120_000 }, async () => {
+it("a server keeps its backup up to date across restarts", { timeout: 120_000 }, async () => {
   for (const key of ["a", "b", "c"]) {
     server = await startFromSource({ folder: dir, flags });
     await ctl(true, "put", key, "x");
-    await eventually("the backup has it", async () =>
+    await eventually("the backup contains the write", async () =>
       (await ctl(true, "endpoint", "status")).includes("The backup has everything."),
     );
     assert.equal(await ctl(false, "endpoint", "status"), "");

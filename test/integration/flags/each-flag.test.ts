@@ -22,7 +22,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "discovery-endpoints": "test/integration/processes/discovery.test.ts",
   "discovery-srv": "src/cmd/serve/dns-discovery.test.ts",
   "discovery-srv-name": "src/cmd/serve/dns-discovery.test.ts",
-  "discovery-fallback": "only its default may be said",
+  "discovery-fallback": "only its default value is accepted",
 };
 
 /** Command-line values. `@` stands for the test's temporary directory. */

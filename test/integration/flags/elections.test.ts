@@ -50,7 +50,7 @@ async function firstRole(flag: string): Promise<string> {
 }
 
 describe("--pre-vote", () => {
-  it("has a member ask first whether it would be elected", { timeout: 60_000 }, async () => {
+  it("makes a member run a pre-vote before campaigning", { timeout: 60_000 }, async () => {
     assert.equal(await firstRole("--pre-vote=true"), "preCandidate");
     assert.equal(await firstRole("--pre-vote=false"), "candidate");
   });
@@ -73,14 +73,14 @@ describe("--initial-election-tick-advance", () => {
     return count;
   }
 
-  it("has a member that has found others wait less", () => {
+  it("shortens the first election timeout once a peer is active", () => {
     assert.equal(ticks(true), testSettings.electionTicks - 2);
     assert.equal(ticks(false), 0);
   });
 });
 
 describe("--raft-read-timeout and --raft-write-timeout", () => {
-  it("limit how long streams between members may be silent, or stuck", async () => {
+  it("set the idle and stall timeouts of peer streams", async () => {
     const args = ["--raft-read-timeout=7s", "--raft-write-timeout=8s", "--storage-backend=memory"];
     const { config } = await loadGood({ args });
     const { snapshotDir } = await openData(config, silentLogger);

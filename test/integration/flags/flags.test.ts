@@ -83,7 +83,7 @@ describe("a server with many flags", () => {
       .slice(0, -1) // the text after the last newline may be a partial line
       .map((line) => JSON.parse(line) as Record<string, unknown>);
 
-  it("passes no flag over that the tables say works", () => {
+  it("ignores no flag that the option tables mark as working", () => {
     for (const name of Object.keys(values)) {
       const entry = entries.find(([, option]) => option.flag === name);
       assert.equal(entry?.[1].status.is, "works", name);
@@ -100,7 +100,7 @@ describe("a server with many flags", () => {
     assert.equal((await httpGet(server.clientPort, "/debug/pprof/")).status, 200);
   });
 
-  it("answers other origins and hosts as etcd does", async () => {
+  it("handles CORS origins as etcd does", async () => {
     const origin = async (name: string) => {
       const response = await fetch(`${server.url}/version`, { headers: { Origin: name } });
       return response.headers.get("access-control-allow-origin");
@@ -109,7 +109,7 @@ describe("a server with many flags", () => {
     assert.equal(await origin("http://other.example"), null);
   });
 
-  it("tells of slow applies, and of each call on the level debug", async () => {
+  it("logs slow applies and debug-level messages", async () => {
     await postJson(server.clientPort, "/v3/kv/put", { key: "YQ==", value: "Yg==" });
     const slow = await until(() =>
       lines().find(({ request }) => /put:<key:"a" value_size:1>/.test(String(request))),

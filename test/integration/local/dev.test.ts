@@ -5,7 +5,7 @@ import { it } from "node:test";
 import { killOnExit } from "../../support/exec.ts";
 import { sourceProgram } from "../../support/source-server.ts";
 
-it("etclite dev says where its members are, and ends with Ctrl+C", { timeout: 120_000 }, async () => {
+it("etclite dev prints its endpoints and exits on Ctrl+C", { timeout: 120_000 }, async () => {
   const { program, words = [] } = sourceProgram();
   const child = spawn(program, [...words, "dev", "--members=3"], { stdio: ["ignore", "pipe", "inherit"] });
   killOnExit(child);

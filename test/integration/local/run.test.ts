@@ -10,17 +10,19 @@ const main = [program, ...words] as const;
 const run = (...args: string[]): Promise<ExecResult> => exec(program, [...words, "run", ...args]);
 
 describe("etclite run", () => {
-  it("gives the command an etcd, and ends with its status", { timeout: 120_000 }, async () => {
+  it("provides a server to the command and exits with the command's status", {
+    timeout: 120_000,
+  }, async () => {
     const script = `${main.join(" ")} ctl put greeting hello && ${main.join(" ")} ctl get greeting; echo $ETCD_ENDPOINTS; exit 7`;
     const { status, stdout, stderr } = await run("--", "sh", "-c", script);
     assert.match(stdout, /^OK\ngreeting\nhello\nhttp:\/\/127\.0\.0\.1:\d+\n$/);
     assert.equal(stderr, "");
     assert.equal(status, 7);
     const endpoint = stdout.trim().split("\n").at(-1)!;
-    await assert.rejects(fetch(endpoint), "the etcd is gone");
+    await assert.rejects(fetch(endpoint), "the server has stopped");
   });
 
-  it("starts as many members as are wanted, and leaves the command its own flags", {
+  it("starts the requested number of members and passes the command's flags through", {
     timeout: 120_000,
   }, async () => {
     const { stdout, status } = await run(
@@ -36,7 +38,7 @@ describe("etclite run", () => {
     assert.equal(status, 0);
   });
 
-  it("says what was wrong with a command, and ends as a shell does", { timeout: 120_000 }, async () => {
+  it("reports errors and uses the shell's exit status conventions", { timeout: 120_000 }, async () => {
     const cases: [args: string[], status: number, says: string][] = [
       [["no-such-command"], 127, "etclite run: no-such-command: command not found\n"],
       [["sh", "-c", "kill -TERM $$"], 143, ""],
@@ -49,7 +51,7 @@ describe("etclite run", () => {
     }
   });
 
-  it("hands on signals", { timeout: 120_000 }, async () => {
+  it("forwards signals", { timeout: 120_000 }, async () => {
     const script = "trap 'exit 3' TERM; echo up; while :; do sleep 0.02; done";
     const child = spawn(program, [...words, "run", "sh", "-c", script], {
       stdio: ["ignore", "pipe", "inherit"],

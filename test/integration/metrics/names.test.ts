@@ -90,7 +90,7 @@ describe("/metrics", () => {
     return metrics.expose();
   }
 
-  it("has what etcd has, or a reason why not", () => {
+  it("exposes every etcd metric that is not documented as absent", () => {
     const ours = familiesOf(text);
     const absent = absentNames();
     const wrong: string[] = [];
@@ -98,21 +98,22 @@ describe("/metrics", () => {
       const theirs = Family.parse(line);
       const family = ours.get(theirs.name);
       const isExcused = absent.some((name) => matches(name, theirs.name));
-      if (family && isExcused) wrong.push(`${theirs.name} is here, and docs/metrics.md says that it is not`);
-      else if (!family && !isExcused && !onlyAfter.has(theirs.name)) wrong.push(`${line}: is not here`);
-      else if (family && String(family) !== String(theirs)) wrong.push(`${line}: here it is ${family}`);
+      if (family && isExcused)
+        wrong.push(`${theirs.name} is exposed, but docs/metrics.md lists it as absent`);
+      else if (!family && !isExcused && !onlyAfter.has(theirs.name)) wrong.push(`${line}: missing`);
+      else if (family && String(family) !== String(theirs)) wrong.push(`${line}: got ${family}`);
     }
     assert.deepEqual(wrong, []);
   });
 
-  it("has what etcd's dashboard and alerts ask for", () => {
+  it("exposes the series that etcd's dashboard and alerts use", () => {
     assert.deepEqual(
       mixin.filter((start) => !text.split("\n").some((line) => line.startsWith(start))),
       [],
     );
   });
 
-  it("has every series that docs/monitoring names", () => {
+  it("exposes every series that docs/monitoring uses", () => {
     const families = familiesOf(text);
     for (const file of ["dashboard.json", "alerts.yml"]) {
       const asked = [
@@ -125,7 +126,7 @@ describe("/metrics", () => {
     }
   });
 
-  it("counts what was done", () => {
+  it("counts the operations performed", () => {
     const countOf = (series: string) => {
       const line = text.split("\n").find((each) => each.startsWith(`${series} `));
       return Number(line?.split(" ").at(-1));

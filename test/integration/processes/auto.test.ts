@@ -43,7 +43,7 @@ async function votersOf(member: MemberProcess): Promise<string[]> {
     .toSorted();
 }
 
-it("machines that were made from one image become one cluster", { timeout: 180_000 }, async () => {
+it("hosts cloned from one image form one cluster", { timeout: 180_000 }, async () => {
   const members = await threeMembers("image");
   const [one, two, three] = members;
   try {
@@ -64,7 +64,7 @@ it("machines that were made from one image become one cluster", { timeout: 180_0
   }
 });
 
-it("a member without data, and one that is told it was removed, come back by the same flags", {
+it("a member rejoins with the same flags after losing its data and after being removed", {
   timeout: 180_000,
 }, async () => {
   const members = await threeMembers("lost");
@@ -87,7 +87,7 @@ it("a member without data, and one that is told it was removed, come back by the
 
     const { header } = await two.call<{ header: { member_id: string } }>("maintenance/status");
     // Members count as unhealthy for the first few seconds after connecting.
-    await until("the cluster lets a member go", async () => {
+    await until("the member is removed", async () => {
       await one.call("cluster/member/remove", { ID: header.member_id });
       return true;
     });
@@ -96,13 +96,13 @@ it("a member without data, and one that is told it was removed, come back by the
     await two.ready();
     assert.deepEqual(await votersOf(one), ["one", "three", "two"]);
     const kept = readdirSync(join(two.dataDir, "member")).filter((name) => name.startsWith("lost-"));
-    assert.equal(kept.length, 1, "the old data is not there any more");
+    assert.equal(kept.length, 1, "the old data was not kept");
   } finally {
     await Promise.all(members.map((member) => member.stop("SIGKILL")));
   }
 });
 
-it("a member without data is told which leader cannot take it in, and what helps", {
+it("a member without data logs which leader cannot admit it and how to fix that", {
   timeout: 180_000,
 }, async () => {
   const members = await threeMembers("leader");
@@ -114,13 +114,13 @@ it("a member without data is told which leader cannot take it in, and what helps
     for (const member of members) member.start(flags);
     await Promise.all(members.map((member) => member.ready()));
     // Members count as unhealthy for the first few seconds after connecting.
-    await until("the cluster takes one more", async () => {
+    await until("the member is added", async () => {
       await one.call("cluster/member/add", { peerURLs: [plain.peerUrl] });
       return true;
     });
     plain.start(flagsOf([...members, plain], ["--initial-cluster-state=existing"]));
     await plain.ready();
-    await until("it leads", async () => {
+    await until("the new member is the leader", async () => {
       const { header } = await plain.call<{ header: { member_id: string } }>("maintenance/status");
       const leader = await leaderOf([...members, plain]);
       if (leader !== plain)
@@ -132,7 +132,7 @@ it("a member without data is told which leader cannot take it in, and what helps
     two.start(flags);
     const advice =
       /"why":"plain is the leader and runs without [^"]* etclite ctl move-leader ([0-9a-f]+) --endpoints=([^"]+)"/;
-    await until("it says what to do", () => advice.test(two.log()));
+    await until("the advice is logged", () => advice.test(two.log()));
     const [, id, url] = advice.exec(two.log())!;
     assert.equal(url, plain.url);
     await plain.call("maintenance/transfer-leadership", { targetID: String(BigInt(`0x${id}`)) });
@@ -167,7 +167,7 @@ it("members that run separate clusters fail /readyz and report split brain", {
   }
 });
 
-it("one snapshot restored on two hosts without member flags gives one cluster, and joins are audited", {
+it("one snapshot restored on two hosts without member flags forms one cluster, and joins are audited", {
   timeout: 180_000,
 }, async () => {
   const [one, two] = await threeMembers("restore");

@@ -55,7 +55,7 @@ describe("a member with altered data", () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  it("begins in a cluster of three", slow, async () => {
+  it("starts in a three-member cluster", slow, async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-corruption-"));
     members = await startCluster({ folder: dir, size: 3, flags: compactHashes });
     for (let i = 0; i < 10; i++) await members[0]!.put(`key${i}`, "value");
@@ -75,7 +75,7 @@ describe("a member with altered data", () => {
     assert.match(altered.log(), new RegExp(`"error":"${id} found data inconsistency with peers"`));
   });
 
-  it("is named after a compaction with CompactHashCheck", slow, async () => {
+  it("is identified by CompactHashCheck after a compaction", slow, async () => {
     altered.start(flagsOf(members, compactHashes));
     await altered.ready();
     assert.deepEqual(await alarmsOf(altered), []);
@@ -101,7 +101,7 @@ describe("a member with altered data", () => {
     for (const member of members) assert.deepEqual(await alarmsOf(member), raised);
   });
 
-  it("stops all writes and no reads until the alarm is disarmed", slow, async () => {
+  it("blocks writes but not reads until the alarm is disarmed", slow, async () => {
     for (const member of members) {
       await assert.rejects(member.put("key1", "again"), /^Error: etcdserver: corrupt cluster$/);
     }
@@ -115,7 +115,7 @@ describe("a member with altered data", () => {
     assert.equal(kvs[0]?.value, btoa("value"));
     // The next check raises the alarm again, which on a slow host can happen before the write.
     const disarm = { action: "DEACTIVATE", memberID: alteredId, alarm: "CORRUPT" };
-    await until("a write is taken after the alarm was disarmed", async () => {
+    await until("a write is accepted after the alarm is disarmed", async () => {
       await member.call("maintenance/alarm", disarm);
       return member.put("key1", "again").then(
         () => true,
@@ -127,12 +127,12 @@ describe("a member with altered data", () => {
     });
   });
 
-  it("is found by --corrupt-check-time, also where it leads and compares", slow, async () => {
+  it("is detected by --corrupt-check-time when it is the leader and runs the check", slow, async () => {
     await Promise.all(members.map((member) => member.stop()));
     for (const member of members)
       member.start(flagsOf(members, member === altered ? [...quick, "--corrupt-check-time=300ms"] : quick));
     const [healthy] = members.filter((member) => member !== altered) as [MemberProcess];
-    await until("no alarm is left, and the altered member leads", async () => {
+    await until("all alarms are cleared and the altered member is the leader", async () => {
       await healthy.call("maintenance/alarm", { action: "DEACTIVATE", memberID: "0", alarm: "CORRUPT" });
       await healthy.call("maintenance/alarm", {
         action: "DEACTIVATE",
@@ -149,14 +149,14 @@ describe("a member with altered data", () => {
     assert.deepEqual(await alarmsOf(healthy), [{ memberID: alteredId, alarm: "CORRUPT" }]);
   });
 
-  it("is found by --corrupt-check-time, from any leader", slow, async () => {
+  it("is detected by --corrupt-check-time under any leader", slow, async () => {
     await Promise.all(members.map((member) => member.stop()));
     for (const member of members) member.start(flagsOf(members, [...quick, "--corrupt-check-time=300ms"]));
     // Do not wait for all members to be healthy: one that starts late may find the alarm already raised.
     await until("CORRUPT is raised", async () =>
       (await alarmsOf(members[0]!)).some(({ alarm }) => alarm === "CORRUPT"),
     );
-    await until("the check has found it", () =>
+    await until("the check logs the mismatch", () =>
       members.some((member) => member.log().includes("same compact revision then hashes must match")),
     );
   });

@@ -10,7 +10,7 @@ import { sourceProgram } from "../../support/source-server.ts";
 
 const slow = { timeout: 120_000 };
 
-describe("bytes that are no UTF-8", () => {
+describe("invalid UTF-8 bytes", () => {
   /** Runs `script` with the ctl command in "$@" and returns the keys and values that the server received. */
   async function putBy(script: string): Promise<{ status: number; stderr: string; put: string[] }> {
     const put: string[] = [];
@@ -45,29 +45,35 @@ describe("bytes that are no UTF-8", () => {
     }
   }
 
-  it("are put as they are typed, or refused where the system does not tell them", slow, async () => {
-    const { status, stderr, put } = await putBy(String.raw`"$@" put "$(printf 'k\377')" "$(printf 'v\376')"`);
-    if (process.platform === "linux") {
-      assert.deepEqual({ status, stderr, put }, { status: 0, stderr: "", put: ["k\xff", "v\xfe"] });
-    } else {
-      assert.deepEqual([status, put], [128, []]);
-      assert.match(stderr, /^Error: an argument has bytes that are no UTF-8/);
-    }
-  });
+  it(
+    "are stored verbatim from arguments, or rejected where the OS does not expose the raw bytes",
+    slow,
+    async () => {
+      const { status, stderr, put } = await putBy(
+        String.raw`"$@" put "$(printf 'k\377')" "$(printf 'v\376')"`,
+      );
+      if (process.platform === "linux") {
+        assert.deepEqual({ status, stderr, put }, { status: 0, stderr: "", put: ["k\xff", "v\xfe"] });
+      } else {
+        assert.deepEqual([status, put], [128, []]);
+        assert.match(stderr, /^Error: an argument has bytes that are no UTF-8/);
+      }
+    },
+  );
 
-  it("are put as they come in lines of txn", slow, async () => {
+  it("are stored verbatim from txn input", slow, async () => {
     const lines = String.raw`printf '\nput k\377 "v\376"\n\n\n' | "$@" txn`;
     assert.deepEqual(await putBy(lines), { status: 0, stderr: "", put: ["k\xff", "v\xfe"] });
   });
 
-  it("are refused in a name", slow, async () => {
+  it("are rejected in a user name", slow, async () => {
     const { status, stderr } = await putBy(String.raw`"$@" user add "$(printf 'k\377')" --no-password`);
     assert.equal(status, 128);
     assert.match(stderr, /no UTF-8/);
   });
 });
 
-it("says that the output cannot be written, without a stack", slow, async () => {
+it("reports an output write error without a stack trace", slow, async () => {
   // Only Linux has /dev/full.
   if (process.platform !== "linux") return;
   const { program, words = [] } = sourceProgram();

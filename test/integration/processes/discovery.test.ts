@@ -26,7 +26,7 @@ describe("three members and a discovery service", () => {
   const another = async (name: string) =>
     new MemberProcess({ name, folder: dir, clientPort: await freePort(), peerPort: await freePort() });
 
-  it("become a cluster", slow, async () => {
+  it("form a cluster", slow, async () => {
     [service] = (await startCluster({ folder: join(dir, "service"), size: 1 })) as [MemberProcess];
     await service.put("/_etcd/registry/token/_config/size", "3");
     for (const name of ["one", "two", "three"]) members.push(await another(name));
@@ -37,7 +37,7 @@ describe("three members and a discovery service", () => {
     assert.deepEqual(list.members.map(({ name }) => name).sort(), ["one", "three", "two"]);
   });
 
-  it("leave no place for a fourth", slow, async () => {
+  it("reject a fourth member", slow, async () => {
     const fourth = await another("four");
     fourth.start(flags());
     assert.equal(await fourth.ended, 1);
@@ -45,7 +45,7 @@ describe("three members and a discovery service", () => {
     assert.match(fourth.log(), /do not reuse discovery token/);
   });
 
-  it("need no service once they are members", slow, async () => {
+  it("restart without the service once they have joined", slow, async () => {
     await service.stop();
     await Promise.all(members.map((member) => member.stop()));
     for (const member of members) member.start(flags());

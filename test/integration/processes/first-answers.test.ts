@@ -12,7 +12,7 @@ after(() => rmSync(dir, { recursive: true, force: true }));
 const timeout = 120_000;
 
 describe("a member", () => {
-  it("is not healthy before authentication is on that it begins with", { timeout }, async () => {
+  it("is not healthy until the authentication requested by its flags is enabled", { timeout }, async () => {
     const flags = ["--enable-authorization"];
     const [member] = await startCluster({ folder: join(dir, "auth"), size: 1, flags });
     try {
@@ -22,7 +22,7 @@ describe("a member", () => {
     }
   });
 
-  it("that joins answers nobody before it has what the others have", { timeout }, async () => {
+  it("that is joining serves no reads until it has caught up", { timeout }, async () => {
     const [first] = await startCluster({ folder: join(dir, "join"), size: 1 });
     const ports = { clientPort: await freePort(), peerPort: await freePort() };
     const second = new MemberProcess({ name: "second", folder: join(dir, "join"), ...ports });

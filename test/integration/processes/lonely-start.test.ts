@@ -7,11 +7,11 @@ import { after, describe, it } from "node:test";
 import { freePort } from "../../support/ports.ts";
 import { flagsOf, MemberProcess, until } from "./member-process.ts";
 
-describe("a member that nobody joins", () => {
+describe("a member whose peers never start", () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-lonely-"));
   after(() => rmSync(dir, { recursive: true, force: true }));
 
-  it("says what it runs with, never that it is ready, and ends when it is told to", {
+  it("logs its settings, never reports ready, and exits on SIGTERM", {
     timeout: 120_000,
   }, async () => {
     const members: MemberProcess[] = [];
@@ -21,7 +21,7 @@ describe("a member that nobody joins", () => {
     }
     const [member] = members as [MemberProcess, MemberProcess];
     member.start(flagsOf(members, ["--snapshot-catchup-entries=1000"]));
-    await until("it serves", () => member.log().includes('"now serving peer/client/metrics"'));
+    await until("it is listening", () => member.log().includes('"now serving peer/client/metrics"'));
     const answers = ["/livez", "/health"].map(async (path) => (await fetch(member.url + path)).status);
     assert.deepEqual(await Promise.all(answers), [200, 503]);
     await member.stop();

@@ -23,7 +23,7 @@ const quota = 512 * 1024;
 /** Processes start slowly on a loaded host. */
 const slow = { timeout: 120_000 };
 
-describe("a member whose store is full", () => {
+describe("a member at its quota", () => {
   let dir = "";
   let member: MemberProcess;
   after(async () => {
@@ -31,7 +31,7 @@ describe("a member whose store is full", () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  it("begins empty", slow, async () => {
+  it("starts empty", slow, async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-quota-"));
     [member] = (await startCluster({ folder: dir, size: 1, flags: [`--quota-backend-bytes=${quota}`] })) as [
       MemberProcess,
@@ -40,7 +40,7 @@ describe("a member whose store is full", () => {
 
   const status = () => member.call<Status>("maintenance/status");
 
-  it("never grows past its quota, and says so", slow, async () => {
+  it("does not grow past its quota and raises NOSPACE", slow, async () => {
     const value = "v".repeat(8_000);
     let count = 0;
     await assert.rejects(async () => {
@@ -56,13 +56,13 @@ describe("a member whose store is full", () => {
     await assert.rejects(member.call("kv/txn", { success: [put] }), full);
   });
 
-  it("has room as soon as keys are deleted and compacted, and the alarm disarmed", slow, async () => {
+  it("accepts writes once keys are deleted and compacted and the alarm is disarmed", slow, async () => {
     await member.call("kv/deleterange", { key: btoa("key"), range_end: btoa("kez") });
     const { header } = await status();
     await member.call("kv/compaction", { revision: header.revision, physical: true });
     const { dbSizeInUse } = await status();
     assert.ok(Number(dbSizeInUse) < quota / 2, `${dbSizeInUse} bytes in use`);
-    await assert.rejects(member.put("a", "b"), full, "the alarm stands until it is disarmed");
+    await assert.rejects(member.put("a", "b"), full, "the alarm stays active until it is disarmed");
     const disarm = { action: "DEACTIVATE", memberID: header.member_id, alarm: "NOSPACE" };
     const { alarms } = await member.call<{ alarms: unknown[] }>("maintenance/alarm", disarm);
     assert.deepEqual(alarms, [{ memberID: header.member_id, alarm: "NOSPACE" }]);
@@ -71,7 +71,7 @@ describe("a member whose store is full", () => {
   });
 });
 
-it("a member that may forget history for room takes writes of one key without an end", slow, async () => {
+it("a member with --auto-compaction-near-quota accepts unlimited writes to one key", slow, async () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-quota-"));
   const flags = [`--quota-backend-bytes=${quota}`, "--auto-compaction-near-quota"];
   const [member] = (await startCluster({ folder: dir, size: 1, flags })) as [MemberProcess];
@@ -79,7 +79,7 @@ it("a member that may forget history for room takes writes of one key without an
     // Write twice the quota faster than compaction can keep up, so that the alarm is raised and then clears
     // itself.
     for (let i = 0; i < 2 * 64; i++) {
-      await until("the next version is taken", async () => {
+      await until("the next write is accepted", async () => {
         await member.put("key", `${i} ${"v".repeat(8_000)}`);
         return true;
       });

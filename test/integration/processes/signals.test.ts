@@ -11,7 +11,7 @@ import { flagsOf, MemberProcess } from "./member-process.ts";
 const dir = mkdtempSync(join(tmpdir(), "etclite-signals-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
 
-it("a server goes on after signals that mean nothing to it", { timeout: 120_000 }, async () => {
+it("a server keeps running after signals that it ignores", { timeout: 120_000 }, async () => {
   if (process.platform === "win32") return;
   const member = new MemberProcess({
     name: "m",

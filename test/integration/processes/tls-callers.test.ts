@@ -127,7 +127,7 @@ describe("a server with TLS and authentication", () => {
     return true;
   };
 
-  it("takes the name in a certificate for the user's", slow, async () => {
+  it("uses the certificate's common name as the user name", slow, async () => {
     const root = as("root");
     await call(root, "Auth/UserAdd", AuthUserAddRequestSchema, { name: "root", password: "r" });
     await call(root, "Auth/RoleAdd", AuthRoleAddRequestSchema, { name: "root" });
@@ -151,16 +151,20 @@ describe("a server with TLS and authentication", () => {
     await assert.rejects(put(alice, "z"), refusal("etcdserver: permission denied"));
   });
 
-  it("takes a certificate without a name for a user that has no rights, as etcd does", slow, async () => {
-    const nobody = as("nobody");
-    await assert.rejects(put(nobody, "a1"), refusal("etcdserver: permission denied"));
-    await call(nobody, "Maintenance/Status", StatusRequestSchema, {});
-    await call(nobody, "Lease/LeaseGrant", LeaseGrantRequestSchema, { TTL: 60n });
-    const users = call(nobody, "Auth/UserList", AuthUserListRequestSchema, {});
-    await assert.rejects(users, refusal("etcdserver: user name is empty"));
-  });
+  it(
+    "treats a certificate without a common name as a user without permissions, as etcd does",
+    slow,
+    async () => {
+      const nobody = as("nobody");
+      await assert.rejects(put(nobody, "a1"), refusal("etcdserver: permission denied"));
+      await call(nobody, "Maintenance/Status", StatusRequestSchema, {});
+      await call(nobody, "Lease/LeaseGrant", LeaseGrantRequestSchema, { TTL: 60n });
+      const users = call(nobody, "Auth/UserList", AuthUserListRequestSchema, {});
+      await assert.rejects(users, refusal("etcdserver: user name is empty"));
+    },
+  );
 
-  it("lets a JWT say more than the certificate", slow, async () => {
+  it("gives a JWT precedence over the certificate", slow, async () => {
     const alice = as("alice");
     const login = (name: string, password: string) =>
       call(alice, "Auth/Authenticate", AuthenticateRequestSchema, { name, password });
@@ -206,7 +210,7 @@ describe("a server with TLS and authentication", () => {
   }
 
   it(
-    "refuses JSON of those whose certificate has a name, and counts that of others, as etcd does",
+    "rejects gateway requests whose certificate has a common name and counts the others, as etcd does",
     slow,
     async () => {
       const body = { key: btoa("a1"), value: btoa("v") };
@@ -231,11 +235,11 @@ describe("a server with TLS and authentication", () => {
     },
   );
 
-  it("GHSA-3wh4-j44w-pg92: turns revoked certificates away on every port", slow, async () => {
+  it("GHSA-3wh4-j44w-pg92: rejects revoked certificates on every port", slow, async () => {
     for (const port of [server.clientPort, httpPort]) {
       const revoked = as("mallory", port);
       await assert.rejects(
-        put(revoked, "a1").then(() => "let in"),
+        put(revoked, "a1").then(() => "accepted"),
         (error: Error) => !/permission|user name|unknown service/.test(error.message),
       );
     }
@@ -246,7 +250,7 @@ describe("a server with TLS and authentication", () => {
     await put(as("alice"), "a1");
   });
 
-  it("GHSA-6vch-q96h-7gc3: serves those who mean it, whoever keeps quiet", slow, async () => {
+  it("GHSA-6vch-q96h-7gc3: serves clients while many connections stall in the handshake", slow, async () => {
     for (let i = 0; i < 200; i++) {
       const socket = connect(server.clientPort, "127.0.0.1");
       silent.push(socket);

@@ -8,7 +8,7 @@ const received =
   'grpc_server_msg_received_total{grpc_method="LeaseKeepAlive",grpc_service="etcdserverpb.Lease",grpc_type="bidi_stream"}';
 
 describe("renewals through the proxy", () => {
-  it("of one lease by many clients at a time are few, and every client is answered", async () => {
+  it("of one lease by concurrent clients are coalesced, and every client gets a response", async () => {
     await withProxy([], async ({ client, serverMetric }) => {
       const { ID } = await client.unary(leaseGrant, { TTL: 60n });
       const streams = await Promise.all(Array.from({ length: 50 }, () => client.duplex(leaseKeepAlive)));
@@ -22,7 +22,7 @@ describe("renewals through the proxy", () => {
     });
   });
 
-  it("by one client are not held up", async () => {
+  it("by a single client are not delayed", async () => {
     await withProxy([], async ({ client, serverMetric }) => {
       const { ID } = await client.unary(leaseGrant, { TTL: 60n });
       const stream = await client.duplex(leaseKeepAlive);
@@ -47,7 +47,7 @@ describe("renewals through the proxy", () => {
     });
   });
 
-  it("of a lease that is gone say so", async () => {
+  it("of a revoked lease fail with lease not found", async () => {
     await withProxy([], async ({ client, get }) => {
       const { ID } = await client.unary(leaseGrant, { TTL: 60n });
       await keepAliveOnce(client, ID);

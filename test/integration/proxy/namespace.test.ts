@@ -9,7 +9,7 @@ const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");
 const text = (value: Uint8Array | undefined): string => Buffer.from(value ?? []).toString("latin1");
 
 describe("a namespace", () => {
-  it("is all that clients of the proxy see, and others see it with its prefix", async () => {
+  it("confines proxy clients to a prefix that only direct clients see", async () => {
     await withProxy(["--namespace=ns/"], async ({ client, direct }) => {
       await direct.unary(put, { key: bytes("outside"), value: bytes("x") });
       await client.unary(put, { key: bytes("a"), value: bytes("1") });
@@ -36,7 +36,7 @@ describe("a namespace", () => {
     });
   });
 
-  it("reaches into transactions, those inside them, and leases", async () => {
+  it("applies to transactions, nested transactions and leases", async () => {
     await withProxy(["--namespace=ns/"], async ({ client, direct }) => {
       const { ID } = await client.unary(leaseGrant, { TTL: 60n });
       await client.unary(put, { key: bytes("a"), value: bytes("1") });
@@ -54,7 +54,7 @@ describe("a namespace", () => {
       });
       assert.ok(answer.succeeded);
       const inner = answer.responses[1]?.response_txn;
-      assert.ok(inner?.succeeded, "the comparison inside sees the namespace");
+      assert.ok(inner?.succeeded, "the nested comparison is namespaced");
       assert.equal(text(inner.responses[0]?.response_range?.kvs[0]?.key), "a");
       await direct.unary(put, { key: bytes("outside"), value: bytes("x"), lease: ID });
       const { keys } = await client.unary(leaseTimeToLive, { ID, keys: true });
@@ -62,7 +62,7 @@ describe("a namespace", () => {
     });
   });
 
-  it("is taken off the events of watches", async () => {
+  it("is stripped from watch events", async () => {
     await withProxy(["--namespace=ns/"], async ({ client, direct }) => {
       const stream = await client.duplex(watch);
       stream.send({ create_request: { key: bytes("a"), range_end: Uint8Array.of(0), prev_kv: true } });
@@ -83,7 +83,7 @@ describe("a namespace", () => {
     });
   });
 
-  it("takes its prefix off an answer of a thousand keys", async () => {
+  it("is stripped from a response with 1,000 keys", async () => {
     await withProxy(["--namespace=ns/"], async ({ client }) => {
       const value = bytes("x".repeat(1000));
       const ops = Array.from({ length: 100 }, (_, i) => i);

@@ -15,7 +15,7 @@ const bytes = (text: string): Uint8Array => Buffer.from(text);
 const text = (value: Uint8Array | undefined): string => Buffer.from(value ?? []).toString();
 
 describe("the gRPC proxy", () => {
-  it("passes calls and errors on", async () => {
+  it("forwards calls and errors", async () => {
     await withProxy([], async ({ client, direct }) => {
       await client.unary(put, { key: bytes("k"), value: bytes("v") });
       const [through, past] = await Promise.all(
@@ -29,7 +29,7 @@ describe("the gRPC proxy", () => {
     });
   });
 
-  it("passes streams on, as slowly as they are read", async () => {
+  it("forwards streams with backpressure", async () => {
     await withProxy([], async ({ client, direct }) => {
       const value = bytes("x".repeat(1024 * 1024));
       for (let i = 0; i < 8; i++) await direct.unary(put, { key: bytes(`k${i}`), value });
@@ -46,7 +46,7 @@ describe("the gRPC proxy", () => {
     });
   });
 
-  it("ends calls by their deadlines while no server can be reached", async () => {
+  it("fails calls at their deadline while no server is reachable", async () => {
     const proxy = await startProxy(proxyFlagsFrom(["--endpoints=127.0.0.1:1"]), silentLogger);
     const client = new Client({ endpoints: [`127.0.0.1:${proxy.port}`] });
     try {
@@ -58,7 +58,7 @@ describe("the gRPC proxy", () => {
     }
   });
 
-  it("is asked with each client's own token, for watches too", async () => {
+  it("forwards each client's own token, including for watches", async () => {
     await withProxy([], async ({ client, another }) => {
       for (const name of ["root", "eve", "ann"]) {
         await client.unary(auth.userAdd, { name, password: name, options: { no_password: false } });
@@ -99,7 +99,7 @@ describe("the gRPC proxy", () => {
     });
   });
 
-  it("says how it is and how the servers are", async () => {
+  it("reports its own health and metrics and those of the servers", async () => {
     await withProxy([], async ({ get, client }) => {
       await client.unary(range, { key: bytes("k") });
       assert.deepEqual(await get("/health"), { status: 200, text: '{"health":"true","reason":""}' });
@@ -120,7 +120,7 @@ describe("the gRPC proxy", () => {
     });
   });
 
-  it("is a member to those who ask for members, and registers itself", async () => {
+  it("registers itself and appears in the member list", async () => {
     const flags = [
       "--advertise-client-url=127.0.0.1:42001",
       "--resolver-prefix=proxies",
@@ -146,11 +146,11 @@ describe("the gRPC proxy", () => {
       await waitUntil("the other proxy", async () => (await urls()).length === 2);
       await proxy.stop(0);
       const isGone = async () => (await direct.unary(range, { key })).count === 0n;
-      await waitUntil("the end of the registration", isGone);
+      await waitUntil("the registration to be removed", isGone);
     });
   });
 
-  it("goes on with its watches when a server's stream breaks", async () => {
+  it("resumes its watches when the upstream connection breaks", async () => {
     await withProxy([], async ({ client, proxy, direct }) => {
       const stream = await client.duplex(watch);
       stream.send({ create_request: { key: bytes("k") } });
@@ -163,7 +163,7 @@ describe("the gRPC proxy", () => {
     });
   });
 
-  it("refuses flags that contradict each other", () => {
+  it("rejects conflicting flags", () => {
     const refused = (words: string[]) => problemOf(proxyFlagsFrom(words));
     assert.equal(refused(["--resolver-prefix=x"]), "invalid resolver-ttl 0");
     assert.equal(refused(["--resolver-ttl=5"]), 'invalid resolver-prefix ""');

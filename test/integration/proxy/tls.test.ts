@@ -21,7 +21,7 @@ describe("the gRPC proxy with TLS", () => {
     startProxy(proxyFlagsFrom([`--endpoints=${etcd.endpoint}`, ...words]), silentLogger);
 
   // Setup is a test rather than a hook, because some runtimes do not allow long-running hooks.
-  it("has servers behind it", async () => {
+  it("starts the upstream server", async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-proxy-"));
     const contents = { "ca.crt": authority, "server.crt": server1.cert, "server.key": server1.key };
     for (const [name, pem] of Object.entries(contents)) writeFileSync(file(name), pem);
@@ -40,7 +40,7 @@ describe("the gRPC proxy with TLS", () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  it("serves with its certificate and checks the servers'", async () => {
+  it("serves with its own certificate and verifies the server's", async () => {
     const proxy = await start(
       `--cacert=${file("ca.crt")}`,
       `--cert-file=${file("server.crt")}`,
@@ -56,7 +56,7 @@ describe("the gRPC proxy with TLS", () => {
     }
   });
 
-  it("makes a certificate of its own, and does not go to servers that it cannot trust", async () => {
+  it("generates a self-signed certificate and does not connect to untrusted servers", async () => {
     const proxy = await start("--auto-tls", `--data-dir=${file("data")}`);
     const tls = { rejectUnauthorized: false };
     const caller = new Client({ endpoints: [`https://127.0.0.1:${proxy.port}`], tls });
@@ -77,7 +77,7 @@ describe("the gRPC proxy with TLS", () => {
     }
   });
 
-  it("refuses a certificate for the servers that names a user", async () => {
+  it("rejects an upstream client certificate that has a common name", async () => {
     const refused = start(`--cert=${file("root.crt")}`, `--key=${file("root.key")}`);
     await assert.rejects(refused, /cert has non empty Common Name \(root\)/);
   });

@@ -34,7 +34,7 @@ async function ask(stream: Stream, create: PlainInit<WatchCreateRequest>): Promi
 
 async function next(stream: Stream): Promise<WatchResponse> {
   const answer = await stream.next();
-  assert.ok(answer !== undefined, "the stream has ended");
+  assert.ok(answer !== undefined, "the stream closed");
   return answer;
 }
 
@@ -58,7 +58,7 @@ const streamsAtServer = ({ serverMetric }: ProxyFixture): number =>
   serverMetric("etcd_debugging_mvcc_watch_stream_total");
 
 describe("watches through the proxy", () => {
-  it("are one watch and one stream at the server for a hundred clients", async () => {
+  it("of 100 clients share one upstream watch and stream", async () => {
     await withProxy([], async (parts) => {
       const { client, get } = parts;
       const watches: Stream[] = [];
@@ -72,26 +72,26 @@ describe("watches through the proxy", () => {
         let revision = 0n;
         while (revision < last) {
           for (const { kv } of (await next(stream)).events) {
-            assert.ok((kv?.mod_revision ?? 0n) > revision, "an event came twice");
+            assert.ok((kv?.mod_revision ?? 0n) > revision, "duplicate event");
             revision = kv?.mod_revision ?? 0n;
           }
         }
       }
-      await waitFor("the watches to become few", () => watchersAtServer(parts) === 1);
+      await waitFor("the watches to coalesce", () => watchersAtServer(parts) === 1);
       assert.equal(streamsAtServer(parts), 1);
       const { text: metrics } = await get("/proxy/metrics");
       assert.equal(metricIn(metrics, "etcd_grpc_proxy_watchers_coalescing_total"), 99);
       assert.ok(metricIn(metrics, "etcd_grpc_proxy_events_coalescing_total") >= 99);
       for (const stream of watches) stream.cancel();
       await waitFor(
-        "the watches to become few",
+        "the watches to coalesce",
         () => watchersAtServer(parts) === 0 && streamsAtServer(parts) === 0,
       );
       assert.deepEqual(parts.proxy.watches.counts, { broadcasts: 0, sessions: 0, groups: 0 });
     });
   });
 
-  it("from an old revision are joined with the others when they have caught up", async () => {
+  it("from an old revision are coalesced once they have caught up", async () => {
     await withProxy([], async (parts) => {
       const { client } = parts;
       const first = await set(client, "k", "1");
@@ -102,14 +102,14 @@ describe("watches through the proxy", () => {
       await set(client, "k", "3");
       assert.deepEqual(await events(old.stream, 1), ["k=3"]);
       assert.deepEqual(await events(now.stream, 1), ["k=3"]);
-      await waitFor("the watches to become few", () => watchersAtServer(parts) === 1);
+      await waitFor("the watches to coalesce", () => watchersAtServer(parts) === 1);
       await client.unary(deleteRange, { key: bytes("k") });
       assert.deepEqual(await events(old.stream, 1), ["-k"]);
       assert.deepEqual(await events(now.stream, 1), ["-k"]);
     });
   });
 
-  it("are joined without an event too, because the server is asked how far it is", async () => {
+  it("are coalesced without a new event, by means of a progress request", async () => {
     await withProxy([], async (parts) => {
       const { client } = parts;
       const first = await set(client, "k", "1");
@@ -123,13 +123,13 @@ describe("watches through the proxy", () => {
     });
   });
 
-  it("with other filters or previous values are others", async () => {
+  it("with different filters or prev_kv are not coalesced", async () => {
     await withProxy([], async (parts) => {
       const { client } = parts;
       await set(client, "k", "0");
       const all = await begin(client, { key: bytes("k"), prev_kv: true });
       const deletes = await begin(client, { key: bytes("k"), filters: [0] });
-      await waitFor("the watches to become few", () => watchersAtServer(parts) === 2);
+      await waitFor("the watches to coalesce", () => watchersAtServer(parts) === 2);
       await set(client, "k", "1");
       await client.unary(deleteRange, { key: bytes("k") });
       const { events: seen } = await next(all.stream);
@@ -138,7 +138,7 @@ describe("watches through the proxy", () => {
     });
   });
 
-  it("answer as a server does what is wrong with a request", async () => {
+  it("respond to invalid requests as a server does", async () => {
     await withProxy([], async ({ client, direct }) => {
       await set(client, "k", "1");
       const requests: PlainInit<WatchCreateRequest>[] = [
@@ -165,7 +165,7 @@ describe("watches through the proxy", () => {
     });
   });
 
-  it("begin behind the revision that their answer names", async () => {
+  it("start after the revision in their created response", async () => {
     await withProxy([], async ({ client, direct }) => {
       const before = await set(direct, "k", "1");
       const { created, stream } = await begin(client, { key: bytes("k") });
@@ -177,7 +177,7 @@ describe("watches through the proxy", () => {
     });
   });
 
-  it("end when what they want is compacted, and only they", async () => {
+  it("are cancelled individually when their start revision is compacted", async () => {
     await withProxy([], async ({ client }) => {
       const first = await set(client, "k", "1");
       await set(client, "k", "2");
@@ -192,7 +192,7 @@ describe("watches through the proxy", () => {
     });
   });
 
-  it("keep little for a client that does not read, and lose nothing", async () => {
+  it("buffer little for a slow client and lose no events", async () => {
     await withProxy([], async (parts) => {
       const { client, another, proxy } = parts;
       const value = "x".repeat(256 * 1024);
@@ -204,7 +204,7 @@ describe("watches through the proxy", () => {
       for (let i = 0; i < count; i++) revision = await set(client, "k", value);
       assert.equal((await quickly).length, count);
       // The slow watcher has been detached from the broadcast until its client reads.
-      await waitFor("the watches to become few", () => proxy.watches.counts.broadcasts === 1);
+      await waitFor("the watches to coalesce", () => proxy.watches.counts.broadcasts === 1);
       const { text: metrics } = await parts.get("/proxy/metrics");
       assert.equal(metricIn(metrics, "etcd_grpc_proxy_watchers_coalescing_total"), 0);
       const revisions: bigint[] = [];

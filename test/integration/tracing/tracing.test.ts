@@ -27,7 +27,7 @@ describe("distributed tracing", () => {
   let spans: readonly ReceivedSpan[] = [];
 
   // Setup is a test rather than a hook, because some runtimes do not allow long-running hooks.
-  it("starts, and tells of calls soon", slow, async () => {
+  it("starts and exports spans promptly", slow, async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-tracing-"));
     collector = await Collector.start();
     server = await startFromSource({
@@ -76,7 +76,7 @@ describe("distributed tracing", () => {
 
   const named = (name: string): ReceivedSpan[] => spans.filter((span) => span.name === name);
 
-  it("has a span for each call, and one for what it does", () => {
+  it("has a span for each call and a child span for its operation", () => {
     const [call] = named("etcdserverpb.KV/Put");
     const [put] = named("put");
     assert.ok(call && put);
@@ -90,7 +90,7 @@ describe("distributed tracing", () => {
     assert.deepEqual(call.resource, { "service.name": "store", "service.instance.id": "one" });
   });
 
-  it("names what etcd names", () => {
+  it("uses etcd's attribute names", () => {
     const [range] = named("range");
     const { range_begin, limit, count_only } = range!.attributes;
     assert.deepEqual({ range_begin, limit, count_only }, { range_begin: "k", limit: 7, count_only: false });
@@ -101,7 +101,7 @@ describe("distributed tracing", () => {
     );
   });
 
-  it("has a span for each watch, until its call ends", () => {
+  it("has a span for each watch that lasts until its call ends", () => {
     const [call] = named("etcdserverpb.Watch/Watch");
     const [watch] = named("watch");
     assert.equal(watch?.parentSpanId, call?.spanId);
@@ -110,24 +110,24 @@ describe("distributed tracing", () => {
     assert.deepEqual([key, range_end, prev_kv, fragment], ["w", "", true, false]);
   });
 
-  it("says of changes of users that they went through the log, and names revoked leases", () => {
+  it("records Raft events for user changes and the ID of a revoked lease", () => {
     const events = ["Send raft proposal", "Receive raft result"];
     assert.deepEqual(named("etcdserverpb.Auth/UserAdd")[0]?.events, events);
     const [revoke] = named("lease_revoke");
     assert.equal(revoke?.attributes["id"], "77");
   });
 
-  it("tells how a call failed", () => {
+  it("records the status of a failed call", () => {
     const failed = named("etcdserverpb.KV/Range").map((span) => span.attributes["rpc.response.status_code"]);
     assert.deepEqual(failed.sort(), ["INVALID_ARGUMENT", "OK"]);
   });
 
-  it("goes on with the trace of the client", () => {
+  it("continues the client's trace", () => {
     const [call] = spans.filter((span) => span.traceId === traceId && span.name === "etcdserverpb.KV/Put");
     assert.equal(call?.parentSpanId, parentId);
   });
 
-  it("sends what is left when it stops", slow, async () => {
+  it("flushes pending spans on shutdown", slow, async () => {
     const exporter = new SpanExporter({
       address: `127.0.0.1:${collector.port}`,
       serviceName: "stopping",

@@ -32,7 +32,7 @@ const exchange = (
 const verdict = (...calls: RegisterCall[]) => checkLinearizable(calls).kind;
 
 describe("calls to one key", () => {
-  it("are linearizable one after the other", () => {
+  it("are linearizable when sequential", () => {
     const calls = [
       get(0, 1, undefined),
       put(2, 3, "a"),
@@ -47,7 +47,7 @@ describe("calls to one key", () => {
     assert.equal(verdict(...calls), "linearizable");
   });
 
-  it("are not when a read is stale, or sees what was never written, or a write is lost or done twice", () => {
+  it("are not linearizable with a stale read, a phantom value, or a lost or duplicated write", () => {
     assert.equal(verdict(put(0, 1, "a"), get(2, 3, undefined)), "impossible");
     assert.equal(
       verdict(put(0, 1, "a"), put(2, 3, "b"), get(4, 5, { value: "a", version: 1 })),
@@ -62,29 +62,29 @@ describe("calls to one key", () => {
     );
   });
 
-  it("may happen in any order while they overlap", () => {
+  it("may take effect in any order while they overlap", () => {
     const calls = [put(0, 10, "a"), put(1, 9, "b"), get(2, 8, { value: "a", version: 1 })];
     assert.equal(verdict(...calls, get(11, 12, { value: "b", version: 2 })), "linearizable");
     assert.equal(verdict(...calls, get(11, 12, { value: "a", version: 2 })), "impossible");
   });
 
-  it("that nobody heard the end of may happen late, or never", () => {
+  it("with an unknown outcome may take effect late or never", () => {
     const lost = put(0, never, "a");
     assert.equal(verdict(lost, get(5, 6, undefined)), "linearizable");
     assert.equal(verdict(lost, get(5, 6, undefined), get(7, 8, { value: "a", version: 1 })), "linearizable");
     assert.equal(verdict(lost, get(5, 6, { value: "a", version: 1 }), get(7, 8, undefined)), "impossible");
   });
 
-  it("that nobody heard the end of may be many", () => {
+  it("with an unknown outcome are checked efficiently in large numbers", () => {
     const lost = Array.from({ length: 40 }, (_, i) => put(i, never, `lost${i}`));
     const later = [get(50, 51, { value: "lost7", version: 9 }), put(52, 53, "a"), put(54, 55, "b")];
     const result = checkLinearizable([...lost, ...later, get(60, 61, { value: "b", version: 31 })]);
     assert.equal(result.kind, "linearizable");
-    assert.ok(result.configurations < 10_000, `${result.configurations} places`);
+    assert.ok(result.configurations < 10_000, `${result.configurations} configurations`);
     assert.equal(verdict(...lost, ...later, get(60, 61, { value: "b", version: 43 })), "impossible");
   });
 
-  it("are judged as by trying all orders", () => {
+  it("get the same verdict as a brute-force search", () => {
     for (let seed = 1; seed <= 800; seed++) {
       const random = new Prng(seed);
       const calls = randomCalls(random).map((one) =>
