@@ -43,7 +43,7 @@ export async function withServer<T>(
   mkdirSync(folder, { recursive: true });
   const server = await ServerProcess.ready({
     program: subject.program,
-    folder,
+    dir: folder,
     flags,
     ...(clientPort !== undefined && { clientPort }),
   });

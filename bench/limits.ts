@@ -14,7 +14,7 @@ export async function createsLimit({ folder: dir, rounds, results }: Context): P
     ["only answers", []],
     ["only logs and answers", ["--log"]],
   ] as const) {
-    const server = await ServerProcess.ready({ program, folder: join(dir, "bare-data"), flags });
+    const server = await ServerProcess.ready({ program, dir: join(dir, "bare-data"), flags });
     for (let round = 0; round < rounds; round++) {
       const { stdout } = await mustExec(load, ["creates", "-endpoint", `127.0.0.1:${server.clientPort}`]);
       const { createsPerSecond } = JSON.parse(stdout) as { createsPerSecond: number };

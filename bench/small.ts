@@ -51,7 +51,7 @@ export async function smallStore(context: Context): Promise<void> {
 async function listenerMiB(dir: string): Promise<number> {
   const program = await compiled("listener", dir);
   const clientPort = await freePort();
-  const listener = await ServerProcess.ready({ program, folder: join(dir, "listening"), clientPort });
+  const listener = await ServerProcess.ready({ program, dir: join(dir, "listening"), clientPort });
   await sleep(settledMs);
   const bytes = listener.residentBytes();
   await listener.kill();

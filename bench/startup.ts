@@ -11,7 +11,7 @@ export async function startup(context: Context): Promise<void> {
   for (let round = 0; round < Math.max(3, context.rounds); round++) {
     for (const subject of inTurn(context, round)) {
       const dir = join(context.folder, subject.name);
-      const server = await ServerProcess.start({ program: subject.program, folder: dir });
+      const server = await ServerProcess.start({ program: subject.program, dir });
       context.results.add(startEmpty, subject.name, await server.ready());
       context.results.add(stopIdle, subject.name, await server.stop());
       rmSync(dir, { recursive: true, force: true });

@@ -15,7 +15,7 @@ export async function withCluster<T>(
   const folder = join(context.folder, subject.name);
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
-  const cluster = await ProcessCluster.start({ program: subject.program, folder, size, settings });
+  const cluster = await ProcessCluster.start({ program: subject.program, dir: folder, size, settings });
   try {
     return await body(cluster, folder);
   } finally {

@@ -115,7 +115,7 @@ export class World {
     const peer = `https://127.0.0.1:${place.peerPort}`;
     return ServerProcess.start({
       program: this.store,
-      folder: place.folder,
+      dir: place.folder,
       clientPort: place.clientPort,
       peerPort: place.peerPort,
       flags: [

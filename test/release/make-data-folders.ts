@@ -99,7 +99,7 @@ async function keep(name: string, cluster: ProcessCluster, login?: Login): Promi
 }
 
 async function alone(): Promise<void> {
-  const cluster = await ProcessCluster.start({ program, folder: join(scratch, "alone"), size: 1, settings });
+  const cluster = await ProcessCluster.start({ program, dir: join(scratch, "alone"), size: 1, settings });
   const [url] = cluster.urls as [string];
   const caller = new Caller(url);
   await fill(caller, [7n, 8n]);
@@ -114,7 +114,7 @@ async function alone(): Promise<void> {
 }
 
 async function three(): Promise<void> {
-  const cluster = await ProcessCluster.start({ program, folder: join(scratch, "three"), size: 3, settings });
+  const cluster = await ProcessCluster.start({ program, dir: join(scratch, "three"), size: 3, settings });
   for (const [at, url] of cluster.urls.entries()) {
     const caller = new Caller(url);
     await fill(caller, [BigInt(at * 2 + 1), BigInt(at * 2 + 2)]);

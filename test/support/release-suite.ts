@@ -10,7 +10,7 @@ export interface ReleaseSuite {
   /** The path of the file under test. */
   readonly file: string;
   /** Temporary directory, removed on exit unless `--keep` is given. */
-  readonly folder: string;
+  readonly dir: string;
 }
 
 export interface ReleaseSuiteRequirements {
@@ -48,7 +48,7 @@ export function setUpReleaseSuite(
   if (missing.length > 0)
     end(`not installed: ${missing.join(", ")} (install the Debian packages with these names)`, 2);
   if (process.getuid?.() !== 0) end(`suite ${name} must run as root`, 2);
-  return { file, folder: scratchDir(name, { keep: values.keep }) };
+  return { file, dir: scratchDir(name, { keep: values.keep }) };
 }
 
 function fileOfRelease(suffixes: readonly string[]): string | undefined {

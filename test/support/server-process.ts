@@ -14,7 +14,7 @@ export interface ServerOptions {
   /** Arguments that precede the flags, such as the script for a JavaScript runtime. */
   readonly words?: readonly string[];
   /** Directory for `data` and `log`. Created if missing. */
-  readonly folder: string;
+  readonly dir: string;
   /** Allocated if omitted. Pass the same ports on restart so that clients can reconnect. */
   readonly clientPort?: number;
   readonly peerPort?: number;
@@ -45,9 +45,9 @@ export class ServerProcess {
     this.clientPort = options.clientPort;
     this.peerPort = options.peerPort;
     this.url = `http://127.0.0.1:${this.clientPort}`;
-    this.dataDir = join(options.folder, "data");
-    this.logFile = join(options.folder, "log");
-    mkdirSync(options.folder, { recursive: true });
+    this.dataDir = join(options.dir, "data");
+    this.logFile = join(options.dir, "log");
+    mkdirSync(options.dir, { recursive: true });
     const log = openSync(this.logFile, "a");
     this.startedAt = performance.now();
     this.#child = spawn(options.program, this.#arguments(options), {

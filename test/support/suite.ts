@@ -14,7 +14,7 @@ export interface Suite<Own extends Options> {
   /** The path of the server binary. */
   readonly program: string;
   /** Temporary directory, removed on exit unless `--keep` is given. */
-  readonly folder: string;
+  readonly dir: string;
 }
 
 /**
@@ -35,5 +35,5 @@ export function setUpSuite<const Own extends Options = Record<never, never>>(
     process.exit(0);
   }
   const program = serverBinary(server);
-  return { options: values as Values<Own>, program, folder: scratchDir(name, { dir, keep }) };
+  return { options: values as Values<Own>, program, dir: scratchDir(name, { dir, keep }) };
 }

@@ -70,7 +70,7 @@ function linkFlags(set: string): string[] {
 export async function kubernetesStorageTests(
   name: string,
   pkg: string,
-): Promise<{ program: string; folder: string }> {
+): Promise<{ program: string; dir: string }> {
   const source = join(repository, "test", "tools", "kubernetes-storage");
   const program = join(toolsDir, `kubernetes-storage-${hashOf(source)}`, `${name}.test`);
   if (!existsSync(program)) {
@@ -82,7 +82,7 @@ export async function kubernetesStorageTests(
     renameSync(part, program);
   }
   const list = await mustExec("go", ["list", "-m", "-f", "{{.Dir}}", "k8s.io/apiserver"], { cwd: source });
-  return { program, folder: join(list.stdout.trim(), pkg) };
+  return { program, dir: join(list.stdout.trim(), pkg) };
 }
 
 /** Downloads a module required by the go.mod in `test/tools/SET` and returns its directory. */

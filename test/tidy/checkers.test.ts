@@ -9,14 +9,14 @@ import type { Source } from "./sources.ts";
 
 const repo = (files: Record<string, string>): Source[] =>
   Object.entries(files).map(([path, text]) => ({ path, text }));
-const found = (problems: readonly string[], pattern: RegExp): void => {
+const assertOneProblem = (problems: readonly string[], pattern: RegExp): void => {
   assert.equal(problems.length, 1, problems.join("\n"));
   assert.match(problems[0] as string, pattern);
 };
 
 it("documents must not mention a missing file", () => {
   const files = repo({ "docs/a.md": "see\n`lib/b.ts`, `lib/c.ts`", "src/lib/b.ts": "" });
-  found(missingFiles(files), /docs\/a\.md:2: file lib\/c\.ts does not exist/);
+  assertOneProblem(missingFiles(files), /docs\/a\.md:2: file lib\/c\.ts does not exist/);
 });
 
 describe("imports", () => {
@@ -30,46 +30,55 @@ describe("imports", () => {
     assert.deepEqual(layerViolations(repo(down)), []);
   });
   it("must not target a higher layer", () => {
-    found(
+    assertOneProblem(
       layerViolations(repo({ "src/raft/a.ts": `\n${to("../server/b.ts")}` })),
       /src\/raft\/a\.ts:2: .*higher layer/,
     );
-    found(layerViolations(repo({ "src/raft/a.ts": `export * from "../mvcc/b.ts";` })), /higher layer/);
-    found(
+    assertOneProblem(
+      layerViolations(repo({ "src/raft/a.ts": `export * from "../mvcc/b.ts";` })),
+      /higher layer/,
+    );
+    assertOneProblem(
       layerViolations(repo({ "src/raft/a.ts": `import type {\n  X,\n} from "../mvcc/b.ts";` })),
       /higher layer/,
     );
-    found(
+    assertOneProblem(
       layerViolations(repo({ "src/raft/a.ts": `const x = await import("../rpc/b.ts");` })),
       /higher layer/,
     );
-    found(
+    assertOneProblem(
       layerViolations(repo({ "src/wal/a.ts": `new URL("../rpc/w.ts", import.meta.url)` })),
       /higher layer/,
     );
   });
   it("must not target the same layer, except from a test", () => {
-    found(layerViolations(repo({ "src/raft/a.ts": to("../wal/b.ts") })), /same layer/);
+    assertOneProblem(layerViolations(repo({ "src/raft/a.ts": to("../wal/b.ts") })), /same layer/);
     assert.deepEqual(layerViolations(repo({ "src/raft/a.test.ts": to("../wal/b.ts") })), []);
   });
   it("must not leave src, except from a test", () => {
-    found(layerViolations(repo({ "src/cmd/a.ts": to("../../test/support/b.ts") })), /must not import/);
+    assertOneProblem(
+      layerViolations(repo({ "src/cmd/a.ts": to("../../test/support/b.ts") })),
+      /must not import/,
+    );
     assert.deepEqual(layerViolations(repo({ "src/cmd/a.test.ts": to("../../test/support/b.ts") })), []);
   });
   it("must come from a directory in the layer table", () =>
-    found(layerViolations(repo({ "src/odd/a.ts": "" })), /directory odd is not in the layer table/));
+    assertOneProblem(
+      layerViolations(repo({ "src/odd/a.ts": "" })),
+      /directory odd is not in the layer table/,
+    ));
   it("in comments are ignored", () => {
     assert.deepEqual(layerViolations(repo({ "src/raft/a.ts": `// import { x } from "../rpc/b.ts";` })), []);
   });
   it("end in .ts", () =>
-    found(missingExtensions(repo({ "src/raft/a.ts": to("./b") })), /has no file extension/));
+    assertOneProblem(missingExtensions(repo({ "src/raft/a.ts": to("./b") })), /has no file extension/));
   it("must not form a cycle", () => {
     const files = {
       "src/raft/a.ts": to("./b.ts"),
       "src/raft/b.ts": to("./c.ts"),
       "src/raft/c.ts": to("./a.ts"),
     };
-    found(cycles(repo(files)), /a\.ts -> .*b\.ts -> .*c\.ts -> .*a\.ts/);
+    assertOneProblem(cycles(repo(files)), /a\.ts -> .*b\.ts -> .*c\.ts -> .*a\.ts/);
     assert.deepEqual(cycles(repo({ ...files, "src/raft/c.ts": "" })), []);
   });
 });
@@ -78,7 +87,7 @@ describe("size limits", () => {
   const lines = (n: number) => "  x();\n".repeat(n);
 
   it("apply to files", () => {
-    found(longFiles(repo({ "src/raft/a.ts": lines(801) })), /801 lines/);
+    assertOneProblem(longFiles(repo({ "src/raft/a.ts": lines(801) })), /801 lines/);
     assert.deepEqual(longFiles(repo({ "src/raft/a.ts": lines(800) })), []);
     const reason = "/**\n * Tables.\n *\n * Long because it is one table.\n */\n";
     assert.deepEqual(longFiles(repo({ "src/raft/a.ts": reason + lines(801) })), []);
@@ -95,7 +104,7 @@ describe("size limits", () => {
       "function f({\n  a,\n}: {\n  a: number;\n}): void {",
     ];
     for (const head of heads) {
-      found(longFunctions(repo({ "src/raft/a.ts": `${head}\n${lines(70)}}\n` })), /a function of/);
+      assertOneProblem(longFunctions(repo({ "src/raft/a.ts": `${head}\n${lines(70)}}\n` })), /a function of/);
       const rest = 68 - head.split("\n").length + 1;
       assert.deepEqual(longFunctions(repo({ "src/raft/a.ts": `${head}\n${lines(rest)}}\n` })), [], head);
     }
@@ -129,7 +138,8 @@ describe("bans", () => {
     ["package.json", `https://registry.npm${"js"}.org/x`],
   ];
   for (const [path, text] of bad) {
-    it(`find ${text} in ${path}`, () => found(banViolations(repo({ [path]: `\n${text}\n` })), /:2: /));
+    it(`find ${text} in ${path}`, () =>
+      assertOneProblem(banViolations(repo({ [path]: `\n${text}\n` })), /:2: /));
   }
   const good: [string, string][] = [
     ["src/server/a.ts", "const t = Date.now();"],
@@ -143,5 +153,5 @@ describe("bans", () => {
     it(`allow ${text} in ${path}`, () => assert.deepEqual(banViolations(repo({ [path]: text })), []));
   }
   it("find generic directory names", () =>
-    found(genericDirNames(repo({ "src/util/a.ts": "" })), /does not describe/));
+    assertOneProblem(genericDirNames(repo({ "src/util/a.ts": "" })), /does not describe/));
 });

@@ -42,8 +42,8 @@ describe("authorization advisories", () => {
   /** May read only the key "readable" and write only the key "writable". */
   let eve: { token: string };
 
-  const refused = (answer: Promise<unknown>, error: { readonly text: string }) =>
-    assert.rejects(answer, (reason: Error) => {
+  const assertRejected = (response: Promise<unknown>, error: { readonly text: string }) =>
+    assert.rejects(response, (reason: Error) => {
       assert.equal(reason.message, error.text);
       return true;
     });
@@ -97,7 +97,7 @@ describe("authorization advisories", () => {
         {},
         as,
       );
-    await refused(list({}), errors.userEmpty);
+    await assertRejected(list({}), errors.userEmpty);
     await list(eve);
     const alarm = (action: AlarmRequest_AlarmAction, as: Headers) =>
       server.call(
@@ -107,9 +107,9 @@ describe("authorization advisories", () => {
         { action, alarm: 1, memberID: 1n },
         as,
       );
-    await refused(alarm(1, {}), errors.userEmpty);
-    await refused(alarm(1, eve), errors.permissionDenied);
-    await refused(alarm(2, eve), errors.permissionDenied);
+    await assertRejected(alarm(1, {}), errors.userEmpty);
+    await assertRejected(alarm(1, eve), errors.permissionDenied);
+    await assertRejected(alarm(2, eve), errors.permissionDenied);
     assert.deepEqual(server.server.alarms(), []);
     const grant = (as: Headers) =>
       server.call(
@@ -119,7 +119,7 @@ describe("authorization advisories", () => {
         { TTL: 10n },
         as,
       );
-    await refused(grant({}), errors.userEmpty);
+    await assertRejected(grant({}), errors.userEmpty);
     const compact = (as: Headers) =>
       server.call(
         "/etcdserverpb.KV/Compact",
@@ -128,8 +128,8 @@ describe("authorization advisories", () => {
         { revision: 1n },
         as,
       );
-    await refused(compact({}), errors.userEmpty);
-    await refused(compact(eve), errors.permissionDenied);
+    await assertRejected(compact({}), errors.userEmpty);
+    await assertRejected(compact(eve), errors.permissionDenied);
     assert.equal(server.server.store.compactRevision, -1);
   });
 
@@ -144,8 +144,8 @@ describe("authorization advisories", () => {
       for (const depth of [1, 2, 5]) {
         let request = op;
         for (let i = 0; i < depth; i++) request = nested(request);
-        await refused(txn({ success: [request] }, eve), errors.permissionDenied);
-        await refused(txn({ failure: [request] }, eve), errors.permissionDenied);
+        await assertRejected(txn({ success: [request] }, eve), errors.permissionDenied);
+        await assertRejected(txn({ failure: [request] }, eve), errors.permissionDenied);
       }
     }
     await txn({ success: [nested(nested(putOp({ key: "writable" })))] }, eve);
@@ -153,8 +153,8 @@ describe("authorization advisories", () => {
 
   it("CVE-2026-44283 (issue 21681): a put in a transaction does not leak an unreadable previous value", async () => {
     const curious = putOp({ key: "writable", prevKv: true });
-    await refused(txn({ success: [curious] }, eve), errors.permissionDenied);
-    await refused(txn({ success: [nested(curious)] }, eve), errors.permissionDenied);
+    await assertRejected(txn({ success: [curious] }, eve), errors.permissionDenied);
+    await assertRejected(txn({ success: [nested(curious)] }, eve), errors.permissionDenied);
     await txn({ success: [putOp({ key: "writable" })] }, eve);
   });
 
@@ -162,10 +162,10 @@ describe("authorization advisories", () => {
     const path = "/etcdserverpb.Lease/LeaseGrant";
     await server.call(path, LeaseGrantRequestSchema, LeaseGrantResponseSchema, { ID: 5n, TTL: 1000n }, root);
     await put("secret", root, 5n);
-    await refused(put("writable", eve, 5n), errors.permissionDenied);
+    await assertRejected(put("writable", eve, 5n), errors.permissionDenied);
     const binding = putOp({ key: "writable", lease: 5n });
-    await refused(txn({ success: [binding] }, eve), errors.permissionDenied);
-    await refused(txn({ failure: [nested(binding)] }, eve), errors.permissionDenied);
+    await assertRejected(txn({ success: [binding] }, eve), errors.permissionDenied);
+    await assertRejected(txn({ failure: [nested(binding)] }, eve), errors.permissionDenied);
     const names = server.call(
       "/etcdserverpb.Lease/LeaseTimeToLive",
       LeaseTimeToLiveRequestSchema,
@@ -173,14 +173,14 @@ describe("authorization advisories", () => {
       { ID: 5n, keys: true },
       eve,
     );
-    await refused(names, errors.permissionDenied);
+    await assertRejected(names, errors.permissionDenied);
   });
 
   it("GHSA-xg4h-6gfc-h4m8: read permission on one key does not allow watching all later keys", async () => {
     const open = watch({ key: bytes("readable"), rangeEnd: fromKey }, eve);
-    const [answer] = await open.first(1);
-    assert.equal(answer!.canceled, true);
-    assert.match(answer!.cancelReason, /permission denied/);
+    const [response] = await open.first(1);
+    assert.equal(response!.canceled, true);
+    assert.match(response!.cancelReason, /permission denied/);
     open.call.cancel();
 
     const allowed = watch({ key: bytes("readable"), rangeEnd: new Uint8Array(0) }, eve);
@@ -196,13 +196,13 @@ describe("authorization advisories", () => {
   });
 
   function watch(value: { key: Uint8Array; rangeEnd: Uint8Array }, as: { token: string }) {
-    const answers: WatchResponse[] = [];
-    let heard = () => {};
+    const responses: WatchResponse[] = [];
+    let notify = () => {};
     const call = server.client.call(
       "/etcdserverpb.Watch/Watch",
       (message) => {
-        answers.push(fromBinary(WatchResponseSchema, message));
-        heard();
+        responses.push(fromBinary(WatchResponseSchema, message));
+        notify();
       },
       as,
     );
@@ -211,12 +211,12 @@ describe("authorization advisories", () => {
     });
     call.send(toBinary(WatchRequestSchema, request));
     const first = async (count: number) => {
-      while (answers.length < count) {
+      while (responses.length < count) {
         await new Promise<void>((resolve) => {
-          heard = resolve;
+          notify = resolve;
         });
       }
-      return answers;
+      return responses;
     };
     return { call, first };
   }

@@ -82,26 +82,26 @@ describe("authorization matrix", () => {
   after(() => server.stop());
 
   it("covers every method", () => {
-    const told = new Set(matrix.map(({ method }) => pathOf(method)));
+    const covered = new Set(matrix.map(({ method }) => pathOf(method)));
     const all = servicesInMatrix.flatMap((service) => service.methods.map(pathOf));
-    assert.deepEqual([...told].sort(), all.sort());
+    assert.deepEqual([...covered].sort(), all.sort());
   });
 
   for (const slow of [false, true]) {
-    for (const makeDoor of protocols) {
-      const { name } = makeDoor({} as SecuredServer);
+    for (const createProtocol of protocols) {
+      const { name } = createProtocol({} as SecuredServer);
       describe(`over ${name}${slow ? ", with tokens that have to be verified" : ""}`, () => {
         for (const { method, what = "", request, outcomes } of matrix) {
           it(`${method.parent.name}.${method.name} ${what}`, async () => {
-            const protocol = makeDoor(server);
+            const protocol = createProtocol(server);
             // Unimplemented methods are rejected for every caller.
             const isServed = server.routes.has(pathOf(method));
             server.tokens.isSlow = slow;
             for (const caller of callers) {
               await restore();
-              const ending = await protocol.call(method, request, tokens[caller]);
-              if (isServed) assert.equal(ending, outcomes[caller], caller);
-              else assert.match(ending, /unknown method|not served|not implemented/i, caller);
+              const outcome = await protocol.call(method, request, tokens[caller]);
+              if (isServed) assert.equal(outcome, outcomes[caller], caller);
+              else assert.match(outcome, /unknown method|not served|not implemented/i, caller);
             }
           });
         }

@@ -15,13 +15,13 @@ describe("role changes", () => {
       const [token, other] = [await server.login("root"), await server.login("root")];
       for (let at = 0; at < 20; at++) {
         // Sent in one event-loop iteration, so they are appended to the log in one batch.
-        const asked = Promise.all([
+        const results = Promise.all([
           server.addRole(`r${at}`, token),
           grpcCaller(server).call(KV.method.put, { key, value: key }, other),
           grpcCaller(server).call(KV.method.deleteRange, { key }, other),
           grpcCaller(server).call(KV.method.txn, { success: [putOp] }, other),
         ]);
-        assert.deepEqual((await asked).slice(1), ["ok", "ok", "ok"]);
+        assert.deepEqual((await results).slice(1), ["ok", "ok", "ok"]);
       }
     } finally {
       await server.stop();

@@ -16,7 +16,7 @@ import type { ServerProcess } from "../../support/server-process.ts";
 import { startFromSource } from "../../support/source-server.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-backup-to-"));
-const place = join(dir, "backup");
+const targetDir = join(dir, "backup");
 let server: ServerProcess | undefined;
 after(async () => {
   await server?.stop();
@@ -24,12 +24,12 @@ after(async () => {
 });
 
 /** Runs a ctl command and returns its stderr, which carries the human-readable notes. */
-async function ctl(showsBeyond: boolean, ...words: string[]): Promise<string> {
-  let said = "";
+async function ctl(showsBeyond: boolean, ...args: string[]): Promise<string> {
+  let output = "";
   const io: CtlIo = {
     out: () => {},
     err: (text) => {
-      said += text;
+      output += text;
     },
     readLine: async () => undefined,
     readAll: async () => Buffer.alloc(0),
@@ -37,15 +37,15 @@ async function ctl(showsBeyond: boolean, ...words: string[]): Promise<string> {
     env: {},
     isTerminal: false,
   };
-  assert.equal(await runCtl([...words, "--endpoints", server!.url], io, { showsBeyond }), 0, said);
-  return said;
+  assert.equal(await runCtl([...args, "--endpoints", server!.url], io, { showsBeyond }), 0, output);
+  return output;
 }
 
-const flags = [`--backup-to=${place}`, "--backup-delay=500ms"];
+const flags = [`--backup-to=${targetDir}`, "--backup-delay=500ms"];
 
 it("a server keeps its backup up to date across restarts", { timeout: 120_000 }, async () => {
   for (const key of ["a", "b", "c"]) {
-    server = await startFromSource({ folder: dir, flags });
+    server = await startFromSource({ dir, flags });
     await ctl(true, "put", key, "x");
     await eventually("the backup contains the write", async () =>
       (await ctl(true, "endpoint", "status")).includes("The backup has everything."),
@@ -53,7 +53,7 @@ it("a server keeps its backup up to date across restarts", { timeout: 120_000 },
     assert.equal(await ctl(false, "endpoint", "status"), "");
     await server.stop();
   }
-  const { timelines, histories } = await readCatalog(new DirectoryTarget(place));
+  const { timelines, histories } = await readCatalog(new DirectoryTarget(targetDir));
   assert.equal(timelines.size, 3);
   assert.deepEqual(
     histories.map(({ windows }) => windows.map(({ to }) => to.revision)),

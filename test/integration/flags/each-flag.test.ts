@@ -90,7 +90,7 @@ const onlyDefaults = new Set([
 ]);
 
 /** Additional flags without which a flag is rejected or has no effect. */
-const company: Readonly<Record<string, readonly string[]>> = {
+const requiredFlags: Readonly<Record<string, readonly string[]>> = {
   "auth-token-persistent": ["--auth-token=jwt,sign-method=HS256,priv-key=@/server.key"],
   "root-password-file": ["--enable-authorization"],
   "backup-to": ["--storage-backend=sqlite"],
@@ -109,7 +109,7 @@ const company: Readonly<Record<string, readonly string[]>> = {
   "peer-client-key-file": ["--peer-client-cert-file=@/server.crt"],
 };
 
-function wordFor({ flag, kind, default: byDefault }: Option): string {
+function valueFor({ flag, kind, default: byDefault }: Option): string {
   const chosen = values[flag];
   if (chosen !== undefined) return chosen;
   if (kind.type === "bool") return String(!byDefault);
@@ -134,7 +134,7 @@ describe("a server with one flag", () => {
     const { flag, status } = option;
     if (elsewhere[flag] !== undefined) continue;
     it(`--${flag}`, { timeout: 60_000 }, async () => {
-      const given = [`--${flag}=${wordFor(option)}`, ...(company[flag] ?? [])];
+      const given = [`--${flag}=${valueFor(option)}`, ...(requiredFlags[flag] ?? [])];
       const own = {
         "storage-backend": "memory",
         "listen-client-urls": "http://127.0.0.1:0",
@@ -147,8 +147,8 @@ describe("a server with one flag", () => {
       const all = [...args, ...given].map((word) => word.replaceAll("@", dir));
       const { config, notices } = await loadGood({ args: all });
       assert.ok(config.explicit.includes(flag));
-      const passedOver = warnings(notices).some((line) => line.startsWith(`--${flag} has no effect`));
-      assert.equal(passedOver, status.is === "accepted", warnings(notices).join("\n"));
+      const ignored = warnings(notices).some((line) => line.startsWith(`--${flag} has no effect`));
+      assert.equal(ignored, status.is === "accepted", warnings(notices).join("\n"));
       if (status.is === "works" && !onlyDefaults.has(flag)) {
         assert.notDeepEqual(config[field], option.default);
       }

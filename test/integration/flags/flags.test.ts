@@ -64,7 +64,7 @@ describe("a server with many flags", () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-flags-"));
     metricsPort = await freePort();
     server = await startFromSource({
-      folder: dir,
+      dir,
       flags: [
         ...Object.entries(values).map(([name, value]) => `--${name}=${value}`),
         `--listen-metrics-urls=http://127.0.0.1:${metricsPort}`,
@@ -121,9 +121,9 @@ describe("a server with many flags", () => {
     assert.ok(existsSync(logFile()));
   });
 
-  async function until<T>(look: () => T | undefined): Promise<T> {
+  async function until<T>(poll: () => T | undefined): Promise<T> {
     for (;;) {
-      const found = look();
+      const found = poll();
       if (found !== undefined) return found;
       await new Promise((resolve) => setTimeout(resolve, 5));
     }

@@ -10,17 +10,17 @@ it("etclite dev prints its endpoints and exits on Ctrl+C", { timeout: 120_000 },
   const child = spawn(program, [...words, "dev", "--members=3"], { stdio: ["ignore", "pipe", "inherit"] });
   killOnExit(child);
   const ended = new Promise((resolve) => child.once("exit", resolve));
-  let said = "";
+  let output = "";
   for await (const chunk of child.stdout) {
-    said += chunk;
-    if (said.includes("Ctrl+C")) break;
+    output += chunk;
+    if (output.includes("Ctrl+C")) break;
   }
-  const endpoints = /ETCDCTL_ENDPOINTS=(\S+)/.exec(said)?.[1]?.split(",") ?? [];
-  assert.equal(endpoints.length, 3, said);
+  const endpoints = /ETCDCTL_ENDPOINTS=(\S+)/.exec(output)?.[1]?.split(",") ?? [];
+  assert.equal(endpoints.length, 3, output);
   const ids = new Set<string>();
   for (const endpoint of endpoints) {
-    const answer = await fetch(`${endpoint}/v3/cluster/member/list`, { method: "POST", body: "{}" });
-    const { header, members } = (await answer.json()) as {
+    const response = await fetch(`${endpoint}/v3/cluster/member/list`, { method: "POST", body: "{}" });
+    const { header, members } = (await response.json()) as {
       header: { member_id: string };
       members: unknown[];
     };

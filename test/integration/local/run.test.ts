@@ -45,9 +45,9 @@ describe("etclite run", () => {
       [["--members=7", "true"], 125, "etclite run: --members is 7, and has to be from 1 to 6\n"],
       [[], 125, "etclite run: there is no command: etclite run -- COMMAND [ARGUMENT...]\n"],
     ];
-    for (const [args, status, says] of cases) {
+    for (const [args, status, message] of cases) {
       const result = await run(...args);
-      assert.deepEqual([result.status, result.stderr], [status, says], args.join(" "));
+      assert.deepEqual([result.status, result.stderr], [status, message], args.join(" "));
     }
   });
 

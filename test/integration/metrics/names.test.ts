@@ -66,7 +66,7 @@ describe("/metrics", () => {
       "--auto-tls",
       "--listen-metrics-urls=https://127.0.0.1:0",
     ];
-    server = await startFromSource({ folder: dir, flags });
+    server = await startFromSource({ dir, flags });
     await postJson(server.clientPort, "/v3/kv/put", { key: "YQ==", value: "Yg==" });
     await postJson(server.clientPort, "/v3/kv/range", { key: "YQ==" });
     await postJson(server.clientPort, "/v3/kv/txn", {
@@ -91,19 +91,20 @@ describe("/metrics", () => {
   }
 
   it("exposes every etcd metric that is not documented as absent", () => {
-    const ours = familiesOf(text);
+    const actual = familiesOf(text);
     const absent = absentNames();
-    const wrong: string[] = [];
+    const problems: string[] = [];
     for (const line of read("etcd-3.7.4.txt").trim().split("\n")) {
-      const theirs = Family.parse(line);
-      const family = ours.get(theirs.name);
-      const isExcused = absent.some((name) => matches(name, theirs.name));
-      if (family && isExcused)
-        wrong.push(`${theirs.name} is exposed, but docs/metrics.md lists it as absent`);
-      else if (!family && !isExcused && !onlyAfter.has(theirs.name)) wrong.push(`${line}: missing`);
-      else if (family && String(family) !== String(theirs)) wrong.push(`${line}: got ${family}`);
+      const expected = Family.parse(line);
+      const family = actual.get(expected.name);
+      const isDocumentedAbsent = absent.some((name) => matches(name, expected.name));
+      if (family && isDocumentedAbsent)
+        problems.push(`${expected.name} is exposed, but docs/metrics.md lists it as absent`);
+      else if (!family && !isDocumentedAbsent && !onlyAfter.has(expected.name))
+        problems.push(`${line}: missing`);
+      else if (family && String(family) !== String(expected)) problems.push(`${line}: got ${family}`);
     }
-    assert.deepEqual(wrong, []);
+    assert.deepEqual(problems, []);
   });
 
   it("exposes the series that etcd's dashboard and alerts use", () => {
@@ -116,10 +117,10 @@ describe("/metrics", () => {
   it("exposes every series that docs/monitoring uses", () => {
     const families = familiesOf(text);
     for (const file of ["dashboard.json", "alerts.yml"]) {
-      const asked = [
+      const used = [
         ...read(`../../../docs/monitoring/${file}`).matchAll(/\b(?:etcd|etclite|process|grpc_server)_\w+/g),
       ];
-      const names = new Set(asked.map(([name]) => name));
+      const names = new Set(used.map(([name]) => name));
       assert.ok(names.size > 5, file);
       const missing = [...names].filter((name) => !families.has(name.replace(/_bucket$/, "")));
       assert.deepEqual(missing, [], file);

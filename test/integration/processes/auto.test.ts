@@ -23,7 +23,7 @@ async function threeMembers(into: string): Promise<[MemberProcess, MemberProcess
   const make = async (name: string) =>
     new MemberProcess({
       name,
-      folder: join(dir, into),
+      dir: join(dir, into),
       clientPort: await freePort(),
       peerPort: await freePort(),
     });
@@ -108,7 +108,7 @@ it("a member without data logs which leader cannot admit it and how to fix that"
   const members = await threeMembers("leader");
   const [one, two] = members;
   const ports = { clientPort: await freePort(), peerPort: await freePort() };
-  const plain = new MemberProcess({ name: "plain", folder: join(dir, "leader"), ...ports });
+  const plain = new MemberProcess({ name: "plain", dir: join(dir, "leader"), ...ports });
   const flags = flagsOf(members, auto);
   try {
     for (const member of members) member.start(flags);

@@ -125,19 +125,19 @@ class Member {
   /** Runs the repair command from the documentation and verifies the result with `utl check`. */
   async repair(...flags: string[]): Promise<string> {
     const page = readFileSync(new URL("../../../docs/corruption.md", import.meta.url), "utf8");
-    const words = /^etclite utl (repair .*) \S+$/m.exec(page)![1]!.split(" ");
-    const report = await utl(...words, this.dataDir, ...flags);
+    const args = /^etclite utl (repair .*) \S+$/m.exec(page)![1]!.split(" ");
+    const report = await utl(...args, this.dataDir, ...flags);
     if (!flags.includes("--dry-run")) await utl("check", "--data-dir", this.dataDir);
     return report;
   }
 }
 
-async function utl(...words: string[]): Promise<string> {
+async function utl(...args: string[]): Promise<string> {
   let text = "";
   const append = (chunk: string) => {
     text += chunk;
   };
-  if ((await runUtl(words, { out: append, err: append })) !== 0) throw new Error(text);
+  if ((await runUtl(args, { out: append, err: append })) !== 0) throw new Error(text);
   return text;
 }
 
@@ -267,7 +267,7 @@ describe("a single member", () => {
     await crashAndCorrupt(intact);
 
     const ports = { clientPort: await freePort(), peerPort: await freePort() };
-    const halted = new MemberProcess({ name: "halt", folder: root, ...ports });
+    const halted = new MemberProcess({ name: "halt", dir: root, ...ports });
     const get = (path: string) => fetch(`${halted.url}${path}`).then((response) => response.text());
     halted.start([]);
     try {

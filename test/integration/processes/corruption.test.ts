@@ -11,12 +11,12 @@ import { valueCheck } from "../../../src/backend/sqlite/checks.ts";
 import { sqliteDriver } from "../../../src/runtime/sqlite.ts";
 import { flagsOf, leaderOf, type MemberProcess, startCluster, until } from "./member-process.ts";
 
-interface AlarmAnswer {
+interface AlarmResponse {
   readonly alarms?: readonly { readonly memberID: string; readonly alarm: string }[];
 }
 
 const alarmsOf = async (member: MemberProcess) =>
-  (await member.call<AlarmAnswer>("maintenance/alarm", { action: "GET" })).alarms ?? [];
+  (await member.call<AlarmResponse>("maintenance/alarm", { action: "GET" })).alarms ?? [];
 
 /** Changes a key's value directly in the database. The member must be stopped. */
 async function alter(member: MemberProcess, key: string): Promise<void> {
@@ -57,7 +57,7 @@ describe("a member with altered data", () => {
 
   it("starts in a three-member cluster", slow, async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-corruption-"));
-    members = await startCluster({ folder: dir, size: 3, flags: compactHashes });
+    members = await startCluster({ dir, size: 3, flags: compactHashes });
     for (let i = 0; i < 10; i++) await members[0]!.put(`key${i}`, "value");
     const leader = await leaderOf(members);
     altered = members.find((member) => member !== leader)!;
@@ -105,12 +105,12 @@ describe("a member with altered data", () => {
     for (const member of members) {
       await assert.rejects(member.put("key1", "again"), /^Error: etcdserver: corrupt cluster$/);
     }
-    const refused = /^Error: etcdserver: corrupt cluster$/;
+    const rejected = /^Error: etcdserver: corrupt cluster$/;
     const [member] = members as [MemberProcess];
-    await assert.rejects(member.call("kv/deleterange", { key: btoa("key1") }), refused);
-    await assert.rejects(member.call("kv/compaction", { revision: "3" }), refused);
-    await assert.rejects(member.call("lease/grant", { TTL: "100" }), refused);
-    await assert.rejects(member.call("lease/revoke", { ID: "1" }), refused);
+    await assert.rejects(member.call("kv/deleterange", { key: btoa("key1") }), rejected);
+    await assert.rejects(member.call("kv/compaction", { revision: "3" }), rejected);
+    await assert.rejects(member.call("lease/grant", { TTL: "100" }), rejected);
+    await assert.rejects(member.call("lease/revoke", { ID: "1" }), rejected);
     const { kvs } = await member.call<{ kvs: { value: string }[] }>("kv/range", { key: btoa("key1") });
     assert.equal(kvs[0]?.value, btoa("value"));
     // The next check raises the alarm again, which on a slow host can happen before the write.

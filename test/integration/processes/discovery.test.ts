@@ -24,10 +24,10 @@ describe("three members and a discovery service", () => {
     "--discovery-dial-timeout=30s",
   ];
   const another = async (name: string) =>
-    new MemberProcess({ name, folder: dir, clientPort: await freePort(), peerPort: await freePort() });
+    new MemberProcess({ name, dir, clientPort: await freePort(), peerPort: await freePort() });
 
   it("form a cluster", slow, async () => {
-    [service] = (await startCluster({ folder: join(dir, "service"), size: 1 })) as [MemberProcess];
+    [service] = (await startCluster({ dir: join(dir, "service"), size: 1 })) as [MemberProcess];
     await service.put("/_etcd/registry/token/_config/size", "3");
     for (const name of ["one", "two", "three"]) members.push(await another(name));
     for (const member of members) member.start(flags());

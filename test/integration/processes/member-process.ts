@@ -19,7 +19,7 @@ const waitTimeoutMs = 90_000;
 export interface MemberOptions {
   readonly name: string;
   /** Directory for the member's data and server log. */
-  readonly folder: string;
+  readonly dir: string;
   /** An alternative server binary that accepts etcd's flags. */
   readonly program?: string | undefined;
   readonly clientPort: number;
@@ -37,7 +37,7 @@ export class MemberProcess {
   #child: ChildProcess | undefined;
   #ended: Promise<number | null> = Promise.resolve(null);
 
-  constructor({ name, folder: dir, program, clientPort, peerPort }: MemberOptions) {
+  constructor({ name, dir, program, clientPort, peerPort }: MemberOptions) {
     this.name = name;
     this.#program = program;
     this.url = `http://127.0.0.1:${clientPort}`;
@@ -97,8 +97,8 @@ export class MemberProcess {
       try {
         return await this.#callOnce<T>(path, body);
       } catch (error) {
-        const isPassing = /request timed out|leader changed|no leader/.test((error as Error).message);
-        if (!isPassing || performance.now() > endMs) throw error;
+        const isTransient = /request timed out|leader changed|no leader/.test((error as Error).message);
+        if (!isTransient || performance.now() > endMs) throw error;
       }
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
@@ -110,9 +110,9 @@ export class MemberProcess {
       body: JSON.stringify(body),
       signal: AbortSignal.timeout(waitTimeoutMs),
     });
-    const answer = (await response.json()) as T & { message?: string };
-    if (!response.ok) throw new Error(answer.message ?? `status ${response.status}`);
-    return answer;
+    const result = (await response.json()) as T & { message?: string };
+    if (!response.ok) throw new Error(result.message ?? `status ${response.status}`);
+    return result;
   }
 
   put(key: string, value: string): Promise<unknown> {
@@ -131,23 +131,17 @@ export class MemberProcess {
 }
 
 export interface ClusterOptions {
-  readonly folder: string;
+  readonly dir: string;
   readonly size: number;
   readonly flags?: readonly string[];
 }
 
 /** Starts a cluster and waits until all members are healthy. */
-export async function startCluster({
-  folder: dir,
-  size,
-  flags = [],
-}: ClusterOptions): Promise<MemberProcess[]> {
+export async function startCluster({ dir, size, flags = [] }: ClusterOptions): Promise<MemberProcess[]> {
   const members: MemberProcess[] = [];
   for (let i = 0; i < size; i++) {
     const name = `m${i}`;
-    members.push(
-      new MemberProcess({ name, folder: dir, clientPort: await freePort(), peerPort: await freePort() }),
-    );
+    members.push(new MemberProcess({ name, dir, clientPort: await freePort(), peerPort: await freePort() }));
   }
   const all = flagsOf(members, flags);
   for (const member of members) member.start(all);
@@ -177,14 +171,14 @@ export async function leaderOf(members: readonly MemberProcess[]): Promise<Membe
 /** Polls until a condition is true. An exception counts as false. */
 export async function until(
   what: string,
-  holds: () => Promise<boolean> | boolean,
+  condition: () => Promise<boolean> | boolean,
   timeoutMs = waitTimeoutMs,
 ): Promise<void> {
   const endMs = performance.now() + timeoutMs;
   let last: unknown;
   for (;;) {
     try {
-      if (await holds()) return;
+      if (await condition()) return;
     } catch (error) {
       last = error;
     }

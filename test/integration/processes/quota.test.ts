@@ -33,7 +33,7 @@ describe("a member at its quota", () => {
 
   it("starts empty", slow, async () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-quota-"));
-    [member] = (await startCluster({ folder: dir, size: 1, flags: [`--quota-backend-bytes=${quota}`] })) as [
+    [member] = (await startCluster({ dir, size: 1, flags: [`--quota-backend-bytes=${quota}`] })) as [
       MemberProcess,
     ];
   });
@@ -74,7 +74,7 @@ describe("a member at its quota", () => {
 it("a member with --auto-compaction-near-quota accepts unlimited writes to one key", slow, async () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-quota-"));
   const flags = [`--quota-backend-bytes=${quota}`, "--auto-compaction-near-quota"];
-  const [member] = (await startCluster({ folder: dir, size: 1, flags })) as [MemberProcess];
+  const [member] = (await startCluster({ dir, size: 1, flags })) as [MemberProcess];
   try {
     // Write twice the quota faster than compaction can keep up, so that the alarm is raised and then clears
     // itself.

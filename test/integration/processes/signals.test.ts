@@ -15,7 +15,7 @@ it("a server keeps running after signals that it ignores", { timeout: 120_000 },
   if (process.platform === "win32") return;
   const member = new MemberProcess({
     name: "m",
-    folder: dir,
+    dir,
     clientPort: await freePort(),
     peerPort: await freePort(),
   });

@@ -46,7 +46,7 @@ describe("a server with TLS and authentication", () => {
   let authority: TestAuthority;
   let server: ServerProcess;
   let httpPort = 0;
-  const people: Record<string, Issued> = {};
+  const identities: Record<string, Issued> = {};
   const clients: GrpcClient[] = [];
   const silent: Socket[] = [];
 
@@ -60,9 +60,9 @@ describe("a server with TLS and authentication", () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-callers-"));
     authority = await TestAuthority.make();
     for (const commonName of ["root", "alice", "mallory"]) {
-      people[commonName] = await authority.issue({ commonName, usage: "client" });
+      identities[commonName] = await authority.issue({ commonName, usage: "client" });
     }
-    people["nobody"] = await authority.issue({ organization: "nameless", usage: "client" });
+    identities["nobody"] = await authority.issue({ organization: "nameless", usage: "client" });
     const own = await authority.issue({ organization: "server", ...host });
     const jwt = generateKeyPairSync("ec", { namedCurve: "P-256" });
     const key = write("jwt.key", jwt.privateKey.export({ type: "pkcs8", format: "pem" }) as string);
@@ -72,7 +72,7 @@ describe("a server with TLS and authentication", () => {
     const url = `https://127.0.0.1:${clientPort}`;
     server = await ServerProcess.start({
       ...sourceProgram(),
-      folder: dir,
+      dir,
       clientPort,
       flags: [
         `--listen-client-urls=${url}`,
@@ -82,7 +82,7 @@ describe("a server with TLS and authentication", () => {
         `--key-file=${write("server.key", own.key)}`,
         `--trusted-ca-file=${write("ca.crt", authority.cert)}`,
         "--client-cert-auth",
-        `--client-crl-file=${write("revoked.crl", await authority.revoke([people["mallory"]!.serialNumber]))}`,
+        `--client-crl-file=${write("revoked.crl", await authority.revoke([identities["mallory"]!.serialNumber]))}`,
         `--auth-token=jwt,pub-key=${pub},priv-key=${key},sign-method=ES256,ttl=5m`,
         "--bcrypt-cost=4",
       ],
@@ -98,8 +98,8 @@ describe("a server with TLS and authentication", () => {
 
   const tlsOf = (name: string) => ({
     ca: authority.cert,
-    cert: people[name]!.cert,
-    key: people[name]!.key,
+    cert: identities[name]!.cert,
+    key: identities[name]!.key,
   });
 
   /** Opens a connection with the client certificate of `name`. */
@@ -122,7 +122,7 @@ describe("a server with TLS and authentication", () => {
   const put = (client: GrpcClient, key: string, metadata?: Record<string, string>) =>
     call(client, "KV/Put", PutRequestSchema, { key: bytes(key), value: bytes("v") }, metadata);
 
-  const refusal = (text: string) => (error: unknown) => {
+  const errorWithMessage = (text: string) => (error: unknown) => {
     assert.equal((error as Error).message, text);
     return true;
   };
@@ -148,19 +148,19 @@ describe("a server with TLS and authentication", () => {
     await put(root, "z");
     const alice = as("alice");
     await put(alice, "a1");
-    await assert.rejects(put(alice, "z"), refusal("etcdserver: permission denied"));
+    await assert.rejects(put(alice, "z"), errorWithMessage("etcdserver: permission denied"));
   });
 
   it(
     "treats a certificate without a common name as a user without permissions, as etcd does",
     slow,
     async () => {
-      const nobody = as("nobody");
-      await assert.rejects(put(nobody, "a1"), refusal("etcdserver: permission denied"));
-      await call(nobody, "Maintenance/Status", StatusRequestSchema, {});
-      await call(nobody, "Lease/LeaseGrant", LeaseGrantRequestSchema, { TTL: 60n });
-      const users = call(nobody, "Auth/UserList", AuthUserListRequestSchema, {});
-      await assert.rejects(users, refusal("etcdserver: user name is empty"));
+      const anonymous = as("nobody");
+      await assert.rejects(put(anonymous, "a1"), errorWithMessage("etcdserver: permission denied"));
+      await call(anonymous, "Maintenance/Status", StatusRequestSchema, {});
+      await call(anonymous, "Lease/LeaseGrant", LeaseGrantRequestSchema, { TTL: 60n });
+      const users = call(anonymous, "Auth/UserList", AuthUserListRequestSchema, {});
+      await assert.rejects(users, errorWithMessage("etcdserver: user name is empty"));
     },
   );
 
@@ -176,23 +176,26 @@ describe("a server with TLS and authentication", () => {
     await put(alice, "z", { authorization: `Bearer ${token}` });
     const [first, second] = token.split(".");
     const forged = `${first}.${second}.${"A".repeat(86)}`;
-    await assert.rejects(put(alice, "z", { token: forged }), refusal("etcdserver: invalid auth token"));
+    await assert.rejects(
+      put(alice, "z", { token: forged }),
+      errorWithMessage("etcdserver: invalid auth token"),
+    );
     const bob = fromBinary(AuthenticateResponseSchema, await login("bob", "b")).token;
-    await assert.rejects(put(alice, "a1", { token: bob }), refusal("etcdserver: permission denied"));
+    await assert.rejects(put(alice, "a1", { token: bob }), errorWithMessage("etcdserver: permission denied"));
     const wrong = "etcdserver: authentication failed, invalid user ID or password";
-    await assert.rejects(login("root", "x"), refusal(wrong));
+    await assert.rejects(login("root", "x"), errorWithMessage(wrong));
   });
 
   function json(name: string, path: string, body?: unknown, headers: Record<string, string> = {}) {
     return new Promise<{ status: number; body: string }>((resolve, reject) => {
       const method = body === undefined ? "GET" : "POST";
       const options = { method, headers, agent: false, ...tlsOf(name) } as const;
-      const sent = request(`https://127.0.0.1:${httpPort}${path}`, options, (answer) => {
+      const sent = request(`https://127.0.0.1:${httpPort}${path}`, options, (response) => {
         let text = "";
-        answer.on("data", (piece) => {
-          text += piece;
+        response.on("data", (chunk) => {
+          text += chunk;
         });
-        answer.on("end", () => resolve({ status: answer.statusCode ?? 0, body: text }));
+        response.on("end", () => resolve({ status: response.statusCode ?? 0, body: text }));
       });
       sent.once("error", reject);
       sent.end(body === undefined ? undefined : JSON.stringify(body));
@@ -229,8 +232,8 @@ describe("a server with TLS and authentication", () => {
       assert.equal(await counted("grpc_server_started_total"), started + 1);
       assert.equal(await counted("grpc_server_handled_total", 'grpc_code="OK",'), handled + 1);
       assert.equal(await counted("grpc_server_msg_sent_total"), sent + 1);
-      const { status, body: answer } = await json("nobody", "/v3/kv/put", body);
-      assert.deepEqual([status, JSON.parse(answer).message], [400, "etcdserver: user name is empty"]);
+      const { status, body: response } = await json("nobody", "/v3/kv/put", body);
+      assert.deepEqual([status, JSON.parse(response).message], [400, "etcdserver: user name is empty"]);
       assert.equal((await json("root", "/health", {})).status, 405);
     },
   );
@@ -244,7 +247,7 @@ describe("a server with TLS and authentication", () => {
       );
     }
     await assert.rejects(json("mallory", "/version"));
-    const { serialNumber } = people["mallory"]!;
+    const { serialNumber } = identities["mallory"]!;
     // The log is written asynchronously.
     await server.logged(new RegExp(`(certificate serial ${serialNumber} revoked[^]*){3}`));
     await put(as("alice"), "a1");

@@ -13,9 +13,9 @@ describe("renewals through the proxy", () => {
       const { ID } = await client.unary(leaseGrant, { TTL: 60n });
       const streams = await Promise.all(Array.from({ length: 50 }, () => client.duplex(leaseKeepAlive)));
       for (const stream of streams) stream.send({ ID });
-      const answers = await Promise.all(streams.map((stream) => stream.next()));
-      assert.deepEqual(new Set(answers.map((answer) => answer?.TTL)), new Set([60n]));
-      assert.deepEqual(new Set(answers.map((answer) => answer?.ID)), new Set([ID]));
+      const responses = await Promise.all(streams.map((stream) => stream.next()));
+      assert.deepEqual(new Set(responses.map((response) => response?.TTL)), new Set([60n]));
+      assert.deepEqual(new Set(responses.map((response) => response?.ID)), new Set([ID]));
       const renewals = serverMetric(received);
       assert.ok(renewals >= 1 && renewals <= 10, `${renewals} renewals for 50 clients`);
       for (const stream of streams) stream.cancel();

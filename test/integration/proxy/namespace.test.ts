@@ -40,7 +40,7 @@ describe("a namespace", () => {
     await withProxy(["--namespace=ns/"], async ({ client, direct }) => {
       const { ID } = await client.unary(leaseGrant, { TTL: 60n });
       await client.unary(put, { key: bytes("a"), value: bytes("1") });
-      const answer = await client.unary(txn, {
+      const response = await client.unary(txn, {
         compare: [{ key: bytes("a"), target: 0, result: 0, version: 1n }],
         success: [
           { request_put: { key: bytes("a"), value: bytes("1"), lease: ID } },
@@ -52,8 +52,8 @@ describe("a namespace", () => {
           },
         ],
       });
-      assert.ok(answer.succeeded);
-      const inner = answer.responses[1]?.response_txn;
+      assert.ok(response.succeeded);
+      const inner = response.responses[1]?.response_txn;
       assert.ok(inner?.succeeded, "the nested comparison is namespaced");
       assert.equal(text(inner.responses[0]?.response_range?.kvs[0]?.key), "a");
       await direct.unary(put, { key: bytes("outside"), value: bytes("x"), lease: ID });

@@ -22,9 +22,9 @@ describe("the gRPC proxy", () => {
         [client, direct].map((one) => one.unary(range, { key: bytes("k") })),
       );
       assert.deepEqual(through, past);
-      const why = (one: Client) =>
+      const errorFrom = (one: Client) =>
         one.unary(compact, { revision: 99n }).catch((error: Error) => error.message);
-      assert.equal(await why(client), await why(direct));
+      assert.equal(await errorFrom(client), await errorFrom(direct));
       assert.equal((await client.unary(status, {})).version, (await direct.unary(status, {})).version);
     });
   });
@@ -81,7 +81,7 @@ describe("the gRPC proxy", () => {
         created.push(await stream.next());
       }
       assert.deepEqual(
-        created.map((answer) => answer?.cancel_reason),
+        created.map((response) => response?.cancel_reason),
         [
           "",
           "",
@@ -164,11 +164,14 @@ describe("the gRPC proxy", () => {
   });
 
   it("rejects conflicting flags", () => {
-    const refused = (words: string[]) => problemOf(proxyFlagsFrom(words));
-    assert.equal(refused(["--resolver-prefix=x"]), "invalid resolver-ttl 0");
-    assert.equal(refused(["--resolver-ttl=5"]), 'invalid resolver-prefix ""');
-    assert.match(refused(["--tls-min-version=TLS1.3", "--tls-max-version=TLS1.2"]) ?? "", /greater than max/);
-    assert.match(refused(["--tls-min-version=SSL3"]) ?? "", /tls-min-version is invalid/);
-    assert.equal(refused([]), undefined);
+    const validate = (args: string[]) => problemOf(proxyFlagsFrom(args));
+    assert.equal(validate(["--resolver-prefix=x"]), "invalid resolver-ttl 0");
+    assert.equal(validate(["--resolver-ttl=5"]), 'invalid resolver-prefix ""');
+    assert.match(
+      validate(["--tls-min-version=TLS1.3", "--tls-max-version=TLS1.2"]) ?? "",
+      /greater than max/,
+    );
+    assert.match(validate(["--tls-min-version=SSL3"]) ?? "", /tls-min-version is invalid/);
+    assert.equal(validate([]), undefined);
   });
 });

@@ -17,8 +17,8 @@ describe("the gRPC proxy with TLS", () => {
   let dir = "";
   let etcd: Etcd;
   const file = (name: string): string => join(dir, name);
-  const start = (...words: string[]) =>
-    startProxy(proxyFlagsFrom([`--endpoints=${etcd.endpoint}`, ...words]), silentLogger);
+  const start = (...args: string[]) =>
+    startProxy(proxyFlagsFrom([`--endpoints=${etcd.endpoint}`, ...args]), silentLogger);
 
   // Setup is a test rather than a hook, because some runtimes do not allow long-running hooks.
   it("starts the upstream server", async () => {
@@ -78,7 +78,7 @@ describe("the gRPC proxy with TLS", () => {
   });
 
   it("rejects an upstream client certificate that has a common name", async () => {
-    const refused = start(`--cert=${file("root.crt")}`, `--key=${file("root.key")}`);
-    await assert.rejects(refused, /cert has non empty Common Name \(root\)/);
+    const rejected = start(`--cert=${file("root.crt")}`, `--key=${file("root.key")}`);
+    await assert.rejects(rejected, /cert has non empty Common Name \(root\)/);
   });
 });

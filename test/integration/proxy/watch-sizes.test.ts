@@ -35,25 +35,25 @@ async function putKeys(client: Client): Promise<bigint> {
 for (const route of ["direct", "client"] as const) {
   describe(`watch responses ${route === "direct" ? "of a server" : "of the gRPC proxy"}`, () => {
     it("have one new revision each, and at most 256 KiB of replayed revisions", async () => {
-      await withProxy([], async (parts) => {
-        const revision = await putKeys(parts.direct);
-        const synced = await watchKeys(parts[route], {});
-        await Promise.all(keys.map((key) => parts.direct.unary(deleteRange, { key })));
+      await withProxy([], async (fixture) => {
+        const revision = await putKeys(fixture.direct);
+        const synced = await watchKeys(fixture[route], {});
+        await Promise.all(keys.map((key) => fixture.direct.unary(deleteRange, { key })));
         assert.deepEqual(
           (await synced()).map(({ header, events }) => [header?.revision, events.length]),
           keys.map((_, i) => [revision + BigInt(i + 1), 1]),
         );
-        const replayed = await watchKeys(parts[route], { start_revision: revision + 1n });
+        const replayed = await watchKeys(fixture[route], { start_revision: revision + 1n });
         assert.equal(Math.max(...(await replayed()).map(({ events }) => events.length)), 2);
       });
     });
 
     it("keep a large revision together unless the watch has `fragment`", async () => {
-      await withProxy([], async (parts) => {
-        await putKeys(parts.direct);
-        const complete = await watchKeys(parts[route], {});
-        const fragmented = await watchKeys(parts[route], { fragment: true });
-        await parts.direct.unary(deleteRange, range);
+      await withProxy([], async (fixture) => {
+        await putKeys(fixture.direct);
+        const complete = await watchKeys(fixture[route], {});
+        const fragmented = await watchKeys(fixture[route], { fragment: true });
+        await fixture.direct.unary(deleteRange, range);
         const [responses, fragments] = await Promise.all([complete(), fragmented()]);
         assert.deepEqual(
           responses.map(({ fragment }) => fragment),

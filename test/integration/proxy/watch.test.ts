@@ -17,15 +17,15 @@ const bytes = (text: string): Uint8Array => Buffer.from(text);
 const text = (value: Uint8Array | undefined): string => Buffer.from(value ?? []).toString();
 type Stream = MessageStream<WatchRequest, WatchResponse>;
 
-async function begin(
+async function openWatch(
   client: Client,
   create: PlainInit<WatchCreateRequest>,
 ): Promise<{ stream: Stream; created: WatchResponse }> {
   const stream = await client.duplex(watch);
-  return { stream, created: await ask(stream, create) };
+  return { stream, created: await createWatch(stream, create) };
 }
 
-async function ask(stream: Stream, create: PlainInit<WatchCreateRequest>): Promise<WatchResponse> {
+async function createWatch(stream: Stream, create: PlainInit<WatchCreateRequest>): Promise<WatchResponse> {
   stream.send({ create_request: create });
   const created = await next(stream);
   assert.ok(created.created);
@@ -33,9 +33,9 @@ async function ask(stream: Stream, create: PlainInit<WatchCreateRequest>): Promi
 }
 
 async function next(stream: Stream): Promise<WatchResponse> {
-  const answer = await stream.next();
-  assert.ok(answer !== undefined, "the stream closed");
-  return answer;
+  const response = await stream.next();
+  assert.ok(response !== undefined, "the stream closed");
+  return response;
 }
 
 /** Reads until `count` events have arrived. */
@@ -59,11 +59,11 @@ const streamsAtServer = ({ serverMetric }: ProxyFixture): number =>
 
 describe("watches through the proxy", () => {
   it("of 100 clients share one upstream watch and stream", async () => {
-    await withProxy([], async (parts) => {
-      const { client, get } = parts;
+    await withProxy([], async (fixture) => {
+      const { client, get } = fixture;
       const watches: Stream[] = [];
       for (let i = 0; i < 100; i++) {
-        watches.push((await begin(client, { key: bytes("a") })).stream);
+        watches.push((await openWatch(client, { key: bytes("a") })).stream);
         // Some watches are created between writes.
         if (i % 10 === 0) await set(client, "a", `early ${i}`);
       }
@@ -77,32 +77,32 @@ describe("watches through the proxy", () => {
           }
         }
       }
-      await waitFor("the watches to coalesce", () => watchersAtServer(parts) === 1);
-      assert.equal(streamsAtServer(parts), 1);
+      await waitFor("the watches to coalesce", () => watchersAtServer(fixture) === 1);
+      assert.equal(streamsAtServer(fixture), 1);
       const { text: metrics } = await get("/proxy/metrics");
       assert.equal(metricIn(metrics, "etcd_grpc_proxy_watchers_coalescing_total"), 99);
       assert.ok(metricIn(metrics, "etcd_grpc_proxy_events_coalescing_total") >= 99);
       for (const stream of watches) stream.cancel();
       await waitFor(
         "the watches to coalesce",
-        () => watchersAtServer(parts) === 0 && streamsAtServer(parts) === 0,
+        () => watchersAtServer(fixture) === 0 && streamsAtServer(fixture) === 0,
       );
-      assert.deepEqual(parts.proxy.watches.counts, { broadcasts: 0, sessions: 0, groups: 0 });
+      assert.deepEqual(fixture.proxy.watches.counts, { broadcasts: 0, sessions: 0, groups: 0 });
     });
   });
 
   it("from an old revision are coalesced once they have caught up", async () => {
-    await withProxy([], async (parts) => {
-      const { client } = parts;
+    await withProxy([], async (fixture) => {
+      const { client } = fixture;
       const first = await set(client, "k", "1");
       await set(client, "k", "2");
-      const now = await begin(client, { key: bytes("k") });
-      const old = await begin(client, { key: bytes("k"), start_revision: first });
+      const now = await openWatch(client, { key: bytes("k") });
+      const old = await openWatch(client, { key: bytes("k"), start_revision: first });
       assert.deepEqual(await events(old.stream, 2), ["k=1", "k=2"]);
       await set(client, "k", "3");
       assert.deepEqual(await events(old.stream, 1), ["k=3"]);
       assert.deepEqual(await events(now.stream, 1), ["k=3"]);
-      await waitFor("the watches to coalesce", () => watchersAtServer(parts) === 1);
+      await waitFor("the watches to coalesce", () => watchersAtServer(fixture) === 1);
       await client.unary(deleteRange, { key: bytes("k") });
       assert.deepEqual(await events(old.stream, 1), ["-k"]);
       assert.deepEqual(await events(now.stream, 1), ["-k"]);
@@ -110,13 +110,13 @@ describe("watches through the proxy", () => {
   });
 
   it("are coalesced without a new event, by means of a progress request", async () => {
-    await withProxy([], async (parts) => {
-      const { client } = parts;
+    await withProxy([], async (fixture) => {
+      const { client } = fixture;
       const first = await set(client, "k", "1");
-      const now = await begin(client, { key: bytes("k") });
-      const old = await begin(client, { key: bytes("k"), start_revision: first });
+      const now = await openWatch(client, { key: bytes("k") });
+      const old = await openWatch(client, { key: bytes("k"), start_revision: first });
       assert.deepEqual(await events(old.stream, 1), ["k=1"]);
-      await waitFor("one watch", () => watchersAtServer(parts) === 1);
+      await waitFor("one watch", () => watchersAtServer(fixture) === 1);
       await set(client, "k", "2");
       assert.deepEqual(await events(old.stream, 1), ["k=2"]);
       assert.deepEqual(await events(now.stream, 1), ["k=2"]);
@@ -124,12 +124,12 @@ describe("watches through the proxy", () => {
   });
 
   it("with different filters or prev_kv are not coalesced", async () => {
-    await withProxy([], async (parts) => {
-      const { client } = parts;
+    await withProxy([], async (fixture) => {
+      const { client } = fixture;
       await set(client, "k", "0");
-      const all = await begin(client, { key: bytes("k"), prev_kv: true });
-      const deletes = await begin(client, { key: bytes("k"), filters: [0] });
-      await waitFor("the watches to coalesce", () => watchersAtServer(parts) === 2);
+      const all = await openWatch(client, { key: bytes("k"), prev_kv: true });
+      const deletes = await openWatch(client, { key: bytes("k"), filters: [0] });
+      await waitFor("the watches to coalesce", () => watchersAtServer(fixture) === 2);
       await set(client, "k", "1");
       await client.unary(deleteRange, { key: bytes("k") });
       const { events: seen } = await next(all.stream);
@@ -149,26 +149,26 @@ describe("watches through the proxy", () => {
         { key: bytes("k") },
         { key: bytes(""), range_end: Uint8Array.of(0) },
       ];
-      const answers: WatchResponse[][] = [];
+      const responses: WatchResponse[][] = [];
       for (const one of [client, direct]) {
         const stream = await one.duplex(watch);
         const seen: WatchResponse[] = [];
-        for (const create of requests) seen.push(await ask(stream, create));
+        for (const create of requests) seen.push(await createWatch(stream, create));
         stream.send({ cancel_request: { watch_id: 7n } });
         seen.push(await next(stream));
         stream.send({ progress_request: {} });
         seen.push(await next(stream));
-        answers.push(seen.map((answer) => ({ ...answer, header: undefined })));
+        responses.push(seen.map((response) => ({ ...response, header: undefined })));
         stream.cancel();
       }
-      assert.deepEqual(answers[0], answers[1]);
+      assert.deepEqual(responses[0], responses[1]);
     });
   });
 
   it("start after the revision in their created response", async () => {
     await withProxy([], async ({ client, direct }) => {
       const before = await set(direct, "k", "1");
-      const { created, stream } = await begin(client, { key: bytes("k") });
+      const { created, stream } = await openWatch(client, { key: bytes("k") });
       assert.equal(created.header?.revision, before);
       assert.notEqual(created.header?.cluster_id, 0n);
       const after = await set(direct, "k", "2");
@@ -182,9 +182,9 @@ describe("watches through the proxy", () => {
       const first = await set(client, "k", "1");
       await set(client, "k", "2");
       const last = await set(client, "k", "3");
-      const now = await begin(client, { key: bytes("k") });
+      const now = await openWatch(client, { key: bytes("k") });
       await client.unary(compact, { revision: last, physical: true });
-      const old = await begin(client, { key: bytes("k"), start_revision: first });
+      const old = await openWatch(client, { key: bytes("k"), start_revision: first });
       const end = await next(old.stream);
       assert.deepEqual([end.canceled, end.compact_revision], [true, last]);
       await set(client, "k", "4");
@@ -193,11 +193,11 @@ describe("watches through the proxy", () => {
   });
 
   it("buffer little for a slow client and lose no events", async () => {
-    await withProxy([], async (parts) => {
-      const { client, another, proxy } = parts;
+    await withProxy([], async (fixture) => {
+      const { client, another, proxy } = fixture;
       const value = "x".repeat(256 * 1024);
-      const slow = await begin(await another(), { key: bytes("k") });
-      const quick = await begin(client, { key: bytes("k") });
+      const slow = await openWatch(await another(), { key: bytes("k") });
+      const quick = await openWatch(client, { key: bytes("k") });
       let revision = 0n;
       const count = 40;
       const quickly = events(quick.stream, count);
@@ -205,7 +205,7 @@ describe("watches through the proxy", () => {
       assert.equal((await quickly).length, count);
       // The slow watcher has been detached from the broadcast until its client reads.
       await waitFor("the watches to coalesce", () => proxy.watches.counts.broadcasts === 1);
-      const { text: metrics } = await parts.get("/proxy/metrics");
+      const { text: metrics } = await fixture.get("/proxy/metrics");
       assert.equal(metricIn(metrics, "etcd_grpc_proxy_watchers_coalescing_total"), 0);
       const revisions: bigint[] = [];
       while (revisions.at(-1) !== revision) {

@@ -190,7 +190,7 @@ describe("a running server", () => {
       writeFileSync(passwordFile, secret("root"));
       const collector = await Collector.start();
       const server = await startFromSource({
-        folder: dir,
+        dir,
         env: { ...cleanEnvironment(), GODEBUG: "http2debug=2", AWS_SECRET_ACCESS_KEY: secret("aws") },
         flags: [
           ...Object.entries({ ...planted, "auth-token": authToken }).flatMap(([flag, value]) =>

@@ -31,7 +31,7 @@ describe("distributed tracing", () => {
     dir = mkdtempSync(join(tmpdir(), "etclite-tracing-"));
     collector = await Collector.start();
     server = await startFromSource({
-      folder: dir,
+      dir,
       // A standard OpenTelemetry variable, which shortens the default export delay of five seconds.
       env: { ...cleanEnvironment(), OTEL_BSP_SCHEDULE_DELAY: "50" },
       flags: [

@@ -110,7 +110,7 @@ export class Machine {
       this.server = await ServerProcess.start({
         program: "ip",
         words: ["netns", "exec", this.#namespace, this.#options.program],
-        folder: this.folder,
+        dir: this.folder,
         clientPort,
         peerPort,
         configFile: this.#configFile,

@@ -31,7 +31,7 @@ export async function restoreKeys({
     timeoutMs: 60_000,
     intervalMs: 1_000,
   });
-  const restored = await ServerProcess.ready({ program, folder: dir });
+  const restored = await ServerProcess.ready({ program, dir });
   const [machine] = world.machines;
   const words = [
     "--endpoints",

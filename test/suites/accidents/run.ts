@@ -15,11 +15,7 @@ import { restoreKeys } from "./restore-keys.ts";
 import { World } from "./world.ts";
 import { Writers } from "./writers.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "accidents",
   {
     accidents: { type: "string", default: "20" },

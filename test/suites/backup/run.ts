@@ -22,11 +22,7 @@ import { checkScale } from "./scale.ts";
 import { Trouble } from "./trouble.ts";
 import { Writers } from "./writers.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "backup",
   {
     members: { type: "string", default: "3" },
@@ -97,7 +93,7 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
   };
   const cluster = await ProcessCluster.start({
     program,
-    folder: join(dir, `${kind}-members`),
+    dir: join(dir, `${kind}-members`),
     size: Number(options.members),
     settings,
   });

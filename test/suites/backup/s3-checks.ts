@@ -104,7 +104,7 @@ async function backUpAndRestore(binary: string, dir: string, url: string): Promi
   const peer = `http://127.0.0.1:${source.peerPort}`;
   const member = ["--name=suite", `--initial-cluster=suite=${peer}`, `--initial-advertise-peer-urls=${peer}`];
   await mustExec(binary, ["utl", "restore", "--from", url, "--data-dir", join(restored, "data"), ...member]);
-  server = await ServerProcess.ready({ ...source, folder: restored });
+  server = await ServerProcess.ready({ ...source, dir: restored });
   for (const [index, value] of values.entries()) {
     const request = { key: btoa(`key-${index}`) };
     const { kvs } = await postJson<{ kvs: { value: string }[] }>(server.clientPort, "/v3/kv/range", request);
@@ -170,7 +170,7 @@ export async function checkClientSettings(report: Report, binary: string, dir: s
       rotateTo("HIDDEN1");
       const server = await ServerProcess.ready({
         program: binary,
-        folder: join(dir, `${index}`),
+        dir: join(dir, `${index}`),
         flags,
         env,
       });

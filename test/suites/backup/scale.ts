@@ -89,7 +89,7 @@ export async function checkScale(options: ScaleOptions): Promise<void> {
   assert.match(listed, new RegExp(`revisions ${firstRevision} to ${firstRevision + files - 1},`));
 
   const flags = [`--backup-to=${target}`, "--backup-delay=1s", "--backup-retention=1h"];
-  const server = await ServerProcess.ready({ program, folder: join(dir, "server"), flags });
+  const server = await ServerProcess.ready({ program, dir: join(dir, "server"), flags });
   const metrics = async () => (await fetch(`${server.url}/metrics`)).text();
   const startMs = performance.now();
   let [lagMsMax, revision] = [0, 0];

@@ -28,7 +28,7 @@ export async function tryConsole(suite: ConsoleSuite): Promise<void> {
   const { program, folder: dir, report } = suite;
   const server = await ServerProcess.ready({
     program,
-    folder: join(dir, "console"),
+    dir: join(dir, "console"),
     flags: [`--audit-log=${join(dir, "audit.log")}`],
   });
   await writeSampleData(server.clientPort);

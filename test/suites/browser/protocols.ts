@@ -125,7 +125,7 @@ export async function makeRoot(port: number): Promise<void> {
 }
 
 async function startPlain({ program, folder: dir }: BrowserSuite) {
-  const server = await ServerProcess.ready({ program, folder: join(dir, "plain") });
+  const server = await ServerProcess.ready({ program, dir: join(dir, "plain") });
   return {
     baseUrl: server.url,
     port: server.clientPort,
@@ -139,7 +139,7 @@ async function startSecure({ program, folder: dir }: BrowserSuite) {
   const clientPort = await freePort();
   const baseUrl = `https://127.0.0.1:${clientPort}`;
   const flags = ["--auto-tls", `--listen-client-urls=${baseUrl}`, `--advertise-client-urls=${baseUrl}`];
-  const server = await ServerProcess.start({ program, folder: join(dir, "secure"), clientPort, flags });
+  const server = await ServerProcess.start({ program, dir: join(dir, "secure"), clientPort, flags });
   await eventually("the server is ready", () => server.log().includes("ready to serve client requests"), {
     timeoutMs: 60_000,
   });

@@ -8,11 +8,7 @@ import { tryConsole } from "./console.ts";
 import { tryProtocols } from "./protocols.ts";
 import { tryWithoutQuorum } from "./without-quorum.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "browser",
   { only: { type: "string" }, pictures: { type: "string" } },
   `  --only REGEX    run the checks whose names match

@@ -32,7 +32,7 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
   mkdirSync(backups);
   // Names that no browser can look up.
   const settings = { "advertise-client-urls": "http://member.invalid:2379", "backup-to": backups };
-  const cluster = await ProcessCluster.start({ program, folder: join(dir, "quorum"), size: 3, settings });
+  const cluster = await ProcessCluster.start({ program, dir: join(dir, "quorum"), size: 3, settings });
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
   await writeSampleData(first.address.clientPort);
   const tunnel = await openTunnel(first.address.clientPort);

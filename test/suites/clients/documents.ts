@@ -31,7 +31,7 @@ export async function documentChecks({ program, folder: dir, report }: DocumentS
   for (const name of ["etcdctl", "etcdutl"]) {
     symlinkSync(isEtcd ? join(await etcdDir(), name) : program, join(bin, name));
   }
-  const server = await ServerProcess.ready({ program, folder: join(dir, "server") });
+  const server = await ServerProcess.ready({ program, dir: join(dir, "server") });
   const env = { PATH: `${bin}:${process.env["PATH"]}`, ETCDCTL_ENDPOINTS: `127.0.0.1:${server.clientPort}` };
   for (const [path, patterns] of Object.entries(expected)) {
     await report.check(`the commands of ${path}`, async () => {

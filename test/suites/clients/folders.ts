@@ -18,7 +18,7 @@ export async function dirChecks({ program, folder: dir, report }: MoveSuite): Pr
   const etcds = [etcd, await tool("etcd-3.5")];
   const ports = { clientPort: await freePort(), peerPort: await freePort() };
   const start = (by: string, name: string, flags: readonly string[] = []): Promise<ServerProcess> =>
-    ServerProcess.start({ program: by, folder: join(dir, name), flags, ...ports });
+    ServerProcess.start({ program: by, dir: join(dir, name), flags, ...ports });
   const ready = async (by: string, name: string, flags?: readonly string[]): Promise<ServerProcess> => {
     const server = await start(by, name, flags);
     await server.ready();

@@ -64,11 +64,11 @@ export async function moveChecks({ program, folder: dir, report }: MoveSuite): P
   await report.check("etcd starts on what is exported", async () => {
     const to = join(dir, "exported", "data");
     await mustExec(program, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${place.folder}/data`], {});
-    const theirs = await ServerProcess.ready({ program: etcd, ...place, folder: join(dir, "exported") });
+    const theirs = await ServerProcess.ready({ program: etcd, ...place, dir: join(dir, "exported") });
     assert.deepEqual(await stateOf(ctl(theirs)), state);
     await fill(theirs, 3);
     await theirs.stop();
-    const again = await ServerProcess.ready({ program: etcd, ...place, folder: join(dir, "exported") });
+    const again = await ServerProcess.ready({ program: etcd, ...place, dir: join(dir, "exported") });
     await again.stop();
   });
 
@@ -77,7 +77,7 @@ export async function moveChecks({ program, folder: dir, report }: MoveSuite): P
     const arguments_ = ["utl", "import", `--from-etcd=${dir}/copy`, `--data-dir=${to}`];
     await mustExec(program, arguments_, {});
     assert.ok(existsSync(join(dir, "copy/member/snap/db")));
-    const server = await ServerProcess.ready({ program, ...place, folder: join(dir, "imported") });
+    const server = await ServerProcess.ready({ program, ...place, dir: join(dir, "imported") });
     await server.stop();
     const second = await exec(program, arguments_);
     assert.equal(second.status, 1);

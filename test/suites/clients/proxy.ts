@@ -34,7 +34,7 @@ async function checksBefore(name: string, serverProgram: string, suite: ProxySui
   const { program, newReport } = suite;
   const dir = join(suite.folder, name);
   const flags = ["--watch-progress-notify-interval=500ms"];
-  const server = await ServerProcess.ready({ program: serverProgram, folder: dir, flags });
+  const server = await ServerProcess.ready({ program: serverProgram, dir, flags });
   // What is too large is for the server to refuse.
   const proxy = await ProxyProcess.start(program, dir, server, ["--max-send-bytes=4194304"]);
   const inside = await ProxyProcess.start(program, dir, server, ["--namespace=inside/"]);

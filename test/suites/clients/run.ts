@@ -50,11 +50,7 @@ const clients = [
   "proxy",
   ...suites,
 ];
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "clients",
   {
     only: { type: "string", default: clients.join() },
@@ -155,7 +151,7 @@ async function withServer(
   from: { readonly clientPort?: number; readonly flags?: readonly string[] } = {},
 ): Promise<void> {
   const flags = ["--watch-progress-notify-interval=500ms", ...(from.flags ?? [])];
-  const server = await ServerProcess.ready({ ...from, program, folder: join(dir, name), flags });
+  const server = await ServerProcess.ready({ ...from, program, dir: join(dir, name), flags });
   await body(server);
   const stopped = server.stop(5_000);
   await newReport(name).check("the server ends in time when asked", () => stopped, 10_000);

@@ -53,7 +53,7 @@ class Crossing {
   async run(): Promise<void> {
     const { program, folder: dir, report } = this.#suite;
     const { etcd, etcdutl, ours } = this.#programs;
-    const server = await ServerProcess.ready({ program, folder: join(dir, "source") });
+    const server = await ServerProcess.ready({ program, dir: join(dir, "source") });
     await fill(server, 1);
     const first = this.#newFile();
     await report.check("etcdctl snapshot save", () => this.#save(server, first));
@@ -177,7 +177,7 @@ class Crossing {
       `--initial-advertise-peer-urls=${peer}`,
     ];
     await output(utl, ["snapshot", "restore", path, `--data-dir=${join(dir, "data")}`, ...cluster, ...flags]);
-    const server = await ServerProcess.ready({ program, folder: dir, peerPort });
+    const server = await ServerProcess.ready({ program, dir, peerPort });
     try {
       return await use(server);
     } finally {

@@ -96,7 +96,7 @@ async function snapshots(
 ): Promise<Saved[]> {
   const saved: Saved[] = [];
   for (const [name, program] of Object.entries(programs)) {
-    const server = await ServerProcess.ready({ program, folder: join(dir, name) });
+    const server = await ServerProcess.ready({ program, dir: join(dir, name) });
     const ctl = new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
     const save = async (): Promise<void> => {
       const path = join(dir, `${name}-${saved.length}.db`);
@@ -126,7 +126,7 @@ async function dirChecks(
   ours: (...args: string[]) => Promise<ExecResult>,
   etcdctl: string,
 ): Promise<void> {
-  const server = await ServerProcess.ready({ program, folder: dir });
+  const server = await ServerProcess.ready({ program, dir });
   const ctl = new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
   for (const seed of [21, 22, 23]) await fill(server, seed);
   const { hash } = await hashKv(ctl);
@@ -152,7 +152,7 @@ async function dirChecks(
     assert.match(stdout, /no problems found\n$/);
   });
   await report.check("hashkv of a folder is what the server said, and defrag keeps it", async () => {
-    const again = await ServerProcess.ready({ program, folder: dir });
+    const again = await ServerProcess.ready({ program, dir });
     const before = await hashKv(new Ctl(etcdctl, `127.0.0.1:${again.clientPort}`));
     assert.notEqual(before.hash, hash, "two revisions were written since");
     await again.stop();
@@ -163,7 +163,7 @@ async function dirChecks(
     assert.equal((await ours("hashkv", server.dataDir)).stdout, wanted);
     const { status: checked, stdout } = await ours("check", ...dataDir);
     assert.equal(checked, 0, stdout);
-    const last = await ServerProcess.ready({ program, folder: dir });
+    const last = await ServerProcess.ready({ program, dir });
     assert.deepEqual(await hashKv(new Ctl(etcdctl, `127.0.0.1:${last.clientPort}`)), before);
     await last.stop();
   });

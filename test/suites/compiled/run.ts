@@ -15,7 +15,7 @@ import { ServerProcess } from "../../support/server-process.ts";
 import { Stopwatch } from "../../support/stopwatch.ts";
 import { setUpSuite } from "../../support/suite.ts";
 
-const { program, folder: dir } = setUpSuite("compiled");
+const { program, dir } = setUpSuite("compiled");
 const report = new Report({ prefix: "compiled" });
 const [key, value] = [new TextEncoder().encode("compiled/a"), new TextEncoder().encode("from gRPC")];
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString("base64");
@@ -31,7 +31,7 @@ await report.check("an unknown flag is refused", async () => {
   assert.match(stderr + stdout, /no-such-flag/);
 });
 
-let server = await ServerProcess.start({ program, folder: dir });
+let server = await ServerProcess.start({ program, dir });
 await report.check("starts and is healthy", () => server.ready());
 await report.check("says that it is ready in its log", () => server.logged(/ready to serve client requests/));
 await report.check("/version", async () => {
@@ -63,7 +63,7 @@ await report.check("put and get through JSON", async () => {
   assert.equal(found.kvs[0]?.value, base64(value));
 });
 await report.check("a second server on the same data is refused", async () => {
-  const second = await ServerProcess.start({ program, folder: dir });
+  const second = await ServerProcess.start({ program, dir });
   const exit = await second.exited;
   assert.notEqual(exit.status, 0);
   assert.equal(exit.signal, null);
@@ -75,7 +75,7 @@ await report.check("SIGTERM ends it within two seconds", async () => {
   assert.ok(ms < 2_000, `${Math.round(ms)} ms`);
 });
 await report.check("the data is there after a start", async () => {
-  server = await ServerProcess.ready({ program, folder: dir });
+  server = await ServerProcess.ready({ program, dir });
   const found = await postJson<{ kvs: { value: string }[] }>(server.clientPort, "/v3/kv/range", {
     key: base64(key),
   });

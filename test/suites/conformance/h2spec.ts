@@ -27,7 +27,7 @@ interface Options {
 export async function runH2spec(options: Options): Promise<void> {
   const server = await ServerProcess.ready({
     program: options.program,
-    folder: join(options.folder, "h2spec"),
+    dir: join(options.folder, "h2spec"),
   });
   const file = join(options.folder, "h2spec.xml");
   const args = ["-h", "127.0.0.1", "-p", String(server.clientPort), "-j", file];

@@ -7,11 +7,7 @@ import { setUpSuite } from "../../support/suite.ts";
 import { runEtcdSuite } from "./etcd-suite.ts";
 import { runH2spec } from "./h2spec.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "conformance",
   {
     h2spec: { type: "boolean", default: false },

@@ -52,7 +52,7 @@ async function onDisks(
   try {
     for (const name of names) {
       const ports = { clientPort: await freePort(), peerPort: await freePort() };
-      const member = new MemberProcess({ name, folder: join(dir, "full"), program, ...ports });
+      const member = new MemberProcess({ name, dir: join(dir, "full"), program, ...ports });
       placed.push({ member, disk: await SmallDisk.mount(member.dataDir, 128 * MiB) });
     }
     await run(placed);

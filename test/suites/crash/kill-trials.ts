@@ -60,13 +60,13 @@ export class Trial {
     const { program, folder: dir, random, flags } = this.#options;
     const ports = this.server && { clientPort: this.server.clientPort, peerPort: this.server.peerPort };
     while (mayBeKilled && random.chance(1 / 7)) {
-      const early = await ServerProcess.start({ program, folder: dir, flags, ...ports });
+      const early = await ServerProcess.start({ program, dir, flags, ...ports });
       await sleep(random.below(Math.max(20, Math.min(1_000, 1.2 * (this.totals.startMs.at(-1) ?? 100)))));
       await early.kill();
       this.totals.kills++;
       this.totals.killsWhileStarting++;
     }
-    this.server = await ServerProcess.start({ program, folder: dir, flags, ...ports });
+    this.server = await ServerProcess.start({ program, dir, flags, ...ports });
     this.totals.startMs.push(await this.server.ready());
     return this.server;
   }

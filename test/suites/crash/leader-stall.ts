@@ -19,7 +19,7 @@ export async function leaderStalls(
   ms: number,
 ): Promise<void> {
   const dir = join(options.folder, "three");
-  const cluster = await ProcessCluster.start({ program: options.program, folder: dir, size: 3 });
+  const cluster = await ProcessCluster.start({ program: options.program, dir, size: 3 });
   try {
     const leader = await cluster.waitForLeader();
     const others = cluster.members.filter((member) => member !== leader);

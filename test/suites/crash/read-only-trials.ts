@@ -25,7 +25,7 @@ export async function readOnlyTrials(report: Report, { program, folder: dir }: T
     "the server exits with the cause when its disk becomes read-only, and loses no acknowledged write",
     async () => {
       const ports = { clientPort: await freePort(), peerPort: await freePort() };
-      const member = new MemberProcess({ name: "m", folder: join(dir, "read-only"), program, ...ports });
+      const member = new MemberProcess({ name: "m", dir: join(dir, "read-only"), program, ...ports });
       const image = `${member.dataDir}.image`;
       writeFileSync(image, "");
       truncateSync(image, diskBytes);

@@ -11,11 +11,7 @@ import { readOnlyTrials } from "./read-only-trials.ts";
 import { stallTrials } from "./stall-trials.ts";
 import { sweepStore } from "./sweep.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "crash",
   {
     only: { type: "string", default: "kill,damage,sweep" },

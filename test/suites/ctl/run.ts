@@ -13,11 +13,7 @@ import { tool } from "../../support/tools.ts";
 import { Normalizer } from "./normalize.ts";
 import { type Scenario, type Step, scenarios } from "./scenarios.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "ctl",
   { ctl: { type: "string" }, etcdctl: { type: "string" }, run: { type: "string", default: "." } },
   `  --ctl PATH      our etcdctl (default: the server program by the name etcdctl)
@@ -65,7 +61,7 @@ async function play(scenario: Scenario, side: Side, label: string): Promise<Answ
   const place = join(dir, `${scenario.name.replaceAll(/\W+/g, "-")}-${label}`);
   const process = await ServerProcess.ready({
     program,
-    folder: place,
+    dir: place,
     ...ports,
     // Passwords are not what is tested here, and take long.
     flags: ["--bcrypt-cost=4"],

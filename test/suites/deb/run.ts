@@ -11,7 +11,7 @@ import { architecture, setUpReleaseSuite } from "../../support/release-suite.ts"
 import { eventually, Report } from "../../support/report.ts";
 import { checkRunbook } from "./runbook.ts";
 
-const { file, folder: dir } = setUpReleaseSuite("deb", {
+const { file, dir } = setUpReleaseSuite("deb", {
   suffixes: [`_${architecture}.deb`],
   programs: ["debootstrap"],
 });

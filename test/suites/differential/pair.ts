@@ -83,7 +83,7 @@ async function startOne(program: string, dir: string, before?: ServerProcess): P
     before === undefined ? [await freePort(), await freePort()] : [before.clientPort, before.peerPort];
   return ServerProcess.ready({
     program,
-    folder: dir,
+    dir,
     clientPort,
     peerPort,
     env: cleanEnvironment(),

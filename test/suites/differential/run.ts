@@ -19,11 +19,7 @@ import { type Outcome, Pair, type Two } from "./pair.ts";
 import { type Call, call, electionLease, numbered, RandomRequests } from "./requests.ts";
 import { RandomWatches } from "./watches.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "differential",
   {
     etcd: { type: "string" },

@@ -81,7 +81,7 @@ export class FaultRun {
     const network = new PeerNetwork();
     const cluster = await ProcessCluster.start({
       program,
-      folder: join(dir, "members"),
+      dir: join(dir, "members"),
       size: 3,
       ...(hasNetwork && { network }),
       settings: {

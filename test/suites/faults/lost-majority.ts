@@ -16,7 +16,7 @@ import { ViolationError } from "./revisions.ts";
 const keys = 300;
 
 export async function lostMajority(program: string, dir: string): Promise<void> {
-  const cluster = await ProcessCluster.start({ program, folder: dir, size: 3 });
+  const cluster = await ProcessCluster.start({ program, dir, size: 3 });
   try {
     for (let i = 0; i < keys; i++) await put(cluster.urls[i % 3]!, `k${i}`, `${i}`);
     const survivor = cluster.members[2]!;

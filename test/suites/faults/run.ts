@@ -15,11 +15,7 @@ import { checkWithPorcupine } from "./porcupine.ts";
 import { printReport } from "./print-report.ts";
 import type { OnHistory } from "./register-keys.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "faults",
   {
     minutes: { type: "string", default: "10" },

@@ -11,11 +11,7 @@ import { tool } from "../../support/tools.ts";
 import { type Case, cases, laterCases } from "./cases.ts";
 import { randomCases } from "./random-cases.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "gateway",
   { etcd: { type: "string" }, seed: { type: "string" }, random: { type: "string", default: "2000" } },
   `  --etcd PATH     the etcd to compare with (default: built from test/tools/etcd)
@@ -69,11 +65,11 @@ export function normalized({ status, type, body }: Answer, server: ServerProcess
 const seed = seedFrom(options.seed);
 const ours = await ServerProcess.ready({
   program,
-  folder: join(dir, "ours"),
+  dir: join(dir, "ours"),
 });
 const theirs = await ServerProcess.ready({
   program: options.etcd ?? (await tool("etcd")),
-  folder: join(dir, "theirs"),
+  dir: join(dir, "theirs"),
 });
 let different = 0;
 let asked = 0;

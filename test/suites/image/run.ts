@@ -10,7 +10,7 @@ import { Report } from "../../support/report.ts";
 import { Bundle, type Container, type ContainerOptions } from "./container.ts";
 import { startRegistry } from "./registry.ts";
 
-const { file, folder: dir } = setUpReleaseSuite("image", {
+const { file, dir } = setUpReleaseSuite("image", {
   suffixes: ["-image.tar", `-image-linux-${architecture}.tar`],
   programs: ["runc", "umoci", "skopeo", "docker-registry"],
 });

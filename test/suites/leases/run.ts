@@ -33,11 +33,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
   "etcd-follower": { leases: 200, streams: 20, etcdMember: "n2", restarts: false },
 };
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "leases",
   {
     only: { type: "string", default: Object.keys(scenarios).join() },
@@ -76,7 +72,7 @@ async function run(name: string, scenario: Scenario): Promise<void> {
   const network = new PeerNetwork(25);
   const cluster = await ProcessCluster.start({
     program,
-    folder: join(dir, name),
+    dir: join(dir, name),
     size: 3,
     network,
     otherPrograms,

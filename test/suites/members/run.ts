@@ -12,11 +12,7 @@ import type { NemesisContext } from "../faults/faults.ts";
 import { printReport } from "../faults/print-report.ts";
 import { Comings, type Step, steps } from "./comings.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "members",
   {
     only: { type: "string", default: steps.join() },

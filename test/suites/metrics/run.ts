@@ -15,11 +15,7 @@ import { tool } from "../../support/tools.ts";
 import { type Call, calls, services } from "./calls.ts";
 import { isCompared, nameOf } from "./compared.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "metrics",
   { etcd: { type: "string" } },
   "  --etcd PATH     the etcd to compare with (default: built from test/tools/etcd)",
@@ -82,7 +78,7 @@ class Server {
 
 async function start(name: string, binary: string): Promise<Server> {
   const flags = ["--metrics=extensive", "--bcrypt-cost=4", "--strict-reconfig-check=false"];
-  const process = await ServerProcess.ready({ program: binary, folder: join(dir, name), flags });
+  const process = await ServerProcess.ready({ program: binary, dir: join(dir, name), flags });
   while ((await httpGet(process.clientPort, "/version")).body.match(/not_decided|unknown/)) await delay(50);
   return new Server(process);
 }

@@ -15,7 +15,7 @@ import { Report } from "../../support/report.ts";
 import { fetchProgram, node } from "../../support/runtimes.ts";
 import { startRegistry } from "./registry.ts";
 
-const { file: archive, folder: dir } = setUpReleaseSuite("newcomer", {
+const { file: archive, dir } = setUpReleaseSuite("newcomer", {
   suffixes: [`-linux-${architecture}.tar.gz`],
   programs: ["debootstrap"],
 });

@@ -64,7 +64,7 @@ class EtcdMember {
     ];
     this.process = await ServerProcess.start({
       program: await tool("etcd"),
-      folder: dir,
+      dir,
       clientPort,
       peerPort,
       flags,

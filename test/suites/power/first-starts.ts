@@ -58,7 +58,7 @@ async function serverOptions(
   withCertificates: boolean,
 ): Promise<ServerOptions> {
   const [clientPort, peerPort] = [await freePort(), await freePort()];
-  if (!withCertificates) return { program, folder: dir, clientPort, peerPort };
+  if (!withCertificates) return { program, dir, clientPort, peerPort };
   const peerUrl = `https://127.0.0.1:${peerPort}`;
   const flags = [
     "--peer-auto-tls",
@@ -66,7 +66,7 @@ async function serverOptions(
     `--initial-advertise-peer-urls=${peerUrl}`,
     `--initial-cluster=suite=${peerUrl}`,
   ];
-  return { program, folder: dir, clientPort, peerPort, flags };
+  return { program, dir, clientPort, peerPort, flags };
 }
 
 class FirstStart {

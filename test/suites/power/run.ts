@@ -41,11 +41,7 @@ const lies = [
 ];
 const lossesUntilFound = 20;
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "power",
   {
     only: { type: "string", default: [...Object.keys(parts), "lies"].join() },

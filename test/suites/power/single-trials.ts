@@ -37,7 +37,7 @@ export async function singleTrials(options: SingleOptions): Promise<string> {
       while (random.chance(0.25)) {
         await disk.on();
         const { clientPort, peerPort } = trial.server!;
-        const early = await ServerProcess.start({ program, folder: dir, flags, clientPort, peerPort });
+        const early = await ServerProcess.start({ program, dir, flags, clientPort, peerPort });
         await disk.lose(early, { changes: random.below(60), ms: 2_000 });
         whileStarting++;
         await checkDir(program, disk.left);

@@ -110,6 +110,6 @@ async function newMembers(
     mkdirSync(dir, { recursive: true });
     const flags = [`--name=${name}`, `--initial-cluster=${cluster}`, ...logFlags];
     const disk = new PowerDisk({ ...options, folder: dir });
-    return new Member({ program: options.program, folder: dir, clientPort, peerPort, flags }, disk);
+    return new Member({ program: options.program, dir, clientPort, peerPort, flags }, disk);
   });
 }

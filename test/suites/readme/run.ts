@@ -113,7 +113,7 @@ async function copyRepository(target: string): Promise<void> {
 function startServer({ client, peer }: PortNames): Promise<ServerProcess> {
   const dir = join(scratch, `server-${client}`);
   const [clientPort, peerPort] = [Number(client), Number(peer)];
-  return ServerProcess.ready({ program: join(programDir, "etclite"), folder: dir, clientPort, peerPort });
+  return ServerProcess.ready({ program: join(programDir, "etclite"), dir, clientPort, peerPort });
 }
 
 async function refusesStrangers({ client }: PortNames): Promise<void> {

@@ -9,11 +9,11 @@ import { clientChecks } from "./clients.ts";
 import { memberChecks } from "./members.ts";
 import { World } from "./world.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite("tls", { run: { type: "string" } }, `  --run REGEX     only checks whose name matches`);
+const { options, program, dir } = setUpSuite(
+  "tls",
+  { run: { type: "string" } },
+  `  --run REGEX     only checks whose name matches`,
+);
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
 const world = await World.make(dir, program);
 const [certificates, clients, members] = ["certificates", "clients", "members"].map(

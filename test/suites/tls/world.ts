@@ -67,7 +67,7 @@ export class World {
     mkdirSync(dir, { recursive: true });
     return ServerProcess.start({
       program: options.program ?? this.program,
-      folder: dir,
+      dir,
       clientPort,
       peerPort,
       flags: flags({ client: `127.0.0.1:${clientPort}`, peer: `127.0.0.1:${peerPort}` }),

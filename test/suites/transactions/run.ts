@@ -12,11 +12,7 @@ import { judge, writeHistory } from "./judge.ts";
 import { withLostAppend, withStaleRead } from "./planted.ts";
 import { type TransactionRunResult, transactionRun } from "./transaction-run.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "transactions",
   {
     minutes: { type: "string", default: "4" },

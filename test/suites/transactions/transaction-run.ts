@@ -45,7 +45,7 @@ export async function transactionRun(options: TransactionRunOptions): Promise<Tr
   const random = new Random(options.seed);
   const cluster = await ProcessCluster.start({
     program,
-    folder: dir,
+    dir,
     size: members,
     network,
     settings: { "snapshot-count": snapshotCount, "snapshot-catchup-entries": snapshotCount / 4 },

@@ -17,11 +17,7 @@ import type { NemesisContext } from "../faults/faults.ts";
 import { printReport } from "../faults/print-report.ts";
 import { Roll, snapshotCount } from "./roll.ts";
 
-const {
-  options,
-  program,
-  folder: dir,
-} = setUpSuite(
+const { options, program, dir } = setUpSuite(
   "upgrade",
   { seed: { type: "string" }, verbose: { type: "boolean", short: "v", default: false } },
   `  --seed S        repeats what clients do, though not its timing

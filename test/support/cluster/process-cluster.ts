@@ -13,7 +13,7 @@ export type Settings = Readonly<Record<string, string | number | boolean>>;
 export interface ClusterOptions {
   readonly program: string;
   /** Parent of the members' directories. */
-  readonly folder: string;
+  readonly dir: string;
   readonly size: number;
   /** If set, peer traffic is routed through this network. */
   readonly network?: PeerNetwork;
@@ -95,7 +95,7 @@ export class ClusterMember {
     const lines = Object.entries(values).map(([key, value]) => `${key}: ${JSON.stringify(value)}\n`);
     writeFileSync(configFile, lines.join(""));
     const { clientPort, peerPort } = this.address;
-    const options = { program: this.program, folder: this.#dir, clientPort, peerPort, configFile };
+    const options = { program: this.program, dir: this.#dir, clientPort, peerPort, configFile };
     this.isPaused = false;
     this.server = await ServerProcess.start(options);
   }
@@ -138,7 +138,7 @@ export class ProcessCluster {
 
   /** Creates a member without starting it or adding it to the cluster. */
   async newMember(): Promise<ClusterMember> {
-    const { folder: dir, network, diskBytes } = this.#options;
+    const { dir, network, diskBytes } = this.#options;
     const name = `n${++this.#createdCount}`;
     const other = this.#options.otherPrograms?.get(name);
     const [clientPort, peerPort] = [await freePort(), await freePort()];

@@ -21,7 +21,7 @@ const get = (startMs: number, endMs: number, seen: SeenKey | undefined) =>
   call(startMs, endMs, { kind: "get" }, { kind: "get", seen });
 const remove = (startMs: number, endMs: number, deleted: boolean) =>
   call(startMs, endMs, { kind: "delete" }, { kind: "delete", deleted });
-const exchange = (
+const cas = (
   startMs: number,
   endMs: number,
   expected: string | undefined,
@@ -37,8 +37,8 @@ describe("calls to one key", () => {
       get(0, 1, undefined),
       put(2, 3, "a"),
       get(4, 5, { value: "a", version: 1 }),
-      exchange(6, 7, "a", "b", true),
-      exchange(8, 9, "a", "c", false),
+      cas(6, 7, "a", "b", true),
+      cas(8, 9, "a", "c", false),
       get(10, 11, { value: "b", version: 2 }),
       remove(12, 13, true),
       remove(14, 15, false),
@@ -56,10 +56,7 @@ describe("calls to one key", () => {
     assert.equal(verdict(get(0, 1, { value: "x", version: 1 })), "impossible");
     assert.equal(verdict(put(0, 1, "a"), get(2, 3, { value: "a", version: 2 })), "impossible");
     assert.equal(verdict(put(0, 1, "a"), remove(2, 3, false)), "impossible");
-    assert.equal(
-      verdict(exchange(0, 5, undefined, "a", true), exchange(1, 6, undefined, "b", true)),
-      "impossible",
-    );
+    assert.equal(verdict(cas(0, 5, undefined, "a", true), cas(1, 6, undefined, "b", true)), "impossible");
   });
 
   it("may take effect in any order while they overlap", () => {
@@ -93,8 +90,8 @@ describe("calls to one key", () => {
           ? one
           : { ...one, endMs: never, result: undefined },
       );
-      const wanted = canBeOrdered(calls) ? "linearizable" : "impossible";
-      assert.equal(checkLinearizable(calls).kind, wanted, `seed ${seed}`);
+      const expected = canBeOrdered(calls) ? "linearizable" : "impossible";
+      assert.equal(checkLinearizable(calls).kind, expected, `seed ${seed}`);
     }
   });
 });
@@ -120,7 +117,7 @@ function randomCalls(random: Prng): RegisterCall[] {
     } else {
       const expected = random.chance(0.7) ? state?.value : "other";
       const succeeded = expected === state?.value;
-      calls.push(exchange(startMs, endMs, expected, `v${i}`, succeeded));
+      calls.push(cas(startMs, endMs, expected, `v${i}`, succeeded));
       if (succeeded) state = { value: `v${i}`, version: (state?.version ?? 0) + 1 };
     }
   }
@@ -133,7 +130,7 @@ function randomCalls(random: Prng): RegisterCall[] {
 
 /** Checks linearizability by trying all orders. */
 function canBeOrdered(calls: readonly RegisterCall[]): boolean {
-  const go = (left: readonly RegisterCall[], state: SeenKey | undefined): boolean => {
+  const search = (left: readonly RegisterCall[], state: SeenKey | undefined): boolean => {
     if (left.every(({ result }) => result === undefined)) return true;
     const firstEnd = Math.min(...left.map(({ endMs }) => endMs));
     return left.some((one) => {
@@ -141,14 +138,14 @@ function canBeOrdered(calls: readonly RegisterCall[]): boolean {
       const after = apply(state, one);
       return (
         after !== "impossible" &&
-        go(
+        search(
           left.filter((other) => other !== one),
           after,
         )
       );
     });
   };
-  return go(calls, undefined);
+  return search(calls, undefined);
 }
 
 function apply(state: SeenKey | undefined, { op, result }: RegisterCall): SeenKey | undefined | "impossible" {

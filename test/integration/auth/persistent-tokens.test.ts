@@ -22,7 +22,7 @@ import { bytes, SecuredServer } from "./secured-server.ts";
 
 const key = bytes("a");
 const denied = "etcdserver: permission denied";
-const over = "etcdserver: invalid auth token";
+const invalidToken = "etcdserver: invalid auth token";
 
 describe("a persistent token", () => {
   let server: SecuredServer;
@@ -30,14 +30,14 @@ describe("a persistent token", () => {
   let root = "";
   let alice = "";
   /** Offset of the token provider's clock from the clock that timestamps new streams. */
-  let laterMs = 0;
+  let clockOffsetMs = 0;
 
   before(async () => {
     const makeTokens = await openTokens({
       authToken: "jwt,sign-method=HS256,priv-key=key",
       authTokenPersistent: true,
       files: new MemoryFiles({ key: "a secret of all members" }),
-      clock: { ...systemClock, wallMs: () => systemClock.wallMs() + laterMs },
+      clock: { ...systemClock, wallMs: () => systemClock.wallMs() + clockOffsetMs },
       environment: {},
       logger: silentLogger,
       randomU32: () => 1,
@@ -55,7 +55,7 @@ describe("a persistent token", () => {
   });
   after(() => server.stop());
 
-  const asked = async (token: string) => {
+  const outcomesFor = async (token: string) => {
     const outcomes = new Set<string>();
     for (const protocol of protocols) {
       outcomes.add(await protocol.call(KV.method.put, { key, value: key }, token));
@@ -68,46 +68,46 @@ describe("a persistent token", () => {
   };
 
   it("works on every protocol, has the user's current permissions, and is invalidated by a password change", async () => {
-    assert.deepEqual(await asked(alice), ["ok"]);
+    assert.deepEqual(await outcomesFor(alice), ["ok"]);
     await server.addRole("other", root);
-    assert.deepEqual(await asked(alice), ["ok"]);
+    assert.deepEqual(await outcomesFor(alice), ["ok"]);
     const permission = { role: "r", key, rangeEnd: bytes("") };
     await server.auth("RoleRevokePermission", AuthRoleRevokePermissionRequestSchema, permission, root);
-    assert.deepEqual(await asked(alice), [denied]);
+    assert.deepEqual(await outcomesFor(alice), [denied]);
     await server.grant("r", Permission_Type.READWRITE, "a", "", root);
-    assert.deepEqual(await asked(alice), ["ok"]);
+    assert.deepEqual(await outcomesFor(alice), ["ok"]);
     const password = { name: "alice", password: "another" };
     await server.auth("UserChangePassword", AuthUserChangePasswordRequestSchema, password, root);
-    assert.deepEqual(await asked(alice), [over]);
+    assert.deepEqual(await outcomesFor(alice), [invalidToken]);
   });
 
   it("remains valid for a stream opened before it expired", async () => {
     const token = await server.login("root");
-    const answers: WatchResponse[] = [];
-    let answered = Promise.withResolvers<void>();
+    const responses: WatchResponse[] = [];
+    let responded = Promise.withResolvers<void>();
     const stream = server.client.call(
       "/etcdserverpb.Watch/Watch",
-      (answer) => {
-        answers.push(fromBinary(WatchResponseSchema, answer));
-        answered.resolve();
+      (response) => {
+        responses.push(fromBinary(WatchResponseSchema, response));
+        responded.resolve();
       },
       { token },
     );
     stream.ended.catch(() => {});
     const watch = async () => {
-      answered = Promise.withResolvers();
+      responded = Promise.withResolvers();
       const createRequest = create(WatchCreateRequestSchema, { key });
       const request = create(WatchRequestSchema, {
         requestUnion: { case: "createRequest", value: createRequest },
       });
       stream.send(toBinary(WatchRequestSchema, request));
-      await answered.promise;
-      return answers.at(-1)!.cancelReason;
+      await responded.promise;
+      return responses.at(-1)!.cancelReason;
     };
     try {
       assert.equal(await watch(), "");
-      laterMs = 300_000;
-      assert.equal(await grpcCaller(server).call(KV.method.put, { key, value: key }, token), over);
+      clockOffsetMs = 300_000;
+      assert.equal(await grpcCaller(server).call(KV.method.put, { key, value: key }, token), invalidToken);
       assert.equal(await watch(), "");
       const password = { name: "root", password: "another" };
       await server.auth(
@@ -118,7 +118,7 @@ describe("a persistent token", () => {
       );
       assert.match(await watch(), /invalid auth token/);
     } finally {
-      laterMs = 0;
+      clockOffsetMs = 0;
       stream.cancel();
     }
   });

@@ -7,13 +7,13 @@ import { methods } from "../../../src/rpc/services.ts";
 import { type CallerKind, callers, type MatrixRow, matrix } from "./matrix.ts";
 import { pathOf } from "./protocols.ts";
 
-const refusals: readonly string[] = [errors.userEmpty.text, errors.permissionDenied.text];
+const denials: readonly string[] = [errors.userEmpty.text, errors.permissionDenied.text];
 
 /**
  * Returns the callers that the guard rejects, or undefined if that depends on keys, leases or names. In that
  * case anonymous callers are always rejected.
  */
-function refusedBy(access: Exclude<Access, (...args: never) => unknown>): CallerKind[] | undefined {
+function rejectedCallers(access: Exclude<Access, (...args: never) => unknown>): CallerKind[] | undefined {
   if (access === "anyone") return [];
   if (access === "user") return ["anonymous"];
   return access === "root" ? ["anonymous", "stranger", "permitted"] : undefined;
@@ -28,10 +28,10 @@ function accessOf({ method, request }: MatrixRow) {
 describe("the access level that each method declares", () => {
   for (const row of matrix) {
     it(`matches the matrix for ${pathOf(row.method)} ${row.what ?? ""}`, () => {
-      const refused = callers.filter((caller) => refusals.includes(row.outcomes[caller]));
-      const stated = refusedBy(accessOf(row));
-      if (stated) assert.deepEqual(refused, stated);
-      else assert.ok(refused.includes("anonymous"));
+      const rejected = callers.filter((caller) => denials.includes(row.outcomes[caller]));
+      const stated = rejectedCallers(accessOf(row));
+      if (stated) assert.deepEqual(rejected, stated);
+      else assert.ok(rejected.includes("anonymous"));
     });
   }
 });

@@ -14,7 +14,7 @@ const timeout = 120_000;
 describe("a member", () => {
   it("is not healthy until the authentication requested by its flags is enabled", { timeout }, async () => {
     const flags = ["--enable-authorization"];
-    const [member] = await startCluster({ folder: join(dir, "auth"), size: 1, flags });
+    const [member] = await startCluster({ dir: join(dir, "auth"), size: 1, flags });
     try {
       await assert.rejects(member!.put("a", "1"), /^Error: etcdserver: user name is empty$/);
     } finally {
@@ -23,9 +23,9 @@ describe("a member", () => {
   });
 
   it("that is joining serves no reads until it has caught up", { timeout }, async () => {
-    const [first] = await startCluster({ folder: join(dir, "join"), size: 1 });
+    const [first] = await startCluster({ dir: join(dir, "join"), size: 1 });
     const ports = { clientPort: await freePort(), peerPort: await freePort() };
-    const second = new MemberProcess({ name: "second", folder: join(dir, "join"), ...ports });
+    const second = new MemberProcess({ name: "second", dir: join(dir, "join"), ...ports });
     try {
       await first!.put("a", "1");
       await first!.call("cluster/member/add", { peerURLs: [second.peerUrl] });

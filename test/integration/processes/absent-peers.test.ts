@@ -17,24 +17,24 @@ describe("a member whose peers never start", () => {
     const members: MemberProcess[] = [];
     for (const name of ["here", "elsewhere"]) {
       const ports = { clientPort: await freePort(), peerPort: await freePort() };
-      members.push(new MemberProcess({ name, folder: dir, ...ports }));
+      members.push(new MemberProcess({ name, dir, ...ports }));
     }
     const [member] = members as [MemberProcess, MemberProcess];
     member.start(flagsOf(members, ["--snapshot-catchup-entries=1000"]));
     await until("it is listening", () => member.log().includes('"now serving peer/client/metrics"'));
-    const answers = ["/livez", "/health"].map(async (path) => (await fetch(member.url + path)).status);
-    assert.deepEqual(await Promise.all(answers), [200, 503]);
+    const responses = ["/livez", "/health"].map(async (path) => (await fetch(member.url + path)).status);
+    assert.deepEqual(await Promise.all(responses), [200, 503]);
     await member.stop();
     const lines = member
       .log()
       .trim()
       .split("\n")
       .map((line) => JSON.parse(line) as Record<string, unknown>);
-    const said = (message: string) => lines.find(({ msg }) => msg === message);
-    const started = said("starting an etcd server");
+    const output = (message: string) => lines.find(({ msg }) => msg === message);
+    const started = output("starting an etcd server");
     assert.equal(started?.["snapshot-catchup-entries"], 1000);
     assert.equal(started?.["member-initialized"], false);
-    assert.equal(said("received signal; shutting down")?.["signal"], "terminated");
-    assert.equal(said("ready to serve client requests"), undefined);
+    assert.equal(output("received signal; shutting down")?.["signal"], "terminated");
+    assert.equal(output("ready to serve client requests"), undefined);
   });
 });
