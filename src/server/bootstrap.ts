@@ -1,6 +1,6 @@
 /**
- * Makes a member from what is on its disk, or from the flags if there is nothing yet: opens store and log, checks that they
- * belong together, and hands Raft what it starts from.
+ * Creates a member from its data directory, or from the flags on first start. Opens the store and the WAL,
+ * checks that they are consistent, and builds Raft's initial state.
  */
 
 import { AuthState } from "../auth/auth-state.ts";
@@ -61,40 +61,42 @@ export interface BootstrapOptions {
   readonly stores: StoreSlots;
   /** Default: the disk is never full. */
   readonly room?: DiskRoom | undefined;
-  /** Whether this member has a log already. */
+  /** Whether a WAL already exists. */
   readonly hasLog: boolean;
-  /** Opens the log, or makes one with `metadata` if there is none. */
+  /** Opens the WAL, or creates one with `metadata` if none exists. */
   readonly openLog: (metadata: Uint8Array, from: RaftIndex) => Promise<OpenedLog>;
   /** `--initial-cluster-state`. */
   readonly initialClusterState: "new" | "existing";
-  /** Who this member is, if that was settled before; else it is found out from the settings below. */
+  /** This member's identity, if already resolved. Otherwise it is derived from the settings below. */
   readonly identity?: Identity | undefined;
   /** Called before Raft starts on existing data. Rejects if it must not. */
   readonly validate?: ((local: LocalState) => Promise<void>) | undefined;
-  /** `--initial-cluster`, checked: each member's name and peer URLs. Asked for only when the log has nothing. */
+  /** Returns the validated `--initial-cluster`: peer URLs by member name. Called only if the WAL is empty. */
   readonly initialCluster: () => Promise<ReadonlyMap<string, readonly string[]>>;
   readonly initialClusterToken: string;
   readonly forceNewCluster: boolean;
-  /** How long the members of a new cluster are asked whether this one has been in it before. */
+  /**
+   * Timeout for checking with the peers of a new cluster whether this member has already been bootstrapped.
+   */
   readonly bootstrapTimeoutMs: number;
   readonly finder: ClusterFinder;
-  /** Makes the connections with other members, once it is known who this one is. */
+  /** Creates the peer connections once the member and cluster IDs are known. */
   readonly connect: (ids: { readonly localId: MemberId; readonly clusterId: ClusterId }) => Peers;
   readonly maxLearners: number;
   readonly minLeaseTtlSeconds: number;
-  /** Default: nobody can log in. */
+  /** Default: no auth tokens can be issued. */
   readonly authentication?: AuthenticationOptions;
   readonly audit?: AuditLog | undefined;
   readonly raft: Pick<RaftConfig, "preVote" | "maxLogBytes" | "keepEntries" | "randomBelow">;
-  /** 64 random bits. */
+  /** Returns 64 random bits. */
   readonly random64: () => bigint;
   readonly onFatal: (error: Error) => void;
   readonly onRemoved: () => void;
-  /** Makes the core; a test may make another one. */
+  /** Overrides the construction of the Raft node, for tests. */
   readonly makeNode?: (config: RaftConfig, start: RaftStart) => RawNode;
 }
 
-/** Bytes that a leader may have appended and not committed; beyond it proposals wait. */
+/** Maximum size of a leader's uncommitted entries. Further proposals wait. */
 const maxUncommittedBytes = 256 * 1024 * 1024;
 /** Unacknowledged appends to one follower. Less than a peer stream's queue holds, so that the leader waits and drops none. */
 const maxInflightBytes = 32 * 1024 * 1024;
@@ -118,7 +120,7 @@ export async function bootstrap(options: BootstrapOptions): Promise<EtcdServer> 
   }
 }
 
-/** `fresh` is who a member is that had no log until now. */
+/** `fresh` is the identity of a member whose WAL was just created. */
 async function bootstrapWith(
   { wal, contents }: OpenedLog,
   fresh: Identity | undefined,
@@ -137,8 +139,9 @@ async function bootstrapWith(
   if (!fresh) await options.validate?.(localStateOf(cluster, contents, backend.position.appliedIndex));
   if (settings.auto && !options.forceNewCluster) refuseRemoved(cluster);
 
-  // A crash may have come between making the log and writing all of its first batch. What is in the log of that batch
-  // counts for nothing then, unless it is the mark of a leader's snapshot, which is whole by itself.
+  // The process may have crashed after creating the WAL but before its first batch was complete. A partial
+  // first batch is ignored, unless it is the snapshot record of a leader's snapshot, which is valid on its
+  // own.
   const isFirst = contents.hardState === undefined && backend.position.appliedIndex === 0;
   const identity = fresh ?? (isFirst ? await secondIdentity(options, localId, cluster.id) : undefined);
   if (options.audit) await markAuditTimeline(options.audit, stores, identity, { cluster, contents });
@@ -192,7 +195,10 @@ function raftConfigOf(id: MemberId, wal: Wal, { settings, logger, raft }: Bootst
   };
 }
 
-/** Revisions may repeat from here on if this is the first start on the data directory, or on an earlier copy of it. */
+/**
+ * Starts a new audit timeline if revisions may repeat: on the first start with this data directory, or with
+ * an earlier copy of it.
+ */
 async function markAuditTimeline(
   audit: AuditLog,
   stores: StoreSlots,
@@ -208,7 +214,7 @@ async function markAuditTimeline(
   else await audit.timelineResumes(revision + unapplied);
 }
 
-/** A member that has nothing yet. */
+/** Determines the identity of a member that has no data yet. */
 async function firstIdentity(options: BootstrapOptions): Promise<Identity> {
   const { settings, initialClusterState, initialClusterToken } = options;
   const urlsByName = await options.initialCluster();
@@ -239,7 +245,10 @@ async function firstIdentity(options: BootstrapOptions): Promise<Identity> {
   return { localId: local.id, clusterId, initialMembers: founders, remotes: [] };
 }
 
-/** A member that knows who it is, and whose log is still empty. One that joined has to be sent everything by a leader. */
+/**
+ * Recovers the identity of a member whose WAL has metadata but no entries. A member that was joining receives
+ * all its data from the leader.
+ */
 async function secondIdentity(
   options: BootstrapOptions,
   localId: MemberId,
@@ -259,7 +268,10 @@ async function secondIdentity(
   };
 }
 
-/** Where the others are, for a member that is one of them already. The leader finds it in any case, and says where it is. */
+/**
+ * Fetches the peers of a member that has already joined. Failure is harmless: the leader connects to this
+ * member and supplies its own URLs.
+ */
 async function knownRemotes(
   { finder, settings, logger, bootstrapTimeoutMs }: BootstrapOptions,
   clusterId: ClusterId,
@@ -278,14 +290,15 @@ async function knownRemotes(
   return [];
 }
 
-/** What stands at the head of a log: who wrote it, and in which cluster. */
+/** Encodes the WAL metadata: the member ID and the cluster ID. */
 function metadataOf({ localId, clusterId }: Identity): Uint8Array {
   return encodeLogMetadata({ nodeId: localId, clusterId });
 }
 
 /**
- * A leader's snapshot is installed from the moment its mark is in the log. When a crash came after that and before the
- * store was exchanged, the next store is the one that the log goes on from.
+ * Finishes or discards an interrupted snapshot installation. A snapshot counts as installed once its snapshot
+ * record is in the WAL. After a crash between that write and the store switch, the WAL continues from the
+ * next store.
  */
 async function settleStores(stores: StoreSlots, { snapshot }: WalContents, logger: Logger): Promise<void> {
   const marked = snapshot?.index ?? 0;
@@ -305,7 +318,7 @@ async function settleStores(stores: StoreSlots, { snapshot }: WalContents, logge
   await stores.removeOld();
 }
 
-/** Reads what is kept beside the keys. */
+/** Loads membership, alarms, auth state and leases from the store. */
 async function load(
   store: MvccStore,
   into: LoadedParts,
@@ -322,7 +335,10 @@ function save(wal: Wal, batch: WalBatch): Promise<void> {
   return new Promise((resolve, reject) => wal.save(batch, (error) => (error ? reject(error) : resolve())));
 }
 
-/** A new cluster's log begins with its members, agreed on by everybody having the same flags. */
+/**
+ * Writes the initial members as the first entries of a new cluster's log. All members derive the same entries
+ * from the same flags.
+ */
 async function firstStart(wal: Wal, founders: readonly Member[]): Promise<RaftStart> {
   if (founders.length === 0) return freshStart;
   const entries = bootstrapEntries(founders);
@@ -345,7 +361,7 @@ async function restart(options: BootstrapOptions, found: Found): Promise<RaftSta
   const { appliedIndex, appliedTerm } = backend.position;
   const missing = missingEntries(contents, backend.position);
   if (missing !== undefined) throw new LostDataError(missing);
-  // With a store that was exchanged just now, the log was read from further back.
+  // If the store was just switched, the WAL was read from the old store's lower applied index.
   const kept = contents.entries.filter(({ index }) => index > appliedIndex);
   const first = kept[0]?.index;
   if (first !== undefined && first !== appliedIndex + 1) {
@@ -368,7 +384,10 @@ async function restart(options: BootstrapOptions, found: Found): Promise<RaftSta
   return { ...start, hardState: forced.hardState, entries: forced.entries };
 }
 
-/** A removed member would end by itself, though it may come back as another one when the others are there. */
+/**
+ * Reports removal as lost data, so that the member can rejoin under a new ID once its peers are reachable
+ * instead of exiting.
+ */
 function refuseRemoved(cluster: Cluster): void {
   const { localId } = cluster;
   if (cluster.isRemoved(localId)) {

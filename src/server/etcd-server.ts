@@ -1,4 +1,4 @@
-/** One member, as the services above talk to it. What it is made of is tied together in server-core.ts. */
+/** The interface of one member to the RPC services. Its components are wired together in server-core.ts. */
 
 import { authBuckets } from "../auth/auth-state.ts";
 import { type HeaderFields, headerPrefix } from "../codec/header.ts";
@@ -61,7 +61,7 @@ import type { RevisionAtTime, TimeOfRevision } from "./store/revision-times.ts";
 
 export type { EtcdServerParts, EtcdServerSettings } from "./server-parts.ts";
 
-/** What Hash covers beside the keys: as in etcd, all there is. */
+/** The buckets that Hash covers in addition to the keys. As in etcd, that is all of them. */
 const hashedBuckets = [
   leaseBucket,
   alarmBucket,
@@ -77,11 +77,13 @@ type QuotaSource = Omit<NearQuotaOptions, "clock" | "logger" | "compacts">;
 export class EtcdServer extends ServerCore {
   readonly downgrades: Downgrades;
   readonly readTimes: ReadTimes;
-  /** How the members are. */
+  /** Status reports of all members. */
   readonly memberStates: MemberStates;
-  /** Undefined unless this member writes the backup. Whoever keeps one (`--backup-to`) puts itself here. */
+  /**
+   * Returns undefined unless this member writes the backup. Assigned by the backup writer (`--backup-to`).
+   */
   backupProgress: () => BackupProgress | undefined = () => undefined;
-  /** Metrics that go with this member's reports. */
+  /** Returns the metrics to include in this member's reports. */
   reportedMetrics: () => string = () => "";
   readonly #headerPrefix: Uint8Array;
   readonly #hashChecks: CorruptionChecks;
@@ -130,8 +132,8 @@ export class EtcdServer extends ServerCore {
   }
 
   /**
-   * Resolves when this member has applied again what it had before it was started; for one that joins, and had nothing, when
-   * it is part of the cluster. Who reads earlier misses what clients were told already.
+   * Resolves when this member has reapplied the entries it had before the restart or, if it is joining, when
+   * it has become part of the cluster. An earlier read could miss acknowledged writes.
    */
   get caughtUp(): Promise<void> {
     return this.catchingUp.promise;
@@ -151,7 +153,10 @@ export class EtcdServer extends ServerCore {
     };
   }
 
-  /** Compares this member's data with the others', before it serves anybody. Rejects with a BootstrapError. */
+  /**
+   * Compares this member's hash with those of its peers before it serves clients.
+   * @throws BootstrapError on a mismatch.
+   */
   checkInitialHash(): Promise<void> {
     return this.#hashChecks.initial();
   }
@@ -173,7 +178,10 @@ export class EtcdServer extends ServerCore {
     return this.parts.node.leader !== noMember;
   }
 
-  /** A follower whose log has no room learns of nothing any more: who asks it is sent on to another member at once. */
+  /**
+   * A follower with a full WAL disk cannot catch up, so it fails linearizable reads at once and the client
+   * retries on another member.
+   */
   override linearizable(ready: () => void, failed: (error: EtcdError) => void): void {
     const { room, clock } = this.parts;
     const isBehind =
@@ -182,30 +190,36 @@ export class EtcdServer extends ServerCore {
     else super.linearizable(ready, failed);
   }
 
-  /** False while the log has been waiting for its disk for longer than a request may take: no write is answered then. */
+  /**
+   * Whether a WAL write has been pending for longer than the request timeout. No write can complete in that
+   * state.
+   */
   get logIsWritten(): boolean {
     return (
       this.clusterParts.walStallMonitor.stalledMs(this.parts.clock.monotonicMs()) <= this.requestTimeoutMs
     );
   }
 
-  /** For how long there has been the leader of now, or none, as far as this member knows. */
+  /** Time since this member learned of the current leader, or since it lost the last one. */
   get leaderMs(): number {
     return this.leadership.unchangedMs(this.monotonicMs());
   }
 
-  /** How this member is, as it sees itself. */
+  /** Returns this member's own status report. */
   report(): MemberReport {
     const problem = this.logIsWritten ? "" : "its disk does not take what it writes";
     return { status: statusFields(this), problem, metrics: this.reportedMetrics() };
   }
 
-  /** What this member's audit log says of revisions; nothing without one. Rejects with the system's error. */
+  /**
+   * Returns this member's audit records for `revisions`; empty if audit logging is off. Rejects on I/O
+   * errors.
+   */
   async auditLines(revisions: readonly number[]): Promise<readonly string[]> {
     return (await this.audit?.linesAt(revisions)) ?? [];
   }
 
-  /** The same of all members that answer. */
+  /** As `auditLines`, merged from all members that respond. */
   async allAuditLines(revisions: readonly number[]): Promise<string[]> {
     const { cluster, peers } = this.parts;
     const others = cluster.members().filter(({ id }) => id !== cluster.localId);
@@ -217,12 +231,18 @@ export class EtcdServer extends ServerCore {
     return currentLines(answers.map((answer) => (answer.status === "fulfilled" ? answer.value : [])));
   }
 
-  /** Resolves when this member has its place in the cluster: with `--initial-cluster-state auto`, when it votes. */
+  /**
+   * Resolves when this member has fully joined the cluster. With `--initial-cluster-state auto`, that is when
+   * it becomes a voter.
+   */
   get settled(): Promise<void> {
     return this.clusterParts.auto?.reconciler.reconciled ?? Promise.resolve();
   }
 
-  /** Resolves when this member was taken out of its cluster. Its process ends a little later, by `onRemoved`. */
+  /**
+   * Resolves when this member has been removed from the cluster. `onRemoved` exits the process shortly
+   * afterwards.
+   */
   get removed(): Promise<void> {
     return this.clusterParts.departure.removed;
   }
@@ -250,17 +270,24 @@ export class EtcdServer extends ServerCore {
     };
   }
 
-  /** Has the leader take in a member. Undefined unless this one runs with `--initial-cluster-state auto`. Rejects with etcd's errors. */
+  /**
+   * Asks the leader to add a member. Returns undefined unless this member runs with `--initial-cluster-state
+   * auto`.
+   * @throws EtcdError
+   */
   join(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined {
     return this.clusterParts.auto?.admission.join(request, origin);
   }
 
-  /** The same, asked by a member that takes this one for the leader. */
+  /** As `join`, for a request that a peer has forwarded to this member as the leader. */
   joinHere(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined {
     return this.clusterParts.auto?.admission.joinHere(request, origin);
   }
 
-  /** Hands leadership to another member. Rejects with etcd's errors. */
+  /**
+   * Transfers leadership to `target`.
+   * @throws EtcdError
+   */
   async moveLeader(target: MemberId): Promise<void> {
     if (this.isLeader) await this.withinOneSecond(this.leases.checkpointAll());
     return this.clusterParts.transfer.moveTo(target, this.requestTimeoutMs);
@@ -332,7 +359,10 @@ export class EtcdServer extends ServerCore {
     return this.storage.current.compaction.done(revision);
   }
 
-  /** Compacts through the log. Rejects with etcd's errors. */
+  /**
+   * Proposes a compaction at `revision` and resolves when it is applied.
+   * @throws EtcdError
+   */
   compact(revision: number): Promise<void> {
     const request = { revision, physical: false };
     const message = create(CompactionRequestSchema, { revision: BigInt(revision) });
@@ -340,14 +370,17 @@ export class EtcdServer extends ServerCore {
     return this.#proposed({ kind: compaction, bytes, request });
   }
 
-  /** Resolves when the request is applied. Rejects with etcd's errors. */
+  /**
+   * Proposes a request and resolves when it is applied.
+   * @throws EtcdError
+   */
   #proposed<Request>(request: ProposedRequest<Request>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.propose(request, (error) => (error ? reject(error) : resolve()));
     });
   }
 
-  /** How near the store is to its quota, and what can be done about it. */
+  /** Returns the quota usage and the operations that near-quota compaction needs. */
   quotaSource(): QuotaSource {
     const noSpace = () => this.parts.alarms.list(AlarmType.NOSPACE);
     return {
@@ -381,7 +414,8 @@ export class EtcdServer extends ServerCore {
       await writer.flush();
       await backend.defragment();
     } catch (error) {
-      // A leader's snapshot took the store's place and closed it. What came with the snapshot has no gaps.
+      // Ignore the error if a leader's snapshot replaced and closed the store. The new store is not
+      // fragmented.
       if (this.storage.current.backend === backend) throw error;
     } finally {
       this.metrics.defragsInFlight.inc(-1);
@@ -391,7 +425,10 @@ export class EtcdServer extends ServerCore {
     logger.info("finished defragment", { took: formatGoDuration(tookMs) });
   }
 
-  /** A new id for a lease: positive, and hard to guess, for who knows it can revoke the lease. */
+  /**
+   * Returns an unused positive lease ID. It is hard to guess, because anyone who knows it can revoke the
+   * lease.
+   */
   newLeaseId(): LeaseId {
     for (;;) {
       const id = BigInt.asUintN(63, this.parts.random64()) as LeaseId;
@@ -399,7 +436,7 @@ export class EtcdServer extends ServerCore {
     }
   }
 
-  /** The store as etcd's database file. */
+  /** Opens a snapshot of the store in etcd's database file format. */
   openSnapshot(reader: SnapshotReader): Promise<DatabaseSnapshot> {
     return this.storage.openSnapshot(reader).then((snapshot) => {
       const startMs = this.monotonicMs();
@@ -413,12 +450,18 @@ export class EtcdServer extends ServerCore {
     });
   }
 
-  /** What the leader knows of a lease. Rejects with ErrLeaseNotFound or another of etcd's errors. */
+  /**
+   * Fetches the TTLs of a lease from the leader.
+   * @throws EtcdError `leaseNotFound`, among others.
+   */
   leaseTimes(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
     return this.leaseCalls.times(id, withKeys);
   }
 
-  /** HashKV for another member. Rejects with ErrCompacted and ErrFutureRev. */
+  /**
+   * Serves HashKV for a peer.
+   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   */
   async peerHash(revision: number): Promise<PeerHash> {
     const { hash, compactRevision, hashRevision, currentRevision } = await this.stepped(
       this.hashKv(revision),
@@ -426,7 +469,7 @@ export class EtcdServer extends ServerCore {
     return { hash, compactRevision, hashRevision, revision: currentRevision };
   }
 
-  /** The same where this member leads; otherwise ErrNotLeader. */
+  /** As `leaseTimes`, but rejects with ErrNotLeader instead of forwarding. */
   leaseTimesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
     return this.leaseCalls.timesHere(id, withKeys);
   }
@@ -435,8 +478,6 @@ export class EtcdServer extends ServerCore {
   renewLeasesHere(ids: readonly LeaseId[]): Promise<number[]> {
     return this.leaseCalls.renewHere(ids);
   }
-
-  // Settings, time and chance.
 
   get quotaBackendBytes(): number {
     return quotaBytes(this.parts.settings);
@@ -454,7 +495,10 @@ export class EtcdServer extends ServerCore {
     return this.parts.settings.watchProgressIntervalMs;
   }
 
-  /** How long a request may take before it is given up, in milliseconds: as etcd's ReqTimeout. */
+  /**
+   * The request timeout in milliseconds.
+   * @see etcd's `ServerConfig.ReqTimeout`
+   */
   get requestTimeoutMs(): number {
     return requestTimeoutMs(this.parts.settings);
   }

@@ -1,4 +1,4 @@
-/** Reads what a store keeps beside the keys into the parts that have it in memory. */
+/** Loads membership, alarms, auth state and leases from a store into memory. */
 import { type AuthState, authBuckets } from "../auth/auth-state.ts";
 import { type Lessor, leaseBucket } from "../lease/lessor.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -18,8 +18,11 @@ export interface LoadedParts {
   readonly auth: AuthState;
 }
 
-/** What was in them is gone. Gives Raft's configuration at that point; undefined if nothing was ever applied. Throws a
- * `BootstrapError` if the cluster is newer than this server. */
+/**
+ * Replaces the contents of `into` with the stored state. Returns the stored Raft configuration, or undefined
+ * if no entry was ever applied.
+ * @throws BootstrapError if the cluster version is newer than this server.
+ */
 export function* loadState(
   store: Pick<KeyValueStore, "readMeta">,
   into: LoadedParts,

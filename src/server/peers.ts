@@ -1,6 +1,6 @@
 /**
- * What the server needs of the other members: messages of Raft, snapshots, and the few questions that members ask each
- * other beside the log. Whoever wires a server makes these from a transport; one that is alone has `noPeers`.
+ * The server's interface to its peers: Raft messages, snapshots, and the few peer requests that bypass the
+ * log. The composition root implements it on top of a transport; a single member can use `noPeers`.
  */
 import type { LeaseId, MemberId } from "../lib/ids.ts";
 import type { Message } from "../lib/raft-message.ts";
@@ -10,58 +10,71 @@ import type { Member } from "../membership/member.ts";
 import type { JoinOrigin, JoinRequest, JoinResponse } from "./members/auto/protocol.ts";
 import type { MemberReport } from "./members/member-report.ts";
 
-/** A snapshot on its way to a member: a message of Raft, and the store as etcd's database file. */
+/** A snapshot to send to a peer: the Raft message, and the store in etcd's database file format. */
 export interface OutgoingSnapshot {
   readonly message: Message;
-  /** Of the file. */
+  /** Size of the database file. */
   readonly totalBytes: number;
-  /** The file's next bytes, and pauses; done at its end. */
+  /** Yields the file in chunks, interleaved with pauses. */
   readonly chunks: Generator<Uint8Array | Pause, void, undefined>;
 }
 
 /** The most leases in one forwarded batch of renewals. Part of the peer protocol: the leader rejects larger batches. */
 export const renewalBatchMax = 1000;
 
-/** What a leader knows of a lease. */
+/** A lease's TTLs and keys, as known to the leader. */
 export interface LeaseTimes {
   readonly grantedTtlSeconds: number;
   readonly remainingSeconds: number;
   readonly keys: readonly Uint8Array[];
 }
 
-/** What a member says of its data at a revision. */
+/** A member's HashKV result. */
 export interface PeerHash {
   readonly hash: number;
   readonly compactRevision: number;
   readonly hashRevision: number;
-  /** The member's newest one. */
+  /** The member's current revision. */
   readonly revision: number;
 }
 
 export interface Peers {
-  /** Sends each message to the member it is for, or loses it; never a MsgSnap. What an entry has in `decoded` stays here. */
+  /**
+   * Sends each message to its recipient, on a best-effort basis. Must not be used for MsgSnap. An entry's
+   * `decoded` field is not transmitted.
+   */
   send(messages: readonly Message[]): void;
-  /** Sends a snapshot and calls `done` once, with whether the member has all of it. Takes no chunk afterwards. */
+  /**
+   * Sends a snapshot and calls `done` once, with whether the peer received all of it. No chunk is read after
+   * that.
+   */
   sendSnapshot(snapshot: OutgoingSnapshot, done: (ok: boolean) => void): void;
-  /** Begins to talk to a member, or goes on at its new URLs if it is known. */
+  /** Connects to a member, or updates its URLs if it is already known. */
   add(member: Member): void;
   remove(id: MemberId): void;
-  /** Leaves what leaders append unread until `resumeAppends`, so that they wait: the store cannot keep up. Heartbeats and
-   * all else go on. */
+  /**
+   * Stops reading appends from the leader until `resumeAppends`, as backpressure when the store cannot keep
+   * up. Heartbeats and other messages are not affected.
+   */
   pauseAppends(): void;
   resumeAppends(): void;
-  /** Since when there is a connection with a member, in milliseconds of the server's monotonic clock; undefined when there
-   * is none. */
+  /**
+   * Returns when the connection to a member was established, in milliseconds on the server's monotonic clock;
+   * undefined if it is not connected.
+   */
   activeSinceMs(id: MemberId): number | undefined;
 
-  /** Rejects when the member cannot be asked. */
+  /** Rejects if the member is unreachable. */
   versions(member: Member): Promise<MemberVersions>;
-  /** How a member is. Rejects when it cannot be asked. */
+  /** Fetches a member's status report. Rejects if it is unreachable. */
   report(member: Member): Promise<MemberReport>;
-  /** What a member's audit log says of revisions. Rejects when it cannot be asked. */
+  /** Fetches a member's audit records for `revisions`. Rejects if it is unreachable. */
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]>;
-  /** The hash of a member's data at a revision (0: its newest), asked at one of its peer URLs. Rejects with ErrCompacted,
-   * ErrFutureRev or ErrClusterIDMismatch when the member says so, with anything else when it could not be asked. */
+  /**
+   * Fetches a member's hash at `revision` (0 for its current revision) from one of its peer URLs. Rejects
+   * with ErrCompacted, ErrFutureRev or ErrClusterIDMismatch if the member reports it, and with another error
+   * if it is unreachable.
+   */
   hashKv(member: Member, url: string, revision: number): Promise<PeerHash>;
   /**
    * Forwards up to `renewalBatchMax` renewals and returns the TTLs in seconds, in the order of `ids`; 0 for a lease that does not
@@ -75,13 +88,13 @@ export interface Peers {
    * ErrMemberNotFound or ErrMemberNotLearner if the leader reports it, and with another error if it is unreachable.
    */
   promote(leader: Member, id: MemberId, token: string | undefined): Promise<Member[]>;
-  /** Has the leader take in a member that asked here. Rejects when it could not be asked or does not lead. */
+  /** Forwards a join request to the leader. Rejects if the member is unreachable or not the leader. */
   join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse>;
 }
 
 const unreachable = (): Promise<never> => Promise.reject(new Error("there are no other members"));
 
-/** For a member that is alone. */
+/** `Peers` for a single-member cluster. */
 export const noPeers: Peers = {
   send() {},
   sendSnapshot: (_snapshot, done) => done(false),

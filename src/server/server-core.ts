@@ -1,6 +1,6 @@
 /**
- * How the parts of a member are tied together: who hears of what, how it starts and stops, and the way that requests take
- * through it. What the services ask besides is in etcd-server.ts.
+ * Wires the components of a member together: event routing, startup, shutdown and the request path. The
+ * remaining operations that the RPC services use are in etcd-server.ts.
  */
 
 import type { EtcdError } from "../errors/etcd-error.ts";
@@ -61,13 +61,18 @@ export class ServerCore {
   readonly watchHub: WatchHub;
   readonly metrics: ServerMetrics;
   readonly auth: Authentication;
-  /** The store in use. Another one after a leader's snapshot was installed, so nobody keeps it. */
+  /**
+   * The current store. It is replaced when a leader's snapshot is installed, so callers must not cache it.
+   */
   store: MvccStore;
-  /** False while there is any reason to refuse calls that others serve: for a learner, and without a leader. */
+  /**
+   * False if some calls may have to be rejected: on a learner, without a leader, or while waiting for
+   * authentication to be enabled.
+   */
   servesAll = false;
-  /** The leader's clock of leases, for keep-alives. */
+  /** Lease timing on the leader, used for keep-alives. */
   readonly leases: LeaseKeeper;
-  /** Changes of the membership. */
+  /** Membership changes. */
   readonly members: MemberChanges;
   readonly slowTraces: SlowTraces;
   protected readonly parts: EtcdServerParts;
@@ -275,7 +280,9 @@ export class ServerCore {
     });
   }
 
-  /** Starts Raft. Resolves when this member is part of the cluster and has told its name and client URLs. */
+  /**
+   * Starts Raft. Resolves when this member is part of the cluster and has published its name and client URLs.
+   */
   start(): Promise<void> {
     const { node, cluster, clock, logger, remotes } = this.parts;
     this.#lastTickMs = clock.monotonicMs();
@@ -308,7 +315,10 @@ export class ServerCore {
     });
   }
 
-  /** Hands leadership over, stops taking requests, finishes what is under way, and closes log and store. */
+  /**
+   * Transfers leadership, stops accepting requests, finishes work in progress, and closes the WAL and the
+   * store.
+   */
   async stop(): Promise<void> {
     if (this.#stopping) return;
     if (!this.#fatal && !this.#removed) await this.withinOneSecond(this.#handOver());
@@ -334,31 +344,37 @@ export class ServerCore {
     return Promise.race([work, timeout]);
   }
 
-  // What the transport between members tells.
+  // Inputs from the peer transport.
 
-  /** A message of Raft. Not for snapshots. */
+  /** Handles a Raft message other than MsgSnap. */
   receive(message: Message): void {
     const { cluster } = this;
     if (message.to !== cluster.localId || message.type === MessageType.snap) return;
     if (!this.isRemoved(message.from)) this.#raftLoop.receive(message);
   }
 
-  /** Whether a member was removed, and is not to be listened to: the one who led until then may still hand over. */
+  /**
+   * Whether messages from a member must be ignored because it was removed. A removed leader is exempt, so
+   * that it can transfer leadership.
+   */
   isRemoved(id: MemberId): boolean {
     return this.cluster.isRemoved(id) && id !== this.parts.node.leader;
   }
 
-  /** A snapshot. Resolves when the file is no longer needed; rejects when it could not be used. */
+  /**
+   * Handles a snapshot from the leader. Resolves when the file is no longer needed; rejects if it could not
+   * be used.
+   */
   receiveSnapshot(snapshot: IncomingSnapshot): Promise<void> {
     return this.storage.receive(snapshot);
   }
 
-  /** A message to this member was lost. */
+  /** Reports that a message to member `id` was lost. */
   reportUnreachable(id: MemberId): void {
     this.#raftLoop.reportUnreachable(id);
   }
 
-  /** This member is no longer in the cluster: applied here, or told by another. */
+  /** Call when this member learns of its own removal, by applying it or from a peer. */
   wasRemoved(): void {
     if (this.#removed) return;
     this.#removed = true;
@@ -373,7 +389,7 @@ export class ServerCore {
     });
   }
 
-  // The way of a request.
+  // Request path.
 
   /** A large request with a `sender` first waits for admission: see `LargeWrites`. */
   propose<Request, Result>(
@@ -418,7 +434,7 @@ export class ServerCore {
     return new Promise((resolve, reject) => this.runSteps(steps, resolve, reject, never));
   }
 
-  /** Whether this member takes no more requests. */
+  /** Whether this member has stopped accepting requests. */
   protected get isStopped(): boolean {
     return this.#stopping || this.#fatal;
   }
@@ -427,7 +443,6 @@ export class ServerCore {
     return this.leadership.isLeader;
   }
 
-  /** Whether this member is one that does not vote. */
   get isLearner(): boolean {
     return this.#isLearner;
   }
@@ -440,7 +455,7 @@ export class ServerCore {
     return this.#applyLoop.applied;
   }
 
-  // What the parts tell.
+  // Callbacks from components.
 
   #applied(index: RaftIndex): void {
     this.#raftLoop.applied(index);
@@ -490,7 +505,10 @@ export class ServerCore {
     if (!this.isLeader) this.leases.demote();
   }
 
-  /** Calls `then` when a quorum has agreed, since this was called, that somebody leads, and this member still does. */
+  /**
+   * Calls `then` once a quorum has confirmed the leader after this call, provided that this member is still
+   * the leader in the same term.
+   */
   #confirmLeadership(then: () => void, failed: (error: EtcdError) => void, needsState: boolean): void {
     const { term } = this.parts.node;
     const ready = () => (this.leadership.confirmed(term) ? then() : failed(errors.notLeader()));
@@ -516,7 +534,7 @@ export class ServerCore {
     this.storage.current.snapshots.tick(nowMs);
   }
 
-  /** Puts the store of a leader's snapshot in the place of this member's. */
+  /** Replaces this member's store with the one built from a leader's snapshot. */
   async #install(mark: SnapshotMark): Promise<void> {
     const { logger } = this.parts;
     this.metrics.snapshotBeingApplied.set(1);

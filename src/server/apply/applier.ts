@@ -1,6 +1,6 @@
 /**
- * Applies committed entries to the replicated state. The same entries give the same state on every member: time and ids
- * come from the entries, and nothing here asks a clock. What single requests do stands in `requests`.
+ * Applies committed entries to the replicated state. Apply is deterministic: timestamps and IDs come from the
+ * entries, never from a clock. The logic of each request type is in `requests`.
  */
 
 import type { Caller } from "../../auth/caller.ts";
@@ -21,14 +21,14 @@ import type { ApplyContext } from "./apply-context.ts";
 
 export class Applier {
   readonly #context: ApplyContext;
-  /** Whether the log says already that keys of the second API are passed over. */
+  /** Whether the warning about ignored v2 API requests has been logged. */
   #saidV2 = false;
 
   constructor(context: ApplyContext) {
     this.#context = context;
   }
 
-  /** Applies an entry; returns what is left to do when it is long. Throws only what is fatal. */
+  /** Applies an entry. For a long-running entry, returns the remaining steps. Any error thrown is fatal. */
   apply(entry: Entry): DiskSteps<void> | undefined {
     const { index, term } = entry;
     if (entry.type !== EntryType.normal) {
@@ -46,17 +46,18 @@ export class Applier {
     }
     if (entry.decoded instanceof Proposal) {
       const proposal = entry.decoded;
-      entry.decoded = undefined; // the log keeps entries for a while, and need not keep calls with them
+      entry.decoded = undefined; // the log retains entries for a while and must not keep their calls alive
       return this.#applyRequest({ entry, asked: proposal.asked!, proposal });
     }
-    // It came from elsewhere: from another member, or from this one before it was started again, or by way of the leader.
+    // The entry must be decoded: it was proposed by another member or before a restart, or it came back from
+    // the leader.
     const { header, body } = decodeRaftRequest(entry.data);
     if (body.kind === "v2") return this.#applyV2(entry, body.v2);
     const { field, bytes } = body.kind === "request" ? body : noRequest;
     const kind = kindOf(field);
     const asked = { kind, request: kind.decode(bytes), bytes, caller: callerOf(header) };
-    // Whoever waits is told the end; what is applied is what the entry says, as on all other members, also should an id
-    // ever come twice.
+    // The pending proposal is used only to deliver the result. The request always comes from the entry, so
+    // all members apply the same thing even if an ID is reused.
     const found = header.id === 0n ? undefined : this.#context.proposals.find(header.id);
     const proposal = found?.asked?.kind === kind ? found : undefined;
     return this.#applyRequest({ entry, asked, proposal });
@@ -113,7 +114,10 @@ export class Applier {
     this.#context.proposals.finish(applying.proposal!, error);
   }
 
-  /** What each request passes, in etcd's order: a client hears of an alarm, and not of a permission that it would need. */
+  /**
+   * Checks alarms, checks permissions, then applies. As in etcd, an alarm error takes precedence over a
+   * permission error.
+   */
   #start(applying: Applying): Steps<void> | undefined {
     const context = this.#context;
     const { entry, asked } = applying;
@@ -127,7 +131,10 @@ export class Applier {
     return rights ? this.#applyIfAllowed(rights, applying) : this.#settle(outcome, applying);
   }
 
-  /** Throws ErrCorrupt for whatever has to do with data while it may be damaged, and ErrNoSpace for what would add to it. */
+  /**
+   * Throws ErrCorrupt for any data request during a CORRUPT alarm, and ErrNoSpace for a request that adds
+   * data during a NOSPACE alarm.
+   */
   #checkAlarms({ kind, request }: ProposedRequest): void {
     const { alarms } = this.#context;
     if (!kind.touchesData) return;
@@ -135,7 +142,7 @@ export class Applier {
     if (alarms.has(AlarmType.NOSPACE) && kind.addedBytes(request) > 0) throw errors.noSpace();
   }
 
-  /** Checks that are long come before a first effect. */
+  /** Completes a long-running permission check before the request has any effect. */
   *#applyIfAllowed(rights: Steps<void>, applying: Applying): Steps<void> {
     const { entry, asked } = applying;
     const refusal = yield* refusalOf(rights);
@@ -147,7 +154,7 @@ export class Applier {
     if (rest) yield* rest;
   }
 
-  /** What fails with an error for the client has no effect but to move the applied index. */
+  /** Runs `run`. If it throws an EtcdError, the entry only advances the applied index. */
   #attempt({ index, term }: EntryPosition, run: () => Outcome<unknown>): Outcome<unknown> {
     try {
       return run();
@@ -163,7 +170,7 @@ export class Applier {
       this.#finish(outcome, applying);
       return undefined;
     }
-    // Most need but one step; a generator for the rest is made only when there is a rest.
+    // Most requests finish in one step, so a generator is allocated only for those that do not.
     const first = this.#attempt(applying.entry, () => stepOf(outcome));
     if (!("steps" in first)) {
       this.#finish(first, applying);
@@ -209,7 +216,7 @@ export function isPermitted(context: ApplyContext, { kind, request, caller }: Pr
 interface Applying {
   readonly entry: EntryPosition;
   readonly asked: ProposedRequest;
-  /** Who waits for its end here. */
+  /** The pending local proposal, if any. */
   readonly proposal: Proposal | undefined;
 }
 
@@ -217,10 +224,10 @@ function isAwaited({ proposal }: Applying): boolean {
   return proposal !== undefined && proposal.asked?.waiter?.cancelled !== true;
 }
 
-/** An entry that has data and no request: no field has this number. */
+/** Used for an entry that has data but no request. Field number 0 matches no request type. */
 const noRequest = { field: 0, bytes: new Uint8Array(0) };
 
-/** Stands for an outcome while it is being checked whether there will be one. */
+/** Placeholder outcome while a permission check is still running. */
 const undecided: Outcome<unknown> = { result: undefined };
 
 function* refusalOf(check: Steps<void>): Steps<EtcdError | undefined> {
@@ -233,7 +240,7 @@ function* refusalOf(check: Steps<void>): Steps<EtcdError | undefined> {
   }
 }
 
-/** Nobody, in entries that were made without authentication or by the server itself. */
+/** Returns undefined for entries proposed without authentication or by the server itself. */
 function callerOf({ username, authRevision }: RequestHeader): Caller | undefined {
   return username === "" && authRevision === 0 ? undefined : { username, authRevision };
 }

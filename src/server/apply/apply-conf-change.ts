@@ -1,4 +1,4 @@
-/** Changes of the membership: Raft's and the cluster's state change in one step. */
+/** Applies membership changes. The Raft configuration and the cluster state are updated atomically. */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { noMember } from "../../lib/ids.ts";
 import { type Entry, EntryType } from "../../lib/raft-entry.ts";
@@ -10,7 +10,7 @@ import type { MembershipContext } from "./apply-context.ts";
 /** `mayGrow` is false if a new member would diverge by replaying the log. */
 export function applyConfChange(context: MembershipContext, entry: Entry, mayGrow = true): void {
   const { store, cluster, proposals } = context;
-  // etcd proposes the older form only; the newer one comes from Raft itself, to leave a joint configuration.
+  // etcd proposes only ConfChange. A ConfChangeV2 comes from Raft itself, to leave a joint configuration.
   if (entry.type === EntryType.confChangeV2) {
     const confState = context.applyConfChange(decodeConfChangeV2(entry.data));
     store.applyMeta([confStateRow(confState)], entry.index, entry.term);
@@ -34,7 +34,8 @@ export function applyConfChange(context: MembershipContext, entry: Entry, mayGro
     }
   } catch (error) {
     if (!(error instanceof EtcdError)) throw error;
-    // Raft waits for each change it logged, also for one that comes to nothing.
+    // Raft waits for every configuration change in its log to be applied, so a rejected one is applied as a
+    // no-op.
     context.applyConfChange({ ...wire, nodeId: noMember });
     store.applyNothing(entry.index, entry.term);
     if (proposal) proposals.finish(proposal, error);

@@ -1,4 +1,4 @@
-/** What applying an entry may touch, and who is told of its end. */
+/** The state that applying an entry may modify, and the callbacks that it may invoke. */
 import type { BackendCorruptError } from "../../backend/errors.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
@@ -26,22 +26,25 @@ export interface EntryRejections {
 }
 
 export interface ApplyContext extends ApplyState, MembershipContext {
-  /** The one in use; another one after a leader's snapshot was installed. */
+  /** The current store. Replaced when a snapshot from the leader is installed. */
   store: KeyValueStore;
   readonly auth: Authentication;
   /** Undefined if corruption is always fatal. */
   readonly rejections?: EntryRejections | undefined;
-  /** A request was applied that takes the store past its quota, and there is no alarm yet: raises one, and calls back then. */
+  /**
+   * Called when an applied request exceeds the quota and no NOSPACE alarm is active. Raises the alarm, then
+   * calls `then`.
+   */
   readonly onNoSpace: (then: () => void) => void;
-  /** An entry without data: a leader's first of its term. */
+  /** Called for an empty entry, which a leader appends at the start of its term. */
   readonly onLeaderEntry: (term: Term) => void;
-  /** For metrics: a request, and what became of it. */
+  /** Reports each applied request and its outcome, for metrics. */
   readonly onApplied: (applied: ProposedRequest, error: EtcdError | undefined, result: unknown) => void;
 }
 
-/** The part of it for changes of the membership. */
+/** The subset of `ApplyContext` that membership changes need. */
 export interface MembershipContext extends MembershipState {
   readonly proposals: Pick<Proposals, "find" | "finish">;
-  /** Tells Raft of an applied configuration change. */
+  /** Applies a configuration change to the Raft node. */
   readonly applyConfChange: (change: ConfChange | ConfChangeV2) => ConfState;
 }

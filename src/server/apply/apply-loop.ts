@@ -1,6 +1,7 @@
 /**
- * Applies committed entries in order, without holding the event loop: a batch of short ones goes through in one turn, and
- * one that touches many keys is carried on over as many turns as it takes, while nothing after it is applied.
+ * Applies committed entries in order without blocking the event loop. A batch of short entries is applied in
+ * one event-loop iteration. An entry that touches many keys is spread over several iterations, and later
+ * entries wait for it.
  */
 
 import type { Clock } from "../../lib/clock.ts";
@@ -11,17 +12,17 @@ import { YieldingQueue } from "../../lib/yielding-queue.ts";
 import type { Applier } from "./applier.ts";
 import type { ApplyTimer } from "./apply-timer.ts";
 
-/** How many short entries are applied between two looks at the clock, unless it is said otherwise. */
+/** Default number of short entries applied between two clock reads. */
 const defaultEntriesPerLook = 32;
 
 export interface ApplyLoopOptions {
   readonly clock: Clock;
   readonly applier: Pick<Applier, "apply">;
-  /** After each turn that applied something. */
+  /** Called after each event-loop iteration that advanced the applied index. */
   readonly onApplied: (index: RaftIndex) => void;
-  /** An entry could not be applied: a bug or corruption, and nothing after it may be applied either. */
+  /** Called if an entry cannot be applied because of a bug or corruption. No further entries are applied. */
   readonly onFatal: (error: Error) => void;
-  /** Takes the time of what is applied. */
+  /** Measures apply durations. */
   readonly timer?: Pick<ApplyTimer, "begin" | "look">;
   readonly entriesPerLook?: number;
 }
@@ -32,16 +33,16 @@ export class ApplyLoop {
   #batch: readonly Entry[] = [];
   #next = 0;
   #steps: DiskSteps<void> | undefined;
-  /** What the current entry waits for. */
+  /** The promise that the current entry is waiting for. */
   #blockedBy: Promise<void> | undefined;
   #scheduled = false;
   #running = false;
   #applied: RaftIndex;
   #failed = false;
   #halted = false;
-  /** In order of index. */
+  /** Sorted by index. */
   #waiters: { index: RaftIndex; run: () => void }[] = [];
-  /** Those whose index is applied. There may be a hundred thousand. */
+  /** Callbacks whose index has been applied. There may be 100,000 of them. */
   readonly #due: YieldingQueue<() => void>;
 
   constructor(applied: RaftIndex, options: ApplyLoopOptions) {
@@ -50,19 +51,22 @@ export class ApplyLoop {
     this.#due = new YieldingQueue(options.clock, (run) => run());
   }
 
-  /** The last entry whose effects are all in. */
+  /** Index of the last fully applied entry. */
   get applied(): RaftIndex {
     return this.#applied;
   }
 
-  /** Adds committed entries and applies what fits into this turn. */
+  /** Queues committed entries and applies as many as fit in the time budget of this event-loop iteration. */
   push(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
     this.#batches.push(entries as Entry[]);
     if (!this.#scheduled && !this.#running) this.#run();
   }
 
-  /** Runs `run` once `index` is applied; at once if it is, and nobody is due before. */
+  /**
+   * Calls `run` once `index` is applied. The call is synchronous if it already is and no earlier callbacks
+   * are queued.
+   */
   whenApplied(index: RaftIndex, run: () => void): void {
     if (this.#applied >= index) {
       if (this.#due.isEmpty) run();
@@ -75,12 +79,12 @@ export class ApplyLoop {
     waiters.splice(at, 0, { index, run });
   }
 
-  /** Nothing more is applied until `resume`. */
+  /** Stops applying entries until `resume` is called. */
   pause(): void {
     this.#halted = true;
   }
 
-  /** Another state is about to take this one's place: lets go of everything that is not applied. */
+  /** Pauses and discards all unapplied entries. Call before the state machine is replaced. */
   halt(): void {
     this.pause();
     this.#steps?.return(undefined);
@@ -90,7 +94,7 @@ export class ApplyLoop {
     this.#next = 0;
   }
 
-  /** That state is there, and has everything up to `index`. */
+  /** Resumes on a new state machine that contains all entries up to `index`. */
   resume(index: RaftIndex): void {
     this.#halted = false;
     this.#applied = index;

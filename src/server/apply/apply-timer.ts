@@ -1,6 +1,7 @@
 /**
- * Times applies. Thousands of short ones share two looks at the clock, so each of those counts with their mean; one that
- * takes several turns is timed by itself. What takes longer than `--warning-apply-duration` is logged.
+ * Measures apply durations and logs those that exceed `--warning-apply-duration`. Short applies are timed in
+ * groups, and each is recorded with the group's mean. An apply that spans several event-loop iterations is
+ * timed individually.
  */
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
@@ -10,7 +11,7 @@ import { textOf } from "../../requests/describe.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 
-/** Applies that share two looks at the clock: together they take less than this, for what is longer is divided. */
+/** Number of applies that are timed as one group. */
 const entriesPerLook = 32;
 const exactBelowMs = 20;
 
@@ -35,22 +36,22 @@ export class ApplyTimer {
     this.#options = { ...options, logger: options.logger.at("server/apply/apply-timer.ts") };
   }
 
-  /** A short limit is about single applies, and a mean says nothing of those. */
+  /** Returns 1 if the warning threshold is low, because a group's mean would hide individual slow applies. */
   get entriesPerLook(): number {
     return this.#options.warnAfterMs < exactBelowMs ? 1 : entriesPerLook;
   }
 
-  /** An apply, or a row of them, begins. */
+  /** Starts timing an apply or a group of applies. */
   begin(nowMs: number): void {
     this.#sinceMs = nowMs;
   }
 
-  /** One has ended. */
+  /** Adds a completed apply to the current group. */
   add(asked: ProposedRequest, error: EtcdError | undefined): void {
     this.#applied.push({ asked, error });
   }
 
-  /** Takes the time of what was added since the last look. */
+  /** Records the duration of the applies added since the last call. */
   look(nowMs: number): void {
     const count = this.#applied.length;
     if (count === 0) return;

@@ -1,6 +1,6 @@
 /**
- * Applies committed entries to a store that no server runs on, as a member would: for a restore, which goes on from a snapshot
- * up to the moment that is wanted. Nobody waits for an answer, no lease ends by itself, and there are no other members.
+ * Applies committed entries to an offline store exactly as a member would. A restore uses this to roll a
+ * snapshot forward to the recovery point. There are no clients or peers, and leases do not expire.
  */
 import { AuthState } from "../../auth/auth-state.ts";
 import type { Backend, BackendPosition } from "../../backend/backend.ts";
@@ -21,7 +21,7 @@ import { Applier } from "./applier.ts";
 import type { ApplyContext, EntryRejections } from "./apply-context.ts";
 
 export interface ReplayOptions {
-  /** Has everything up to some entry. */
+  /** Contains the state up to some applied index. */
   readonly backend: Backend;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -31,9 +31,9 @@ export interface ReplayOptions {
 const mebibyte = 1024 * 1024;
 const limits = { generationBytes: 4 * mebibyte, generationDelayMs: 1000, overlayBytesMax: 16 * mebibyte };
 const caches = { cacheBytes: 4 * mebibyte, rowCacheBytes: 0 };
-/** Entries between two looks at what has gathered. */
+/** Number of entries between two checks for buffered changes to write. */
 const entriesPerLook = 64;
-/** The lease times that members have unless they were told of slower elections. */
+/** The default election timing, from which the minimum lease TTL is derived. */
 const usualTiming = { heartbeatMs: 100, electionTicks: 10 };
 
 export class Replay {
@@ -44,9 +44,9 @@ export class Replay {
   readonly #endOfCompaction = { aborted: false };
   #compaction: Promise<unknown> | undefined;
   #sinceLook = 0;
-  /** The last entry was left out, and is only in memory. */
+  /** Set when `applyWithin` has excluded an entry. That entry's effects exist only in memory. */
   #isOver = false;
-  /** Told when there is room again, or when there never will be. */
+  /** Resolves when the writer has capacity again; rejects if writing has failed. */
   #room: PromiseWithResolvers<void> | undefined;
   #failure: Error | undefined;
 
@@ -111,12 +111,15 @@ export class Replay {
     };
   }
 
-  /** With everything that was applied. */
+  /** The position after all accepted entries. */
   get position(): BackendPosition {
     return this.#isOver ? this.#backend.position : this.#store.position;
   }
 
-  /** Throws for an entry that is not the next one, or that no member could have applied. */
+  /**
+   * Applies the next entry.
+   * @throws Error if the entry is out of sequence or cannot be applied.
+   */
   apply(entry: Entry): void {
     this.#take(entry);
     if (++this.#sinceLook < entriesPerLook) return;
@@ -125,9 +128,11 @@ export class Replay {
   }
 
   /**
-   * Applies the entry unless that makes a revision above `revision`, and says whether it did. If not, the entry was the last one that
-   * this replay can take. A transaction or a deletion may change nothing, and only applying it tells. So all before it is written
-   * first, and the entry stays in memory until it is known to be wanted.
+   * Applies the entry unless it produces a revision above `revision`, and returns whether it was applied.
+   * After a false result the replay accepts no more entries.
+   *
+   * A transaction or deletion may change nothing, which is known only after applying it. All earlier entries
+   * are therefore flushed first, and this one stays in memory until its revision has been checked.
    */
   async applyWithin(revision: Revision, entry: Entry): Promise<boolean> {
     await this.#writer.flush();
@@ -147,7 +152,10 @@ export class Replay {
     if (rest !== undefined) finish(rest);
   }
 
-  /** What to wait for before the next entry, if anything. Rejects when the store cannot be written. */
+  /**
+   * Returns a promise to await before the next entry, or undefined if the writer has capacity. Rejects if the
+   * store cannot be written.
+   */
   room(): Promise<void> | undefined {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#writer.hasRoom) return undefined;
@@ -155,7 +163,7 @@ export class Replay {
     return this.#room.promise;
   }
 
-  /** Resolves when everything is in the backend and nothing more is written. */
+  /** Flushes everything to the backend and stops writing. */
   async finish(): Promise<void> {
     await this.#writer.flush();
     await this.#writer.stop();
@@ -163,7 +171,10 @@ export class Replay {
     await this.#compaction;
   }
 
-  /** Or the store would keep all versions that the members have removed since the snapshot. */
+  /**
+   * Runs physical compaction. Without it, the store would keep every version that the cluster has compacted
+   * since the snapshot.
+   */
   #compact(): void {
     const { compactRevision, compactedRevision } = this.#backend.position;
     if (this.#compaction !== undefined || this.#endOfCompaction.aborted) return;
@@ -183,5 +194,5 @@ export class Replay {
 }
 
 function nothing(): void {
-  // Nobody is there to be told.
+  // A replay has no listeners.
 }

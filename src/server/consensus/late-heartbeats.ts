@@ -1,8 +1,11 @@
-/** A leader whose clock stood still sent no heartbeats meanwhile: its followers may have begun to look for another. */
+/**
+ * Detects late heartbeats. A leader sends none while its event loop is blocked, so its followers may have
+ * started an election.
+ */
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { EtcdServerParts } from "../server-parts.ts";
 
-/** To be called in each tick of a leader, with how long ago the last one was. */
+/** Call on each leader tick with the time since the previous tick. */
 export function noticeLateHeartbeats(
   { settings, logger, metrics, cluster }: EtcdServerParts,
   sinceTickMs: number,

@@ -50,7 +50,10 @@ export class LeaderCalls {
     return this.#retry(attempt, finalErrors, false);
   }
 
-  /** As `ask`, for an idempotent request: after an election it goes to the new leader without waiting for the old one. */
+  /**
+   * As `call`, for an idempotent request: after an election it goes to the new leader without waiting for the
+   * old one.
+   */
   query<T>(attempt: Attempt<T>, finalErrors: FinalErrors): Promise<T> {
     return this.#retry(attempt, finalErrors, true);
   }

@@ -1,6 +1,6 @@
 /**
- * What one member knows of who leads: since when, whether it is the member itself, and how sure of that it may be. It
- * only keeps account; what follows for reads, leases and proposals is up to whoever asks.
+ * Tracks this member's view of leadership: the current leader, since when it has been known, and whether this
+ * member can rely on being the leader. Callers decide what that means for reads, leases and proposals.
  */
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { noMember, type Term } from "../../lib/ids.ts";
@@ -14,30 +14,32 @@ export type LeadershipParts = Pick<
   "settings" | "clock" | "logger" | "metrics" | "node" | "cluster" | "peers"
 >;
 
-/** How long after its start a member may still bring its first election forward, once it is connected with others. */
+/**
+ * Period after startup in which a member that has connected to a peer may fast-forward its first election.
+ */
 const hurryMs = 5_000;
 
 export class Leadership {
   readonly #parts: LeadershipParts;
-  /** The term whose first entry, as a leader, this member has applied. */
+  /** The latest term whose initial empty entry this member has applied. */
   #ledTerm = 0 as Term;
   #soleVoterLeads = false;
   #leader = noMember;
-  /** The last leader that is not the one of now. */
+  /** The previous leader. */
   #leaderBefore = noMember;
-  /** When the leader of now was first heard of. */
+  /** When this member learned of the current leader. */
   #leaderSinceMs = Number.NEGATIVE_INFINITY;
-  /** When the last leader was lost; at first, when this member was started. */
+  /** When the last leader was lost; initially the start time. */
   #leaderlessSinceMs = 0;
   #hurryEndMs = 0;
-  /** The time at which proposals are given up that an earlier leader had, and that are not applied. */
+  /** When to fail the unapplied proposals that were sent to an earlier leader. */
   #giveUpAtMs = Number.POSITIVE_INFINITY;
 
   constructor(parts: LeadershipParts) {
     this.#parts = parts;
   }
 
-  /** Raft is about to start. */
+  /** Call just before Raft starts. */
   start(nowMs: number): void {
     this.#leaderlessSinceMs = nowMs;
     this.#hurryEndMs = this.#parts.settings.initialElectionTickAdvance ? nowMs + hurryMs : 0;
@@ -47,17 +49,17 @@ export class Leadership {
     return this.#parts.node.role === "leader";
   }
 
-  /** For how long there has been the leader of now, or none, as far as this member knows. */
+  /** Time since this member learned of the current leader, or since it lost the last one. */
   unchangedMs(nowMs: number): number {
     return nowMs - (this.#leader === noMember ? this.#leaderlessSinceMs : this.#leaderSinceMs);
   }
 
-  /** Whether this member leads, has applied what came before, and nobody else has a vote. */
+  /** Whether this member is the leader and only voter, and has applied all entries of earlier terms. */
   get soleVoterLeads(): boolean {
     return this.#soleVoterLeads;
   }
 
-  /** Raft tells of another leader, or of another role of this member. `update` is due after it. */
+  /** Records a change of leader or of this member's role. Call `update` afterwards. */
   heard({ leader, role }: SoftState): void {
     const { logger, cluster, node, clock, metrics } = this.#parts;
     if (leader !== this.#leader) {
@@ -75,7 +77,10 @@ export class Leadership {
     });
   }
 
-  /** The first entry of a leader is applied. False if that is no news; otherwise `update` is due after it. */
+  /**
+   * Records that the first entry of a leader's term was applied. Returns false if that was already known;
+   * otherwise call `update` afterwards.
+   */
   entryApplied(term: Term): boolean {
     if (term === this.#ledTerm) return false;
     this.#ledTerm = term;
@@ -85,11 +90,12 @@ export class Leadership {
   }
 
   /**
-   * Says which proposals are as good as lost: those that were sent before the leader of now was known. Once this
-   * leader's first entry is applied, every entry of earlier leaders is applied that will ever be. Only a proposal on
-   * its way to the leader before may still be passed on by that member, if it lives: so this waits for a while, which
-   * is shorter than a whole timeout. Gives the term before which the lost proposals were sent, once; undefined if
-   * there is nothing to give up.
+   * Returns the term before which pending proposals are considered lost, once per leader change; otherwise
+   * undefined.
+   *
+   * Once the new leader's first entry is applied, no further entry of an earlier leader will be. However, a
+   * previous leader that is still running may forward a proposal that was in transit. In that case this waits
+   * for one election timeout, which is shorter than the request timeout.
    */
   lostBefore(nowMs: number): Term | undefined {
     if (this.#giveUpAtMs === Number.POSITIVE_INFINITY) return undefined;
@@ -101,7 +107,7 @@ export class Leadership {
     return this.#ledTerm;
   }
 
-  /** To be called after every change of role, leader or membership. */
+  /** Call after every change of role, leader or membership. */
   update(): void {
     const { node, cluster } = this.#parts;
     const { voters, votersOutgoing } = node.confState;
@@ -109,12 +115,15 @@ export class Leadership {
     this.#soleVoterLeads = alone && this.isLeader && this.#ledTerm === node.term;
   }
 
-  /** A quorum was asked in `term` who leads, and has agreed. False if this member does not lead in that term any more. */
+  /**
+   * Whether a quorum confirmation requested in `term` still holds, that is, this member is still the leader
+   * in that term.
+   */
   confirmed(term: Term): boolean {
     return this.isLeader && this.#parts.node.term === term;
   }
 
-  /** Why a request that was made at `startMs` has had no answer. */
+  /** Returns the timeout error for a request that started at `startMs`. */
   timeoutError(startMs: number): EtcdError {
     const { peers, cluster, node, settings } = this.#parts;
     return timeoutError(startMs, {
@@ -126,7 +135,10 @@ export class Leadership {
     });
   }
 
-  /** The first election need not wait for a timeout: whoever has found others has heard no leader among them. */
+  /**
+   * Fast-forwards the first election timeout. A member that is connected to a peer and has not heard from a
+   * leader need not wait for all of it.
+   */
   hurryFirstElection(nowMs: number): void {
     const { cluster, peers, node, settings } = this.#parts;
     if (nowMs > this.#hurryEndMs) return;

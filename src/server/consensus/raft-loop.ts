@@ -1,7 +1,7 @@
 /**
- * Drives the Raft core: gathers the proposals and messages of a turn into one batch, carries each Ready to the log, to the
- * other members and to apply, and reports back when the log has it on disk. Several Readys may be on their way to the
- * disk.
+ * Drives the Raft core. Batches the proposals and messages of one event-loop iteration, dispatches each Ready
+ * to the WAL, the peers and the apply loop, and notifies the core once the WAL write is durable. Several
+ * Readys may be in flight to disk at once.
  */
 
 import type { Clock, Timer } from "../../lib/clock.ts";
@@ -23,13 +23,14 @@ export interface RaftLoopOptions {
   readonly wal: Wal;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** `--heartbeat-interval`: one tick. */
+  /** `--heartbeat-interval`: the duration of one tick. */
   readonly tickMs: number;
-  /** How many of these may be proposed now, from the first on: the rest wait for the store or for watch delivery. */
+  /**
+   * Returns how many leading entries may be proposed now. The rest wait for the store or for watch delivery.
+   */
   readonly admit: (entries: readonly Entry[]) => number;
-  /** Applies the committed entries. */
   readonly applyLoop: ApplyLoop;
-  /** The proposals that wait for their end. */
+  /** The pending proposals. */
   readonly proposals: Proposals;
   readonly onReadState: (index: RaftIndex, context: Uint8Array) => void;
   readonly onSoftState: (state: SoftState) => void;
@@ -37,14 +38,16 @@ export interface RaftLoopOptions {
   readonly onRejected: (entries: readonly Entry[]) => void;
   readonly onTick: () => void;
   readonly send: (messages: readonly Message[]) => void;
-  /** A leader's snapshot is about to be noted in the log. */
+  /** Called before the snapshot record of a leader's snapshot is written to the WAL. */
   readonly onSnapshot: (snapshot: Snapshot) => void;
-  /** The log has the mark of a leader's snapshot: makes it the state of the store. Nothing is applied meanwhile. */
+  /**
+   * Installs a leader's snapshot once its snapshot record is durable. No entries are applied in the meantime.
+   */
   readonly install: (snapshot: Snapshot) => Promise<void>;
   readonly onFatal: (error: Error) => void;
 }
 
-/** How soon proposals that wait for the store are looked at again. */
+/** Delay before throttled proposals are retried. */
 const paceMs = 5;
 
 export class RaftLoop {
@@ -56,13 +59,16 @@ export class RaftLoop {
   /** The queued entries wait for a leader or for earlier proposals to complete. */
   #isBlocked = false;
   #turnScheduled = false;
-  /** Looks again at what waits for the store. */
+  /** Retries throttled proposals. */
   #paceTimer: Timer | undefined;
   #processing = false;
   #again = false;
   #timer: Timer | undefined;
   #stopped = false;
-  /** A snapshot is being made the store's state; what the log has on disk meanwhile is reported afterwards. */
+  /**
+   * Set while a snapshot is being installed. WAL writes that complete in the meantime are reported to Raft
+   * afterwards.
+   */
   #installing = false;
   #durableToken = 0;
 
@@ -73,7 +79,7 @@ export class RaftLoop {
     this.#logReads = new LogReads(options.wal, options.logger);
   }
 
-  /** Starts the clock of elections and heartbeats. */
+  /** Starts the election and heartbeat ticks. */
   start(): void {
     this.#tickLater();
   }
@@ -84,13 +90,16 @@ export class RaftLoop {
     this.#paceTimer?.cancel();
   }
 
-  /** Adds an entry to the batch of this turn. */
+  /** Adds an entry to the batch of this event-loop iteration. */
   propose(entry: Entry): void {
     this.#batch.push(entry);
     if (!this.#isBlocked) this.#runSoon();
   }
 
-  /** Proposes at once, and only if this member leads: the entry is never passed on to another. False if it was not taken. */
+  /**
+   * Proposes immediately if this member is the leader; the entry is never forwarded. Returns false if it was
+   * not accepted.
+   */
   proposeHere(entry: Entry): boolean {
     const { node, proposals } = this.#options;
     if (this.#stopped || node.role !== "leader" || node.propose([entry]) !== undefined) return false;
@@ -99,7 +108,9 @@ export class RaftLoop {
     return true;
   }
 
-  /** A message from another member. What it leads to is done together with the rest of this turn. */
+  /**
+   * Steps a message from a peer. The resulting work is batched with the rest of this event-loop iteration.
+   */
   receive(message: Message): void {
     this.tell((node) => node.step(message));
   }
@@ -110,7 +121,9 @@ export class RaftLoop {
     this.tell((node) => node.reportUnreachable(id));
   }
 
-  /** Puts something into the core; what it leads to is done together with the rest of this turn. */
+  /**
+   * Runs `action` on the Raft node. The resulting work is batched with the rest of this event-loop iteration.
+   */
   tell(tell: (node: RawNode) => void): void {
     if (this.#stopped) return;
     try {
@@ -128,12 +141,12 @@ export class RaftLoop {
     this.#options.clock.nextTurn(() => this.flush());
   }
 
-  /** Entries that wait to be proposed. */
+  /** Number of entries waiting to be proposed. */
   get waiting(): number {
     return this.#batch.length;
   }
 
-  /** Proposes what has gathered, as far as the store has room for it. */
+  /** Proposes the queued entries, as far as flow control allows, and processes the resulting work. */
   flush(): void {
     this.#turnScheduled = false;
     if (this.#stopped) return;
@@ -185,7 +198,7 @@ export class RaftLoop {
     });
   }
 
-  /** Carries out all work that the core has. To be called after anything was put into it. */
+  /** Handles every pending Ready. Call after any input to the Raft node. */
   process(): void {
     if (this.#processing) {
       this.#again = true;
@@ -219,7 +232,8 @@ export class RaftLoop {
     }
     if (ready.messages.length > 0) send(ready.messages);
     if (ready.snapshot) {
-      // Raft has taken over its members already: a change of members that is older must not be applied to them.
+      // Raft has already adopted the snapshot's configuration, so older configuration changes must not be
+      // applied on top of it.
       applyLoop.pause();
       this.#options.onSnapshot(ready.snapshot);
     }
@@ -270,8 +284,9 @@ export class RaftLoop {
   }
 
   /**
-   * Changes who votes, and writes at once that this is committed, which otherwise waits for the next entries. A removed member soon ends: if
-   * the last one that is left were killed then, and did not know of the removal at its next start, it would wait for that member's vote forever.
+   * Applies a configuration change and syncs the commit index immediately, instead of with the next entries.
+   * A removed member exits soon. If the last remaining member then crashed and restarted without knowing that
+   * the removal was committed, it would wait forever for the removed member's vote.
    */
   applyConfChange(change: Parameters<RawNode["applyConfChange"]>[0]): ConfState {
     const { node, wal, onFatal } = this.#options;
@@ -281,7 +296,7 @@ export class RaftLoop {
     return node.applyConfChange(change);
   }
 
-  /** The state machine has applied everything up to `index`. */
+  /** Reports that the state machine has applied all entries up to `index`. */
   applied(index: RaftIndex): void {
     if (this.#stopped) return;
     try {
@@ -307,7 +322,7 @@ export class RaftLoop {
         this.#fail(error);
         return;
       }
-      // A leader may have been found, or what waits for one may have waited for too long.
+      // A leader may have been elected, or blocked proposals may have expired.
       if (this.#isBlocked) this.flush();
       else this.process();
       this.#tickLater();

@@ -1,7 +1,8 @@
 /**
- * Whether this member may be behind the others: it was halted, cut off or started just now, or its disk is slow. It cannot see that
- * by itself, so while entries come in it asks the cluster what is committed, as a linearizable read does: what it applies after
- * the answer was committed after the question. While none come, hearing the leader is enough.
+ * Detects whether this member may be lagging, for example because it was suspended, partitioned or just
+ * started, or has a slow disk. A member cannot detect that locally. While entries arrive, it therefore probes
+ * the commit index with ReadIndex, as a linearizable read does: any entry beyond the returned index was
+ * committed after the probe was sent. While no entries arrive, contact with the leader is sufficient.
  */
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
@@ -15,14 +16,14 @@ const questionBytes = 16;
 export interface StalenessOptions {
   readonly node: Pick<RawNode, "id" | "term" | "commitIndex" | "hearsLeader" | "readIndex">;
   readonly applyLoop: Pick<ApplyLoop, "whenApplied">;
-  /** Not the monotonic clock: that may stand still while a machine is suspended. */
+  /** Uses the wall clock, because the monotonic clock may stop while the host is suspended. */
   readonly clock: Pick<Clock, "wallMs">;
 }
 
 export class Staleness {
   readonly #options: StalenessOptions;
   #askedMs = Number.NEGATIVE_INFINITY;
-  /** Everything that was committed at this time is applied. */
+  /** All entries that were committed at this time have been applied. */
   #levelMs = Number.NEGATIVE_INFINITY;
   #levelIndex = -1;
   #levelTerm = 0 as Term;
@@ -31,13 +32,13 @@ export class Staleness {
     this.#options = options;
   }
 
-  /** Whether what is applied now may have been committed more than a second ago. */
+  /** Whether the entries being applied now may have been committed more than a second ago. */
   isBehind(): boolean {
     const { node, clock } = this.#options;
     return node.term !== this.#levelTerm || !isWithin(staleMs, this.#levelMs, clock.wallMs());
   }
 
-  /** To be called in each tick. */
+  /** Call once per Raft tick. */
   tick(): void {
     const { node, clock } = this.#options;
     const nowMs = clock.wallMs();
@@ -49,7 +50,7 @@ export class Staleness {
     }
   }
 
-  /** Raft answers a read index. False if it was not asked for here. */
+  /** Handles a ReadIndex response. Returns false if it does not belong to one of this class's probes. */
   answered(index: RaftIndex, context: Uint8Array): boolean {
     const { node, applyLoop } = this.#options;
     const askedMs = decodeQuestion(node.id, context);
@@ -63,10 +64,13 @@ export class Staleness {
   }
 }
 
-/** Not so either when the clock was set back. */
+/** Uses the absolute difference, because the wall clock may have been set back. */
 const isWithin = (ms: number, thenMs: number, nowMs: number): boolean => Math.abs(nowMs - thenMs) < ms;
 
-/** The member, for the same leader may be asked by others, and the time. */
+/**
+ * A probe contains the time and the member ID, which distinguishes it from the probes of other members at the
+ * leader.
+ */
 function encodeQuestion(id: MemberId, nowMs: number): Uint8Array {
   const view = new DataView(new ArrayBuffer(questionBytes));
   view.setBigUint64(0, id);

@@ -1,50 +1,52 @@
 /**
- * Room on the disks of a member's data. A full disk makes a member read-only; it does not end it.
+ * Monitors free space on a member's data disks. A full disk makes the member read-only instead of crashing
+ * it.
  *
- * Each disk has a reserve: a file that is good for nothing but to be removed. When the log or the store finds the disk full,
- * the reserve goes but for a little, and what was refused is written after all. From then on the member takes nothing that adds to its data,
- * so that deletions and compactions have what the reserve took. The little that stayed is for a start when somebody else has
- * taken all that was left. When there is room again, the reserve is made anew and writes are taken.
+ * Each disk has a reserve file that exists only to be released. When the WAL or the store finds the disk
+ * full, most of the reserve is released and the failed write is retried. The member then rejects requests
+ * that add data, which leaves the released space to deletions and compactions. The remainder of the reserve
+ * allows a restart even if another process has used up all free space. Once enough space is free, the reserve
+ * is recreated and writes are accepted again.
  */
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
 
 export interface DiskSpace {
-  /** What this process may still write. */
+  /** Free space available to this process. */
   readonly availableBytes: number;
   readonly totalBytes: number;
 }
 
-/** One of the disks that a member's data is on. */
+/** A disk that holds some of the member's data. */
 export interface DataDisk {
-  /** A folder on it, for the log and for metrics. */
+  /** A directory on the disk, for log messages and metrics. */
   readonly dir: string;
   readonly reserveBytes: number;
-  /** Undefined where the system does not say. */
+  /** Resolves to undefined if the operating system does not report disk space. */
   space(): Promise<DiskSpace | undefined>;
-  /** How much the reserve takes now; undefined if there never was one. */
+  /** Current size of the reserve file; undefined if it was never created. */
   reservedBytes(): Promise<number | undefined>;
-  /** May take a while. False when there is no room for it. */
+  /** Allocates the reserve file, which may be slow. Resolves to false if there is not enough space. */
   makeReserve(signal: { readonly aborted: boolean }): Promise<boolean>;
-  /** Gives up all of the reserve but so much. */
+  /** Shrinks the reserve file to `toBytes`. */
   shrinkReserve(toBytes: number): Promise<void>;
 }
 
-/** Who only tries something out has stopped the server by then, and needs no reserve. */
+/** Delays creating the reserve file, so that short-lived servers never allocate it. */
 const firstLookMs = 5_000;
 const lookMs = 10_000;
-/** SQLite makes a file or two when it opens a store. */
+/** Free space needed to start: SQLite creates one or two files when it opens a store. */
 const startBytes = 1024 * 1024;
 const lookWhenFullMs = 2_000;
-/** What can be given back is given back at once, and then writes are taken at once. */
+/** Poll interval while space is being reclaimed, so that writes resume as soon as possible. */
 const lookSoonMs = 50;
-/** What the store leaves to the log. */
+/** Free space that the store leaves for the WAL. */
 const logBytesMin = 512 * 1024;
-/** How long a write waits on a full disk before it is tried again. */
+/** Delay before a write to a full disk is retried. */
 const retryMs = 1_000;
 const dayMs = 24 * 3_600_000;
-/** Below these a disk is getting full, whichever is less. */
+/** Disk space is low below 10% of the disk or 4 GiB, whichever is less. */
 const lowPart = 0.1;
 const lowBytesMax = 4 * 1024 ** 3;
 
@@ -52,7 +54,7 @@ interface Watched {
   readonly disk: DataDisk;
   space: DiskSpace | undefined;
   warnedMs: number | undefined;
-  /** False once it was refused for another reason than want of room. */
+  /** Set to false if creating the reserve failed for a reason other than lack of space. */
   takesReserve: boolean;
 }
 
@@ -60,14 +62,16 @@ export class DiskRoom {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #disks: readonly Watched[];
-  /** Called when the disk has just become full. */
+  /** Called when a disk becomes full. */
   onFull: (() => void) | undefined;
-  /** Gives back to the disk what log and store do not need; true if it was something. Called again and again while the disk is
-   * full. */
+  /**
+   * Frees disk space that the WAL and the store do not need, and resolves to whether any was freed. Called
+   * repeatedly while the disk is full.
+   */
   reclaim: (() => Promise<boolean>) | undefined;
   #isFull = false;
   #timer: Timer | undefined;
-  /** Ends the waits of those who want to write. */
+  /** Callbacks that wake the writers waiting to retry. */
   readonly #waits = new Set<() => void>();
   readonly #signal = { aborted: false };
 
@@ -77,18 +81,20 @@ export class DiskRoom {
     this.#disks = disks.map((disk) => ({ disk, space: undefined, warnedMs: undefined, takesReserve: true }));
   }
 
-  /** While true, nothing may be taken that adds to the data. */
+  /** While true, requests that add data must be rejected. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** What the disks had when they were last looked at. */
+  /** The free space of each disk at the last poll. */
   get spaces(): readonly { readonly dir: string; readonly space: DiskSpace }[] {
     return this.#disks.flatMap(({ disk: { dir }, space }) => (space ? [{ dir, space }] : []));
   }
 
-  /** Looks at the disks, and gives up their reserves if the store might not open otherwise. Then looks again now and then
-   * until `stop`. */
+  /**
+   * Checks the disks and releases their reserves if the store might otherwise fail to open. Then polls until
+   * `stop` is called.
+   */
   async start(): Promise<void> {
     if (this.#disks.length === 0) return;
     await this.#look();
@@ -109,19 +115,23 @@ export class DiskRoom {
     }
   }
 
-  /** For whoever found the disk full: resolves when to try again, and rejects with `error` when the server stops. */
+  /**
+   * Call after a write has failed because the disk is full. Resolves when the write should be retried;
+   * rejects with `error` if the server stops.
+   */
   async whenFull(error: Error): Promise<void> {
     if (this.#signal.aborted) throw error;
-    // Whoever comes first can have what the reserve took; later there is only what somebody else gives back.
+    // The first caller can retry at once in the released reserve. Later callers must wait for space to be
+    // freed.
     if (!this.#isFull) await this.#becomeFull(error.message);
     else await this.#wait();
     if (this.#signal.aborted) throw error;
   }
 
   /**
-   * For the store, which can wait, because what it writes is in the log: resolves when so many bytes would leave the log some
-   * room, and is undefined while there is enough. A member that cannot write to its log finds no leader, and then it cannot be
-   * read either.
+   * Resolves when writing `storeBytes` to the store would still leave space for the WAL; returns undefined if
+   * the disk is not full. The store can wait because its changes are already in the WAL. A member that cannot
+   * write its WAL cannot elect a leader, and then cannot serve reads either.
    */
   leaveToLog(storeBytes: number): Promise<void> | undefined {
     return this.#isFull ? this.#waitForMore(storeBytes) : undefined;
@@ -139,7 +149,7 @@ export class DiskRoom {
     return Math.min(...spaces.map((space) => space?.availableBytes ?? Number.POSITIVE_INFINITY));
   }
 
-  /** Nobody waits for room from now on. */
+  /** Stops polling and aborts all waits. */
   stop(): void {
     this.#signal.aborted = true;
     this.#timer?.cancel();
@@ -195,9 +205,9 @@ export class DiskRoom {
     });
   }
 
-  /** True if something was given back to a full disk. */
+  /** Resolves to true if space was reclaimed on a full disk. */
   async #lookAgain(): Promise<boolean> {
-    // It may become full during all this.
+    // The disk may become full during the awaits below.
     const wasFull = this.#isFull;
     await this.#look();
     const haveRoom = await this.#makeReserves();
@@ -208,7 +218,10 @@ export class DiskRoom {
     return false;
   }
 
-  /** False if one of the disks has no room for its reserve and as much again. */
+  /**
+   * Creates any missing reserves. Resolves to false if a disk that needs one has less than twice the reserve
+   * size free.
+   */
   async #makeReserves(): Promise<boolean> {
     for (const watched of this.#disks) {
       const { disk, space, takesReserve } = watched;
@@ -217,13 +230,13 @@ export class DiskRoom {
         const reserved = await disk.reservedBytes();
         if (isReserve(disk, reserved)) continue;
         if (space !== undefined && space.availableBytes < 2 * disk.reserveBytes) {
-          // Where there never was room for a reserve, the member goes on without one.
+          // On a disk that never had space for a reserve, the member continues without one.
           if (reserved === undefined && space.availableBytes >= disk.reserveBytes / 2) continue;
           return false;
         }
         if (!(await disk.makeReserve(this.#signal))) return false;
       } catch (error) {
-        // The server does without.
+        // Continue without a reserve.
         watched.takesReserve = false;
         this.#warn("failed to reserve room on the disk", disk, error as Error);
       }
@@ -261,11 +274,12 @@ const isReserve = ({ reserveBytes }: DataDisk, reserved = 0): boolean => reserve
 const isLow = ({ availableBytes, totalBytes }: DiskSpace): boolean =>
   availableBytes < Math.min(totalBytes * lowPart, lowBytesMax);
 
-/** How much has to be free so that writes are taken at once. */
+/** Returns the free space that a member needs in order to accept writes at startup. */
 async function neededToStart(disk: DataDisk): Promise<number> {
   const reserved = await disk.reservedBytes();
-  // A new member on a disk that others use takes writes as long as it can.
+  // A new member on a shared disk accepts writes for as long as possible.
   if (reserved === undefined) return disk.reserveBytes / 8;
-  // With the reserve gone the disk was full before: what is left may be all that there is for deletions and compactions.
+  // A released reserve means that the disk was full before, so the remaining space may be all that deletions
+  // and compactions have.
   return isReserve(disk, reserved) ? disk.reserveBytes / 4 : 2 * disk.reserveBytes;
 }

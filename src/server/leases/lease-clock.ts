@@ -1,13 +1,14 @@
 /**
- * The time that leases live by. It stands still while nobody could renew one: while the whole process did nothing (a
- * suspended machine, a stopped process, a long collection of garbage), and while the log could not be written.
+ * The clock for lease expiry. It pauses while no client could renew a lease: while the process is not running
+ * (host suspended, process stopped, long garbage collection) and while the WAL is stalled.
  *
- * In a cluster that has found another leader meanwhile this clock means nothing: that one counts.
+ * If the cluster elects another leader in the meantime, that leader's clock applies and this one is
+ * irrelevant.
  */
 import type { Clock } from "../../lib/clock.ts";
 import type { WalStallMonitor } from "../members/wal-stall-monitor.ts";
 
-/** A process that missed more ticks than this did nothing for a while. */
+/** A process that misses more ticks than this is considered to have been paused. */
 const ticksMissedMax = 3;
 
 export interface LeaseClockOptions {
@@ -20,7 +21,7 @@ export interface LeaseClockOptions {
 export class LeaseClock {
   readonly #options: LeaseClockOptions;
   #readMs: number;
-  /** The time for which this clock has stood still, in milliseconds. */
+  /** Total time for which this clock has been paused. */
   #skippedMs = 0;
   #isLogStalled = false;
 
@@ -29,14 +30,14 @@ export class LeaseClock {
     this.#readMs = options.clock.monotonicMs();
   }
 
-  /** Milliseconds; never goes back, and never runs faster than time. */
+  /** Returns the time in milliseconds. It is monotonic and never runs faster than real time. */
   nowMs(): number {
     const { clock, tickMs } = this.#options;
     const readMs = clock.monotonicMs();
     const passedMs = readMs - this.#readMs;
     this.#readMs = readMs;
     if (this.#isLogStalled) this.#skippedMs += passedMs;
-    // `nowMs` is called in each tick, so the process did nothing for all of `passedMs` but one tick at most.
+    // `nowMs` is called on every tick, so the process was running for at most one tick of `passedMs`.
     else if (passedMs > ticksMissedMax * tickMs) this.#skippedMs += passedMs - tickMs;
     return readMs - this.#skippedMs;
   }

@@ -1,4 +1,4 @@
-/** The way of a request into the log: what is refused at the door, who waits for its end, and when waiting is over. */
+/** Submits requests to the log: admission checks, registration of pending proposals, and timeouts. */
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import { isBefore, parseVersion } from "../../lib/minor-version.ts";
@@ -13,12 +13,15 @@ import { type SlowTraces, traceAfterMs } from "../metrics/slow-traces.ts";
 import { type EtcdServerParts, requestTimeoutMs } from "../server-parts.ts";
 import { type Done, type Proposal, Proposals } from "./proposal.ts";
 
-/** Proposals that wait for their end; more are refused, as etcd does when apply falls behind. */
+/** Maximum number of pending proposals. Further ones are rejected, as etcd does when apply falls behind. */
 const pendingProposalsMax = 100_000;
-/** The limit for proposals that revoke leases, with the feature gate PriorityRequest: revoking makes room again. */
+/**
+ * The higher limit for lease revocations under the PriorityRequest feature gate, because revocations free
+ * resources.
+ */
 const pendingRevokesMax = pendingProposalsMax + 10_000;
 
-/** Callers that are told in one turn of the event loop that their proposals are given up. */
+/** Maximum number of proposals failed per event-loop iteration. */
 const givenUpPerTurn = 500;
 
 export interface ProposerOptions {
@@ -31,7 +34,10 @@ export interface ProposerOptions {
   readonly isStopped: () => boolean;
 }
 
-/** Who waits for what was proposed here. Metrics and log are told how long it took, the audit log what it was. */
+/**
+ * Creates the table of pending proposals. Completions are reported to the metrics, the slow-request traces
+ * and the audit log.
+ */
 export function makeProposals(
   parts: EtcdServerParts,
   turnClock: TurnClock,
@@ -62,7 +68,7 @@ export class Proposer {
     if (entry) this.#options.raftLoop.propose(entry);
   }
 
-  /** As `propose`, but only if this member leads now: otherwise ErrNotLeader. */
+  /** As `propose`, but fails with ErrNotLeader unless this member is the leader. */
   proposeHere(request: ProposedRequest, done: (error: EtcdError | undefined) => void): void {
     const entry = this.#entry(request, done);
     if (!entry || this.#options.raftLoop.proposeHere(entry)) return;
@@ -86,8 +92,8 @@ export class Proposer {
   }
 
   /**
-   * Tells callers that their proposals are given up. Behind a disk that stalls a hundred thousand may wait, and
-   * telling all of them takes most of a second.
+   * Fails proposals in batches. With a stalled disk 100,000 may be pending, and failing them all at once
+   * would take almost a second.
    */
   #giveUp(some: (limit: number) => number): void {
     const { parts, metrics } = this.#options;
@@ -107,7 +113,7 @@ export class Proposer {
       return undefined;
     }
     const entry = this.#options.pending.entry(request, this.#options.turnClock.now(), done);
-    // As in etcd, what counts is the request as it stands in the log, with its id and who asks.
+    // As in etcd, the limit applies to the encoded entry, including the request ID and the caller.
     if (entry.data.length <= this.#options.parts.settings.maxRequestBytes) return entry;
     this.#options.pending.finish(entry.decoded as Proposal, errors.requestTooLarge());
     return undefined;
@@ -124,6 +130,6 @@ export class Proposer {
   }
 }
 
-/** Whether a cluster of this version, if it has one yet, knows what came with `since`. */
+/** Whether the cluster version is known and is at least `since`. */
 const speaks = (cluster: string | undefined, since: string): boolean =>
   cluster !== undefined && !isBefore(parseVersion(cluster)!, parseVersion(since)!);

@@ -1,10 +1,10 @@
 /**
- * `--quota-backend-bytes`: what would grow the store past it is refused, and the alarm NOSPACE is raised, through the log,
- * by every member that has no more space. Then nobody adds anything until the alarm is disarmed.
+ * Enforces `--quota-backend-bytes`. A member rejects requests that would exceed the quota and raises the
+ * NOSPACE alarm through the log. No member then accepts new data until the alarm is disarmed.
  *
- * What counts is what the store has in use, and what waits in memory to be written to it. Free pages of its file do not
- * count: they are used before the file grows, so the file never grows past the quota either, and what deletions and a
- * compaction have freed is room again at once, without a defragmentation. Costs are etcd's estimates.
+ * Usage is the store's bytes in use plus the changes buffered in memory. Free pages do not count. They are
+ * reused before the file grows, so the file still stays within the quota, and space freed by deletions and
+ * compaction is available at once, without defragmentation. Request costs are estimated as in etcd.
  */
 import { errors } from "../../errors/table.ts";
 import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
@@ -15,9 +15,9 @@ import { alarmChange } from "../../requests/alarm/alarm.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
 
 export interface SpaceQuotaOptions {
-  /** Negative: none. */
+  /** A negative value disables the quota. */
   readonly quotaBytes: number;
-  /** What counts, of the store in use now. */
+  /** Returns the quota usage of the current store. */
   readonly usedBytes: () => number;
   /** Whether this member's disk is full. */
   readonly isDiskFull: () => boolean;
@@ -28,7 +28,7 @@ export interface SpaceQuotaOptions {
 
 export class SpaceQuota {
   readonly #options: SpaceQuotaOptions;
-  /** Who waits for the alarm that is being raised. */
+  /** Callbacks waiting for the alarm proposal in flight. */
   #waiting: (() => void)[] | undefined;
 
   constructor(options: SpaceQuotaOptions) {
@@ -46,14 +46,17 @@ export class SpaceQuota {
     else logger.info("enabled backend quota", { ...bytes, "quota-size": humanBytes(quotaBytes) });
   }
 
-  /** Whether a client may add so many bytes through this member. */
+  /** Whether a client may add `addedBytes` through this member. */
   takes(addedBytes: number): boolean {
     return addedBytes === 0 || (!this.#options.isDiskFull() && this.hasSpaceFor(addedBytes));
   }
 
-  /** Calls back when what was not taken can be refused. */
+  /**
+   * Call when `accepts` has returned false. Raises the alarm if necessary, then calls `then` to reject the
+   * request.
+   */
   refuse(then: () => void): void {
-    // A full disk is this member's alone: an alarm would keep the others from writing as well.
+    // A full disk affects only this member. An alarm would block writes on its peers too.
     if (this.#options.isDiskFull()) then();
     else this.raiseAlarm(then);
   }
@@ -63,7 +66,7 @@ export class SpaceQuota {
     return addedBytes === 0 || quotaBytes < 0 || usedBytes() + addedBytes < quotaBytes;
   }
 
-  /** Raises NOSPACE for this member and calls back when it is raised, or cannot be. */
+  /** Raises NOSPACE for this member and calls `then` when the proposal has been applied or has failed. */
   raiseAlarm(then: () => void): void {
     if (this.#waiting !== undefined) {
       this.#waiting.push(then);

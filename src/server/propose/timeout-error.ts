@@ -1,4 +1,4 @@
-/** What a client is told when a proposal had no end in time: etcd guesses at the reason, and so does this. */
+/** Chooses the error for a proposal that timed out. Like etcd, it guesses the likely cause. */
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import { type MemberId, noMember } from "../../lib/ids.ts";
@@ -10,15 +10,15 @@ export interface TimeoutCircumstances {
   readonly peers: Connectivity;
   readonly cluster: Cluster;
   readonly leader: MemberId;
-  /** When the leader of now was first heard of. */
+  /** When this member learned of the current leader. */
   readonly leaderSinceMs: number;
   readonly electionTimeoutMs: number;
 }
 
-/** For a request of `startMs`. */
+/** Returns the error for a request that started at `startMs`. */
 export function timeoutError(startMs: number, circumstances: TimeoutCircumstances): EtcdError {
   const { peers, cluster, leader, leaderSinceMs, electionTimeoutMs } = circumstances;
-  // The leader before was lost about two election timeouts before the one of now was found.
+  // The previous leader is assumed to have failed two election timeouts before the current one was known.
   const leaderLostMs = leaderSinceMs - 2 * electionTimeoutMs;
   if (startMs > leaderLostMs && startMs < leaderSinceMs) return errors.timeoutDueToLeaderFail();
   if (leader === noMember) return errors.timeout();

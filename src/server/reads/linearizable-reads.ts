@@ -1,7 +1,7 @@
 /**
- * Linearizable reads: a read may be answered once this member has applied everything that was committed when the read
- * came. A leader that is the only voter knows the commit index itself; otherwise one read index, confirmed by a quorum,
- * serves all the reads that came before it was asked for.
+ * Linearizable reads. A read may be served once this member has applied every entry that was committed when
+ * the read arrived. A leader that is the only voter uses its own commit index. Otherwise one ReadIndex
+ * request, confirmed by a quorum, serves all reads that arrived before it was sent.
  */
 
 import type { EtcdError } from "../../errors/etcd-error.ts";
@@ -14,14 +14,17 @@ import type { ApplyLoop } from "../apply/apply-loop.ts";
 import type { RaftLoop } from "../consensus/raft-loop.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 
-/** An unanswered read index is asked for again after this time: messages get lost, and leaders change. */
+/**
+ * A ReadIndex request is resent after this long without a response, because messages can be lost and leaders
+ * can change.
+ */
 const retryMs = 500;
 
 interface Read {
   readonly ready: () => void;
   readonly failed: (error: EtcdError) => void;
   readonly startMs: number;
-  /** False: it is enough that a quorum has answered. */
+  /** If false, the read waits only for the quorum confirmation, not for apply. */
   readonly needsState: boolean;
 }
 
@@ -32,7 +35,7 @@ export interface LinearizableReadsOptions {
   readonly raftLoop: Pick<RaftLoop, "process">;
   /** True on a leader that is the only voter and has committed an entry of its own term. */
   readonly soleVoterLeads: () => boolean;
-  /** 64 random bits. */
+  /** Returns 64 random bits. */
   readonly random64: () => bigint;
   readonly metrics: Pick<ServerMetrics, "readIndexesSlow" | "readIndexesFailed">;
 }
@@ -41,19 +44,21 @@ const requestMask = (1n << 64n) - 1n;
 
 export class LinearizableReads {
   readonly #options: LinearizableReadsOptions;
-  /** Reads for which a read index has still to be asked. */
+  /** Reads waiting for the next ReadIndex request. */
   #waiting: Read[] = [];
-  /** Reads that wait for the read index that was asked for last, and when that was. */
+  /** Reads covered by the ReadIndex request in flight. */
   #asked: Read[] = [];
   #askedAtMs = 0;
-  /** Reads whose read index is confirmed, and not applied here yet: while a disk stalls, that may take long. */
+  /**
+   * Reads whose read index is confirmed but not yet applied. With a stalled disk, that can take a long time.
+   */
   readonly #confirmed = new Set<{ reads: Read[] }>();
-  /** Reads that may begin, and reads that are refused: there may be very many at once. */
+  /** Callbacks are run through yielding queues, because very many reads may complete or fail at once. */
   readonly #ready: YieldingQueue<Read>;
   readonly #refused: YieldingQueue<{ readonly read: Read; readonly error: EtcdError }>;
   /**
-   * The id of the read index that was asked for last. Ids begin with a random one: so an answer that was meant for
-   * another member, or for this one before it was restarted, is not taken for an answer to this request.
+   * ID of the latest ReadIndex request. IDs start at a random value, so that a response meant for another
+   * member, or for this member before a restart, is not mistaken for the current one.
    */
   #request: bigint;
   #scheduled = false;
@@ -65,7 +70,10 @@ export class LinearizableReads {
     this.#refused = new YieldingQueue(options.clock, ({ read, error }) => read.failed(error));
   }
 
-  /** Calls `ready`, perhaps at once, or `failed`. Without `needsState` it waits for the quorum alone, and not for what is to be applied. */
+  /**
+   * Calls either `ready`, possibly synchronously, or `failed`. If `needsState` is false, waits only for the
+   * quorum confirmation, not for apply.
+   */
   add(ready: () => void, failed: (error: EtcdError) => void, needsState = true): void {
     const { node, applyLoop, clock, soleVoterLeads } = this.#options;
     if (soleVoterLeads()) {
@@ -77,7 +85,7 @@ export class LinearizableReads {
     this.#askLater();
   }
 
-  /** Raft has an answer; perhaps a second one to the same request, or one that was too late. */
+  /** Handles a ReadIndex response, which may be a duplicate or stale. */
   confirmed(index: RaftIndex, context: Uint8Array): void {
     const reads = this.#asked;
     if (reads.length === 0) return;
@@ -96,7 +104,10 @@ export class LinearizableReads {
     this.#askLater();
   }
 
-  /** There is another leader, who knows nothing of what was asked. Whoever only asked whether this member leads has the answer. */
+  /**
+   * Resends the request in flight to the new leader. Pure leadership checks (`needsState` false) fail with
+   * ErrNotLeader.
+   */
   leaderChanged(): void {
     const answered = [...this.#asked, ...this.#waiting].filter(({ needsState }) => !needsState);
     this.#refused.add(answered.map((read) => ({ read, error: errors.notLeader() })));
@@ -106,7 +117,7 @@ export class LinearizableReads {
     else this.#askLater();
   }
 
-  /** Asks again for what got no answer, and gives up what is older than `timeoutMs`. */
+  /** Resends an unanswered request and fails reads older than `timeoutMs`. */
   tick(timeoutMs: number): void {
     if (this.#asked.length + this.#waiting.length + this.#confirmed.size === 0) return;
     const nowMs = this.#options.clock.monotonicMs();
@@ -152,8 +163,10 @@ export class LinearizableReads {
     this.#send();
   }
 
-  /** The same request may be sent again: every answer to it is newer than the reads that wait for it. Without a leader
-   * nothing is sent, and they wait for one until they are too old. */
+  /**
+   * Resending is safe: any response to this request is newer than the reads that wait for it. Without a
+   * leader nothing is sent, and the reads wait until one is elected or they time out.
+   */
   #send(): void {
     this.#askedAtMs = this.#options.clock.monotonicMs();
     this.#options.node.readIndex(requestContext(this.#request));

@@ -1,59 +1,71 @@
 /**
- * Runs long reads in slices, a part of each turn of the event loop for all of them together, each getting its share in turn:
- * however many and large they are, everything else goes on.
+ * Runs long reads cooperatively in time slices. All reads share a bounded part of each event-loop iteration,
+ * round-robin, so they never block other work, whatever their number and size.
  */
 import { EtcdError } from "../../errors/etcd-error.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { DiskSteps, Pause } from "../../lib/steps.ts";
 
-/** What reads that go on may take of a turn at most. A write needs about three turns, and each of them waits for this. */
+/**
+ * Time that queued reads normally get per event-loop iteration. A write needs about three iterations and is
+ * delayed by this much in each.
+ */
 const goOnMs = 1;
-/** A read begins at once while more than this is left of the turn, and in the next turn otherwise. */
+/**
+ * A new read starts immediately if more than this is left of the iteration's budget, and otherwise in the
+ * next iteration.
+ */
 const leftForOthersMs = 1;
 /**
- * Where others fill the turns, reads take as long as these did, up to so much: or else they would hardly get on. With transactions from
- * 400 clients at once the median of small ranges went from 512 ms to 165, and that of creates from 60 to 112.
+ * Under load, reads get as much time as other work took, up to this limit, so that they do not starve. With
+ * 400 concurrent transaction clients, this cut the median latency of small ranges from 512 ms to 165 ms and
+ * raised that of creates from 60 ms to 112 ms.
  */
 const shareMaxMs = 5;
-/** What one job may use up before the next gets its share. */
+/** Time that a job may run before the next job is scheduled. */
 const sliceMs = 0.35;
-/** A job with fewer slices behind it counts as short. */
+/** A job counts as short until it has run this many slices. */
 const shortSlices = 8;
 
-/** Says when a job has to stand still, as when there is no room for what it reads. */
+/** Pauses a job, for example while there is no send budget for its results. */
 export interface Gate {
   mayGoOn(): boolean;
-  /** Calls `resume` once when it may, or when the job is cancelled. */
+  /** Calls `resume` once, when the gate opens or the job is cancelled. */
   wait(resume: () => void): void;
 }
 
 interface Job {
-  /** Runs a piece; true when there is no more to do, or what to wait for. */
+  /**
+   * Runs one step. Returns true if the job is finished, false if it can continue, or a promise to wait for.
+   */
   run(): boolean | Promise<void>;
   isCancelled(): boolean;
   readonly gate: Gate | undefined;
-  /** How many it had. */
+  /** Number of slices run so far. */
   slices: number;
 }
 
 export class Slices {
   readonly #clock: Clock;
-  /** Every other slice is for a short job, if there is one: so that it need not wait for all the long ones. */
+  /**
+   * Every second slice goes to a short job, if there is one, so that short jobs do not queue behind all the
+   * long ones.
+   */
   readonly #short: Job[] = [];
   readonly #long: Job[] = [];
   #lastWasShort = false;
   #scheduled = false;
   #isThrottled = false;
-  /** When the last turn ended, if it left work. */
+  /** When the previous iteration ended, if it left jobs queued. */
   #leftMs: number | undefined;
-  /** Jobs that stand still. */
+  /** Number of paused jobs. */
   #waiting = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** How many jobs are under way. */
+  /** Number of unfinished jobs. */
   get active(): number {
     return this.#queued + this.#waiting;
   }
@@ -63,9 +75,9 @@ export class Slices {
   }
 
   /**
-   * Runs `steps` to its end over as many turns as it takes, starting now. `done` or `failed` is called at the end, neither
-   * if `isCancelled` says so before: then the work stops where it is. While `gate` is closed it stands still and costs
-   * nothing.
+   * Runs `steps` to completion over as many event-loop iterations as needed, then calls `done` or `failed`.
+   * If `isCancelled` returns true first, the job is abandoned and neither is called. While `gate` is closed,
+   * the job is paused and uses no CPU.
    */
   run<T>(
     steps: DiskSteps<T>,
@@ -143,7 +155,9 @@ export class Slices {
     this.#schedule();
   }
 
-  /** True when the job is over, or waits: then nothing is to be done for it here. */
+  /**
+   * Runs one slice. Returns true if the job has finished or is paused, and therefore must not be requeued.
+   */
   #runSlice(job: Job, endMs: number): boolean {
     const { gate } = job;
     job.slices++;
@@ -163,7 +177,7 @@ export class Slices {
     return false;
   }
 
-  /** The job stands still until the answer is called. */
+  /** Counts the job as paused and returns the function that resumes it. */
   #whenAgain(job: Job): () => void {
     this.#waiting++;
     return () => {
