@@ -105,8 +105,8 @@ export async function bootstrap(options: BootstrapOptions): Promise<EtcdServer> 
   const { appliedIndex } = options.stores.current.position;
   if (!options.hasLog && appliedIndex > 0) {
     throw new LostDataError(
-      `${options.stores.where} holds entries up to ${appliedIndex}, but its log is missing: name the log's folder with --wal-dir if ` +
-        "it has one of its own, or restore the folder from a backup",
+      `${options.stores.where} contains entries up to index ${appliedIndex}, but its WAL is missing: set --wal-dir if ` +
+        "the WAL is in a separate directory, or restore the data directory from a backup",
     );
   }
   const fresh = options.hasLog ? undefined : (options.identity ?? (await firstIdentity(options)));
@@ -280,12 +280,12 @@ async function knownRemotes(
   try {
     const found = await finder.cluster(otherUrls(urlsByName, settings.name), bootstrapTimeoutMs);
     if (found.id === clusterId) return found.members;
-    logger.warn("the members of --initial-cluster are of another cluster", {
+    logger.warn("members in --initial-cluster belong to a different cluster", {
       "cluster-id": formatId(clusterId),
       "other-cluster-id": formatId(found.id),
     });
   } catch (error) {
-    logger.warn("found no other member yet", { error: (error as Error).message });
+    logger.warn("no peer is reachable yet", { error: (error as Error).message });
   }
   return [];
 }
@@ -308,11 +308,11 @@ async function settleStores(stores: StoreSlots, { snapshot }: WalContents, logge
   }
   if ((stores.next?.position.appliedIndex ?? -1) < marked) {
     throw new LostDataError(
-      `${stores.where} holds entries only up to ${stores.current.position.appliedIndex}, but the log says that it was synced with all ` +
-        `up to ${marked}: the store is damaged. Restore the folder from a backup, or remove it and let the member join again`,
+      `${stores.where} contains entries only up to index ${stores.current.position.appliedIndex}, but the WAL records that it was synced ` +
+        `up to ${marked}: the store is corrupt. Restore the data directory from a backup, or remove it and rejoin the member`,
     );
   }
-  logger.info("taking over the store of a snapshot that was being installed", { "snapshot-index": marked });
+  logger.info("completing interrupted snapshot installation", { "snapshot-index": marked });
   const old = stores.useNext();
   await old.close();
   await stores.removeOld();
@@ -366,7 +366,7 @@ async function restart(options: BootstrapOptions, found: Found): Promise<RaftSta
   const first = kept[0]?.index;
   if (first !== undefined && first !== appliedIndex + 1) {
     throw new LostDataError(
-      `the log begins at entry ${first}, but ${options.stores.where} ends at ${appliedIndex}`,
+      `the WAL starts at entry ${first}, but ${options.stores.where} ends at ${appliedIndex}`,
     );
   }
   const snapshot = appliedIndex === 0 ? undefined : { index: appliedIndex, term: appliedTerm, confState };

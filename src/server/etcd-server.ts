@@ -207,7 +207,7 @@ export class EtcdServer extends ServerCore {
 
   /** Returns this member's own status report. */
   report(): MemberReport {
-    const problem = this.logIsWritten ? "" : "its disk does not take what it writes";
+    const problem = this.logIsWritten ? "" : "WAL writes are stalled";
     return { status: statusFields(this), problem, metrics: this.reportedMetrics() };
   }
 

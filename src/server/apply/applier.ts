@@ -72,7 +72,7 @@ export class Applier {
     if (!this.#saidV2 && method !== "QGET" && method !== "SYNC") {
       this.#saidV2 = true;
       const fields = { method, path, index };
-      this.#context.logger.warn("passing over keys of etcd's second API, which are not kept", fields);
+      this.#context.logger.warn("ignoring v2 API request; v2 keys are not stored", fields);
     }
     return undefined;
   }

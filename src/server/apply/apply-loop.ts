@@ -23,7 +23,7 @@ export interface ApplyLoopOptions {
   /** Called if an entry cannot be applied because of a bug or corruption. No further entries are applied. */
   readonly onFatal: (error: Error) => void;
   /** Measures apply durations. */
-  readonly timer?: Pick<ApplyTimer, "begin" | "look">;
+  readonly timer?: Pick<ApplyTimer, "start" | "record">;
   readonly entriesPerLook?: number;
 }
 

@@ -101,7 +101,7 @@ export class DiskRoom {
     for (const { disk, space } of this.#disks) {
       if (space === undefined) continue;
       if (space.availableBytes >= (await neededToStart(disk))) continue;
-      await this.#becomeFull(`only ${humanBytes(space.availableBytes)} are left in ${disk.dir}`);
+      await this.#becomeFull(`only ${humanBytes(space.availableBytes)} free in ${disk.dir}`);
       await this.#makeRoomToStart();
       return;
     }
@@ -159,7 +159,7 @@ export class DiskRoom {
   #shrinkReserve(disk: DataDisk, toBytes: number): Promise<void> {
     return disk
       .shrinkReserve(toBytes)
-      .catch((error: Error) => this.#warn("failed to give up the reserve", disk, error));
+      .catch((error: Error) => this.#warn("failed to release disk space reserve", disk, error));
   }
 
   get #dirs(): string[] {
@@ -180,7 +180,7 @@ export class DiskRoom {
 
   async #becomeFull(reason: string): Promise<void> {
     this.#isFull = true;
-    this.#logger.error("the disk is full: what adds to the data is refused until there is room", {
+    this.#logger.error("disk is full; rejecting requests that add data", {
       error: reason,
       dirs: this.#dirs,
     });
@@ -198,7 +198,7 @@ export class DiskRoom {
       this.#lookAgain().then(
         (gaveBack) => this.#lookLater(gaveBack ? lookSoonMs : undefined),
         (error: Error) => {
-          this.#logger.warn("failed to make room on the disk", { error: error.message });
+          this.#logger.warn("failed to reclaim disk space", { error: error.message });
           this.#lookLater();
         },
       );
@@ -214,7 +214,7 @@ export class DiskRoom {
     if (!wasFull) return false;
     if (!haveRoom) return (await this.reclaim?.()) ?? false;
     this.#isFull = false;
-    this.#logger.info("there is room on the disk again: everything is taken", { dirs: this.#dirs });
+    this.#logger.info("disk space recovered; accepting writes", { dirs: this.#dirs });
     return false;
   }
 
@@ -238,7 +238,7 @@ export class DiskRoom {
       } catch (error) {
         // Continue without a reserve.
         watched.takesReserve = false;
-        this.#warn("failed to reserve room on the disk", disk, error as Error);
+        this.#warn("failed to reserve disk space", disk, error as Error);
       }
     }
     return true;
@@ -254,7 +254,7 @@ export class DiskRoom {
       } else if (watched.warnedMs === undefined || nowMs - watched.warnedMs >= dayMs) {
         watched.warnedMs = nowMs;
         const { availableBytes, totalBytes } = watched.space;
-        this.#logger.warn("the disk is getting full", {
+        this.#logger.warn("disk space is low", {
           dir: disk.dir,
           "available-bytes": availableBytes,
           available: humanBytes(availableBytes),
