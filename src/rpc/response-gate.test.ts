@@ -12,7 +12,7 @@ function busyServer() {
   const server: Pick<RpcServer, "runSteps"> = {
     runSteps: (steps, done, _failed, _isCancelled, gate) => {
       jobs.push(function run() {
-        if (gate?.mayGoOn() === false) return gate.wait(() => jobs.push(run));
+        if (gate?.isOpen() === false) return gate.wait(() => jobs.push(run));
         let step = steps.next();
         while (!step.done) step = steps.next();
         done(step.value);

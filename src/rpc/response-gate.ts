@@ -5,7 +5,7 @@
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { Reading } from "../lib/answer-room.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
-import type { Gate } from "../server/reads/slices.ts";
+import type { Gate } from "../server/reads/cooperative-scheduler.ts";
 import { deferCall, type GrpcCall } from "../transport/grpc.ts";
 import type { RpcServer } from "./rpc-server.ts";
 import { statusOf } from "./status-of.ts";
@@ -60,7 +60,7 @@ export class ResponseGate implements Gate {
     this.#isIdle = isIdle;
   }
 
-  mayGoOn(): boolean {
+  isOpen(): boolean {
     return this.#reservation === undefined || this.#reservation.mayGoOn();
   }
 

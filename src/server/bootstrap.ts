@@ -26,9 +26,9 @@ import type { Wal, WalBatch, WalContents } from "../wal/wal.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
 import { lastWrittenRevision, unknownStart } from "./audit/timelines.ts";
 import { type AuthenticationOptions, noTokens } from "./auth/authentication.ts";
-import { DiskRoom } from "./disk/disk-room.ts";
+import { DiskSpaceMonitor } from "./disk/disk-space-monitor.ts";
 import { EtcdServer, type EtcdServerSettings } from "./etcd-server.ts";
-import { type LoadedParts, loadState } from "./load-state.ts";
+import { type InMemoryState, loadState } from "./load-state.ts";
 import { type LocalState, localStateOf } from "./members/auto/validate-local-state.ts";
 import { forceNewCluster } from "./members/force-new-cluster.ts";
 import type { Identity } from "./members/identity.ts";
@@ -42,13 +42,13 @@ import {
 } from "./members/join-cluster.ts";
 import type { ServerMetrics } from "./metrics/server-metrics.ts";
 import type { Peers } from "./peers.ts";
-import { Slices } from "./reads/slices.ts";
+import { CooperativeScheduler } from "./reads/cooperative-scheduler.ts";
 import { requestTimeoutMs } from "./server-parts.ts";
 import type { StoreSlots } from "./snapshot/store-slots.ts";
 
 export { BootstrapError } from "../lib/bootstrap-error.ts";
 
-export interface OpenedLog {
+export interface OpenedWal {
   readonly wal: Wal;
   readonly contents: WalContents;
 }
@@ -60,11 +60,11 @@ export interface BootstrapOptions {
   readonly metrics: ServerMetrics;
   readonly stores: StoreSlots;
   /** Default: the disk is never full. */
-  readonly room?: DiskRoom | undefined;
+  readonly diskSpace?: DiskSpaceMonitor | undefined;
   /** Whether a WAL already exists. */
-  readonly hasLog: boolean;
+  readonly hasWal: boolean;
   /** Opens the WAL, or creates one with `metadata` if none exists. */
-  readonly openLog: (metadata: Uint8Array, from: RaftIndex) => Promise<OpenedLog>;
+  readonly openWal: (metadata: Uint8Array, from: RaftIndex) => Promise<OpenedWal>;
   /** `--initial-cluster-state`. */
   readonly initialClusterState: "new" | "existing";
   /** This member's identity, if already resolved. Otherwise it is derived from the settings below. */
@@ -93,7 +93,7 @@ export interface BootstrapOptions {
   readonly onFatal: (error: Error) => void;
   readonly onRemoved: () => void;
   /** Overrides the construction of the Raft node, for tests. */
-  readonly makeNode?: (config: RaftConfig, start: RaftStart) => RawNode;
+  readonly createNode?: (config: RaftConfig, start: RaftStart) => RawNode;
 }
 
 /** Maximum size of a leader's uncommitted entries. Further proposals wait. */
@@ -103,15 +103,15 @@ const maxInflightBytes = 32 * 1024 * 1024;
 
 export async function bootstrap(options: BootstrapOptions): Promise<EtcdServer> {
   const { appliedIndex } = options.stores.current.position;
-  if (!options.hasLog && appliedIndex > 0) {
+  if (!options.hasWal && appliedIndex > 0) {
     throw new LostDataError(
       `${options.stores.where} contains entries up to index ${appliedIndex}, but its WAL is missing: set --wal-dir if ` +
         "the WAL is in a separate directory, or restore the data directory from a backup",
     );
   }
-  const fresh = options.hasLog ? undefined : (options.identity ?? (await firstIdentity(options)));
+  const fresh = options.hasWal ? undefined : (options.identity ?? (await identityFromFlags(options)));
   const metadata = fresh ? metadataOf(fresh) : new Uint8Array(0);
-  const opened = await options.openLog(metadata, appliedIndex);
+  const opened = await options.openWal(metadata, appliedIndex);
   try {
     return await bootstrapWith(opened, fresh, options);
   } catch (error) {
@@ -122,12 +122,12 @@ export async function bootstrap(options: BootstrapOptions): Promise<EtcdServer> 
 
 /** `fresh` is the identity of a member whose WAL was just created. */
 async function bootstrapWith(
-  { wal, contents }: OpenedLog,
+  { wal, contents }: OpenedWal,
   fresh: Identity | undefined,
   options: BootstrapOptions,
 ): Promise<EtcdServer> {
   const { settings, clock, logger, metrics, stores, onFatal, onRemoved, random64 } = options;
-  await settleStores(stores, contents, logger);
+  await recoverStores(stores, contents, logger);
   const backend = stores.current;
   const { nodeId: localId, clusterId } = decodeLogMetadata(contents.metadata);
   const cluster = new Cluster(clusterId, localId, options.maxLearners);
@@ -137,13 +137,14 @@ async function bootstrapWith(
   const store = new MvccStore({ ...settings, backend, leases: lessor });
   const confState = await load(store, { cluster, alarms, lessor, auth }, options);
   if (!fresh) await options.validate?.(localStateOf(cluster, contents, backend.position.appliedIndex));
-  if (settings.auto && !options.forceNewCluster) refuseRemoved(cluster);
+  if (settings.auto && !options.forceNewCluster) checkNotRemoved(cluster);
 
   // The process may have crashed after creating the WAL but before its first batch was complete. A partial
   // first batch is ignored, unless it is the snapshot record of a leader's snapshot, which is valid on its
   // own.
   const isFirst = contents.hardState === undefined && backend.position.appliedIndex === 0;
-  const identity = fresh ?? (isFirst ? await secondIdentity(options, localId, cluster.id) : undefined);
+  const identity =
+    fresh ?? (isFirst ? await resumeInterruptedBootstrap(options, localId, cluster.id) : undefined);
   if (options.audit) await markAuditTimeline(options.audit, stores, identity, { cluster, contents });
   const start = identity
     ? await firstStart(wal, identity.initialMembers)
@@ -155,8 +156,8 @@ async function bootstrapWith(
     "applied-index": backend.position.appliedIndex,
     revision: store.revision,
   });
-  const makeNode = options.makeNode ?? ((config, from) => new RawNode(config, from));
-  const node = makeNode(raftConfigOf(localId, wal, options), start);
+  const createNode = options.createNode ?? ((config, from) => new RawNode(config, from));
+  const node = createNode(raftConfigOf(localId, wal, options), start);
   return new EtcdServer({
     settings,
     clock,
@@ -165,7 +166,7 @@ async function bootstrapWith(
     node,
     wal,
     stores,
-    room: options.room ?? new DiskRoom(clock, logger, []),
+    room: options.diskSpace ?? new DiskSpaceMonitor(clock, logger, []),
     store,
     lessor,
     alarms,
@@ -203,7 +204,7 @@ async function markAuditTimeline(
   audit: AuditLog,
   stores: StoreSlots,
   identity: Identity | undefined,
-  { cluster, contents }: { cluster: Cluster; contents: OpenedLog["contents"] },
+  { cluster, contents }: { cluster: Cluster; contents: OpenedWal["contents"] },
 ): Promise<void> {
   const { appliedIndex, revision } = stores.current.position;
   const unapplied = Math.max(0, contents.lastIndex - appliedIndex);
@@ -215,7 +216,7 @@ async function markAuditTimeline(
 }
 
 /** Determines the identity of a member that has no data yet. */
-async function firstIdentity(options: BootstrapOptions): Promise<Identity> {
+async function identityFromFlags(options: BootstrapOptions): Promise<Identity> {
   const { settings, initialClusterState, initialClusterToken } = options;
   const urlsByName = await options.initialCluster();
   const join: JoinOptions = {
@@ -228,8 +229,8 @@ async function firstIdentity(options: BootstrapOptions): Promise<Identity> {
     const { id, localId, members } = await joinCluster(join);
     return { localId, clusterId: id, initialMembers: [], remotes: members };
   }
-  const founders = initialMembers(urlsByName, initialClusterToken);
-  const local = founders.find(({ name }) => name === settings.name);
+  const bootstrapMembers = initialMembers(urlsByName, initialClusterToken);
+  const local = bootstrapMembers.find(({ name }) => name === settings.name);
   if (!local) {
     throw new BootstrapError(
       `couldn't find local name "${settings.name}" in the initial cluster configuration`,
@@ -240,31 +241,31 @@ async function firstIdentity(options: BootstrapOptions): Promise<Identity> {
   }
   const clusterId = computeClusterId(
     sha1,
-    founders.map(({ id }) => id),
+    bootstrapMembers.map(({ id }) => id),
   );
-  return { localId: local.id, clusterId, initialMembers: founders, remotes: [] };
+  return { localId: local.id, clusterId, initialMembers: bootstrapMembers, remotes: [] };
 }
 
 /**
  * Recovers the identity of a member whose WAL has metadata but no entries. A member that was joining receives
  * all its data from the leader.
  */
-async function secondIdentity(
+async function resumeInterruptedBootstrap(
   options: BootstrapOptions,
   localId: MemberId,
   clusterId: ClusterId,
 ): Promise<Identity> {
   const urlsByName = await options.initialCluster();
-  const founders = initialMembers(urlsByName, options.initialClusterToken);
-  const ids = founders.map(({ id }) => id);
+  const bootstrapMembers = initialMembers(urlsByName, options.initialClusterToken);
+  const ids = bootstrapMembers.map(({ id }) => id);
   if (ids.includes(localId) && computeClusterId(sha1, ids) === clusterId) {
-    return { localId, clusterId, initialMembers: founders, remotes: [] };
+    return { localId, clusterId, initialMembers: bootstrapMembers, remotes: [] };
   }
   return {
     localId,
     clusterId,
     initialMembers: [],
-    remotes: await knownRemotes(options, clusterId, urlsByName),
+    remotes: await fetchRemotes(options, clusterId, urlsByName),
   };
 }
 
@@ -272,7 +273,7 @@ async function secondIdentity(
  * Fetches the peers of a member that has already joined. Failure is harmless: the leader connects to this
  * member and supplies its own URLs.
  */
-async function knownRemotes(
+async function fetchRemotes(
   { finder, settings, logger, bootstrapTimeoutMs }: BootstrapOptions,
   clusterId: ClusterId,
   urlsByName: ReadonlyMap<string, readonly string[]>,
@@ -300,19 +301,19 @@ function metadataOf({ localId, clusterId }: Identity): Uint8Array {
  * record is in the WAL. After a crash between that write and the store switch, the WAL continues from the
  * next store.
  */
-async function settleStores(stores: StoreSlots, { snapshot }: WalContents, logger: Logger): Promise<void> {
-  const marked = snapshot?.index ?? 0;
-  if (marked <= stores.current.position.appliedIndex) {
+async function recoverStores(stores: StoreSlots, { snapshot }: WalContents, logger: Logger): Promise<void> {
+  const snapshotIndex = snapshot?.index ?? 0;
+  if (snapshotIndex <= stores.current.position.appliedIndex) {
     await stores.dropNext();
     return;
   }
-  if ((stores.next?.position.appliedIndex ?? -1) < marked) {
+  if ((stores.next?.position.appliedIndex ?? -1) < snapshotIndex) {
     throw new LostDataError(
       `${stores.where} contains entries only up to index ${stores.current.position.appliedIndex}, but the WAL records that it was synced ` +
-        `up to ${marked}: the store is corrupt. Restore the data directory from a backup, or remove it and rejoin the member`,
+        `up to ${snapshotIndex}: the store is corrupt. Restore the data directory from a backup, or remove it and rejoin the member`,
     );
   }
-  logger.info("completing interrupted snapshot installation", { "snapshot-index": marked });
+  logger.info("completing interrupted snapshot installation", { "snapshot-index": snapshotIndex });
   const old = stores.useNext();
   await old.close();
   await stores.removeOld();
@@ -321,12 +322,12 @@ async function settleStores(stores: StoreSlots, { snapshot }: WalContents, logge
 /** Loads membership, alarms, auth state and leases from the store. */
 async function load(
   store: MvccStore,
-  into: LoadedParts,
+  into: InMemoryState,
   { clock, logger }: BootstrapOptions,
 ): Promise<ConfState> {
   const steps = loadState(store, into, logger);
   const confState = await new Promise<ConfState | undefined>((resolve, reject) =>
-    new Slices(clock).run(steps, resolve, reject, () => false),
+    new CooperativeScheduler(clock).run(steps, resolve, reject, () => false),
   );
   return confState ?? emptyConfState;
 }
@@ -339,15 +340,15 @@ function save(wal: Wal, batch: WalBatch): Promise<void> {
  * Writes the initial members as the first entries of a new cluster's log. All members derive the same entries
  * from the same flags.
  */
-async function firstStart(wal: Wal, founders: readonly Member[]): Promise<RaftStart> {
-  if (founders.length === 0) return freshStart;
-  const entries = bootstrapEntries(founders);
+async function firstStart(wal: Wal, bootstrapMembers: readonly Member[]): Promise<RaftStart> {
+  if (bootstrapMembers.length === 0) return freshStart;
+  const entries = bootstrapEntries(bootstrapMembers);
   const hardState: HardState = { term: firstTerm, vote: noMember, commit: entries.length as RaftIndex };
   await save(wal, { entries, hardState, mustSync: true });
   return { ...freshStart, hardState, entries };
 }
 
-interface Found {
+interface RecoveredState {
   readonly wal: Wal;
   readonly contents: WalContents;
   readonly backend: Backend;
@@ -356,14 +357,14 @@ interface Found {
   readonly localId: MemberId;
 }
 
-async function restart(options: BootstrapOptions, found: Found): Promise<RaftStart> {
-  const { wal, contents, backend, confState, localId } = found;
+async function restart(options: BootstrapOptions, recovered: RecoveredState): Promise<RaftStart> {
+  const { wal, contents, backend, confState, localId } = recovered;
   const { appliedIndex, appliedTerm } = backend.position;
   const missing = missingEntries(contents, backend.position);
   if (missing !== undefined) throw new LostDataError(missing);
   // If the store was just switched, the WAL was read from the old store's lower applied index.
-  const kept = contents.entries.filter(({ index }) => index > appliedIndex);
-  const first = kept[0]?.index;
+  const unapplied = contents.entries.filter(({ index }) => index > appliedIndex);
+  const first = unapplied[0]?.index;
   if (first !== undefined && first !== appliedIndex + 1) {
     throw new LostDataError(
       `the WAL starts at entry ${first}, but ${options.stores.where} ends at ${appliedIndex}`,
@@ -371,10 +372,10 @@ async function restart(options: BootstrapOptions, found: Found): Promise<RaftSta
   }
   const snapshot = appliedIndex === 0 ? undefined : { index: appliedIndex, term: appliedTerm, confState };
   const start = { snapshot, applied: appliedIndex, confState };
-  if (!options.forceNewCluster) return { ...start, hardState: contents.hardState, entries: kept };
+  if (!options.forceNewCluster) return { ...start, hardState: contents.hardState, entries: unapplied };
   const { hardState } = contents;
-  const agedLeases = finish(found.lessor.aged());
-  const forced = forceNewCluster({ ...start, localId, hardState, entries: kept, agedLeases });
+  const agedLeases = finish(recovered.lessor.aged());
+  const forced = forceNewCluster({ ...start, localId, hardState, entries: unapplied, agedLeases });
   options.logger.info("forcing restart member", {
     "local-member-id": formatId(localId),
     "wal-commit-index": hardState?.commit ?? 0,
@@ -388,7 +389,7 @@ async function restart(options: BootstrapOptions, found: Found): Promise<RaftSta
  * Reports removal as lost data, so that the member can rejoin under a new ID once its peers are reachable
  * instead of exiting.
  */
-function refuseRemoved(cluster: Cluster): void {
+function checkNotRemoved(cluster: Cluster): void {
   const { localId } = cluster;
   if (cluster.isRemoved(localId)) {
     throw new LostDataError(`the cluster has removed member ${formatId(localId)}`);

@@ -83,20 +83,20 @@ describe("etcd server, one member", () => {
       release() {},
       close: async () => {},
     };
-    const openLog: BootstrapOptions["openLog"] = async (metadata) => {
+    const openLog: BootstrapOptions["openWal"] = async (metadata) => {
       if (entries.length === 0) last.metadata = metadata;
       const { index = 0, term = 0 } = entries.at(-1) ?? {};
       const log = { ...last, entries: [...entries], lastIndex: index, lastTerm: term };
       return { wal, contents: { ...log, snapshot: undefined, created: false } as WalContents };
     };
-    const before = await startTestServer({ openLog });
+    const before = await startTestServer({ openWal: openLog });
     for (let i = 0; i < 20; i++) await before.put("k", `${i}`);
     // What was agreed on last is written down with the next entries.
     last.hardState = { ...last.hardState!, commit: (entries.length - 5) as RaftIndex };
     let revision = 0;
     await startTestServer({
-      openLog,
-      hasLog: true,
+      openWal: openLog,
+      hasWal: true,
       onMade: (server) => void server.caughtUp.then(() => (revision = server.store.revision)),
     });
     assert.equal(revision, 21);
@@ -104,7 +104,7 @@ describe("etcd server, one member", () => {
 
   it("answers no proposal before the log has it on disk", async () => {
     const log = new HeldLog();
-    const test = await startTestServer({ openLog: log.open });
+    const test = await startTestServer({ openWal: log.open });
     log.isHeld = true;
     let answered = false;
     const put = test.put("k", "1").then(() => {
@@ -131,7 +131,7 @@ describe("etcd server, one member", () => {
   it("stops, and says why, when the log fails", async () => {
     let failing = false;
     const test = await startTestServer({
-      openLog: newLog({
+      openWal: newLog({
         sizeBytes: 0,
         save: (_batch, done) => queueMicrotask(() => done(failing ? new Error("no space left") : undefined)),
         release() {},
@@ -155,7 +155,7 @@ describe("etcd server, one member", () => {
         return super.propose(entries);
       }
     }
-    const test = await startTestServer({ makeNode: (config, start) => new MistakenNode(config, start) });
+    const test = await startTestServer({ createNode: (config, start) => new MistakenNode(config, start) });
     await assert.rejects(test.put("k", "\u0659"), { message: errors.stopped.text });
     assert.deepEqual(
       test.fatal.map((error) => error.message),
@@ -166,7 +166,7 @@ describe("etcd server, one member", () => {
   it("refuses a request that is too large, and gives up one that takes too long", async () => {
     let hold = false;
     const test = await startTestServer({
-      openLog: newLog({
+      openWal: newLog({
         sizeBytes: 0,
         save: (_batch, done) => {
           if (!hold) queueMicrotask(() => done());
@@ -244,7 +244,7 @@ describe("leases of one member", () => {
 
   it("have what they had left after a pause of the log, and what they were told", async () => {
     const log = new HeldLog();
-    const test = await startTestServer({ openLog: log.open });
+    const test = await startTestServer({ openWal: log.open });
     const holdFor = async (ms: number) => {
       log.isHeld = true;
       const put = test.put("b", "1").catch(() => {});
@@ -272,7 +272,7 @@ describe("leases of one member", () => {
 
   it("answer however many ask for one whose time is over once it is gone", async () => {
     const log = new HeldLog();
-    const test = await startTestServer({ openLog: log.open });
+    const test = await startTestServer({ openWal: log.open });
     await test.grant(7n, 2);
     log.isHeld = true;
     await test.pass(3_000);

@@ -104,7 +104,7 @@ export class EtcdServer extends ServerCore {
       cluster: parts.cluster,
       logger: parts.logger.at("server/members/downgrade.ts"),
       linearize,
-      propose: (request) => this.#proposed(request),
+      propose: (request) => this.#proposeAndWait(request),
     });
     const { cluster, peers } = parts;
     this.memberStates = new MemberStates({ cluster, peers, own: () => this.report() });
@@ -185,7 +185,7 @@ export class EtcdServer extends ServerCore {
   override linearizable(ready: () => void, failed: (error: EtcdError) => void): void {
     const { room, clock } = this.parts;
     const isBehind =
-      room.isFull && !this.isLeader && this.clusterParts.walStallMonitor.isStalled(clock.monotonicMs());
+      room.isFull && !this.isLeader && this.clusterComponents.walStallMonitor.isStalled(clock.monotonicMs());
     if (isBehind) failed(errors.unhealthy());
     else super.linearizable(ready, failed);
   }
@@ -196,7 +196,8 @@ export class EtcdServer extends ServerCore {
    */
   get logIsWritten(): boolean {
     return (
-      this.clusterParts.walStallMonitor.stalledMs(this.parts.clock.monotonicMs()) <= this.requestTimeoutMs
+      this.clusterComponents.walStallMonitor.stalledMs(this.parts.clock.monotonicMs()) <=
+      this.requestTimeoutMs
     );
   }
 
@@ -222,21 +223,21 @@ export class EtcdServer extends ServerCore {
   /** As `auditLines`, merged from all members that respond. */
   async allAuditLines(revisions: readonly number[]): Promise<string[]> {
     const { cluster, peers } = this.parts;
-    const others = cluster.members().filter(({ id }) => id !== cluster.localId);
-    const asked = [
+    const otherMembers = cluster.members().filter(({ id }) => id !== cluster.localId);
+    const requests = [
       this.auditLines(revisions),
-      ...others.map((member) => peers.auditLines(member, revisions)),
+      ...otherMembers.map((member) => peers.auditLines(member, revisions)),
     ];
-    const answers = await Promise.allSettled(asked);
-    return currentLines(answers.map((answer) => (answer.status === "fulfilled" ? answer.value : [])));
+    const results = await Promise.allSettled(requests);
+    return currentLines(results.map((result) => (result.status === "fulfilled" ? result.value : [])));
   }
 
   /**
    * Resolves when this member has fully joined the cluster. With `--initial-cluster-state auto`, that is when
    * it becomes a voter.
    */
-  get settled(): Promise<void> {
-    return this.clusterParts.auto?.reconciler.reconciled ?? Promise.resolve();
+  get joined(): Promise<void> {
+    return this.clusterComponents.auto?.reconciler.reconciled ?? Promise.resolve();
   }
 
   /**
@@ -244,7 +245,7 @@ export class EtcdServer extends ServerCore {
    * afterwards.
    */
   get removed(): Promise<void> {
-    return this.clusterParts.departure.removed;
+    return this.clusterComponents.departure.removed;
   }
 
   /** Undefined unless this member runs with `--initial-cluster-state auto`. */
@@ -276,12 +277,12 @@ export class EtcdServer extends ServerCore {
    * @throws EtcdError
    */
   join(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined {
-    return this.clusterParts.auto?.admission.join(request, origin);
+    return this.clusterComponents.auto?.admission.join(request, origin);
   }
 
   /** As `join`, for a request that a peer has forwarded to this member as the leader. */
   joinHere(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined {
-    return this.clusterParts.auto?.admission.joinHere(request, origin);
+    return this.clusterComponents.auto?.admission.joinHere(request, origin);
   }
 
   /**
@@ -290,7 +291,7 @@ export class EtcdServer extends ServerCore {
    */
   async moveLeader(target: MemberId): Promise<void> {
     if (this.isLeader) await this.withinOneSecond(this.leases.checkpointAll());
-    return this.clusterParts.transfer.moveTo(target, this.requestTimeoutMs);
+    return this.clusterComponents.transfer.moveTo(target, this.requestTimeoutMs);
   }
 
   /** The replicated alarms, and this member's local ones: NOSPACE for a full disk, and CORRUPT for a corrupt backend. */
@@ -339,12 +340,12 @@ export class EtcdServer extends ServerCore {
   *hashKv(
     revision: number,
   ): DiskSteps<{ hash: number; compactRevision: number; hashRevision: number; currentRevision: number }> {
-    const kept = this.storage.current.hashes.at(revision);
-    if (kept) return { ...kept, currentRevision: this.store.revision };
+    const cached = this.storage.current.hashes.at(revision);
+    if (cached) return { ...cached, currentRevision: this.store.revision };
     const startMs = this.monotonicMs();
-    const answer = yield* this.store.hashByRevision(revision);
+    const result = yield* this.store.hashByRevision(revision);
     this.metrics.hashRevisionSeconds.observe((this.monotonicMs() - startMs) / 1000);
-    return { ...answer, currentRevision: answer.revision };
+    return { ...result, currentRevision: result.revision };
   }
 
   revisionAt(timeMs: number): RevisionAtTime {
@@ -367,14 +368,14 @@ export class EtcdServer extends ServerCore {
     const request = { revision, physical: false };
     const message = create(CompactionRequestSchema, { revision: BigInt(revision) });
     const bytes = toBinary(CompactionRequestSchema, message);
-    return this.#proposed({ kind: compaction, bytes, request });
+    return this.#proposeAndWait({ kind: compaction, bytes, request });
   }
 
   /**
    * Proposes a request and resolves when it is applied.
    * @throws EtcdError
    */
-  #proposed<Request>(request: ProposedRequest<Request>): Promise<void> {
+  #proposeAndWait<Request>(request: ProposedRequest<Request>): Promise<void> {
     return new Promise((resolve, reject) => {
       this.propose(request, (error) => (error ? reject(error) : resolve()));
     });
@@ -398,7 +399,7 @@ export class EtcdServer extends ServerCore {
       hasAlarm: () => noSpace().length > 0,
       disarmAlarm: async () => {
         for (const { memberID } of noSpace()) {
-          await this.#proposed(alarmChange("DEACTIVATE", memberID, AlarmType.NOSPACE));
+          await this.#proposeAndWait(alarmChange("DEACTIVATE", memberID, AlarmType.NOSPACE));
         }
       },
     };

@@ -11,7 +11,7 @@ import type { KeyValueStore } from "../mvcc/types.ts";
 import { type Alarms, alarmBucket } from "../requests/alarm/alarms.ts";
 import { detectDowngrade } from "../requests/cluster/detect-downgrade.ts";
 
-export interface LoadedParts {
+export interface InMemoryState {
   readonly cluster: Cluster;
   readonly alarms: Alarms;
   readonly lessor: Lessor;
@@ -25,7 +25,7 @@ export interface LoadedParts {
  */
 export function* loadState(
   store: Pick<KeyValueStore, "readMeta">,
-  into: LoadedParts,
+  into: InMemoryState,
   logger: Logger,
 ): Steps<ConfState | undefined> {
   const { members, removed, cluster } = membershipBuckets;

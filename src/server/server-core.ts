@@ -23,12 +23,12 @@ import type { ApplyContext } from "./apply/apply-context.ts";
 import { ApplyLoop } from "./apply/apply-loop.ts";
 import { ApplyTimer } from "./apply/apply-timer.ts";
 import { Authentication } from "./auth/authentication.ts";
-import { noticeLateHeartbeats } from "./consensus/late-heartbeats.ts";
+import { reportLateHeartbeats } from "./consensus/late-heartbeats.ts";
 import { Leadership } from "./consensus/leadership.ts";
 import { RaftLoop } from "./consensus/raft-loop.ts";
 import { CorruptionPolicy } from "./corruption/corruption-policy.ts";
 import { LeaseCalls } from "./leases/lease-calls.ts";
-import { LeaseKeeper } from "./leases/lease-keeper.ts";
+import { LeaseManager } from "./leases/lease-manager.ts";
 import { type ClusterComponents, createClusterComponents } from "./members/cluster-components.ts";
 import type { MemberChanges } from "./members/member-changes.ts";
 import { publish } from "./members/publisher.ts";
@@ -41,9 +41,9 @@ import {
   type WriteSender,
 } from "./propose/large-writes.ts";
 import type { Proposals } from "./propose/proposal.ts";
-import { makeProposals, Proposer } from "./propose/proposer.ts";
+import { createProposals, Proposer } from "./propose/proposer.ts";
+import { CooperativeScheduler, type Gate } from "./reads/cooperative-scheduler.ts";
 import { LinearizableReads } from "./reads/linearizable-reads.ts";
-import { type Gate, Slices } from "./reads/slices.ts";
 import { WatchDriver } from "./reads/watch-driver.ts";
 import { type EtcdServerParts, electionTimeoutMs, requestTimeoutMs } from "./server-parts.ts";
 import type { IncomingSnapshot } from "./snapshot/receive-snapshot.ts";
@@ -55,7 +55,7 @@ const never = () => false;
 export class ServerCore {
   readonly cluster: Cluster;
   readonly lessor: Lessor;
-  readonly slices: Slices;
+  readonly scheduler: CooperativeScheduler;
   readonly corruption: CorruptionPolicy;
   readonly turnClock: TurnClock;
   readonly watchHub: WatchHub;
@@ -71,12 +71,12 @@ export class ServerCore {
    */
   servesAll = false;
   /** Lease timing on the leader, used for keep-alives. */
-  readonly leases: LeaseKeeper;
+  readonly leases: LeaseManager;
   /** Membership changes. */
   readonly members: MemberChanges;
   readonly slowTraces: SlowTraces;
   protected readonly parts: EtcdServerParts;
-  protected readonly clusterParts: ClusterComponents;
+  protected readonly clusterComponents: ClusterComponents;
   protected readonly leaseCalls: LeaseCalls;
   protected readonly storage: MemberStorage;
   protected readonly catchingUp = Promise.withResolvers<void>();
@@ -110,28 +110,28 @@ export class ServerCore {
       // Corruption may be detected inside a constructor or an apply.
       halt: (error) => clock.nextTurn(() => this.#failed(error)),
     });
-    this.slices = new Slices(clock);
+    this.scheduler = new CooperativeScheduler(clock);
     this.turnClock = new TurnClock(clock);
     this.store = parts.store;
     this.watchHub = new WatchHub(parts.store, () => clock.monotonicMs());
     this.#largeWrites = new LargeWrites(clock);
     this.leadership = new Leadership(parts);
     this.slowTraces = new SlowTraces({ ...parts, revision: () => this.store.revision });
-    this.#proposals = makeProposals(
+    this.#proposals = createProposals(
       parts,
       this.turnClock,
       this.slowTraces,
       () => this.store.revision,
       (request) => isPermitted(this.#applyContext!, request),
     );
-    this.storage = this.#makeStorage();
+    this.storage = this.#createStorage();
     this.auth = new Authentication(parts, {
       appliedIndex: () => this.#applyLoop.applied,
       linearizable: (ready, failed) => this.linearizable(ready, failed),
       onBegun: () => this.#leadershipChanged(),
     });
-    this.#applyLoop = this.#makeApplyLoop();
-    this.#raftLoop = this.#makeRaftLoop();
+    this.#applyLoop = this.#createApplyLoop();
+    this.#raftLoop = this.#createRaftLoop();
     this.#proposer = new Proposer({
       parts,
       metrics: this.metrics,
@@ -146,26 +146,26 @@ export class ServerCore {
       applyLoop: this.#applyLoop,
       clock,
       raftLoop: this.#raftLoop,
-      soleVoterLeads: () => this.leadership.soleVoterLeads,
+      isSoleVoterLeader: () => this.leadership.isSoleVoterLeader,
       random64: parts.random64,
       metrics: this.metrics,
     });
     this.#watches = new WatchDriver({
       hub: this.watchHub,
       clock,
-      onBacklog: () => this.slices.throttle(),
+      onBacklog: () => this.scheduler.throttle(),
       onFatal: (error) => this.#failed(error),
     });
-    this.clusterParts = this.#makeClusterParts();
-    this.members = this.clusterParts.changes;
-    this.leases = this.#makeLeases();
-    this.leaseCalls = this.#makeLeaseCalls();
+    this.clusterComponents = this.#createClusterComponents();
+    this.members = this.clusterComponents.changes;
+    this.leases = this.#createLeaseManager();
+    this.leaseCalls = this.#createLeaseCalls();
   }
 
-  #makeStorage(): MemberStorage {
+  #createStorage(): MemberStorage {
     return new MemberStorage({
       parts: this.parts,
-      slices: this.slices,
+      slices: this.scheduler,
       corruption: this.corruption,
       raftLoop: () => this.#raftLoop,
       propose: (request, done) => this.#proposer.propose(request, done),
@@ -174,7 +174,7 @@ export class ServerCore {
     });
   }
 
-  #makeApplyLoop(): ApplyLoop {
+  #createApplyLoop(): ApplyLoop {
     const { clock, logger, node, cluster, lessor, alarms, settings } = this.parts;
     const { metrics } = this;
     const timer = new ApplyTimer({ metrics, logger, warnAfterMs: settings.warningApplyDurationMs });
@@ -195,9 +195,9 @@ export class ServerCore {
       onLeaderEntry: (term) => this.#leaderEntryApplied(term),
       onCompaction: (revision, previous) => this.storage.current.hashes.scheduled(revision, previous),
       onLeaseRevoked: (id) => this.leases.revoked(id),
-      onApplied: (asked, error, result) => {
-        if (!error) asked.kind.count(metrics, asked.request, result);
-        timer.add(asked, error);
+      onApplied: (proposed, error, result) => {
+        if (!error) proposed.kind.count(metrics, proposed.request, result);
+        timer.add(proposed, error);
       },
     };
     this.#applyContext = context;
@@ -205,13 +205,13 @@ export class ServerCore {
       clock,
       applier: new Applier(context),
       timer,
-      entriesPerLook: timer.entriesPerLook,
+      entriesPerClockCheck: timer.entriesPerClockCheck,
       onApplied: (index) => this.#applied(index),
       onFatal: (error) => this.#failed(error),
     });
   }
 
-  #makeRaftLoop(): RaftLoop {
+  #createRaftLoop(): RaftLoop {
     const { settings, clock, logger, node, wal } = this.parts;
     return new RaftLoop({
       logger: logger.at("server/consensus/raft-loop.ts"),
@@ -236,7 +236,7 @@ export class ServerCore {
     });
   }
 
-  #makeClusterParts(): ClusterComponents {
+  #createClusterComponents(): ClusterComponents {
     const { node } = this.parts;
     return createClusterComponents({
       parts: this.parts,
@@ -244,7 +244,7 @@ export class ServerCore {
       whenCaughtUp: (run) => this.#applyLoop.whenApplied(node.commitIndex, run),
       process: () => this.#raftLoop.process(),
       transfer: (target) => {
-        this.#raftLoop.tell(() => node.transferLeader(target));
+        this.#raftLoop.withNode(() => node.transferLeader(target));
       },
       isLeader: () => this.isLeader,
       linearize: () => new Promise((resolve, reject) => this.linearizable(resolve, reject)),
@@ -252,15 +252,15 @@ export class ServerCore {
     });
   }
 
-  #makeLeases(): LeaseKeeper {
+  #createLeaseManager(): LeaseManager {
     const { settings, clock, logger, lessor, metrics } = this.parts;
-    return new LeaseKeeper({
+    return new LeaseManager({
       lessor,
       clock,
       settings,
       metrics,
-      stalledLog: this.clusterParts.walStallMonitor,
-      logger: logger.at("server/leases/lease-keeper.ts"),
+      walStallMonitor: this.clusterComponents.walStallMonitor,
+      logger: logger.at("server/leases/lease-manager.ts"),
       proposeHere: (request, done) =>
         this.#proposer.proposeHere({ ...request, caller: this.auth.asRoot }, done),
       confirmLeadership: (then, failed, needsState) => this.#confirmLeadership(then, failed, needsState),
@@ -269,14 +269,14 @@ export class ServerCore {
     });
   }
 
-  #makeLeaseCalls(): LeaseCalls {
+  #createLeaseCalls(): LeaseCalls {
     return new LeaseCalls({
       parts: this.parts,
-      leaderCalls: this.clusterParts.leaderCalls,
+      leaderCalls: this.clusterComponents.leaderCalls,
       store: () => this.store,
       linearizable: (ready, failed) => this.linearizable(ready, failed),
       stepped: (steps) => this.stepped(steps),
-      keeper: this.leases,
+      manager: this.leases,
     });
   }
 
@@ -287,22 +287,22 @@ export class ServerCore {
     const { node, cluster, clock, logger, remotes } = this.parts;
     this.#lastTickMs = clock.monotonicMs();
     this.leadership.start(this.#lastTickMs);
-    this.clusterParts.peerSet.addRemotes(remotes);
+    this.clusterComponents.peerSet.addRemotes(remotes);
     this.#membershipChanged();
     this.#raftLoop.start();
     this.#raftLoop.process();
     const { voters, votersOutgoing } = node.confState;
-    let known = node.commitIndex;
+    let catchUpIndex = node.commitIndex;
     if (votersOutgoing.length === 0 && voters.length === 1 && voters[0] === cluster.localId) {
-      known = node.lastIndex;
+      catchUpIndex = node.lastIndex;
       node.campaign();
       this.#raftLoop.process();
     }
-    this.#applyLoop.whenApplied(known, () => {
+    this.#applyLoop.whenApplied(catchUpIndex, () => {
       if (cluster.member(cluster.localId) !== undefined) this.catchingUp.resolve();
     });
     this.storage.current.compaction.poke();
-    this.storage.quota.announce();
+    this.storage.quota.logQuota();
     logger.info("starting etcd server", {
       "local-member-id": formatId(cluster.localId),
       "local-server-version": etcdVersion,
@@ -321,20 +321,20 @@ export class ServerCore {
    */
   async stop(): Promise<void> {
     if (this.#stopping) return;
-    if (!this.#fatal && !this.#removed) await this.withinOneSecond(this.#handOver());
+    if (!this.#fatal && !this.#removed) await this.withinOneSecond(this.#transferLeadership());
     this.#stopping = true;
     this.leases.stop();
     this.auth.stop();
-    this.clusterParts.leaderCalls.stop();
+    this.clusterComponents.leaderCalls.stop();
     this.#reads.failAll(errors.stopped());
     this.#proposer.failAll();
     this.#raftLoop.stop();
     await this.storage.stop({ flush: !this.#fatal, beforeClose: () => this.#applyLoop.halt() });
   }
 
-  async #handOver(): Promise<void> {
+  async #transferLeadership(): Promise<void> {
     if (this.isLeader) await this.leases.checkpointAll();
-    await this.clusterParts.transfer.beforeStop(electionTimeoutMs(this.parts.settings));
+    await this.clusterComponents.transfer.beforeStop(electionTimeoutMs(this.parts.settings));
   }
 
   protected withinOneSecond(work: Promise<void>): Promise<void> {
@@ -379,7 +379,7 @@ export class ServerCore {
     if (this.#removed) return;
     this.#removed = true;
     const { logger, onRemoved } = this.parts;
-    const { departure } = this.clusterParts;
+    const { departure } = this.clusterComponents;
     departure.markRemoved();
     void departure.waitUntilSafeToExit().then(() => {
       if (this.#stopping) return;
@@ -411,8 +411,8 @@ export class ServerCore {
     const corrupt = request.kind.touchesData && this.corruption.writeError(current.writer.hasRoom);
     if (this.#removed) done(errors.stopped());
     else if (corrupt) done(corrupt);
-    else if (quota.takes(request.kind.addedBytes(request.request))) this.#proposer.propose(request, done);
-    else quota.refuse(() => done(errors.noSpace()));
+    else if (quota.accepts(request.kind.addedBytes(request.request))) this.#proposer.propose(request, done);
+    else quota.beforeReject(() => done(errors.noSpace()));
   }
 
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void {
@@ -427,7 +427,7 @@ export class ServerCore {
     isCancelled: () => boolean,
     gate?: Gate,
   ): void {
-    this.slices.run(steps, done, failed, isCancelled, gate);
+    this.scheduler.run(steps, done, failed, isCancelled, gate);
   }
 
   protected stepped<T>(steps: DiskSteps<T>): Promise<T> {
@@ -475,11 +475,11 @@ export class ServerCore {
   }
 
   #softStateChanged(state: SoftState): void {
-    this.leadership.heard(state);
+    this.leadership.softStateChanged(state);
     this.#leadershipChanged();
     if (state.leader === noMember) return;
     this.#reads.leaderChanged();
-    this.clusterParts.leaderCalls.leaderChanged();
+    this.clusterComponents.leaderCalls.leaderChanged();
     this.members.retry();
   }
 
@@ -488,12 +488,12 @@ export class ServerCore {
     this.#leadershipChanged();
     if (!this.isLeader || term !== this.parts.node.term) return;
     this.leases.promote();
-    this.clusterParts.onLeaderReady();
+    this.clusterComponents.onLeaderReady();
   }
 
   #membershipChanged(): void {
     const { cluster } = this;
-    this.clusterParts.peerSet.sync();
+    this.clusterComponents.peerSet.sync();
     this.#isLearner = cluster.isLearner;
     this.#leadershipChanged();
     if (cluster.isRemoved(cluster.localId)) this.wasRemoved();
@@ -520,25 +520,25 @@ export class ServerCore {
     const { clock, settings, metrics } = this.parts;
     const nowMs = clock.monotonicMs();
     metrics.loopDelaySeconds.observe(Math.max(0, nowMs - this.#lastTickMs - settings.tickMs) / 1000);
-    if (this.isLeader) noticeLateHeartbeats(this.parts, nowMs - this.#lastTickMs);
+    if (this.isLeader) reportLateHeartbeats(this.parts, nowMs - this.#lastTickMs);
     this.#lastTickMs = nowMs;
     this.#largeWrites.tick(requestTimeoutMs(settings));
     this.#proposer.tick(nowMs);
-    this.leadership.hurryFirstElection(nowMs);
+    this.leadership.fastForwardFirstElection(nowMs);
     this.#reads.tick(requestTimeoutMs(settings));
     this.leases.tick();
     this.members.retry();
-    this.clusterParts.auto?.reconciler.tick();
-    this.clusterParts.versions.tick(nowMs);
-    this.clusterParts.walStallMonitor.tick(nowMs);
+    this.clusterComponents.auto?.reconciler.tick();
+    this.clusterComponents.versions.tick(nowMs);
+    this.clusterComponents.walStallMonitor.tick(nowMs);
     this.storage.current.snapshots.tick(nowMs);
   }
 
   /** Replaces this member's store with the one built from a leader's snapshot. */
-  async #install(mark: SnapshotMark): Promise<void> {
+  async #install(metadata: SnapshotMark): Promise<void> {
     const { logger } = this.parts;
     this.metrics.snapshotBeingApplied.set(1);
-    logger.info("applying snapshot", { "incoming-leader-snapshot-index": mark.index });
+    logger.info("applying snapshot", { "incoming-leader-snapshot-index": metadata.index });
     this.#applyLoop.halt();
     await this.storage.replace((store) => {
       this.store = store;
@@ -547,10 +547,10 @@ export class ServerCore {
       this.auth.restored();
       this.storage.installed();
       this.#membershipChanged();
-      this.#applyLoop.resume(mark.index);
+      this.#applyLoop.resume(metadata.index);
       this.storage.current.compaction.poke();
       this.metrics.snapshotBeingApplied.set(0);
-      logger.info("applied snapshot", { "incoming-leader-snapshot-index": mark.index });
+      logger.info("applied snapshot", { "incoming-leader-snapshot-index": metadata.index });
     });
   }
 
@@ -558,7 +558,7 @@ export class ServerCore {
     if (this.#fatal) return;
     this.#fatal = true;
     this.#raftLoop.stop();
-    this.clusterParts.leaderCalls.stop();
+    this.clusterComponents.leaderCalls.stop();
     this.#reads.failAll(errors.stopped());
     this.#proposer.failAll();
     this.parts.onFatal(error);

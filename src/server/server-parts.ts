@@ -12,7 +12,7 @@ import type { LogHold, Wal } from "../wal/wal.ts";
 import type { AuditLog } from "./audit/audit-log.ts";
 import type { AuthenticationOptions } from "./auth/authentication.ts";
 import type { CorruptionSettings } from "./corruption/corruption-checks.ts";
-import type { DiskRoom } from "./disk/disk-room.ts";
+import type { DiskSpaceMonitor } from "./disk/disk-space-monitor.ts";
 import type { AutoFlags, BootstrapDecision } from "./members/auto/protocol.ts";
 import type { ServerMetrics } from "./metrics/server-metrics.ts";
 import type { Peers } from "./peers.ts";
@@ -76,7 +76,7 @@ export interface EtcdServerParts {
   readonly node: RawNode;
   readonly wal: Wal;
   readonly stores: StoreSlots;
-  readonly room: DiskRoom;
+  readonly room: DiskSpaceMonitor;
   /** Over the current one of `stores`. */
   readonly store: MvccStore;
   readonly lessor: Lessor;

@@ -141,8 +141,8 @@ describe("etcdutl snapshot restore", () => {
     const backend = await openBackend({ kind: "sqlite", dir: join(dir, "member", "store"), sync: false });
     const test = await startTestServer({
       backend,
-      hasLog: true,
-      openLog: (metadata, from) => openWal({ dir: join(dir, "member", "log"), metadata, sync: false }, from),
+      hasWal: true,
+      openWal: (metadata, from) => openWal({ dir: join(dir, "member", "log"), metadata, sync: false }, from),
     });
     const { server } = test;
     assert.equal(server.store.revision, 6);

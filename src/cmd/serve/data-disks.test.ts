@@ -25,7 +25,7 @@ describe("the disk of a data folder", () => {
     assert.ok(space !== undefined && space.availableBytes > 0 && space.availableBytes <= space.totalBytes);
     assert.ok(disk.reserveBytes > 0 && disk.reserveBytes <= 64 * MiB);
     assert.equal(await disk.reservedBytes(), undefined);
-    assert.equal(await disk.makeReserve(running), true);
+    assert.equal(await disk.createReserve(running), true);
     const path = join(dir, reserveName);
     assert.ok(takenBytes(path) >= disk.reserveBytes, `${takenBytes(path)} bytes`);
     assert.equal(await disk.reservedBytes(), disk.reserveBytes);
@@ -50,7 +50,7 @@ describe("the disk of a data folder", () => {
 
   it("gets none from a server that stops meanwhile", async () => {
     const [disk] = await dataDisksOf({ stores: dir, log: dir });
-    await disk!.makeReserve({ aborted: true });
+    await disk!.createReserve({ aborted: true });
     assert.deepEqual(readdirSync(dir), []);
   });
 });

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { diskSpace } from "../../runtime/disk-space.ts";
 import { existingDir } from "../../runtime/exists.ts";
 import { takeBlocks } from "../../runtime/take-blocks.ts";
-import type { DataDisk } from "../../server/disk/disk-room.ts";
+import type { DataDisk } from "../../server/disk/disk-space-monitor.ts";
 import type { DataPlaces } from "../../utl/data-folder/places.ts";
 
 export const reserveName = "reserve";
@@ -41,7 +41,7 @@ async function openDisk(dir: string): Promise<DataDisk> {
       // In a copied data directory the file may be sparse, and then reserves nothing.
       return found.blocks > 0 || process.platform === "win32" ? found.size : 0;
     },
-    async makeReserve(signal) {
+    async createReserve(signal) {
       try {
         await takeBlocks(tempPath, reserveBytes, signal);
         if (!signal.aborted) await rename(tempPath, path);

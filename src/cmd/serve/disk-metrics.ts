@@ -1,8 +1,8 @@
 /** Metrics for the size and free space of the data disks. */
 import type { Metrics } from "../../lib/metrics.ts";
-import type { DiskRoom } from "../../server/disk/disk-room.ts";
+import type { DiskSpaceMonitor } from "../../server/disk/disk-space-monitor.ts";
 
-export function registerDiskMetrics(metrics: Metrics, monitor: DiskRoom): void {
+export function registerDiskMetrics(metrics: Metrics, monitor: DiskSpaceMonitor): void {
   metrics.observed(
     "gauge",
     "etclite_disk_full",

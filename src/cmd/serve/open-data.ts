@@ -11,7 +11,7 @@ import { type DirLock, lockDir } from "../../runtime/dir-lock.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { DiskRoom } from "../../server/disk/disk-room.ts";
+import { DiskSpaceMonitor } from "../../server/disk/disk-space-monitor.ts";
 import { MemorySlots, type StoreSlots } from "../../server/snapshot/store-slots.ts";
 import { databaseIn, isBeingAdopted, isEtcdMember, putNotice } from "../../utl/data-folder/etcd-notice.ts";
 import { type DataPlaces, placesIn } from "../../utl/data-folder/places.ts";
@@ -25,7 +25,7 @@ import { openStoreSlots } from "./store-slots.ts";
 export interface DataDir {
   readonly stores: StoreSlots;
   /** On the disks that all this is on. */
-  readonly room: DiskRoom;
+  readonly room: DiskSpaceMonitor;
   /** Where the log is; undefined when the server keeps nothing (`--storage-backend memory`). */
   readonly logDir: string | undefined;
   /** Where snapshots of other members are kept while they come in. */
@@ -51,7 +51,7 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
     const snapshotDir = await mkdtemp(join(tmpdir(), "etclite-"));
     return {
       stores: new MemorySlots(() => new MemoryBackend()),
-      room: new DiskRoom(systemClock, logger, []),
+      room: new DiskSpaceMonitor(systemClock, logger, []),
       logDir: undefined,
       snapshotDir,
       fixturesDir: join(snapshotDir, "fixtures"),
@@ -66,12 +66,12 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
   const identity = JSON.stringify([config.name, config.initialClusterToken, dir]);
   const user = `${createHash("sha256").update(identity).digest("hex")}\n`;
   const { paths, release } = await lockDataDir(dir, walDir, user, logger);
-  let room: DiskRoom | undefined;
+  let room: DiskSpaceMonitor | undefined;
   try {
     await turnEtcdAway(join(dir, "member"), logger);
     await nodeDisk.makeDir(paths.stores);
     const disks = await dataDisksOf(paths);
-    room = new DiskRoom(systemClock, logger.at("server/disk/disk-room.ts"), disks);
+    room = new DiskSpaceMonitor(systemClock, logger.at("server/disk/disk-space-monitor.ts"), disks);
     await room.start();
     const stores = await openStoreSlots(paths.stores, (storeDir, isFilling) =>
       openBackend({

@@ -9,7 +9,7 @@ import {
 import { Metrics } from "../../lib/metrics.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { DiskRoom } from "../../server/disk/disk-room.ts";
+import { DiskSpaceMonitor } from "../../server/disk/disk-space-monitor.ts";
 import { newLog, startTestServer } from "../../server/testing/test-server.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 import { MemoryWal } from "../../wal/memory-wal.ts";
@@ -17,10 +17,10 @@ import { makeServed } from "./served.ts";
 
 it("lets those wait who ask whether calls are served, and says no once it stops", async () => {
   const openLog = newLog(new MemoryWal(systemClock));
-  const { server } = await startTestServer({ clock: systemClock, openLog });
+  const { server } = await startTestServer({ clock: systemClock, openWal: openLog });
   const config = configFromObject({ storageBackend: "memory" });
   const logger = silentLogger;
-  const room = new DiskRoom(systemClock, logger, []);
+  const room = new DiskSpaceMonitor(systemClock, logger, []);
   const { served, health } = makeServed({ config, logger, server, room, metrics: new Metrics() });
   const peer = { address: "test", secure: false };
   const statusOf = async (path: string) =>

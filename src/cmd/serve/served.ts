@@ -15,7 +15,7 @@ import { authenticateCall, createRoutes, extensionServices, services } from "../
 import { type CallTracer, traceRoutes } from "../../rpc/trace-routes.ts";
 import { registerWatchMetrics } from "../../rpc/watch/watch-metrics.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import type { DiskRoom } from "../../server/disk/disk-room.ts";
+import type { DiskSpaceMonitor } from "../../server/disk/disk-space-monitor.ts";
 import type { EtcdServer } from "../../server/etcd-server.ts";
 import { registerGauges } from "../../server/metrics/server-metrics.ts";
 import { CallRecords } from "../../transport/grpc-server/call-records.ts";
@@ -29,7 +29,7 @@ export interface ServedParts {
   readonly config: Config;
   readonly logger: Logger;
   readonly server: EtcdServer;
-  readonly room: DiskRoom;
+  readonly room: DiskSpaceMonitor;
   readonly metrics: Metrics;
   /** For `--enable-distributed-tracing`. */
   readonly tracer?: CallTracer | undefined;
@@ -117,7 +117,7 @@ function gaugesOf(server: EtcdServer) {
     applied: () => server.raftStatus().appliedIndex,
     pendingProposals: () => server.pendingProposals,
     walBytes: () => server.walBytes,
-    openReads: () => server.slices.active,
+    openReads: () => server.scheduler.active,
     authRevision: () => server.auth.state.revision,
     clusterVersion: () => server.cluster.version?.replace(/\.\d+$/, ""),
     memberIds: () => server.cluster.members().map(({ id }) => formatId(id)),

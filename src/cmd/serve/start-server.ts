@@ -113,7 +113,7 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
   const parts = { ...own, authentication, audit: audit?.log };
   const server = await bootstrap(parts);
   closers.push(() => server.stop());
-  if (parts.hasLog && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
+  if (parts.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
   const tracer = await startTracing(config, logger);
   closers.push(() => tracer?.stop());
   const monitor = startMonitor(options, server, peerPort);
@@ -129,7 +129,7 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
   let isStopping = false;
   const start = async () => {
     await server.start();
-    await server.settled;
+    await server.joined;
     if (config.enableAuthorization) {
       await enableAuthorization(server, logger, { isTerminal: isatty(2), file: data.passwordFile, given });
     }
@@ -241,9 +241,9 @@ async function bootstrapOptions(
     logger,
     metrics,
     stores: data.stores,
-    room: data.room,
-    hasLog: logDir !== undefined && (await walExists(logDir)),
-    openLog: async (metadata, from) => {
+    diskSpace: data.room,
+    hasWal: logDir !== undefined && (await walExists(logDir)),
+    openWal: async (metadata, from) => {
       if (logDir === undefined) return memoryLog(metadata);
       const opened = await openWal(
         {

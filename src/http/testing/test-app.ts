@@ -44,7 +44,7 @@ export async function startTestApp(
 ): Promise<TestApp> {
   const { server } = await startTestServer({
     clock: systemClock,
-    openLog: newLog(new MemoryWal(systemClock)),
+    openWal: newLog(new MemoryWal(systemClock)),
   });
   const { wrapRoutes = (routes) => routes } = options;
   const routes = wrapRoutes(createRoutes(server, new HealthStatus()));

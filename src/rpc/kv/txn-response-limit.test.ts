@@ -35,7 +35,7 @@ describe("the limit on a transaction's response", () => {
   before(async () => {
     const { server } = await startTestServer({
       clock: systemClock,
-      openLog: newLog(new MemoryWal(systemClock)),
+      openWal: newLog(new MemoryWal(systemClock)),
     });
     routes = createRoutes(server, new HealthStatus());
     stop = () => server.stop();

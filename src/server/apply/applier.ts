@@ -22,7 +22,7 @@ import type { ApplyContext } from "./apply-context.ts";
 export class Applier {
   readonly #context: ApplyContext;
   /** Whether the warning about ignored v2 API requests has been logged. */
-  #saidV2 = false;
+  #hasWarnedV2 = false;
 
   constructor(context: ApplyContext) {
     this.#context = context;
@@ -47,7 +47,7 @@ export class Applier {
     if (entry.decoded instanceof Proposal) {
       const proposal = entry.decoded;
       entry.decoded = undefined; // the log retains entries for a while and must not keep their calls alive
-      return this.#applyRequest({ entry, asked: proposal.asked!, proposal });
+      return this.#applyRequest({ entry, proposed: proposal.request!, proposal });
     }
     // The entry must be decoded: it was proposed by another member or before a restart, or it came back from
     // the leader.
@@ -55,22 +55,22 @@ export class Applier {
     if (body.kind === "v2") return this.#applyV2(entry, body.v2);
     const { field, bytes } = body.kind === "request" ? body : noRequest;
     const kind = kindOf(field);
-    const asked = { kind, request: kind.decode(bytes), bytes, caller: callerOf(header) };
+    const proposed = { kind, request: kind.decode(bytes), bytes, caller: callerOf(header) };
     // The pending proposal is used only to deliver the result. The request always comes from the entry, so
     // all members apply the same thing even if an ID is reused.
     const found = header.id === 0n ? undefined : this.#context.proposals.find(header.id);
-    const proposal = found?.asked?.kind === kind ? found : undefined;
-    return this.#applyRequest({ entry, asked, proposal });
+    const proposal = found?.request?.kind === kind ? found : undefined;
+    return this.#applyRequest({ entry, proposed, proposal });
   }
 
   #applyV2(entry: Entry, request: V2Request): DiskSteps<void> | undefined {
-    const asked = fromV2(request);
-    if (asked) return this.#applyRequest({ entry, asked, proposal: undefined });
+    const proposed = fromV2(request);
+    if (proposed) return this.#applyRequest({ entry, proposed, proposal: undefined });
     const { index, term } = entry;
     this.#context.store.applyNothing(index, term);
     const { method, path } = request;
-    if (!this.#saidV2 && method !== "QGET" && method !== "SYNC") {
-      this.#saidV2 = true;
+    if (!this.#hasWarnedV2 && method !== "QGET" && method !== "SYNC") {
+      this.#hasWarnedV2 = true;
       const fields = { method, path, index };
       this.#context.logger.warn("ignoring v2 API request; v2 keys are not stored", fields);
     }
@@ -120,15 +120,17 @@ export class Applier {
    */
   #start(applying: Applying): Steps<void> | undefined {
     const context = this.#context;
-    const { entry, asked } = applying;
-    const { kind, request, caller } = asked;
-    let rights: Steps<void> | undefined;
+    const { entry, proposed } = applying;
+    const { kind, request, caller } = proposed;
+    let permissionCheck: Steps<void> | undefined;
     const outcome = this.#attempt(entry, () => {
-      this.#checkAlarms(asked);
-      if (context.auth.enabled) rights = kind.authorize(context, request, caller);
-      return rights ? undecided : kind.apply(context, request, entry, isAwaited(applying));
+      this.#checkAlarms(proposed);
+      if (context.auth.enabled) permissionCheck = kind.authorize(context, request, caller);
+      return permissionCheck ? undecided : kind.apply(context, request, entry, isAwaited(applying));
     });
-    return rights ? this.#applyIfAllowed(rights, applying) : this.#settle(outcome, applying);
+    return permissionCheck
+      ? this.#applyIfAllowed(permissionCheck, applying)
+      : this.#finishOrContinue(outcome, applying);
   }
 
   /**
@@ -143,14 +145,14 @@ export class Applier {
   }
 
   /** Completes a long-running permission check before the request has any effect. */
-  *#applyIfAllowed(rights: Steps<void>, applying: Applying): Steps<void> {
-    const { entry, asked } = applying;
-    const refusal = yield* refusalOf(rights);
+  *#applyIfAllowed(permissionCheck: Steps<void>, applying: Applying): Steps<void> {
+    const { entry, proposed } = applying;
+    const denial = yield* catchEtcdError(permissionCheck);
     const outcome = this.#attempt(entry, () => {
-      if (refusal) throw refusal;
-      return asked.kind.apply(this.#context, asked.request, entry, isAwaited(applying));
+      if (denial) throw denial;
+      return proposed.kind.apply(this.#context, proposed.request, entry, isAwaited(applying));
     });
-    const rest = this.#settle(outcome, applying);
+    const rest = this.#finishOrContinue(outcome, applying);
     if (rest) yield* rest;
   }
 
@@ -165,7 +167,7 @@ export class Applier {
     }
   }
 
-  #settle(outcome: Outcome<unknown>, applying: Applying): Steps<void> | undefined {
+  #finishOrContinue(outcome: Outcome<unknown>, applying: Applying): Steps<void> | undefined {
     if (!("steps" in outcome)) {
       this.#finish(outcome, applying);
       return undefined;
@@ -176,10 +178,10 @@ export class Applier {
       this.#finish(first, applying);
       return undefined;
     }
-    return this.#rest(outcome, applying);
+    return this.#remainingSteps(outcome, applying);
   }
 
-  *#rest(unfinished: Unfinished, applying: Applying): Steps<void> {
+  *#remainingSteps(unfinished: Unfinished, applying: Applying): Steps<void> {
     for (;;) {
       yield undefined;
       const outcome = this.#attempt(applying.entry, () => stepOf(unfinished));
@@ -187,11 +189,11 @@ export class Applier {
     }
   }
 
-  #finish(outcome: Outcome<unknown>, { asked, proposal }: Applying): void {
+  #finish(outcome: Outcome<unknown>, { proposed, proposal }: Applying): void {
     const { onApplied, proposals } = this.#context;
     const error = "error" in outcome ? outcome.error : undefined;
     const result = "result" in outcome ? outcome.result : undefined;
-    onApplied(asked, error, result);
+    onApplied(proposed, error, result);
     if (proposal) proposal.isApplied = true;
     if (error?.message === errors.noSpace.text && !this.#context.alarms.has(AlarmType.NOSPACE)) {
       this.#context.onNoSpace(() => proposal && proposals.finish(proposal, error, result));
@@ -215,13 +217,13 @@ export function isPermitted(context: ApplyContext, { kind, request, caller }: Pr
 /** A request that is being applied. */
 interface Applying {
   readonly entry: EntryPosition;
-  readonly asked: ProposedRequest;
+  readonly proposed: ProposedRequest;
   /** The pending local proposal, if any. */
   readonly proposal: Proposal | undefined;
 }
 
 function isAwaited({ proposal }: Applying): boolean {
-  return proposal !== undefined && proposal.asked?.waiter?.cancelled !== true;
+  return proposal !== undefined && proposal.request?.waiter?.cancelled !== true;
 }
 
 /** Used for an entry that has data but no request. Field number 0 matches no request type. */
@@ -230,7 +232,7 @@ const noRequest = { field: 0, bytes: new Uint8Array(0) };
 /** Placeholder outcome while a permission check is still running. */
 const undecided: Outcome<unknown> = { result: undefined };
 
-function* refusalOf(check: Steps<void>): Steps<EtcdError | undefined> {
+function* catchEtcdError(check: Steps<void>): Steps<EtcdError | undefined> {
   try {
     yield* check;
     return undefined;

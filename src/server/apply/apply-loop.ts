@@ -13,7 +13,7 @@ import type { Applier } from "./applier.ts";
 import type { ApplyTimer } from "./apply-timer.ts";
 
 /** Default number of short entries applied between two clock reads. */
-const defaultEntriesPerLook = 32;
+const defaultEntriesPerClockCheck = 32;
 
 export interface ApplyLoopOptions {
   readonly clock: Clock;
@@ -24,7 +24,7 @@ export interface ApplyLoopOptions {
   readonly onFatal: (error: Error) => void;
   /** Measures apply durations. */
   readonly timer?: Pick<ApplyTimer, "start" | "record">;
-  readonly entriesPerLook?: number;
+  readonly entriesPerClockCheck?: number;
 }
 
 export class ApplyLoop {
@@ -107,7 +107,7 @@ export class ApplyLoop {
     this.#running = true;
     const before = this.#applied;
     try {
-      this.#applyUntilTired();
+      this.#applyWithinBudget();
     } catch (error) {
       this.#failed = true;
       this.#options.onFatal(error instanceof Error ? error : new Error(String(error)));
@@ -134,10 +134,10 @@ export class ApplyLoop {
     return this.#steps !== undefined || this.#next < this.#batch.length || this.#batches.length > 0;
   }
 
-  #applyUntilTired(): void {
-    const { clock, applier, timer, entriesPerLook = defaultEntriesPerLook } = this.#options;
+  #applyWithinBudget(): void {
+    const { clock, applier, timer, entriesPerClockCheck = defaultEntriesPerClockCheck } = this.#options;
     if (!this.#steps) timer?.begin(clock.monotonicMs());
-    let sinceLook = 0;
+    let sinceClockCheck = 0;
     while (this.#hasWork) {
       if (this.#steps) {
         const step = this.#steps.next();
@@ -164,8 +164,8 @@ export class ApplyLoop {
         this.#applied = entry.index;
         this.#next++;
       }
-      if (++sinceLook >= entriesPerLook) {
-        sinceLook = 0;
+      if (++sinceClockCheck >= entriesPerClockCheck) {
+        sinceClockCheck = 0;
         const nowMs = clock.monotonicMs();
         timer?.look(nowMs);
         if (clock.turnBudget.isOver(nowMs)) return;

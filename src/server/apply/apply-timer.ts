@@ -12,11 +12,11 @@ import type { ProposedRequest } from "../../requests/request-kind.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 
 /** Number of applies that are timed as one group. */
-const entriesPerLook = 32;
+const entriesPerClockCheck = 32;
 const exactBelowMs = 20;
 
 export interface Applied {
-  readonly asked: ProposedRequest;
+  readonly proposed: ProposedRequest;
   readonly error: EtcdError | undefined;
 }
 
@@ -37,45 +37,45 @@ export class ApplyTimer {
   }
 
   /** Returns 1 if the warning threshold is low, because a group's mean would hide individual slow applies. */
-  get entriesPerLook(): number {
-    return this.#options.warnAfterMs < exactBelowMs ? 1 : entriesPerLook;
+  get entriesPerClockCheck(): number {
+    return this.#options.warnAfterMs < exactBelowMs ? 1 : entriesPerClockCheck;
   }
 
   /** Starts timing an apply or a group of applies. */
-  begin(nowMs: number): void {
+  start(nowMs: number): void {
     this.#sinceMs = nowMs;
   }
 
   /** Adds a completed apply to the current group. */
-  add(asked: ProposedRequest, error: EtcdError | undefined): void {
-    this.#applied.push({ asked, error });
+  add(proposed: ProposedRequest, error: EtcdError | undefined): void {
+    this.#applied.push({ proposed, error });
   }
 
   /** Records the duration of the applies added since the last call. */
-  look(nowMs: number): void {
+  record(nowMs: number): void {
     const count = this.#applied.length;
     if (count === 0) return;
     const tookMs = nowMs - this.#sinceMs;
     this.#sinceMs = nowMs;
     const { metrics, warnAfterMs } = this.#options;
     const seconds = tookMs / count / 1000;
-    for (const { asked, error } of this.#applied) {
+    for (const { proposed, error } of this.#applied) {
       // etcd does not count ErrCompacted as a failure: API servers race to compact the same revision.
       const success = error === undefined || error.message === errors.compacted.text;
-      metrics.applySeconds.of(asked.kind, success).observe(seconds);
+      metrics.applySeconds.of(proposed.kind, success).observe(seconds);
     }
-    if (tookMs > warnAfterMs) for (const one of this.#applied) this.#warn(one, tookMs);
+    if (tookMs > warnAfterMs) for (const applied of this.#applied) this.#warn(applied, tookMs);
     this.#applied = [];
   }
 
-  #warn({ asked, error }: Applied, tookMs: number): void {
+  #warn({ proposed, error }: Applied, tookMs: number): void {
     const { metrics, logger, warnAfterMs } = this.#options;
     metrics.slowApplies.inc();
     logger.warn("apply request took too long", {
       took: formatGoDuration(tookMs),
       "expected-duration": formatGoDuration(warnAfterMs),
       prefix: "",
-      request: textOf(asked.kind, asked.request),
+      request: textOf(proposed.kind, proposed.request),
       response: "",
       ...(error ? { error: error.message } : {}),
     });

@@ -32,49 +32,49 @@ const mebibyte = 1024 * 1024;
 const limits = { generationBytes: 4 * mebibyte, generationDelayMs: 1000, overlayBytesMax: 16 * mebibyte };
 const caches = { cacheBytes: 4 * mebibyte, rowCacheBytes: 0 };
 /** Number of entries between two checks for buffered changes to write. */
-const entriesPerLook = 64;
+const entriesPerWriteCheck = 64;
 /** The default election timing, from which the minimum lease TTL is derived. */
-const usualTiming = { heartbeatMs: 100, electionTicks: 10 };
+const defaultTiming = { heartbeatMs: 100, electionTicks: 10 };
 
 export class Replay {
   readonly #backend: Backend;
   readonly #store: MvccStore;
   readonly #applier: Applier;
   readonly #writer: StoreWriter;
-  readonly #endOfCompaction = { aborted: false };
+  readonly #compactionSignal = { aborted: false };
   #compaction: Promise<unknown> | undefined;
-  #sinceLook = 0;
+  #sinceWriteCheck = 0;
   /** Set when `applyWithin` has excluded an entry. That entry's effects exist only in memory. */
-  #isOver = false;
+  #hasExcludedEntry = false;
   /** Resolves when the writer has capacity again; rejects if writing has failed. */
-  #room: PromiseWithResolvers<void> | undefined;
+  #capacity: PromiseWithResolvers<void> | undefined;
   #failure: Error | undefined;
 
   constructor({ backend, clock, logger, rejections }: ReplayOptions) {
-    const lessor = new Lessor({ minTtlSeconds: minLeaseTtlSeconds(usualTiming) });
+    const lessor = new Lessor({ minTtlSeconds: minLeaseTtlSeconds(defaultTiming) });
     const cluster = new Cluster(0n as ClusterId, noMember, Number.POSITIVE_INFINITY);
-    const parts = { cluster, lessor, alarms: new Alarms(), auth: new AuthState() };
+    const state = { cluster, lessor, alarms: new Alarms(), auth: new AuthState() };
     this.#backend = backend;
     this.#store = new MvccStore({ ...caches, backend, leases: lessor });
-    const confState = finish(loadState(this.#store, parts, logger)) ?? emptyConfState;
-    this.#applier = new Applier({ ...this.#context({ ...parts, confState }, clock, logger), rejections });
+    const confState = finish(loadState(this.#store, state, logger)) ?? emptyConfState;
+    this.#applier = new Applier({ ...this.#context({ ...state, confState }, clock, logger), rejections });
     this.#writer = new StoreWriter({
       store: this.#store,
       backend,
       clock,
       limits,
       entriesMax: Number.POSITIVE_INFINITY,
-      note: nothing,
+      note: noop,
       onFatal: (error) => this.#failed(error),
-      onFull: nothing,
-      onRoom: () => this.#room?.resolve(),
+      onFull: noop,
+      onRoom: () => this.#capacity?.resolve(),
       onWritten: () => this.#compact(),
-      onCommitTime: nothing,
+      onCommitTime: noop,
     });
   }
 
   #context(
-    parts: {
+    state: {
       readonly cluster: Cluster;
       readonly lessor: Lessor;
       readonly alarms: Alarms;
@@ -84,7 +84,7 @@ export class Replay {
     clock: Clock,
     logger: Logger,
   ): ApplyContext {
-    const { cluster, lessor, alarms, auth } = parts;
+    const { cluster, lessor, alarms, auth } = state;
     return {
       store: this.#store,
       cluster,
@@ -93,27 +93,27 @@ export class Replay {
       logger,
       auth: new Authentication(
         { auth, authentication: noTokens, logger, clock },
-        { appliedIndex: () => this.#store.position.appliedIndex, linearizable: nothing, onBegun: nothing },
+        { appliedIndex: () => this.#store.position.appliedIndex, linearizable: noop, onBegun: noop },
       ),
-      proposals: { find: () => undefined, finish: nothing },
+      proposals: { find: () => undefined, finish: noop },
       leaseClockMs: () => 0,
       hasSpaceFor: () => true,
-      onNoSpace: nothing,
+      onNoSpace: noop,
       applyConfChange: (change) => {
-        parts.confState = applyChange(parts.confState, change);
-        return parts.confState;
+        state.confState = applyChange(state.confState, change);
+        return state.confState;
       },
-      onMembershipChange: nothing,
-      onLeaderEntry: nothing,
-      onCompaction: nothing,
-      onLeaseRevoked: nothing,
-      onApplied: nothing,
+      onMembershipChange: noop,
+      onLeaderEntry: noop,
+      onCompaction: noop,
+      onLeaseRevoked: noop,
+      onApplied: noop,
     };
   }
 
   /** The position after all accepted entries. */
   get position(): BackendPosition {
-    return this.#isOver ? this.#backend.position : this.#store.position;
+    return this.#hasExcludedEntry ? this.#backend.position : this.#store.position;
   }
 
   /**
@@ -121,9 +121,9 @@ export class Replay {
    * @throws Error if the entry is out of sequence or cannot be applied.
    */
   apply(entry: Entry): void {
-    this.#take(entry);
-    if (++this.#sinceLook < entriesPerLook) return;
-    this.#sinceLook = 0;
+    this.#applyNext(entry);
+    if (++this.#sinceWriteCheck < entriesPerWriteCheck) return;
+    this.#sinceWriteCheck = 0;
     this.#writer.applied();
   }
 
@@ -136,14 +136,14 @@ export class Replay {
    */
   async applyWithin(revision: Revision, entry: Entry): Promise<boolean> {
     await this.#writer.flush();
-    this.#take(entry);
+    this.#applyNext(entry);
     if (this.#store.revision <= revision) return true;
-    this.#isOver = true;
+    this.#hasExcludedEntry = true;
     await this.#writer.halt();
     return false;
   }
 
-  #take(entry: Entry): void {
+  #applyNext(entry: Entry): void {
     const { appliedIndex } = this.#store.position;
     if (entry.index !== appliedIndex + 1) {
       throw new Error(`entry ${entry.index} cannot be applied to a store that ends at ${appliedIndex}`);
@@ -156,18 +156,18 @@ export class Replay {
    * Returns a promise to await before the next entry, or undefined if the writer has capacity. Rejects if the
    * store cannot be written.
    */
-  room(): Promise<void> | undefined {
+  waitForCapacity(): Promise<void> | undefined {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#writer.hasRoom) return undefined;
-    this.#room = Promise.withResolvers<void>();
-    return this.#room.promise;
+    this.#capacity = Promise.withResolvers<void>();
+    return this.#capacity.promise;
   }
 
   /** Flushes everything to the backend and stops writing. */
   async finish(): Promise<void> {
     await this.#writer.flush();
     await this.#writer.stop();
-    this.#endOfCompaction.aborted = true;
+    this.#compactionSignal.aborted = true;
     await this.#compaction;
   }
 
@@ -177,10 +177,10 @@ export class Replay {
    */
   #compact(): void {
     const { compactRevision, compactedRevision } = this.#backend.position;
-    if (this.#compaction !== undefined || this.#endOfCompaction.aborted) return;
+    if (this.#compaction !== undefined || this.#compactionSignal.aborted) return;
     if (compactRevision <= 0 || compactedRevision >= compactRevision) return;
     this.#compaction = this.#backend
-      .compact(compactRevision, this.#endOfCompaction)
+      .compact(compactRevision, this.#compactionSignal)
       .catch((error: Error) => this.#failed(error))
       .finally(() => {
         this.#compaction = undefined;
@@ -189,10 +189,10 @@ export class Replay {
 
   #failed(error: Error): void {
     this.#failure ??= error;
-    this.#room?.reject(this.#failure);
+    this.#capacity?.reject(this.#failure);
   }
 }
 
-function nothing(): void {
+function noop(): void {
   // A replay has no listeners.
 }

@@ -6,14 +6,14 @@ import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { EtcdServerParts } from "../server-parts.ts";
 
 /** Call on each leader tick with the time since the previous tick. */
-export function noticeLateHeartbeats(
+export function reportLateHeartbeats(
   { settings, logger, metrics, cluster }: EtcdServerParts,
   sinceTickMs: number,
 ): void {
   const expectedMs = 2 * settings.tickMs;
-  const others = cluster.members().length - 1;
-  if (sinceTickMs <= expectedMs || others <= 0) return;
-  metrics.heartbeatsLate.inc(others);
+  const peerCount = cluster.members().length - 1;
+  if (sinceTickMs <= expectedMs || peerCount <= 0) return;
+  metrics.heartbeatsLate.inc(peerCount);
   logger.warn(
     "leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk",
     {

@@ -46,7 +46,7 @@ export class LeaderCalls {
    * Runs `attempt` until it succeeds or fails with one of `finalErrors`.
    * @throws EtcdError one of `finalErrors`, `timeout`, `noLeader` or `stopped`.
    */
-  ask<T>(attempt: Attempt<T>, finalErrors: FinalErrors): Promise<T> {
+  call<T>(attempt: Attempt<T>, finalErrors: FinalErrors): Promise<T> {
     return this.#retry(attempt, finalErrors, false);
   }
 

@@ -9,7 +9,7 @@ import type { SoftState } from "../../raft/ready.ts";
 import { timeoutError } from "../propose/timeout-error.ts";
 import { type EtcdServerParts, electionTimeoutMs } from "../server-parts.ts";
 
-export type LeadershipParts = Pick<
+export type LeadershipDependencies = Pick<
   EtcdServerParts,
   "settings" | "clock" | "logger" | "metrics" | "node" | "cluster" | "peers"
 >;
@@ -17,32 +17,34 @@ export type LeadershipParts = Pick<
 /**
  * Period after startup in which a member that has connected to a peer may fast-forward its first election.
  */
-const hurryMs = 5_000;
+const fastForwardWindowMs = 5_000;
 
 export class Leadership {
-  readonly #parts: LeadershipParts;
+  readonly #parts: LeadershipDependencies;
   /** The latest term whose initial empty entry this member has applied. */
-  #ledTerm = 0 as Term;
-  #soleVoterLeads = false;
+  #appliedLeaderTerm = 0 as Term;
+  #isSoleVoterLeader = false;
   #leader = noMember;
   /** The previous leader. */
-  #leaderBefore = noMember;
+  #previousLeader = noMember;
   /** When this member learned of the current leader. */
   #leaderSinceMs = Number.NEGATIVE_INFINITY;
   /** When the last leader was lost; initially the start time. */
   #leaderlessSinceMs = 0;
-  #hurryEndMs = 0;
+  #fastForwardUntilMs = 0;
   /** When to fail the unapplied proposals that were sent to an earlier leader. */
-  #giveUpAtMs = Number.POSITIVE_INFINITY;
+  #failLostAtMs = Number.POSITIVE_INFINITY;
 
-  constructor(parts: LeadershipParts) {
+  constructor(parts: LeadershipDependencies) {
     this.#parts = parts;
   }
 
   /** Call just before Raft starts. */
   start(nowMs: number): void {
     this.#leaderlessSinceMs = nowMs;
-    this.#hurryEndMs = this.#parts.settings.initialElectionTickAdvance ? nowMs + hurryMs : 0;
+    this.#fastForwardUntilMs = this.#parts.settings.initialElectionTickAdvance
+      ? nowMs + fastForwardWindowMs
+      : 0;
   }
 
   get isLeader(): boolean {
@@ -55,21 +57,21 @@ export class Leadership {
   }
 
   /** Whether this member is the leader and only voter, and has applied all entries of earlier terms. */
-  get soleVoterLeads(): boolean {
-    return this.#soleVoterLeads;
+  get isSoleVoterLeader(): boolean {
+    return this.#isSoleVoterLeader;
   }
 
   /** Records a change of leader or of this member's role. Call `update` afterwards. */
-  heard({ leader, role }: SoftState): void {
+  softStateChanged({ leader, role }: SoftState): void {
     const { logger, cluster, node, clock, metrics } = this.#parts;
     if (leader !== this.#leader) {
-      if (this.#leader !== noMember) this.#leaderBefore = this.#leader;
+      if (this.#leader !== noMember) this.#previousLeader = this.#leader;
       this.#leader = leader;
       if (leader !== noMember) {
         metrics.leaderChanges.inc();
         this.#leaderSinceMs = clock.monotonicMs();
-        this.#giveUpAtMs = Number.POSITIVE_INFINITY;
-        this.#hurryEndMs = 0;
+        this.#failLostAtMs = Number.POSITIVE_INFINITY;
+        this.#fastForwardUntilMs = 0;
       } else this.#leaderlessSinceMs = clock.monotonicMs();
     }
     logger.named("raft").info(`${formatId(cluster.localId)} became ${role} at term ${node.term}`, {
@@ -82,10 +84,10 @@ export class Leadership {
    * otherwise call `update` afterwards.
    */
   entryApplied(term: Term): boolean {
-    if (term === this.#ledTerm) return false;
-    this.#ledTerm = term;
+    if (term === this.#appliedLeaderTerm) return false;
+    this.#appliedLeaderTerm = term;
     const { clock, node, settings } = this.#parts;
-    if (term === node.term) this.#giveUpAtMs = clock.monotonicMs() + electionTimeoutMs(settings);
+    if (term === node.term) this.#failLostAtMs = clock.monotonicMs() + electionTimeoutMs(settings);
     return true;
   }
 
@@ -98,21 +100,21 @@ export class Leadership {
    * for one election timeout, which is shorter than the request timeout.
    */
   lostBefore(nowMs: number): Term | undefined {
-    if (this.#giveUpAtMs === Number.POSITIVE_INFINITY) return undefined;
+    if (this.#failLostAtMs === Number.POSITIVE_INFINITY) return undefined;
     const { cluster, peers } = this.#parts;
-    const mayPassOn =
-      this.#leaderBefore === cluster.localId || peers.activeSinceMs(this.#leaderBefore) !== undefined;
-    if (mayPassOn && nowMs < this.#giveUpAtMs) return undefined;
-    this.#giveUpAtMs = Number.POSITIVE_INFINITY;
-    return this.#ledTerm;
+    const mayForward =
+      this.#previousLeader === cluster.localId || peers.activeSinceMs(this.#previousLeader) !== undefined;
+    if (mayForward && nowMs < this.#failLostAtMs) return undefined;
+    this.#failLostAtMs = Number.POSITIVE_INFINITY;
+    return this.#appliedLeaderTerm;
   }
 
   /** Call after every change of role, leader or membership. */
   update(): void {
     const { node, cluster } = this.#parts;
     const { voters, votersOutgoing } = node.confState;
-    const alone = voters.length === 1 && votersOutgoing.length === 0 && voters[0] === cluster.localId;
-    this.#soleVoterLeads = alone && this.isLeader && this.#ledTerm === node.term;
+    const isSoleVoter = voters.length === 1 && votersOutgoing.length === 0 && voters[0] === cluster.localId;
+    this.#isSoleVoterLeader = isSoleVoter && this.isLeader && this.#appliedLeaderTerm === node.term;
   }
 
   /**
@@ -139,12 +141,12 @@ export class Leadership {
    * Fast-forwards the first election timeout. A member that is connected to a peer and has not heard from a
    * leader need not wait for all of it.
    */
-  hurryFirstElection(nowMs: number): void {
+  fastForwardFirstElection(nowMs: number): void {
     const { cluster, peers, node, settings } = this.#parts;
-    if (nowMs > this.#hurryEndMs) return;
-    const found = cluster.members().some(({ id }) => peers.activeSinceMs(id) !== undefined);
-    if (!found) return;
-    this.#hurryEndMs = 0;
+    if (nowMs > this.#fastForwardUntilMs) return;
+    const hasPeer = cluster.members().some(({ id }) => peers.activeSinceMs(id) !== undefined);
+    if (!hasPeer) return;
+    this.#fastForwardUntilMs = 0;
     for (let ticks = settings.electionTicks - 2; ticks > 0; ticks--) node.tick();
   }
 }

@@ -105,7 +105,7 @@ describe("forwarded proposals", () => {
 describe("a leader's own proposals", () => {
   it("wait while too many bytes are uncommitted", async () => {
     const test = await startTestServer({
-      makeNode: (config, start) => new RawNode({ ...config, maxUncommittedBytes: 100 }, start),
+      createNode: (config, start) => new RawNode({ ...config, maxUncommittedBytes: 100 }, start),
     });
     const puts = ["a", "b", "c"].map((key) => test.put(key, "v".repeat(600_000)));
     await test.pass(1000);

@@ -62,7 +62,7 @@ export class RaftLoop {
   /** Retries throttled proposals. */
   #paceTimer: Timer | undefined;
   #processing = false;
-  #again = false;
+  #needsRerun = false;
   #timer: Timer | undefined;
   #stopped = false;
   /**
@@ -81,7 +81,7 @@ export class RaftLoop {
 
   /** Starts the election and heartbeat ticks. */
   start(): void {
-    this.#tickLater();
+    this.#scheduleTick();
   }
 
   stop(): void {
@@ -112,22 +112,22 @@ export class RaftLoop {
    * Steps a message from a peer. The resulting work is batched with the rest of this event-loop iteration.
    */
   receive(message: Message): void {
-    this.tell((node) => node.step(message));
+    this.withNode((node) => node.step(message));
   }
 
   /** Messages to the member `id` were lost. */
   reportUnreachable(id: MemberId): void {
     if (id === this.#options.node.leader) this.#window.reset();
-    this.tell((node) => node.reportUnreachable(id));
+    this.withNode((node) => node.reportUnreachable(id));
   }
 
   /**
    * Runs `action` on the Raft node. The resulting work is batched with the rest of this event-loop iteration.
    */
-  tell(tell: (node: RawNode) => void): void {
+  withNode(action: (node: RawNode) => void): void {
     if (this.#stopped) return;
     try {
-      tell(this.#options.node);
+      action(this.#options.node);
     } catch (error) {
       this.#fail(error);
       return;
@@ -176,11 +176,11 @@ export class RaftLoop {
       const batch = queued.slice(start, start + length);
       batch.length = admit(batch);
       if (batch.length < length) this.#flushAfterPace();
-      const refusal = node.propose(batch);
-      this.#isBlocked = refusal !== undefined && refusal !== "removed";
+      const dropReason = node.propose(batch);
+      this.#isBlocked = dropReason !== undefined && dropReason !== "removed";
       if (this.#isBlocked) break;
       start += batch.length;
-      if (refusal === undefined) {
+      if (dropReason === undefined) {
         proposals.sent(batch, node.term);
         this.#window.add(batch);
       } else onRejected(batch);
@@ -201,15 +201,15 @@ export class RaftLoop {
   /** Handles every pending Ready. Call after any input to the Raft node. */
   process(): void {
     if (this.#processing) {
-      this.#again = true;
+      this.#needsRerun = true;
       return;
     }
     this.#processing = true;
     try {
       do {
-        this.#again = false;
-        while (!this.#stopped && this.#options.node.hasReady()) this.#carryOut();
-      } while (this.#again);
+        this.#needsRerun = false;
+        while (!this.#stopped && this.#options.node.hasReady()) this.#handleReady();
+      } while (this.#needsRerun);
     } catch (error) {
       this.#fail(error);
     } finally {
@@ -222,7 +222,7 @@ export class RaftLoop {
     this.#options.onFatal(error instanceof Error ? error : new Error(String(error)));
   }
 
-  #carryOut(): void {
+  #handleReady(): void {
     const { node, applyLoop, send, onSoftState, onReadState } = this.#options;
     const ready = node.ready();
     if (ready.softState) {
@@ -240,10 +240,10 @@ export class RaftLoop {
     if (ready.hardState || ready.entries.length > 0 || ready.snapshot) this.#save(ready);
     applyLoop.push(ready.committedEntries);
     for (const read of ready.logReads) {
-      void this.#logReads.read(read).then((result) => this.tell(() => node.logRead(read, result)));
+      void this.#logReads.read(read).then((result) => this.withNode(() => node.logRead(read, result)));
     }
     for (const { index, context } of ready.readStates) {
-      if (!this.staleness.answered(index, context)) onReadState(index, context);
+      if (!this.staleness.handleReadState(index, context)) onReadState(index, context);
     }
   }
 
@@ -309,7 +309,7 @@ export class RaftLoop {
     this.process();
   }
 
-  #tickLater(): void {
+  #scheduleTick(): void {
     const { clock, tickMs, node, onTick } = this.#options;
     this.#timer = clock.after(tickMs, () => {
       if (this.#stopped) return;
@@ -325,7 +325,7 @@ export class RaftLoop {
       // A leader may have been elected, or blocked proposals may have expired.
       if (this.#isBlocked) this.flush();
       else this.process();
-      this.#tickLater();
+      this.#scheduleTick();
     });
   }
 }

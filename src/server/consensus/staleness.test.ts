@@ -44,7 +44,7 @@ function world() {
         staleness.tick();
       }
     },
-    answer: (index: number) => staleness.answered(index as RaftIndex, questions.at(-1)!),
+    answer: (index: number) => staleness.handleReadState(index as RaftIndex, questions.at(-1)!),
     apply: (index: number) => {
       applied = index;
       node.commitIndex = index as RaftIndex;
@@ -120,8 +120,8 @@ describe("staleness", () => {
 
   it("leaves answers to others' questions alone", () => {
     const { staleness } = world();
-    assert.equal(staleness.answered(10 as RaftIndex, new Uint8Array(8)), false);
-    assert.equal(staleness.answered(10 as RaftIndex, new Uint8Array(16)), false);
+    assert.equal(staleness.handleReadState(10 as RaftIndex, new Uint8Array(8)), false);
+    assert.equal(staleness.handleReadState(10 as RaftIndex, new Uint8Array(16)), false);
   });
 
   it("is known to the record of when revisions were made", async () => {

@@ -10,8 +10,8 @@ import type { RawNode } from "../../raft/raw-node.ts";
 import type { ApplyLoop } from "../apply/apply-loop.ts";
 
 const staleMs = 1000;
-const askEveryMs = staleMs / 2;
-const questionBytes = 16;
+const probeIntervalMs = staleMs / 2;
+const probeBytes = 16;
 
 export interface StalenessOptions {
   readonly node: Pick<RawNode, "id" | "term" | "commitIndex" | "hearsLeader" | "readIndex">;
@@ -22,11 +22,11 @@ export interface StalenessOptions {
 
 export class Staleness {
   readonly #options: StalenessOptions;
-  #askedMs = Number.NEGATIVE_INFINITY;
+  #lastProbeMs = Number.NEGATIVE_INFINITY;
   /** All entries that were committed at this time have been applied. */
-  #levelMs = Number.NEGATIVE_INFINITY;
-  #levelIndex = -1;
-  #levelTerm = 0 as Term;
+  #caughtUpMs = Number.NEGATIVE_INFINITY;
+  #caughtUpIndex = -1;
+  #caughtUpTerm = 0 as Term;
 
   constructor(options: StalenessOptions) {
     this.#options = options;
@@ -35,30 +35,30 @@ export class Staleness {
   /** Whether the entries being applied now may have been committed more than a second ago. */
   isBehind(): boolean {
     const { node, clock } = this.#options;
-    return node.term !== this.#levelTerm || !isWithin(staleMs, this.#levelMs, clock.wallMs());
+    return node.term !== this.#caughtUpTerm || !isWithin(staleMs, this.#caughtUpMs, clock.wallMs());
   }
 
   /** Call once per Raft tick. */
   tick(): void {
     const { node, clock } = this.#options;
     const nowMs = clock.wallMs();
-    if (node.commitIndex === this.#levelIndex && !this.isBehind()) {
-      if (node.hearsLeader) this.#levelMs = nowMs;
-    } else if (!isWithin(askEveryMs, this.#askedMs, nowMs)) {
-      const refusal = node.readIndex(encodeQuestion(node.id, nowMs));
-      if (refusal === undefined) this.#askedMs = nowMs;
+    if (node.commitIndex === this.#caughtUpIndex && !this.isBehind()) {
+      if (node.hearsLeader) this.#caughtUpMs = nowMs;
+    } else if (!isWithin(probeIntervalMs, this.#lastProbeMs, nowMs)) {
+      const dropReason = node.readIndex(encodeProbe(node.id, nowMs));
+      if (dropReason === undefined) this.#lastProbeMs = nowMs;
     }
   }
 
   /** Handles a ReadIndex response. Returns false if it does not belong to one of this class's probes. */
-  answered(index: RaftIndex, context: Uint8Array): boolean {
+  handleReadState(index: RaftIndex, context: Uint8Array): boolean {
     const { node, applyLoop } = this.#options;
-    const askedMs = decodeQuestion(node.id, context);
-    if (askedMs === undefined) return false;
+    const probeMs = decodeProbe(node.id, context);
+    if (probeMs === undefined) return false;
     applyLoop.whenApplied(index, () => {
-      this.#levelMs = askedMs;
-      this.#levelIndex = index;
-      this.#levelTerm = node.term;
+      this.#caughtUpMs = probeMs;
+      this.#caughtUpIndex = index;
+      this.#caughtUpTerm = node.term;
     });
     return true;
   }
@@ -71,15 +71,15 @@ const isWithin = (ms: number, thenMs: number, nowMs: number): boolean => Math.ab
  * A probe contains the time and the member ID, which distinguishes it from the probes of other members at the
  * leader.
  */
-function encodeQuestion(id: MemberId, nowMs: number): Uint8Array {
-  const view = new DataView(new ArrayBuffer(questionBytes));
+function encodeProbe(id: MemberId, nowMs: number): Uint8Array {
+  const view = new DataView(new ArrayBuffer(probeBytes));
   view.setBigUint64(0, id);
   view.setFloat64(8, nowMs);
   return new Uint8Array(view.buffer);
 }
 
-function decodeQuestion(id: MemberId, bytes: Uint8Array): number | undefined {
-  if (bytes.length !== questionBytes) return undefined;
+function decodeProbe(id: MemberId, bytes: Uint8Array): number | undefined {
+  if (bytes.length !== probeBytes) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset);
   return view.getBigUint64(0) === id ? view.getFloat64(8) : undefined;
 }

@@ -8,7 +8,7 @@ import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { startTestServer } from "../testing/test-server.ts";
-import { type DataDisk, DiskRoom } from "./disk-room.ts";
+import { type DataDisk, DiskSpaceMonitor } from "./disk-space-monitor.ts";
 
 class FullBackend extends MemoryBackend {
   isFull = false;
@@ -27,7 +27,7 @@ function diskOf(backend: FullBackend): DataDisk {
     reserveBytes: 1000,
     space: async () => ({ availableBytes: backend.isFull ? 0 : 1e9, totalBytes: 1e9 }),
     reservedBytes: async () => 0,
-    makeReserve: async () => true,
+    createReserve: async () => true,
     shrinkReserve: async () => {},
   };
 }
@@ -35,9 +35,9 @@ function diskOf(backend: FullBackend): DataDisk {
 it("a member whose store finds the disk full can be read and emptied, and goes on when there is room", async () => {
   const backend = new FullBackend({});
   const clock = new FakeClock();
-  const room = new DiskRoom(clock, silentLogger, [diskOf(backend)]);
+  const room = new DiskSpaceMonitor(clock, silentLogger, [diskOf(backend)]);
   await room.start();
-  const test = await startTestServer({ backend, room });
+  const test = await startTestServer({ backend, diskSpace: room });
   const { server } = test;
   await test.put("a", "1");
   await test.pass(200);
@@ -71,8 +71,8 @@ it("a member whose store finds the disk full can be read and emptied, and goes o
 it("a member whose disk is full can be stopped", async () => {
   const backend = new FullBackend({});
   const clock = new FakeClock();
-  const room = new DiskRoom(clock, silentLogger, [diskOf(backend)]);
-  const test = await startTestServer({ backend, room });
+  const room = new DiskSpaceMonitor(clock, silentLogger, [diskOf(backend)]);
+  const test = await startTestServer({ backend, diskSpace: room });
   backend.isFull = true;
   await test.put("b", "2");
   await test.pass(200);

@@ -9,7 +9,7 @@ import type { MvccStore } from "../../mvcc/store.ts";
 import type { LeaderCalls } from "../consensus/leader-calls.ts";
 import { type LeaseTimes, renewalBatchMax } from "../peers.ts";
 import type { EtcdServerParts } from "../server-parts.ts";
-import type { KeepAliveDone, LeaseKeeper } from "./lease-keeper.ts";
+import type { KeepAliveDone, LeaseManager } from "./lease-manager.ts";
 
 /** The longest time for which renewals are buffered while an earlier batch is in flight. */
 const lingerMs = 10;
@@ -21,7 +21,7 @@ export interface LeaseCallsOptions {
   readonly store: () => MvccStore;
   readonly linearizable: (ready: () => void, failed: (error: EtcdError) => void) => void;
   readonly stepped: <T>(steps: Steps<T>) => Promise<T>;
-  readonly keeper: Pick<LeaseKeeper, "nowMs" | "keepAliveHere">;
+  readonly manager: Pick<LeaseManager, "nowMs" | "keepAliveHere">;
 }
 
 type Batch = Map<LeaseId, KeepAliveDone[]>;
@@ -52,11 +52,11 @@ export class LeaseCalls {
 
   /** As `times`, but rejects with ErrNotLeader instead of forwarding. */
   async timesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
-    const { parts, store, linearizable, stepped, keeper } = this.#options;
+    const { parts, store, linearizable, stepped, manager } = this.#options;
     const { lessor } = parts;
     await new Promise<void>((resolve, reject) => linearizable(resolve, reject));
     const keys = withKeys ? await stepped(store().keysOfLease(id)) : [];
-    const lease = lessor.timeToLive(id, keeper.nowMs());
+    const lease = lessor.timeToLive(id, manager.nowMs());
     if (!lessor.isPrimary) throw errors.notLeader();
     if (lease?.remainingSeconds === undefined) throw errors.leaseNotFound();
     const { grantedTtlSeconds, remainingSeconds } = lease;
@@ -89,7 +89,7 @@ export class LeaseCalls {
       let pending = ids.length;
       if (pending === 0) resolve(ttls);
       for (const [index, id] of ids.entries()) {
-        this.#options.keeper.keepAliveHere(id, (error, ttlSeconds) => {
+        this.#options.manager.keepAliveHere(id, (error, ttlSeconds) => {
           ttls[index] = ttlSeconds;
           if (error) reject(error);
           else if (--pending === 0) resolve(ttls);

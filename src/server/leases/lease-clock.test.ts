@@ -8,7 +8,7 @@ const tickMs = 100;
 function setUp() {
   const clock = new FakeClock();
   const log = { stalled: false, isStalled: () => log.stalled };
-  const leaseClock = new LeaseClock({ clock, tickMs, stalledLog: log });
+  const leaseClock = new LeaseClock({ clock, tickMs, walStallMonitor: log });
   const pass = (ms: number) => {
     for (let passed = 0; passed < ms; passed += tickMs) {
       clock.pause(tickMs);

@@ -15,7 +15,7 @@ export interface LeaseClockOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
   /** `--heartbeat-interval`: how often `tick` is called, in milliseconds. */
   readonly tickMs: number;
-  readonly stalledLog: Pick<WalStallMonitor, "isStalled">;
+  readonly walStallMonitor: Pick<WalStallMonitor, "isStalled">;
 }
 
 export class LeaseClock {
@@ -23,7 +23,7 @@ export class LeaseClock {
   #readMs: number;
   /** Total time for which this clock has been paused. */
   #skippedMs = 0;
-  #isLogStalled = false;
+  #isWalStalled = false;
 
   constructor(options: LeaseClockOptions) {
     this.#options = options;
@@ -36,7 +36,7 @@ export class LeaseClock {
     const readMs = clock.monotonicMs();
     const passedMs = readMs - this.#readMs;
     this.#readMs = readMs;
-    if (this.#isLogStalled) this.#skippedMs += passedMs;
+    if (this.#isWalStalled) this.#skippedMs += passedMs;
     // `nowMs` is called on every tick, so the process was running for at most one tick of `passedMs`.
     else if (passedMs > ticksMissedMax * tickMs) this.#skippedMs += passedMs - tickMs;
     return readMs - this.#skippedMs;
@@ -44,6 +44,6 @@ export class LeaseClock {
 
   tick(): void {
     this.nowMs();
-    this.#isLogStalled = this.#options.stalledLog.isStalled(this.#readMs);
+    this.#isWalStalled = this.#options.walStallMonitor.isStalled(this.#readMs);
   }
 }

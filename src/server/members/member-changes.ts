@@ -110,7 +110,7 @@ export class MemberChanges {
       errors.memberNotLearner,
       errors.memberNotEnoughStarted,
     ];
-    return leaderCalls.ask(async (leader) => {
+    return leaderCalls.call(async (leader) => {
       return leader.id === cluster.localId ? this.promoteHere(id) : peers.promote(leader, id, token);
     }, finalErrors);
   }

@@ -47,7 +47,7 @@ async function startPromoted(clusterVersion: string) {
   const lines: RecordedLine[] = [];
   const openLog = async () => ({ wal, contents });
   const logger = recordingLogger(lines);
-  const test = await startTestServer({ backend, hasLog: true, openLog, logger });
+  const test = await startTestServer({ backend, hasWal: true, openWal: openLog, logger });
   await test.pass(500);
   const changes = () =>
     batches

@@ -99,7 +99,7 @@ describe("a stalled WAL on the leader", () => {
       release: () => {},
       close: async () => {},
     };
-    const test = await startTestServer({ openLog: newLog(wal) });
+    const test = await startTestServer({ openWal: newLog(wal) });
     await test.pass(200);
     assert.equal(test.server.logIsWritten, true);
     held = [];

@@ -21,7 +21,7 @@ async function start() {
     close: async () => {},
   };
   const settings = { ...testSettings, maxRequestBytes: 2 * large.length };
-  const test = await startTestServer({ openLog: newLog(wal), settings });
+  const test = await startTestServer({ openWal: newLog(wal), settings });
   await test.pass(200);
   unsynced = [];
   const state = { results: [] as string[], retainedBytes: 0, cancels: [] as (() => void)[] };

@@ -22,7 +22,7 @@ async function idsOfRun(seed: number): Promise<bigint[]> {
   };
   const random = new Prng(seed, 1);
   const random64 = () => (BigInt(random.below(2 ** 32)) << 32n) | BigInt(random.below(2 ** 32));
-  const test = await startTestServer({ openLog: newLog(wal), random64 });
+  const test = await startTestServer({ openWal: newLog(wal), random64 });
   for (let i = 0; i < 20; i++) await test.put("k", `${i}`);
   return ids;
 }

@@ -16,7 +16,7 @@ describe("proposals that are given up", () => {
       release: () => {},
       close: async () => {},
     };
-    const test = await startTestServer({ openLog: newLog(wal) });
+    const test = await startTestServer({ openWal: newLog(wal) });
     await test.pass(200);
     isStalled = true;
     const ends: string[] = [];

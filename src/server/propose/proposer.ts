@@ -22,7 +22,7 @@ const pendingProposalsMax = 100_000;
 const pendingRevokesMax = pendingProposalsMax + 10_000;
 
 /** Maximum number of proposals failed per event-loop iteration. */
-const givenUpPerTurn = 500;
+const failuresPerTurn = 500;
 
 export interface ProposerOptions {
   readonly parts: EtcdServerParts;
@@ -38,7 +38,7 @@ export interface ProposerOptions {
  * Creates the table of pending proposals. Completions are reported to the metrics, the slow-request traces
  * and the audit log.
  */
-export function makeProposals(
+export function createProposals(
   parts: EtcdServerParts,
   turnClock: TurnClock,
   slowTraces: SlowTraces,
@@ -46,14 +46,18 @@ export function makeProposals(
   isPermitted: (request: ProposedRequest) => boolean,
 ): Proposals {
   const { cluster, metrics, audit } = parts;
-  return new Proposals(cluster.localId, parts.random64(), ({ asked, startMs, isApplied }, error, result) => {
-    if (asked === undefined) return;
-    audit?.ended(asked, error, result, revision(), isPermitted);
-    const nowMs = turnClock.now();
-    // As in etcd, `success` means that the request passed through Raft, even if applying it returned an error.
-    metrics.requestSeconds.of(asked.kind, isApplied).observe(Math.max(0, nowMs - startMs) / 1000);
-    if (nowMs - startMs > traceAfterMs && !error) slowTraces.proposal(asked, startMs, nowMs);
-  });
+  return new Proposals(
+    cluster.localId,
+    parts.random64(),
+    ({ request, startMs, isApplied }, error, result) => {
+      if (request === undefined) return;
+      audit?.ended(request, error, result, revision(), isPermitted);
+      const nowMs = turnClock.now();
+      // As in etcd, `success` means that the request passed through Raft, even if applying it returned an error.
+      metrics.requestSeconds.of(request.kind, isApplied).observe(Math.max(0, nowMs - startMs) / 1000);
+      if (nowMs - startMs > traceAfterMs && !error) slowTraces.proposal(request, startMs, nowMs);
+    },
+  );
 }
 
 export class Proposer {
@@ -85,21 +89,21 @@ export class Proposer {
     const { parts, leadership, pending } = this.#options;
     const beforeMs = nowMs - requestTimeoutMs(parts.settings);
     const errorFor = (startMs: number) => leadership.timeoutError(startMs);
-    this.#giveUp((limit) => pending.expire(beforeMs, errorFor, limit));
+    this.#failInBatches((limit) => pending.expire(beforeMs, errorFor, limit));
     const lostBefore = leadership.lostBefore(nowMs);
     if (lostBefore === undefined) return;
-    this.#giveUp((limit) => pending.failSentBefore(lostBefore, errors.timeoutDueToLeaderFail, limit));
+    this.#failInBatches((limit) => pending.failSentBefore(lostBefore, errors.timeoutDueToLeaderFail, limit));
   }
 
   /**
    * Fails proposals in batches. With a stalled disk 100,000 may be pending, and failing them all at once
    * would take almost a second.
    */
-  #giveUp(some: (limit: number) => number): void {
+  #failInBatches(failBatch: (limit: number) => number): void {
     const { parts, metrics } = this.#options;
-    const count = some(givenUpPerTurn);
+    const count = failBatch(failuresPerTurn);
     if (count > 0) metrics.proposalsFailed.inc(count);
-    if (count === givenUpPerTurn) parts.clock.nextTurn(() => this.#giveUp(some));
+    if (count === failuresPerTurn) parts.clock.nextTurn(() => this.#failInBatches(failBatch));
   }
 
   failAll(): void {
@@ -107,9 +111,9 @@ export class Proposer {
   }
 
   #entry(request: ProposedRequest, done: Done): Entry | undefined {
-    const refusal = this.#refusal(request);
-    if (refusal) {
-      done(refusal());
+    const rejection = this.#admissionError(request);
+    if (rejection) {
+      done(rejection());
       return undefined;
     }
     const entry = this.#options.pending.entry(request, this.#options.turnClock.now(), done);
@@ -119,17 +123,18 @@ export class Proposer {
     return undefined;
   }
 
-  #refusal({ kind }: ProposedRequest): (() => EtcdError) | undefined {
+  #admissionError({ kind }: ProposedRequest): (() => EtcdError) | undefined {
     const { isStopped, parts } = this.#options;
     const { revokesFirst } = parts.settings;
     if (isStopped()) return errors.stopped;
-    if (kind.since !== undefined && !speaks(parts.cluster.version, kind.since)) return errors.notCapable;
-    const goesFirst = revokesFirst === true && kind === leaseRevoke;
-    const pendingMax = goesFirst ? pendingRevokesMax : pendingProposalsMax;
+    if (kind.since !== undefined && !isVersionAtLeast(parts.cluster.version, kind.since))
+      return errors.notCapable;
+    const hasPriority = revokesFirst === true && kind === leaseRevoke;
+    const pendingMax = hasPriority ? pendingRevokesMax : pendingProposalsMax;
     return this.#options.pending.count >= pendingMax ? errors.tooManyRequests : undefined;
   }
 }
 
 /** Whether the cluster version is known and is at least `since`. */
-const speaks = (cluster: string | undefined, since: string): boolean =>
+const isVersionAtLeast = (cluster: string | undefined, since: string): boolean =>
   cluster !== undefined && !isBefore(parseVersion(cluster)!, parseVersion(since)!);

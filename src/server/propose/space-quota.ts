@@ -39,7 +39,7 @@ export class SpaceQuota {
     return this.#options.usedBytes();
   }
 
-  announce(): void {
+  logQuota(): void {
     const { quotaBytes, logger } = this.#options;
     const bytes = { "quota-name": "v3-applier", "quota-size-bytes": quotaBytes };
     if (quotaBytes < 0) logger.info("disabled backend quota", bytes);
@@ -47,7 +47,7 @@ export class SpaceQuota {
   }
 
   /** Whether a client may add `addedBytes` through this member. */
-  takes(addedBytes: number): boolean {
+  accepts(addedBytes: number): boolean {
     return addedBytes === 0 || (!this.#options.isDiskFull() && this.hasSpaceFor(addedBytes));
   }
 
@@ -55,7 +55,7 @@ export class SpaceQuota {
    * Call when `accepts` has returned false. Raises the alarm if necessary, then calls `then` to reject the
    * request.
    */
-  refuse(then: () => void): void {
+  beforeReject(then: () => void): void {
     // A full disk affects only this member. An alarm would block writes on its peers too.
     if (this.#options.isDiskFull()) then();
     else this.raiseAlarm(then);
@@ -82,7 +82,7 @@ export class SpaceQuota {
     propose(alarmChange("ACTIVATE", localId, AlarmType.NOSPACE), () => {
       const waiting = this.#waiting ?? [];
       this.#waiting = undefined;
-      for (const told of waiting) told();
+      for (const callback of waiting) callback();
     });
   }
 }

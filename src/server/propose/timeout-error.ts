@@ -6,7 +6,7 @@ import { quorumOf } from "../../lib/quorum.ts";
 import type { Cluster } from "../../membership/cluster.ts";
 import { type Connectivity, countConnectedSince, isConnectedSince } from "../members/connectivity.ts";
 
-export interface TimeoutCircumstances {
+export interface TimeoutContext {
   readonly peers: Connectivity;
   readonly cluster: Cluster;
   readonly leader: MemberId;
@@ -16,8 +16,8 @@ export interface TimeoutCircumstances {
 }
 
 /** Returns the error for a request that started at `startMs`. */
-export function timeoutError(startMs: number, circumstances: TimeoutCircumstances): EtcdError {
-  const { peers, cluster, leader, leaderSinceMs, electionTimeoutMs } = circumstances;
+export function timeoutError(startMs: number, context: TimeoutContext): EtcdError {
+  const { peers, cluster, leader, leaderSinceMs, electionTimeoutMs } = context;
   // The previous leader is assumed to have failed two election timeouts before the current one was known.
   const leaderLostMs = leaderSinceMs - 2 * electionTimeoutMs;
   if (startMs > leaderLostMs && startMs < leaderSinceMs) return errors.timeoutDueToLeaderFail();

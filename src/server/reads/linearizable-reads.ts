@@ -34,7 +34,7 @@ export interface LinearizableReadsOptions {
   readonly clock: Clock;
   readonly raftLoop: Pick<RaftLoop, "process">;
   /** True on a leader that is the only voter and has committed an entry of its own term. */
-  readonly soleVoterLeads: () => boolean;
+  readonly isSoleVoterLeader: () => boolean;
   /** Returns 64 random bits. */
   readonly random64: () => bigint;
   readonly metrics: Pick<ServerMetrics, "readIndexesSlow" | "readIndexesFailed">;
@@ -47,27 +47,27 @@ export class LinearizableReads {
   /** Reads waiting for the next ReadIndex request. */
   #waiting: Read[] = [];
   /** Reads covered by the ReadIndex request in flight. */
-  #asked: Read[] = [];
-  #askedAtMs = 0;
+  #inFlight: Read[] = [];
+  #sentAtMs = 0;
   /**
    * Reads whose read index is confirmed but not yet applied. With a stalled disk, that can take a long time.
    */
   readonly #confirmed = new Set<{ reads: Read[] }>();
   /** Callbacks are run through yielding queues, because very many reads may complete or fail at once. */
   readonly #ready: YieldingQueue<Read>;
-  readonly #refused: YieldingQueue<{ readonly read: Read; readonly error: EtcdError }>;
+  readonly #rejected: YieldingQueue<{ readonly read: Read; readonly error: EtcdError }>;
   /**
    * ID of the latest ReadIndex request. IDs start at a random value, so that a response meant for another
    * member, or for this member before a restart, is not mistaken for the current one.
    */
-  #request: bigint;
+  #requestId: bigint;
   #scheduled = false;
 
   constructor(options: LinearizableReadsOptions) {
     this.#options = options;
-    this.#request = options.random64();
+    this.#requestId = options.random64();
     this.#ready = new YieldingQueue(options.clock, (read) => read.ready());
-    this.#refused = new YieldingQueue(options.clock, ({ read, error }) => read.failed(error));
+    this.#rejected = new YieldingQueue(options.clock, ({ read, error }) => read.failed(error));
   }
 
   /**
@@ -75,25 +75,25 @@ export class LinearizableReads {
    * quorum confirmation, not for apply.
    */
   add(ready: () => void, failed: (error: EtcdError) => void, needsState = true): void {
-    const { node, applyLoop, clock, soleVoterLeads } = this.#options;
-    if (soleVoterLeads()) {
+    const { node, applyLoop, clock, isSoleVoterLeader } = this.#options;
+    if (isSoleVoterLeader()) {
       if (needsState) applyLoop.whenApplied(node.commitIndex, ready);
       else ready();
       return;
     }
     this.#waiting.push({ ready, failed, startMs: clock.monotonicMs(), needsState });
-    this.#askLater();
+    this.#scheduleRequest();
   }
 
   /** Handles a ReadIndex response, which may be a duplicate or stale. */
   confirmed(index: RaftIndex, context: Uint8Array): void {
-    const reads = this.#asked;
+    const reads = this.#inFlight;
     if (reads.length === 0) return;
-    if (readRequest(context) !== this.#request) {
+    if (readRequest(context) !== this.#requestId) {
       this.#options.metrics.readIndexesSlow.inc();
       return;
     }
-    this.#asked = [];
+    this.#inFlight = [];
     this.#ready.add(reads.filter(({ needsState }) => !needsState));
     const round = { reads: reads.filter(({ needsState }) => needsState) };
     this.#confirmed.add(round);
@@ -101,7 +101,7 @@ export class LinearizableReads {
       this.#confirmed.delete(round);
       this.#ready.add(round.reads);
     });
-    this.#askLater();
+    this.#scheduleRequest();
   }
 
   /**
@@ -109,21 +109,21 @@ export class LinearizableReads {
    * ErrNotLeader.
    */
   leaderChanged(): void {
-    const answered = [...this.#asked, ...this.#waiting].filter(({ needsState }) => !needsState);
-    this.#refused.add(answered.map((read) => ({ read, error: errors.notLeader() })));
-    this.#asked = this.#asked.filter(({ needsState }) => needsState);
+    const leadershipChecks = [...this.#inFlight, ...this.#waiting].filter(({ needsState }) => !needsState);
+    this.#rejected.add(leadershipChecks.map((read) => ({ read, error: errors.notLeader() })));
+    this.#inFlight = this.#inFlight.filter(({ needsState }) => needsState);
     this.#waiting = this.#waiting.filter(({ needsState }) => needsState);
-    if (this.#asked.length > 0) this.#send();
-    else this.#askLater();
+    if (this.#inFlight.length > 0) this.#send();
+    else this.#scheduleRequest();
   }
 
   /** Resends an unanswered request and fails reads older than `timeoutMs`. */
   tick(timeoutMs: number): void {
-    if (this.#asked.length + this.#waiting.length + this.#confirmed.size === 0) return;
+    if (this.#inFlight.length + this.#waiting.length + this.#confirmed.size === 0) return;
     const nowMs = this.#options.clock.monotonicMs();
     const tooOld = (read: Read) => nowMs - read.startMs > timeoutMs;
-    const expired = [...this.#asked, ...this.#waiting].filter(tooOld);
-    this.#asked = this.#asked.filter((read) => !tooOld(read));
+    const expired = [...this.#inFlight, ...this.#waiting].filter(tooOld);
+    this.#inFlight = this.#inFlight.filter((read) => !tooOld(read));
     this.#waiting = this.#waiting.filter((read) => !tooOld(read));
     for (const round of this.#confirmed) {
       const late = round.reads.filter(tooOld);
@@ -131,34 +131,34 @@ export class LinearizableReads {
       for (const read of late) expired.push(read);
       round.reads = round.reads.filter((read) => !tooOld(read));
     }
-    if (this.#asked.length > 0 && nowMs - this.#askedAtMs >= retryMs) this.#send();
-    this.#askLater();
+    if (this.#inFlight.length > 0 && nowMs - this.#sentAtMs >= retryMs) this.#send();
+    this.#scheduleRequest();
     if (expired.length > 0) this.#options.metrics.readIndexesSlow.inc();
-    this.#refused.add(expired.map((read) => ({ read, error: errors.timeout() })));
+    this.#rejected.add(expired.map((read) => ({ read, error: errors.timeout() })));
   }
 
   failAll(error: EtcdError): void {
-    const reads = [...this.#ready.takeRemaining(), ...this.#asked, ...this.#waiting];
+    const reads = [...this.#ready.takeRemaining(), ...this.#inFlight, ...this.#waiting];
     for (const round of this.#confirmed) for (const read of round.reads.splice(0)) reads.push(read);
-    this.#asked = [];
+    this.#inFlight = [];
     this.#waiting = [];
     if (reads.length > 0) this.#options.metrics.readIndexesFailed.inc();
-    this.#refused.add(reads.map((read) => ({ read, error })));
+    this.#rejected.add(reads.map((read) => ({ read, error })));
   }
 
-  #askLater(): void {
-    if (this.#scheduled || this.#waiting.length === 0 || this.#asked.length > 0) return;
+  #scheduleRequest(): void {
+    if (this.#scheduled || this.#waiting.length === 0 || this.#inFlight.length > 0) return;
     this.#scheduled = true;
     this.#options.clock.nextTurn(() => {
       this.#scheduled = false;
-      this.#ask();
+      this.#startRequest();
     });
   }
 
-  #ask(): void {
-    if (this.#waiting.length === 0 || this.#asked.length > 0) return;
-    this.#request = (this.#request + 1n) & requestMask;
-    this.#asked = this.#waiting;
+  #startRequest(): void {
+    if (this.#waiting.length === 0 || this.#inFlight.length > 0) return;
+    this.#requestId = (this.#requestId + 1n) & requestMask;
+    this.#inFlight = this.#waiting;
     this.#waiting = [];
     this.#send();
   }
@@ -168,8 +168,8 @@ export class LinearizableReads {
    * leader nothing is sent, and the reads wait until one is elected or they time out.
    */
   #send(): void {
-    this.#askedAtMs = this.#options.clock.monotonicMs();
-    this.#options.node.readIndex(requestContext(this.#request));
+    this.#sentAtMs = this.#options.clock.monotonicMs();
+    this.#options.node.readIndex(requestContext(this.#requestId));
     this.#options.raftLoop.process();
   }
 }

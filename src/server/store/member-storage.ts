@@ -13,7 +13,7 @@ import type { RaftLoop } from "../consensus/raft-loop.ts";
 import type { CorruptionPolicy } from "../corruption/corruption-policy.ts";
 import { loadState } from "../load-state.ts";
 import { SpaceQuota } from "../propose/space-quota.ts";
-import type { Slices } from "../reads/slices.ts";
+import type { CooperativeScheduler } from "../reads/cooperative-scheduler.ts";
 import { type EtcdServerParts, quotaBytes } from "../server-parts.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../snapshot/database-snapshot.ts";
 import { type IncomingSnapshot, SnapshotReceiver } from "../snapshot/receive-snapshot.ts";
@@ -22,7 +22,7 @@ import { Storage } from "./storage.ts";
 
 export interface MemberStorageOptions {
   readonly parts: EtcdServerParts;
-  readonly slices: Slices;
+  readonly slices: CooperativeScheduler;
   readonly corruption: Pick<CorruptionPolicy, "attach" | "writeFailed">;
   readonly raftLoop: () => RaftLoop;
   readonly propose: (request: ProposedRequest, done: ProposalDone<unknown>) => void;
@@ -114,7 +114,7 @@ export class MemberStorage {
       onFull: () => peers.pauseAppends(),
       onRoom: () => peers.resumeAppends(),
       whenFull: (error) => parts.room.whenFull(error),
-      beforeWrite: (bytes) => parts.room.leaveToLog(bytes),
+      beforeWrite: (bytes) => parts.room.waitForWalHeadroom(bytes),
       onFatal: (error) => {
         if (!(this.#isStopping && parts.room.isFull)) onFatal(error);
       },
@@ -129,7 +129,7 @@ export class MemberStorage {
       peers,
       logger: logger.at("server/snapshot/send-snapshot.ts"),
       clock,
-      report: (to, ok) => raftLoop().tell((node) => node.reportSnapshot(to, ok)),
+      report: (to, ok) => raftLoop().withNode((node) => node.reportSnapshot(to, ok)),
     });
   }
 

@@ -71,7 +71,7 @@ export const testSettings: EtcdServerSettings = {
 };
 
 /** Opens `wal` as the log of a member that has none yet. */
-export function newLog(wal: Wal): BootstrapOptions["openLog"] {
+export function newLog(wal: Wal): BootstrapOptions["openWal"] {
   const nothing = { hardState: undefined, snapshot: undefined, entries: [], created: true };
   const contents = { ...nothing, lastIndex: 0 as RaftIndex, lastTerm: 0 as Term };
   return async (metadata) => ({ wal, contents: { ...contents, metadata } });
@@ -98,8 +98,8 @@ export async function startTestServer({
     logger: silentLogger,
     metrics: createServerMetrics(new Metrics()),
     stores: new MemorySlots(() => new MemoryBackend({}), backend),
-    hasLog: false,
-    openLog: newLog(new MemoryWal(clock)),
+    hasWal: false,
+    openWal: newLog(new MemoryWal(clock)),
     initialClusterState: "new",
     initialCluster: async () => new Map([["a", ["http://a:2380"]]]),
     initialClusterToken: "token",

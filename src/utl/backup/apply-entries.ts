@@ -133,7 +133,7 @@ async function applyUpTo(
     } else if (!(await replay.applyWithin(revision, entry))) {
       return entries.slice(at);
     }
-    const room = replay.room();
+    const room = replay.waitForCapacity();
     if (room !== undefined) await room;
   }
   return [];

@@ -147,7 +147,7 @@ async function replay(backend: Backend, { entries, rejected }: RebuildSource): P
   });
   for (const entry of entries) {
     replay.apply(entry);
-    await replay.room();
+    await replay.waitForCapacity();
   }
   await replay.finish();
   return entries.filter(({ index }) => failed.has(index)).map(describe);

@@ -59,7 +59,7 @@ export class SecuredServer {
       clock: systemClock,
       authentication: fakeAuthentication(tokens, more),
       audit,
-      openLog: newLog(new MemoryWal(systemClock)),
+      openWal: newLog(new MemoryWal(systemClock)),
     });
     const routes = createRoutes(server, new HealthStatus());
     const fetch = createHttpHandler({ ...testHttpOptions(routes), cors: [] });

@@ -9,7 +9,7 @@ import { loadGood } from "../../../src/config/testing/load.ts";
 import type { ClusterId, MemberId } from "../../../src/lib/ids.ts";
 import { createLogger, silentLogger } from "../../../src/lib/logger.ts";
 import { Metrics } from "../../../src/lib/metrics.ts";
-import { Leadership, type LeadershipParts } from "../../../src/server/consensus/leadership.ts";
+import { Leadership, type LeadershipDependencies } from "../../../src/server/consensus/leadership.ts";
 import { testSettings } from "../../../src/server/testing/test-server.ts";
 import { freePort } from "../../support/ports.ts";
 
@@ -65,11 +65,11 @@ describe("--initial-election-tick-advance", () => {
       cluster: { members: () => [{ id: 2n }] },
       peers: { activeSinceMs: () => 1 },
       node: { tick: () => count++ },
-    } as unknown as LeadershipParts;
+    } as unknown as LeadershipDependencies;
     const leadership = new Leadership(parts);
     leadership.start(0);
-    leadership.hurryFirstElection(100);
-    leadership.hurryFirstElection(200);
+    leadership.fastForwardFirstElection(100);
+    leadership.fastForwardFirstElection(200);
     return count;
   }
 

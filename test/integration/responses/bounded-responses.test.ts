@@ -101,7 +101,7 @@ describe("unread responses", () => {
       client.destroy();
       await waitFor(
         "all memory to be released",
-        () => server.usedBytes === 0 && server.server.slices.active === 0,
+        () => server.usedBytes === 0 && server.server.scheduler.active === 0,
       );
     });
   }
@@ -120,17 +120,17 @@ describe("unread responses", () => {
     client.destroy();
     await waitFor(
       "all memory to be released",
-      () => server.usedBytes === 0 && server.server.slices.active === 0,
+      () => server.usedBytes === 0 && server.server.scheduler.active === 0,
     );
     assert.equal(server.ports.answers.waitingCalls, 0);
   });
 
   it("do not block compaction", async () => {
-    const { store, slices } = server.server;
+    const { store, scheduler } = server.server;
     const client = await server.stalledClient();
     const calls = 20;
     for (let i = 0; i < calls; i++) client.unary(2 * i + 1, rangePath, rangeMessage(all("l")));
-    await waitFor("reads to block", () => slices.active > 0 && server.ports.answers.waitingCalls > 0);
+    await waitFor("reads to block", () => scheduler.active > 0 && server.ports.answers.waitingCalls > 0);
     await server.fill("b", 1);
     // Compaction does this to readers that hold an old revision for too long.
     store.expireReads(store.revision);
@@ -139,7 +139,7 @@ describe("unread responses", () => {
     for (let i = 0; i < calls; i++) codes.add((await client.answer(2 * i + 1)).trailers["grpc-status"]);
     assert.deepEqual([...codes].sort(), ["0", "11"]);
     client.destroy();
-    await waitFor("all memory to be released", () => server.usedBytes === 0 && slices.active === 0);
+    await waitFor("all memory to be released", () => server.usedBytes === 0 && scheduler.active === 0);
   });
 
   it("use bounded memory: watches", async () => {

@@ -42,7 +42,7 @@ export class BoundedServer {
   static async start(sendLimits: AnswerLimits = limits): Promise<BoundedServer> {
     const { server } = await startTestServer({
       clock: systemClock,
-      openLog: newLog(new MemoryWal(systemClock)),
+      openWal: newLog(new MemoryWal(systemClock)),
     });
     const routes = createRoutes(server, new HealthStatus());
     const ports = new RpcServer({

@@ -82,7 +82,7 @@ export class SimAutoHost {
           await member.disk.makeDir(recordDir);
           return options;
         },
-        isEmpty: async ({ hasLog, stores }) => !hasLog && stores.current.position.appliedIndex === 0,
+        isEmpty: async ({ hasWal, stores }) => !hasWal && stores.current.position.appliedIndex === 0,
         close: async () => {},
         prepareReplacement: () => member.disk.makeDir(recordDir),
         quarantine: async () => {

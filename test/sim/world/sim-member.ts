@@ -326,8 +326,8 @@ export class SimMember implements Station {
       logger,
       metrics: createServerMetrics(new Metrics()),
       stores,
-      hasLog: await walExists(walDir, disk),
-      openLog: (metadata, from) => this.#openLog(disk, metadata, from, random),
+      hasWal: await walExists(walDir, disk),
+      openWal: (metadata, from) => this.#openLog(disk, metadata, from, random),
       initialClusterState: initialClusterState === "existing" ? "existing" : "new",
       initialCluster: async () => this.initialCluster,
       initialClusterToken: "sim",
@@ -365,7 +365,7 @@ export class SimMember implements Station {
         events.after(0, () => this.crash("kill"));
         hooks.onRemoved(this);
       },
-      makeNode: (config, start) => hooks.makeNode(config, start, this),
+      createNode: (config, start) => hooks.makeNode(config, start, this),
     };
   }
 

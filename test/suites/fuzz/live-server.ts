@@ -44,7 +44,7 @@ export class LiveServer {
     this.#requests = 0;
     this.#running = await startTestServer({
       clock: systemClock,
-      openLog: newLog(new MemoryWal(systemClock)),
+      openWal: newLog(new MemoryWal(systemClock)),
     });
     this.routes = createRoutes(this.#running.server, new HealthStatus());
     this.fetch = createHttpHandler({

@@ -58,7 +58,7 @@ export class Admission {
     const { leaderCalls, cluster } = this.#options;
     const attempt = (leader: Member) =>
       leader.id === cluster.localId ? this.joinHere(request, origin) : this.#forward(leader, request, origin);
-    return this.#rejectForeign(request, origin) ?? leaderCalls.ask(attempt, []);
+    return this.#rejectForeign(request, origin) ?? leaderCalls.call(attempt, []);
   }
 
   /**

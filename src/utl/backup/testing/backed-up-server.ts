@@ -83,7 +83,7 @@ export class BackedUpServer {
 
   static async start(): Promise<BackedUpServer> {
     const wal = new RecordingWal();
-    const test = await startTestServer({ openLog: newLog(wal) });
+    const test = await startTestServer({ openWal: newLog(wal) });
     return new BackedUpServer(test, wal);
   }
 

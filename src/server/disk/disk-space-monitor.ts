@@ -28,40 +28,40 @@ export interface DataDisk {
   /** Current size of the reserve file; undefined if it was never created. */
   reservedBytes(): Promise<number | undefined>;
   /** Allocates the reserve file, which may be slow. Resolves to false if there is not enough space. */
-  makeReserve(signal: { readonly aborted: boolean }): Promise<boolean>;
+  createReserve(signal: { readonly aborted: boolean }): Promise<boolean>;
   /** Shrinks the reserve file to `toBytes`. */
   shrinkReserve(toBytes: number): Promise<void>;
 }
 
 /** Delays creating the reserve file, so that short-lived servers never allocate it. */
-const firstLookMs = 5_000;
-const lookMs = 10_000;
+const firstPollDelayMs = 5_000;
+const pollIntervalMs = 10_000;
 /** Free space needed to start: SQLite creates one or two files when it opens a store. */
 const startBytes = 1024 * 1024;
-const lookWhenFullMs = 2_000;
+const fullPollIntervalMs = 2_000;
 /** Poll interval while space is being reclaimed, so that writes resume as soon as possible. */
-const lookSoonMs = 50;
+const reclaimPollIntervalMs = 50;
 /** Free space that the store leaves for the WAL. */
-const logBytesMin = 512 * 1024;
+const walBytesMin = 512 * 1024;
 /** Delay before a write to a full disk is retried. */
 const retryMs = 1_000;
 const dayMs = 24 * 3_600_000;
 /** Disk space is low below 10% of the disk or 4 GiB, whichever is less. */
-const lowPart = 0.1;
+const lowFraction = 0.1;
 const lowBytesMax = 4 * 1024 ** 3;
 
-interface Watched {
+interface MonitoredDisk {
   readonly disk: DataDisk;
   space: DiskSpace | undefined;
   warnedMs: number | undefined;
   /** Set to false if creating the reserve failed for a reason other than lack of space. */
-  takesReserve: boolean;
+  supportsReserve: boolean;
 }
 
-export class DiskRoom {
+export class DiskSpaceMonitor {
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #disks: readonly Watched[];
+  readonly #disks: readonly MonitoredDisk[];
   /** Called when a disk becomes full. */
   onFull: (() => void) | undefined;
   /**
@@ -78,7 +78,12 @@ export class DiskRoom {
   constructor(clock: Clock, logger: Logger, disks: readonly DataDisk[]) {
     this.#clock = clock;
     this.#logger = logger;
-    this.#disks = disks.map((disk) => ({ disk, space: undefined, warnedMs: undefined, takesReserve: true }));
+    this.#disks = disks.map((disk) => ({
+      disk,
+      space: undefined,
+      warnedMs: undefined,
+      supportsReserve: true,
+    }));
   }
 
   /** While true, requests that add data must be rejected. */
@@ -97,18 +102,18 @@ export class DiskRoom {
    */
   async start(): Promise<void> {
     if (this.#disks.length === 0) return;
-    await this.#look();
+    await this.#measure();
     for (const { disk, space } of this.#disks) {
       if (space === undefined) continue;
       if (space.availableBytes >= (await neededToStart(disk))) continue;
       await this.#becomeFull(`only ${humanBytes(space.availableBytes)} free in ${disk.dir}`);
-      await this.#makeRoomToStart();
+      await this.#freeSpaceToStart();
       return;
     }
-    this.#lookLater(firstLookMs);
+    this.#schedulePoll(firstPollDelayMs);
   }
 
-  async #makeRoomToStart(): Promise<void> {
+  async #freeSpaceToStart(): Promise<void> {
     for (const { disk } of this.#disks) {
       const space = await disk.space().catch(() => undefined);
       if (space !== undefined && space.availableBytes < startBytes) await this.#shrinkReserve(disk, 0);
@@ -133,12 +138,12 @@ export class DiskRoom {
    * the disk is not full. The store can wait because its changes are already in the WAL. A member that cannot
    * write its WAL cannot elect a leader, and then cannot serve reads either.
    */
-  leaveToLog(storeBytes: number): Promise<void> | undefined {
-    return this.#isFull ? this.#waitForMore(storeBytes) : undefined;
+  waitForWalHeadroom(storeBytes: number): Promise<void> | undefined {
+    return this.#isFull ? this.#waitForSpace(storeBytes) : undefined;
   }
 
-  async #waitForMore(storeBytes: number): Promise<void> {
-    while (this.#isFull && (await this.#availableBytes()) < 2 * storeBytes + logBytesMin) {
+  async #waitForSpace(storeBytes: number): Promise<void> {
+    while (this.#isFull && (await this.#availableBytes()) < 2 * storeBytes + walBytesMin) {
       if (!this.#signal.aborted) await this.#wait();
       if (this.#signal.aborted) throw new Error("the disk is full");
     }
@@ -153,7 +158,7 @@ export class DiskRoom {
   stop(): void {
     this.#signal.aborted = true;
     this.#timer?.cancel();
-    for (const end of [...this.#waits]) end();
+    for (const wake of [...this.#waits]) wake();
   }
 
   #shrinkReserve(disk: DataDisk, toBytes: number): Promise<void> {
@@ -168,13 +173,13 @@ export class DiskRoom {
 
   #wait(): Promise<void> {
     return new Promise((resolve) => {
-      const end = () => {
+      const wake = () => {
         timer.cancel();
-        this.#waits.delete(end);
+        this.#waits.delete(wake);
         resolve();
       };
-      const timer = this.#clock.after(retryMs, end);
-      this.#waits.add(end);
+      const timer = this.#clock.after(retryMs, wake);
+      this.#waits.add(wake);
     });
   }
 
@@ -188,31 +193,31 @@ export class DiskRoom {
       await this.#shrinkReserve(disk, Math.min(startBytes, disk.reserveBytes / 8));
     }
     this.onFull?.();
-    this.#lookLater(lookSoonMs);
+    this.#schedulePoll(reclaimPollIntervalMs);
   }
 
-  #lookLater(delayMs = this.#isFull ? lookWhenFullMs : lookMs): void {
+  #schedulePoll(delayMs = this.#isFull ? fullPollIntervalMs : pollIntervalMs): void {
     this.#timer?.cancel();
     if (this.#signal.aborted || this.#disks.length === 0) return;
     this.#timer = this.#clock.after(delayMs, () => {
-      this.#lookAgain().then(
-        (gaveBack) => this.#lookLater(gaveBack ? lookSoonMs : undefined),
+      this.#poll().then(
+        (reclaimed) => this.#schedulePoll(reclaimed ? reclaimPollIntervalMs : undefined),
         (error: Error) => {
           this.#logger.warn("failed to reclaim disk space", { error: error.message });
-          this.#lookLater();
+          this.#schedulePoll();
         },
       );
     });
   }
 
   /** Resolves to true if space was reclaimed on a full disk. */
-  async #lookAgain(): Promise<boolean> {
+  async #poll(): Promise<boolean> {
     // The disk may become full during the awaits below.
     const wasFull = this.#isFull;
-    await this.#look();
-    const haveRoom = await this.#makeReserves();
+    await this.#measure();
+    const hasSpace = await this.#createReserves();
     if (!wasFull) return false;
-    if (!haveRoom) return (await this.reclaim?.()) ?? false;
+    if (!hasSpace) return (await this.reclaim?.()) ?? false;
     this.#isFull = false;
     this.#logger.info("disk space recovered; accepting writes", { dirs: this.#dirs });
     return false;
@@ -222,38 +227,38 @@ export class DiskRoom {
    * Creates any missing reserves. Resolves to false if a disk that needs one has less than twice the reserve
    * size free.
    */
-  async #makeReserves(): Promise<boolean> {
-    for (const watched of this.#disks) {
-      const { disk, space, takesReserve } = watched;
+  async #createReserves(): Promise<boolean> {
+    for (const monitored of this.#disks) {
+      const { disk, space, supportsReserve } = monitored;
       try {
-        if (!takesReserve) continue;
+        if (!supportsReserve) continue;
         const reserved = await disk.reservedBytes();
-        if (isReserve(disk, reserved)) continue;
+        if (isReserveIntact(disk, reserved)) continue;
         if (space !== undefined && space.availableBytes < 2 * disk.reserveBytes) {
           // On a disk that never had space for a reserve, the member continues without one.
           if (reserved === undefined && space.availableBytes >= disk.reserveBytes / 2) continue;
           return false;
         }
-        if (!(await disk.makeReserve(this.#signal))) return false;
+        if (!(await disk.createReserve(this.#signal))) return false;
       } catch (error) {
         // Continue without a reserve.
-        watched.takesReserve = false;
+        monitored.supportsReserve = false;
         this.#warn("failed to reserve disk space", disk, error as Error);
       }
     }
     return true;
   }
 
-  async #look(): Promise<void> {
+  async #measure(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
-    for (const watched of this.#disks) {
-      const { disk } = watched;
-      watched.space = await disk.space().catch(() => undefined);
-      if (watched.space === undefined || !isLow(watched.space)) {
-        watched.warnedMs = undefined;
-      } else if (watched.warnedMs === undefined || nowMs - watched.warnedMs >= dayMs) {
-        watched.warnedMs = nowMs;
-        const { availableBytes, totalBytes } = watched.space;
+    for (const monitored of this.#disks) {
+      const { disk } = monitored;
+      monitored.space = await disk.space().catch(() => undefined);
+      if (monitored.space === undefined || !isLow(monitored.space)) {
+        monitored.warnedMs = undefined;
+      } else if (monitored.warnedMs === undefined || nowMs - monitored.warnedMs >= dayMs) {
+        monitored.warnedMs = nowMs;
+        const { availableBytes, totalBytes } = monitored.space;
         this.#logger.warn("disk space is low", {
           dir: disk.dir,
           "available-bytes": availableBytes,
@@ -269,10 +274,10 @@ export class DiskRoom {
   }
 }
 
-const isReserve = ({ reserveBytes }: DataDisk, reserved = 0): boolean => reserved >= reserveBytes / 2;
+const isReserveIntact = ({ reserveBytes }: DataDisk, reserved = 0): boolean => reserved >= reserveBytes / 2;
 
 const isLow = ({ availableBytes, totalBytes }: DiskSpace): boolean =>
-  availableBytes < Math.min(totalBytes * lowPart, lowBytesMax);
+  availableBytes < Math.min(totalBytes * lowFraction, lowBytesMax);
 
 /** Returns the free space that a member needs in order to accept writes at startup. */
 async function neededToStart(disk: DataDisk): Promise<number> {
@@ -281,5 +286,5 @@ async function neededToStart(disk: DataDisk): Promise<number> {
   if (reserved === undefined) return disk.reserveBytes / 8;
   // A released reserve means that the disk was full before, so the remaining space may be all that deletions
   // and compactions have.
-  return isReserve(disk, reserved) ? disk.reserveBytes / 4 : 2 * disk.reserveBytes;
+  return isReserveIntact(disk, reserved) ? disk.reserveBytes / 4 : 2 * disk.reserveBytes;
 }

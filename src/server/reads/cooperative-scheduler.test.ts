@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { errors } from "../../errors/table.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
-import { Slices } from "./slices.ts";
+import { CooperativeScheduler } from "./cooperative-scheduler.ts";
 
 function* count(to: number, log: string[], name: string) {
   for (let i = 0; i < to; i++) {
@@ -19,7 +19,7 @@ const unexpected = (error: Error) => {
 
 describe("slices", () => {
   it("finishes short work at once", () => {
-    const slices = new Slices(new FakeClock());
+    const slices = new CooperativeScheduler(new FakeClock());
     const results: number[] = [];
     slices.run(count(3, [], ""), (value) => results.push(value), unexpected, never);
     assert.deepEqual(results, [3]);
@@ -29,7 +29,7 @@ describe("slices", () => {
   it("lets long jobs take turns and gives the loop back between them", () => {
     const clock = new FakeClock();
     clock.costOfLookMs = 0.15;
-    const slices = new Slices(clock);
+    const slices = new CooperativeScheduler(clock);
     const log: string[] = [];
     const ended: string[] = [];
     slices.run(count(30, log, "a"), () => ended.push("a"), unexpected, never);
@@ -45,7 +45,7 @@ describe("slices", () => {
   });
 
   it("tells an error and goes on with the others", () => {
-    const slices = new Slices(new FakeClock());
+    const slices = new CooperativeScheduler(new FakeClock());
     const told: string[] = [];
     function* failing(): Generator<undefined, number, undefined> {
       yield undefined;
@@ -63,7 +63,7 @@ describe("slices", () => {
   it("stops what is cancelled, and lets it clean up", () => {
     const clock = new FakeClock();
     clock.costOfLookMs = 2;
-    const slices = new Slices(clock);
+    const slices = new CooperativeScheduler(clock);
     let cleaned = false;
     let cancelled = false;
     function* work(): Generator<undefined, number, undefined> {
@@ -90,7 +90,7 @@ describe("slices", () => {
   it("begins no more in one turn than there is time for", () => {
     const clock = new FakeClock();
     clock.costOfLookMs = 0.3;
-    const slices = new Slices(clock);
+    const slices = new CooperativeScheduler(clock);
     const log: string[] = [];
     let ended = 0;
     for (let i = 0; i < 100; i++) slices.run(count(3, log, "x"), () => ended++, unexpected, never);
@@ -104,7 +104,7 @@ describe("slices", () => {
       const clock = new FakeClock();
       clock.costOfLookMs = 0.1;
       const log: string[] = [];
-      new Slices(clock).run(count(10_000, log, "x"), () => {}, unexpected, never);
+      new CooperativeScheduler(clock).run(count(10_000, log, "x"), () => {}, unexpected, never);
       clock.turn();
       const before = log.length;
       clock.pause(othersMs);
@@ -120,7 +120,7 @@ describe("slices", () => {
   it("does not let a short job wait for all the long ones", () => {
     const clock = new FakeClock();
     clock.costOfLookMs = 0.2;
-    const slices = new Slices(clock);
+    const slices = new CooperativeScheduler(clock);
     const ended: string[] = [];
     for (let i = 0; i < 50; i++)
       slices.run(count(1_000, [], ""), () => ended.push("long"), unexpected, never);
@@ -135,7 +135,7 @@ describe("slices", () => {
 
   it("lets a job stand still at its gate, at no cost, until it may go on or is cancelled", () => {
     const clock = new FakeClock();
-    const slices = new Slices(clock);
+    const slices = new CooperativeScheduler(clock);
     const ended: string[] = [];
     const resume: (() => void)[] = [];
     let isOpen = false;

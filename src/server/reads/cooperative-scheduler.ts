@@ -10,12 +10,12 @@ import type { DiskSteps, Pause } from "../../lib/steps.ts";
  * Time that queued reads normally get per event-loop iteration. A write needs about three iterations and is
  * delayed by this much in each.
  */
-const goOnMs = 1;
+const baseBudgetMs = 1;
 /**
  * A new read starts immediately if more than this is left of the iteration's budget, and otherwise in the
  * next iteration.
  */
-const leftForOthersMs = 1;
+const startBudgetMinMs = 1;
 /**
  * Under load, reads get as much time as other work took, up to this limit, so that they do not starve. With
  * 400 concurrent transaction clients, this cut the median latency of small ranges from 512 ms to 165 ms and
@@ -29,7 +29,7 @@ const shortSlices = 8;
 
 /** Pauses a job, for example while there is no send budget for its results. */
 export interface Gate {
-  mayGoOn(): boolean;
+  isOpen(): boolean;
   /** Calls `resume` once, when the gate opens or the job is cancelled. */
   wait(resume: () => void): void;
 }
@@ -45,7 +45,7 @@ interface Job {
   slices: number;
 }
 
-export class Slices {
+export class CooperativeScheduler {
   readonly #clock: Clock;
   /**
    * Every second slice goes to a short job, if there is one, so that short jobs do not queue behind all the
@@ -57,7 +57,7 @@ export class Slices {
   #scheduled = false;
   #isThrottled = false;
   /** When the previous iteration ended, if it left jobs queued. */
-  #leftMs: number | undefined;
+  #lastTurnEndMs: number | undefined;
   /** Number of paused jobs. */
   #waiting = 0;
 
@@ -103,8 +103,8 @@ export class Slices {
       },
     };
     const nowMs = this.#clock.monotonicMs();
-    const mayBegin = this.#clock.turnBudget.leftMs(nowMs) > leftForOthersMs;
-    if (!mayBegin || !this.#runSlice(job, nowMs + sliceMs)) this.#goOnLater(job);
+    const mayStart = this.#clock.turnBudget.leftMs(nowMs) > startBudgetMinMs;
+    if (!mayStart || !this.#runSlice(job, nowMs + sliceMs)) this.#requeue(job);
   }
 
   /** Limits the next event-loop iteration of queued jobs to one slice, because more urgent work is waiting. */
@@ -112,7 +112,7 @@ export class Slices {
     this.#isThrottled = this.#scheduled;
   }
 
-  #goOnLater(job: Job): void {
+  #requeue(job: Job): void {
     this.#add(job);
     this.#schedule();
   }
@@ -135,12 +135,12 @@ export class Slices {
   #turn(): void {
     this.#scheduled = false;
     let nowMs = this.#clock.monotonicMs();
-    const endMs = nowMs + goOnMs;
-    const takenMs = nowMs - (this.#leftMs ?? nowMs);
-    const shareEndMs = nowMs + Math.min(takenMs, shareMaxMs);
+    const endMs = nowMs + baseBudgetMs;
+    const otherWorkMs = nowMs - (this.#lastTurnEndMs ?? nowMs);
+    const shareEndMs = nowMs + Math.min(otherWorkMs, shareMaxMs);
     const isThrottled = this.#isThrottled;
     this.#isThrottled = false;
-    this.#leftMs = undefined;
+    this.#lastTurnEndMs = undefined;
     do {
       const job = this.#next();
       if (!job) return;
@@ -151,7 +151,7 @@ export class Slices {
       (nowMs < shareEndMs || (nowMs < endMs && !this.#clock.turnBudget.isOver(nowMs)))
     );
     if (this.#queued === 0) return;
-    this.#leftMs = nowMs;
+    this.#lastTurnEndMs = nowMs;
     this.#schedule();
   }
 
@@ -163,14 +163,14 @@ export class Slices {
     job.slices++;
     do {
       if (job.isCancelled()) return true;
-      if (gate !== undefined && !gate.mayGoOn()) {
-        gate.wait(this.#whenAgain(job));
+      if (gate !== undefined && !gate.isOpen()) {
+        gate.wait(this.#pause(job));
         return true;
       }
-      const end = job.run();
-      if (end === true) return true;
-      if (end !== false) {
-        end.then(this.#whenAgain(job));
+      const result = job.run();
+      if (result === true) return true;
+      if (result !== false) {
+        result.then(this.#pause(job));
         return true;
       }
     } while (this.#clock.monotonicMs() < endMs);
@@ -178,11 +178,11 @@ export class Slices {
   }
 
   /** Counts the job as paused and returns the function that resumes it. */
-  #whenAgain(job: Job): () => void {
+  #pause(job: Job): () => void {
     this.#waiting++;
     return () => {
       this.#waiting--;
-      this.#goOnLater(job);
+      this.#requeue(job);
     };
   }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
-import { type DataDisk, DiskRoom } from "./disk-room.ts";
+import { type DataDisk, DiskSpaceMonitor } from "./disk-space-monitor.ts";
 
 const MiB = 1024 * 1024;
 
@@ -29,7 +29,7 @@ class TestDisk implements DataDisk {
     return this.hadReserve ? this.reserved : undefined;
   }
 
-  async makeReserve() {
+  async createReserve() {
     if (this.broken) throw this.broken;
     if (this.left < this.reserveBytes - this.reserved) return false;
     this.made++;
@@ -48,7 +48,7 @@ async function started(prepare: (disk: TestDisk) => void = () => {}) {
   const logger = recordingLogger();
   const disk = new TestDisk();
   prepare(disk);
-  const room = new DiskRoom(clock, logger, [disk]);
+  const room = new DiskSpaceMonitor(clock, logger, [disk]);
   await room.start();
   const said = (words: RegExp) => logger.lines.filter(({ message }) => words.test(message)).length;
   return { clock, disk, room, said };
@@ -64,7 +64,7 @@ describe("room on a disk", () => {
     await clock.advance(600_000);
     assert.deepEqual([disk.made, disk.reserved, room.isFull], [1, 64 * MiB, false]);
     room.stop();
-    const again = new DiskRoom(clock, recordingLogger(), [disk]);
+    const again = new DiskSpaceMonitor(clock, recordingLogger(), [disk]);
     await again.start();
     await clock.advance(600_000);
     assert.deepEqual([disk.made, again.isFull], [1, false]);
@@ -128,11 +128,11 @@ describe("room on a disk", () => {
 
   it("is left to the log by the store", async () => {
     const { clock, disk, room } = await started();
-    assert.equal(room.leaveToLog(500 * MiB), undefined);
+    assert.equal(room.waitForWalHeadroom(500 * MiB), undefined);
     await room.whenFull(full);
     disk.othersBytes = 1022 * MiB;
     let written = false;
-    const writing = room.leaveToLog(2 * MiB)!.then(() => {
+    const writing = room.waitForWalHeadroom(2 * MiB)!.then(() => {
       written = true;
     });
     await clock.advance(5_000);
@@ -141,7 +141,7 @@ describe("room on a disk", () => {
     await clock.advance(1_000);
     await writing;
     disk.othersBytes = 1022 * MiB;
-    const refused = assert.rejects(room.leaveToLog(2 * MiB)!, /the disk is full/);
+    const refused = assert.rejects(room.waitForWalHeadroom(2 * MiB)!, /the disk is full/);
     await settle();
     room.stop();
     await refused;

@@ -29,12 +29,12 @@ const checkpointsPerEntry = 1000;
 /** Renewals that may wait for the revocation of an expired lease. */
 const revocationWaitersMax = 100_000;
 
-export interface LeaseKeeperOptions {
+export interface LeaseManagerOptions {
   readonly lessor: Lessor;
   readonly clock: Clock;
   readonly settings: Pick<EtcdServerSettings, "tickMs" | "electionTicks">;
   readonly metrics: Pick<ServerMetrics, "leasesExpired" | "leasesRenewed">;
-  readonly stalledLog: Pick<WalStallMonitor, "isStalled">;
+  readonly walStallMonitor: Pick<WalStallMonitor, "isStalled">;
   readonly logger: Logger;
   /** Proposes a request if this member is the leader, and otherwise fails it with ErrNotLeader. */
   readonly proposeHere: (request: ProposedRequest, done: ProposalDone<unknown>) => void;
@@ -62,8 +62,8 @@ interface CheckpointReset {
   readonly waiters: KeepAliveDone[];
 }
 
-export class LeaseKeeper {
-  readonly #options: LeaseKeeperOptions;
+export class LeaseManager {
+  readonly #options: LeaseManagerOptions;
   readonly #clock: LeaseClock;
   #nextPollMs = 0;
   /** Renewals of expired leases. They complete when the lease has been revoked. */
@@ -76,10 +76,10 @@ export class LeaseKeeper {
   /** The resets for the next log entry. */
   #resetBatch: CheckpointReset[] = [];
 
-  constructor(options: LeaseKeeperOptions) {
+  constructor(options: LeaseManagerOptions) {
     this.#options = options;
-    const { clock, settings, stalledLog } = options;
-    this.#clock = new LeaseClock({ clock, tickMs: settings.tickMs, stalledLog });
+    const { clock, settings, walStallMonitor } = options;
+    this.#clock = new LeaseClock({ clock, tickMs: settings.tickMs, walStallMonitor });
   }
 
   /** The time to pass to the lessor, in milliseconds: see `LeaseClock`. */
