@@ -1,7 +1,7 @@
 /**
- * Counting live keys. When nothing newer than the revision asked for is in the file, SQLite only has to step over
- * entries without looking into them: 50,000 keys in about a millisecond. Otherwise it reads each entry, and
- * only keys that were deleted since that revision need a lookup in the history.
+ * Counts live keys. If the database holds nothing newer than the requested revision, SQLite counts entries
+ * without decoding them (50,000 keys in about 1 ms). Otherwise it reads each entry, and only keys deleted
+ * since that revision need a history lookup.
  */
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
@@ -12,9 +12,9 @@ import { curColumns } from "./points.ts";
 import type { CurRow } from "./schema.ts";
 import { verifyCur } from "./verify-row.ts";
 
-/** Spans with fewer entries than this part of the limit are counted by one statement instead of two. */
+/** Spans with fewer entries than this fraction of the limit are counted with one statement instead of two. */
 const shortPart = 1 / 2;
-/** Keys of one call whose answer lies in the past: each may take 20 us. */
+/** Maximum history lookups per call. Each can take 20 us. */
 const pastVisitsMax = 200;
 
 export interface Counted {
@@ -22,7 +22,10 @@ export interface Counted {
   next: BinaryKey | undefined;
 }
 
-/** The statements for spans with an end, or without: an end that may be missing would keep SQLite from using it. */
+/**
+ * Prepared separately for bounded and unbounded spans, because SQLite cannot use an optional bound in a
+ * search.
+ */
 interface SpanStatements {
   readonly short: SqliteStatement<{ entries: number; dead: number; revision: number }>;
   readonly full: SqliteStatement<{ boundary: Uint8Array | null; dead: number; revision: number }>;
@@ -56,7 +59,10 @@ export class CountReader {
     return newest ?? this.#countPast(span, at, limit);
   }
 
-  /** Undefined if the file has a generation newer than `at`: one that is being written may be there already. */
+  /**
+   * Returns undefined if the database has a generation newer than `at`. An in-flight write may already be
+   * visible.
+   */
   #countNewest(span: KeySpan, at: number, limit: number): Counted | undefined {
     const ends = endsOf(span);
     const statements = this.#statements(ends);
@@ -74,7 +80,7 @@ export class CountReader {
   }
 
   #countPast(span: KeySpan, at: number, limit: number): Counted {
-    // Several statements have to see one state.
+    // The statements must share one snapshot.
     this.#begin.run();
     try {
       return this.#countPastIn(span, at, limit);
@@ -112,7 +118,7 @@ export class CountReader {
   }
 }
 
-/** The parameters for a span: its beginning, and its end if it has one. */
+/** SQL parameters for a span: its start and, if it has one, its end. */
 type Ends = readonly [Uint8Array] | readonly [Uint8Array, Uint8Array];
 
 function endsOf({ from, to }: KeySpan): Ends {
@@ -128,8 +134,9 @@ function prepare(db: SqliteDatabase, span: string): SpanStatements {
     short: db.prepare(`SELECT (SELECT count(*) FROM (SELECT 1 FROM cur WHERE ${span} LIMIT +?)) AS entries,
       (SELECT count(*) FROM (SELECT 1 FROM cur INDEXED BY cur_tombstone WHERE version = 0 AND ${span} LIMIT +?)) AS dead,
       ${revision}`),
-    // Each is one statement, so that it sees one state. The boundary is all the end that the tombstones may have: with
-    // two ends SQLite searches by the first and compares with the second, and goes over what is beyond the boundary too.
+    // Each count is one statement, so that it sees one snapshot. The boundary must be the only upper bound
+    // for tombstones: given two, SQLite searches by the first and filters by the second, scanning past the
+    // boundary.
     full: db.prepare(`WITH b(key) AS MATERIALIZED (${boundary})
       SELECT (SELECT key FROM b) AS boundary, (${dead} key >= +? AND key < (SELECT key FROM b)) AS dead, ${revision}`),
     tail: db.prepare(

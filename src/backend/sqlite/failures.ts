@@ -1,15 +1,15 @@
-/** What SQLite and the checks throw, as the errors of the contract, and how those cross between threads. */
+/** Converts SQLite errors to backend errors, and serializes errors for transfer between threads. */
 import { refusalOfDatabase } from "../../runtime/refusal.ts";
 import { SqliteCode, sqliteCodeOf } from "../../runtime/sqlite.ts";
 import { BackendClosedError, BackendCopyError, BackendCorruptError, BackendIoError } from "../errors.ts";
 
-/** What SQLite says of a header that it does not know, and has no code for. */
+/** SQLite's messages for an unrecognized header, which has no error code. */
 const unsupported = /^(unsupported file format|.*malformed database schema)/;
 
-/** Whether SQLite found no room. A sync that fails for that reason is something else: what it was for may be lost. */
+/** Whether SQLite reported a full disk. This excludes a failed fsync, after which data may be lost. */
 export const isDiskFull = (error: unknown): boolean => sqliteCodeOf(error) === SqliteCode.full;
 
-/** Errors of SQLite become ours; any other stays what it is. */
+/** Converts an SQLite error to a backend error. Other errors are returned unchanged. */
 export function toBackendError(error: unknown, file: string): Error {
   if (!(error instanceof Error)) return new Error(String(error));
   switch (sqliteCodeOf(error)) {
@@ -34,7 +34,7 @@ export function toBackendError(error: unknown, file: string): Error {
       if (unsupported.test(error.message)) {
         return new BackendCorruptError(file, error.message, "the database is damaged", error);
       }
-      // node:sqlite refuses to return an integer beyond the safe range: we never store one.
+      // node:sqlite throws on integers outside the safe range, and the backend never stores one.
       if ((error as { code?: unknown }).code === "ERR_OUT_OF_RANGE") {
         return new BackendCorruptError(file, error.message, "the database is damaged", error);
       }
@@ -42,7 +42,7 @@ export function toBackendError(error: unknown, file: string): Error {
   }
 }
 
-/** An error as a plain object, so that its kind survives the way to another thread. */
+/** An error as a plain object, so that its class can be restored in another thread. */
 export interface Failure {
   readonly kind: "corrupt" | "copy" | "io" | "closed" | "other";
   readonly message: string;

@@ -1,11 +1,11 @@
 /**
- * A store that an import fills, without a journal: what is written goes to the database file, once. It is brought to the
- * disk in portions, with rests between them, because the log of the same member, or of another on the same disk, is
- * synced for every answer and waits for what is on its way.
+ * Paces the fsyncs of a bulk load, which writes directly to the database file without a journal. Data is
+ * synced in chunks with pauses in between, because a Raft WAL on the same disk is synced for every response
+ * and would queue behind it.
  */
 import { closeSync, fdatasyncSync, openSync } from "node:fs";
 
-/** After a sync the disk is left to others for this many times as long as the sync took. */
+/** The pause after an fsync, as a multiple of that fsync's duration. */
 const restPart = 2;
 const restMsMax = 100;
 
@@ -14,14 +14,14 @@ export class Filling {
   readonly #sleeper = new Int32Array(new SharedArrayBuffer(4));
 
   /**
-   * With `sync` false nobody waits for the disk. The descriptor stays open until SQLite has closed the file, because closing
-   * a descriptor takes SQLite's locks away.
+   * `sync` false disables fsync. The descriptor stays open until SQLite has closed the file, because closing
+   * it would release SQLite's locks.
    */
   constructor(file: string, sync: boolean) {
     this.#descriptor = sync ? openSync(file, "r+") : undefined;
   }
 
-  /** For a thread that nobody waits for. */
+  /** Syncs and then sleeps, blocking the thread. Do not call on the main thread. */
   syncSome(): void {
     const startMs = performance.now();
     this.sync();

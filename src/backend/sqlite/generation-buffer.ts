@@ -1,13 +1,13 @@
 /**
- * A generation as one buffer, to be handed (not copied) to the writer's thread.
+ * Encodes a generation as one buffer that is transferred to the writer thread without copying.
  *
- *   header   8 numbers (float64)
- *   rows     fixed width, 48 bytes each: main, create, version (float64), sub, key length, value length (uint32),
+ * header   8 numbers (float64)
+ *   rows     48 bytes each: main, create, version (float64), sub, key length, value length (uint32),
  *            lease (low and high half), 4 bytes unused
- *   changes  fixed width, 16 bytes each: bucket length, key length, value length, 1 to delete (uint32)
- *   bytes    key and value of each row, then bucket, key and value of each change, with nothing between them
+ *   changes  16 bytes each: bucket length, key length, value length, 1 to delete (uint32)
+ *   bytes    key and value of each row, then bucket, key and value of each change, without padding
  *
- * Fixed-width numbers in typed arrays because that is what the main thread writes quickest: it has better things to do.
+ * Fixed-width numbers in typed arrays are the cheapest encoding for the main thread.
  */
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import type { Generation } from "../backend.ts";
@@ -16,7 +16,7 @@ const headerFloats = 8;
 const rowFloats = 6;
 const changeWords = 4;
 
-/** Room that a buffer gets beyond what it needs, so that the next generation, a little larger, can use it again. */
+/** Overallocation factor, so that a slightly larger generation can reuse the buffer. */
 const slack = 1.25;
 
 /** Writes `generation` into `reuse` if it is large enough, else into a new buffer. */
@@ -79,13 +79,15 @@ export function encodeGeneration(generation: Generation, reuse?: ArrayBuffer): A
   return buffer;
 }
 
-/** A string of units below 256 (keys are; bucket names are ASCII) as bytes. */
+/** Writes a binary string (a key or an ASCII bucket name) and returns the offset after it. */
 function writeString(bytes: Uint8Array, at: number, text: string): number {
   for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i);
   return at + text.length;
 }
 
-/** Reads what encodeGeneration wrote. Rows are looked at by number, without an object for each. */
+/**
+ * Decodes the output of `encodeGeneration`. Rows are accessed by index, without allocating an object per row.
+ */
 export class GenerationReader {
   readonly rowCount: number;
   readonly changeCount: number;
@@ -100,7 +102,7 @@ export class GenerationReader {
   readonly #floats: Float64Array;
   readonly #words: Uint32Array;
   readonly #bytes: Buffer;
-  /** Where the key of each row begins. */
+  /** The offset of each row's key. */
   readonly #keyAt: Uint32Array;
   #changesAt: number;
 
@@ -147,7 +149,7 @@ export class GenerationReader {
     return this.#word(row, 0);
   }
 
-  /** The key as a binary string, to sort and compare by. */
+  /** The key as a binary string, for sorting and comparison. */
   keyText(row: number): string {
     const at = this.#keyAt[row]!;
     return this.#bytes.toString("latin1", at, at + this.#word(row, 1));
@@ -165,7 +167,7 @@ export class GenerationReader {
     return this.#bytes.subarray(at, at + this.#word(row, 2));
   }
 
-  /** As SQLite keeps it: eight bytes, big-endian, or null for none. */
+  /** The lease as stored in SQLite: eight bytes, big-endian, or null for none. */
   lease(row: number): Uint8Array | null {
     const low = this.#word(row, 3);
     const high = this.#word(row, 4);

@@ -1,39 +1,40 @@
 /**
- * The first hundred bytes of the file. SQLite reads some of them only now and then, or takes any value: damage there
- * does no harm to what is read, but it is damage. Offsets and meanings: sqlite.org/fileformat2.html.
+ * Validates the 100-byte database header. SQLite ignores or rarely reads some fields, so corruption there
+ * would otherwise go unreported.
+ * @see https://sqlite.org/fileformat2.html
  */
 import { closeSync, openSync, readSync, statSync } from "node:fs";
 
 const headerBytes = 100;
 
-/** Numbers that are the same in every store: offset, length in bytes, value. */
+/** Header fields that have the same value in every store. */
 const constants: readonly (readonly [offset: number, length: number, value: number, name: string])[] = [
   [44, 4, 4, "the schema format"],
   [48, 4, 0, "the default cache size"],
   [56, 4, 1, "the text encoding"],
   [64, 4, 1, "the mode of vacuums"],
 ];
-/** Kept for the future, and zero. */
+/** Reserved bytes, which must be zero. */
 const reserved = { from: 72, to: 92 } as const;
-/** How the file is written and read: 2 with a -wal file. */
+/** File format write and read versions: 2 in WAL mode. */
 const writeVersionAt = 18;
 const readVersionAt = 19;
-/** The counter of changes, and its value when the page count was last written. SQLite writes both each time. */
+/** The change counter and the version-valid-for number. SQLite always writes both. */
 const changeCounterAt = 24;
 const validForAt = 92;
-/** How often the schema changed: never 0 in a file with tables. */
+/** The schema cookie, which is never 0 in a file with tables. */
 const schemaCookieAt = 40;
 
 /**
- * What is wrong with the header of a file that nobody has open (closing it here would drop SQLite's locks). Nothing is
- * said of a file whose -wal file is not home: what counts may be there.
+ * Returns the problems in the header. The file must not be open in this process, because closing it here
+ * would release SQLite's locks. Skipped if the WAL is not empty, since it may hold a newer header.
  */
 export function headerProblems(file: string): string[] {
   if ((statSync(`${file}-wal`, { throwIfNoEntry: false })?.size ?? 0) > 0) return [];
   const bytes = Buffer.alloc(headerBytes);
   const descriptor = openSync(file, "r");
   try {
-    // A file without a header is another matter.
+    // A truncated header is reported elsewhere.
     if (readSync(descriptor, bytes, 0, headerBytes, 0) < headerBytes) return [];
   } finally {
     closeSync(descriptor);

@@ -1,11 +1,11 @@
-/** From rows to what the contract speaks of. */
+/** Converts table rows to the types of the `Backend` interface. */
 import { type LeaseId, noLease, type Revision } from "../../lib/ids.ts";
 import type { BinaryKey, Version, VersionHead } from "../backend.ts";
 import type { HeadRow } from "./schema.ts";
 
 export const noBytes = new Uint8Array(0);
 
-/** The lease of the row before: rows with leases come in runs, and making a bigint is dear. */
+/** The last lease decoded. Consecutive rows often share a lease, and creating a bigint is expensive. */
 let lastHigh = 0;
 let lastLow = 0;
 let lastLease: LeaseId = noLease;

@@ -1,18 +1,18 @@
 /**
- * What the main thread knows of the writer's progress. The file may be anywhere between what was written (answered) and
- * what was handed over.
+ * The main thread's view of the writer's progress. The database may be anywhere between the last acknowledged
+ * write and the last submitted one.
  */
 import type { Generation } from "../backend.ts";
 import type { State } from "./state.ts";
 
 export class Horizon {
-  /** The newest revision that is readable for certain. */
+  /** The latest revision that is guaranteed to be readable. */
   writtenRevision: number;
-  /** The last seq of the log that is readable for certain. */
+  /** The last seq that is guaranteed to be readable. */
   writtenSeq: number;
   /** Rows superseded at or before this revision may be gone. */
   compactRevision: number;
-  /** No row of the log has this seq or a higher one. */
+  /** Exclusive upper bound of the seqs in `log`. */
   nextSeq: number;
 
   constructor(state: State) {

@@ -1,11 +1,11 @@
 /**
- * Writes the versions of another store into an empty one. They come in the order of the log, which grows at its end; but
- * their keys come in any order, and `cur` would be written all over with every generation. So the newest heads are
- * gathered here, and brought to `cur` in the order of the keys when there are many, and at the end. Until then reads of
- * the file do not find them: nobody may read before the import has ended.
+ * Imports another store's versions into an empty store. Versions arrive in history order but keys in any
+ * order, so updating `cur` per generation would rewrite pages across the whole table. Instead, the latest
+ * heads are buffered and flushed in key order when the buffer is full and at the end. Reads are invalid until
+ * the import completes.
  *
- * Memory is bounded: a full table (about 40 MB with keys of 30 bytes) is written out, and a later version of a key finds
- * the one before in `cur`. That costs a search, which the filter spares the keys that are new.
+ * Memory is bounded: a full buffer is about 40 MB with 30-byte keys. After a flush, a key's previous version
+ * is looked up in `cur`; a Bloom filter avoids that lookup for new keys.
  */
 import { assert } from "../../lib/assert.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
@@ -16,15 +16,15 @@ import { KeyFilter } from "./key-filter.ts";
 import { type CurRow, isMilestone } from "./schema.ts";
 import { keyName, verifyCur } from "./verify-row.ts";
 
-/** Keys whose heads are gathered before they are written out. */
+/** Maximum number of buffered heads. */
 export const defaultKeysMax = 2 ** 18;
-/** The same for the bytes of their keys. */
+/** Maximum total size of the buffered keys. */
 const keyBytesMax = 32 * 1024 * 1024;
-/** Milestones, likewise. */
+/** Maximum number of buffered milestones. */
 const milestonesMax = 2 ** 17;
-/** Of the filter of known keys: enough for 10,000,000. */
+/** Size of the Bloom filter; sufficient for 10,000,000 keys. */
 const filterBytes = 16 * 1024 * 1024;
-/** Heads written between two rests. */
+/** Heads written between pauses. */
 const restEvery = 16_384;
 
 const columns = 6;
@@ -46,7 +46,7 @@ export class ImportWriter {
   readonly #insertLeased: SqliteStatement;
   readonly #deleteLeased: SqliteStatement;
   readonly #insertMilestone: SqliteStatement;
-  /** For each key the row of `#numbers` that holds its newest head. */
+  /** Maps each key to the row of `#numbers` that holds its latest head. */
   readonly #slots = new Map<string, number>();
   readonly #numbers: Float64Array;
   /** The lease of each head that has one, by slot. */
@@ -74,13 +74,13 @@ export class ImportWriter {
     this.#insertMilestone = db.prepare("INSERT INTO milestone VALUES (?, ?)");
   }
 
-  /** True when `flush` has to come before the next `add`. */
+  /** Whether `flush` must be called before the next `add`. */
   get isFull(): boolean {
     const isLong = this.#keyBytes >= keyBytesMax || this.#milestones.length >= milestonesMax;
     return isLong || this.#slots.size >= this.#keysMax;
   }
 
-  /** Takes a version that gets `seq` in the log, and says what it follows. */
+  /** Buffers the head of the version stored at `seq` and returns its link to the previous version. */
   add(generation: GenerationReader, row: number, seq: number): Link {
     const key = generation.keyText(row);
     let slot = this.#slots.get(key);
@@ -109,13 +109,13 @@ export class ImportWriter {
     return link;
   }
 
-  /** Brings all heads to `cur`, and calls `rest` now and then. */
+  /** Writes all buffered heads to `cur`, calling `rest` periodically. */
   flush(rest: () => void): void {
     this.#known ??= new KeyFilter(new ArrayBuffer(filterBytes));
     this.#write(rest, this.#known);
   }
 
-  /** The same when nothing is added afterwards. */
+  /** The final flush. It does not update the Bloom filter. */
   end(rest: () => void): void {
     this.#write(rest, undefined);
   }
@@ -139,7 +139,7 @@ export class ImportWriter {
     this.#keyBytes = 0;
   }
 
-  /** What a key follows that is in no slot yet. */
+  /** Looks up the link for a key that is not buffered. */
   #stored(known: KeyFilter, key: Uint8Array, slot: number): Link {
     const row = known.mayHave(key) ? this.#findCur.get(key) : undefined;
     if (!row) return noLink;

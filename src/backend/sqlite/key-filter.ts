@@ -1,7 +1,4 @@
-/**
- * A Bloom filter over keys: says of most keys that were never added that they were not. Its size is fixed: with 13 bits for each
- * key it is wrong about one in 150.
- */
+/** A fixed-size Bloom filter for keys. At 13 bits per key, the false positive rate is about 1 in 150. */
 import { crc32 } from "node:zlib";
 
 const probes = 4;
@@ -10,7 +7,10 @@ export class KeyFilter {
   readonly #words: Uint32Array;
   readonly #mask: number;
 
-  /** `memory` has a power of two of bytes, all zero or filled by another filter: two threads may share it while one adds. */
+  /**
+   * The size of `memory` must be a power of two. It is either zeroed or filled by another filter; two threads
+   * may share it if only one adds keys.
+   */
   constructor(memory: ArrayBufferLike) {
     this.#words = new Uint32Array(memory);
     this.#mask = memory.byteLength * 8 - 1;
@@ -38,5 +38,8 @@ export class KeyFilter {
   }
 }
 
-/** A CRC from another start would only differ by a constant; a product with an odd number does not. */
+/**
+ * Derives the second hash by multiplication, because a CRC with a different seed would differ only by a
+ * constant.
+ */
 const stepOf = (hash: number): number => Math.imul(hash ^ (hash >>> 15), 0x9e3779b1) | 1;

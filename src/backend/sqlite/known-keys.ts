@@ -1,25 +1,25 @@
 /**
- * Which keys the file has, as far as a filter can say it: so that a new key need not be looked for. That is the dearest of all reads,
- * for the keys on both sides of the place have to be verified too, and whoever makes keys as Kubernetes does asks first whether they
- * are there: it was a fifth of all that a server did for them.
+ * A Bloom filter of the stored keys, which avoids lookups of new keys. A miss is the most expensive read,
+ * because both neighboring keys must be verified, and Kubernetes checks for existence before every create.
+ * These misses took a fifth of the server's time for such creates.
  *
- * The writer's thread reads all keys once, a slice at a time, and adds those that it writes. Both threads see the same memory. Keys that
- * are removed stay in the filter.
+ * The writer thread scans all keys once, in time slices, and adds the keys that it writes. Both threads share
+ * the memory. Deleted keys stay in the filter.
  */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { KeyFilter } from "./key-filter.ts";
 import type { CurRow } from "./schema.ts";
 import { verifyCur } from "./verify-row.ts";
 
-/** Keys read between two looks at the clock. */
+/** Keys read between clock checks. */
 const batchKeys = 200;
 
-/** The writer's side. */
+/** Fills the filter in the writer thread. */
 export class KeyCollector {
   readonly #file: string;
   readonly #next: SqliteStatement<CurRow>;
   #filter: KeyFilter | undefined;
-  /** Up to where the keys have been read. */
+  /** The last key scanned. */
   #after: Uint8Array = new Uint8Array(0);
 
   constructor(db: SqliteDatabase, file: string) {
@@ -27,20 +27,20 @@ export class KeyCollector {
     this.#next = db.prepare("SELECT * FROM cur WHERE key > +? ORDER BY key LIMIT +?");
   }
 
-  /** Begins with an empty filter. */
+  /** Starts a scan into an empty filter. */
   begin(memory: SharedArrayBuffer): void {
     this.#filter = new KeyFilter(memory);
     this.#after = new Uint8Array(0);
-    // The empty key is not after itself.
+    // The scan uses `key > ?` and would miss the empty key.
     this.#filter.add(this.#after);
   }
 
-  /** A key that is being written. */
+  /** Adds a key that is being written. */
   add(key: Uint8Array): void {
     this.#filter?.add(key);
   }
 
-  /** Reads for about `budgetMs`. Says how many keys it read, and whether all are in the filter now. */
+  /** Scans for about `budgetMs`. Returns the number of keys read and whether the scan is complete. */
   slice(budgetMs: number): { readonly looked: number; readonly done: boolean } {
     const start = performance.now();
     let looked = 0;
@@ -58,17 +58,20 @@ export class KeyCollector {
   }
 }
 
-/** Searches in vain after which the filter is worth its memory. */
+/** Number of misses after which the filter is worth its memory. */
 const searchesMin = 5_000;
-/** The least that a key takes in the file, so that its size tells how many there may be. */
+/** Minimum bytes per key in the database, used to estimate the key count from its size. */
 const keyBytesMin = 128;
 const bitsPerKey = 16;
-/** The smallest does for a million keys: behind many writes it takes minutes to collect the keys again for a larger one. */
+/**
+ * The minimum size holds a million keys, because rebuilding a larger filter takes minutes under heavy write
+ * load.
+ */
 const [filterBytesMin, filterBytesMax] = [1024 * 1024, 4 * 1024 * 1024];
-/** With more keys than that the largest filter is wrong about every tenth. */
+/** Above this many keys, the largest filter has a false positive rate of about 10%. */
 export const keysMax = (8 * filterBytesMax) / 5;
 
-/** The reader's side. */
+/** Queries the filter in the main thread. */
 export class KnownKeys {
   #isDiscarded = false;
   readonly #searchesMin: number;
@@ -81,20 +84,19 @@ export class KnownKeys {
     this.#searchesMin = searches;
   }
 
-  /** Whether a key is surely not in the file. */
+  /** Whether the key is definitely absent. */
   isMissing(key: Uint8Array): boolean {
     if (this.#isDiscarded) return false;
     return this.#filter !== undefined && !this.#filter.mayHave(key);
   }
 
-  /** A key was looked for and not found. */
   searchedInVain(): void {
     this.#searches++;
   }
 
   /**
-   * Whether a filter should be made, for a file in which so many bytes are used. One that is there already is made anew when it is
-   * often wrong, and the file has grown to twice its size.
+   * Whether a filter should be built. An existing filter is rebuilt after many false positives, once the
+   * database has doubled in size.
    */
   isDue(bytesInUse: number): boolean {
     const isWorthIt = this.#searches >= this.#searchesMin && bytesInUse >= 2 * this.#bytesInUse;
@@ -102,8 +104,8 @@ export class KnownKeys {
   }
 
   /**
-   * Gives the memory for a new filter. Until that is whole there is none: the writer adds what it writes to one filter only, so the
-   * old one would soon lack keys. If it never is, because there are too many keys or they cannot be read, no other one is begun.
+   * Allocates a new filter and drops the old one, which the writer no longer updates. If the new filter is
+   * never completed (too many keys, or a read error), no further one is started.
    */
   begin(bytesInUse: number): SharedArrayBuffer {
     this.#filter = undefined;
@@ -114,7 +116,7 @@ export class KnownKeys {
     return new SharedArrayBuffer(Math.min(power, filterBytesMax));
   }
 
-  /** All keys are in there. */
+  /** Activates a filter that contains all keys. */
   complete(memory: SharedArrayBuffer): void {
     this.#filter = new KeyFilter(memory);
     this.#isBeingMade = false;

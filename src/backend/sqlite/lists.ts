@@ -1,4 +1,4 @@
-/** Reads in the order of the log, of a lease, and of the rows of other modules. */
+/** Ordered reads of the history, a lease's keys and the metadata buckets. */
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
@@ -20,7 +20,7 @@ export class ListReader {
   readonly #file: string;
   readonly #horizon: Horizon;
   readonly #past: PastReader;
-  /** The last row that `history` gave, and `historySizes`. */
+  /** The last rows returned by `history` and `historySizes`. */
   #historyEnd: LogPlace | undefined;
   #sizesEnd: LogPlace | undefined;
   readonly #history: SqliteStatement<LogRow>;
@@ -77,7 +77,7 @@ export class ListReader {
   ): void {
     const { writtenRevision, writtenSeq, compactRevision } = this.#horizon;
     const afterSeq = this.#placeOf(after, this.#historyEnd);
-    // What is newer than the compact revision has no holes.
+    // There are no gaps above the compact revision.
     let expected = after.revision > compactRevision ? afterSeq + 1 : undefined;
     let size = 0;
     for (const row of this.#history.iterate(afterSeq, limit)) {
@@ -114,7 +114,7 @@ export class ListReader {
     const sizes: VersionSize[] = [];
     for (const row of this.#historySizes.all(this.#placeOf(after, this.#sizesEnd), limit)) {
       const { seq, main, lease, keyBytes, valueBytes } = row;
-      // No checksum is looked at. But whoever goes on after the last row has to come to an end.
+      // Checksums are not verified here, but the order is, so that a paginating caller terminates.
       if (!(main > revision || (main === revision && row.sub > sub))) {
         throw new BackendCorruptError(this.#file, `row ${seq} of log`, "it does not follow the one before");
       }
@@ -135,7 +135,10 @@ export class ListReader {
     return sizes;
   }
 
-  /** Whoever goes on behind the last row need not search for it: in a log with holes that reads rows from all over it. */
+  /**
+   * Skips the search when the caller resumes after the last row. In a `log` with gaps, the search reads rows
+   * from across the table.
+   */
   #placeOf({ revision, sub }: { revision: number; sub: number }, last: LogPlace | undefined): number {
     if (last?.main === revision && last.sub === sub) return last.seq;
     return this.#past.placeOf(revision, sub);
@@ -149,7 +152,7 @@ export class ListReader {
     const keys: BinaryKey[] = [];
     const bytes = leaseBytes(lease);
     const start = startOf(after);
-    // As in a scan: a damaged row may lead the search astray, or end it, without being part of the answer.
+    // As in a scan, a corrupt row outside the result can misdirect the search or end it early.
     this.#verifyLeased(this.#leasedBelow.get(bytes, start));
     let last = start;
     for (const row of this.#leased.iterate(bytes, start, limit)) {

@@ -1,10 +1,10 @@
 /**
- * Finding what was before the newest version: from a revision to a place in the log, and from a key's newest version
- * back to the one of that time.
+ * Historical lookups: from a revision to its seq in `log`, and from a key's latest version to the one current
+ * at a revision.
  *
- * The log is in the order of (main, sub), so a revision's place is found by searching over seq. From a version, `prev`
- * leads to the one before. A key with many versions has milestones: the first milestone after the place sought is less
- * than `milestoneEvery` links away from it.
+ * `log` is ordered by (main, sub), so a revision is found by searching over seq. Each version links to its
+ * predecessor through `prev`. For a key with many versions, the first milestone after the target seq is fewer
+ * than `milestoneEvery` links away.
  */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
@@ -24,7 +24,7 @@ export class PastReader {
   readonly #head: SqliteStatement<LogHeadRow>;
   readonly #row: SqliteStatement<LogRow>;
   readonly #milestone: SqliteStatement<{ seq: number }>;
-  /** The last answer of placeOf that stays right. */
+  /** The last result of `seqOf` that cannot change. */
   #memo = { main: 0, sub: lastSub, seq: 0 };
 
   constructor(db: SqliteDatabase, file: string, horizon: Horizon) {
@@ -38,7 +38,7 @@ export class PastReader {
     );
   }
 
-  /** A seq such that the rows at or below it are those at or before (main, sub). */
+  /** Returns a seq such that the rows at or below it are exactly those at or before (main, sub). */
   placeOf(main: number, sub: number): number {
     const memo = this.#memo;
     if (memo.main === main && memo.sub === sub) return memo.seq;
@@ -65,15 +65,15 @@ export class PastReader {
         lowest = row;
       }
     }
-    // Damage to the log's inner pages leads searches astray. What is newer than the compact revision has no holes: the
-    // row at the place has to be there, just below one that is after it.
+    // Corrupt interior pages can misdirect the search. There are no gaps above the compact revision, so the
+    // row at `low` must exist.
     if (main > this.#horizon.compactRevision && low > 0 && lowest?.seq !== low) {
       throw this.#corrupt(`row ${low} of log`, "a version is missing");
     }
     return low;
   }
 
-  /** A place in the log that is after (main, sub), or undefined if there is none. */
+  /** Returns a position in `log` after (main, sub), or undefined if there is none. */
   #beyond(main: number, sub: number): { seq: number; main: number } | undefined {
     const { writtenRevision, writtenSeq } = this.#horizon;
     if (main <= writtenRevision) return { seq: writtenSeq + 1, main: writtenRevision + 1 };
@@ -88,17 +88,14 @@ export class PastReader {
     return row;
   }
 
-  /**
-   * The version of `key` that was the newest right after revision `at`, given a newer one: its place in the log and
-   * its `chain`.
-   */
+  /** Returns the version of `key` that was current at revision `at`, starting from a newer version. */
   versionBefore(key: Uint8Array, newer: { seq: number; chain: number }, at: number): LogRow | undefined {
     if (newer.chain === 0) return undefined;
     const place = this.placeOf(at, lastSub);
     let { seq } = newer;
     if (newer.chain >= milestoneEvery) seq = this.#milestone.get(key, place)?.seq ?? seq;
-    // Whatever led to these two rows: that one is at or before `at`, and that the other is after it and follows the
-    // first, proves the answer.
+    // Two rows prove the result, however they were found: one at or before `at`, and its direct successor
+    // after `at`.
     let follower: LogHeadRow;
     do {
       const row = this.#head.get(seq);
@@ -113,7 +110,7 @@ export class PastReader {
     } while (seq > place);
     const row = this.#row.get(seq);
     if (!row) {
-      // What came before a key's first version was a tombstone, there or not. It is what compaction removes.
+      // A key's first version can only follow a tombstone, which compaction may have removed.
       return follower.version === 1 ? undefined : this.#missing(seq, key, at);
     }
     verifyLogRow(row, this.#file);
@@ -122,7 +119,7 @@ export class PastReader {
     return row;
   }
 
-  /** Versions that were the newest at a revision that is not compacted are never removed. */
+  /** A version that was current at an uncompacted revision is never removed, so its absence is corruption. */
   #missing(seq: number, key: Uint8Array, at: number): undefined {
     if (at < this.#horizon.compactRevision) return undefined;
     throw this.#corrupt(`row ${seq} of log`, `a version of key ${keyName(key)} is missing`);
@@ -139,8 +136,9 @@ export class PastReader {
 }
 
 /**
- * Where to look next between `low` and `above`. Every revision has a row or more; when most have one, going back as
- * many rows as revisions hits the place, and the row behind it shows that. Halving is for when that does not help.
+ * Picks the next seq to probe between `low` and `above`. Every revision has at least one row. If most have
+ * exactly one, stepping back one row per revision finds the target and the following row confirms it.
+ * Bisection is the fallback.
  */
 function guess(step: number, low: number, above: { seq: number; main: number }, main: number): number {
   const kinds = [above.seq - (above.main - main), low + 1, Math.floor((low + above.seq) / 2)];

@@ -1,4 +1,4 @@
-/** Reads of one key. */
+/** Single-key reads. */
 import { fromBinaryKey } from "../../lib/binary-key.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { BinaryKey, Version, VersionHead } from "../backend.ts";
@@ -10,16 +10,18 @@ import type { PastReader } from "./past.ts";
 import type { CurRow, LogRow } from "./schema.ts";
 import { keyName, verifyCur, verifyLogRow } from "./verify-row.ts";
 
-/** What joins a row of `cur` to its row of the log. The columns that are in both are taken from `cur` and verified
- * with the log's checksum: so neither can be wrong, nor can the way from one to the other. */
+/**
+ * Columns of the join of `cur` and `log`. Shared columns are taken from `cur` and verified against the
+ * checksum from `log`, which validates both rows and the link between them.
+ */
 export const joinedColumns = `c.key AS key, c.version AS version, c.main AS main, c.seq AS seq, c.chain AS chain,
   l.sub AS sub, l.create_rev AS create_rev, l.lease AS lease, l.prev AS prev, l.head_check AS head_check,
   l.value_check AS value_check, l.value AS value`;
 export const joined = `SELECT ${joinedColumns} FROM cur c LEFT JOIN log l ON l.seq = c.seq`;
 /**
- * The same, but the log is only looked into for keys that live: a tombstone has nothing there that `cur` has not, and
- * tens of thousands may lie between two living keys. Its row is verified with the checksum of `cur`; so is one that is
- * a tombstone by damage, and fails.
+ * Like `joined`, but reads `log` only for live keys. `cur` has all of a tombstone's data, and tens of
+ * thousands of tombstones may separate two live keys. Tombstones are verified with the checksum from `cur`,
+ * which also catches a row that corruption turned into one.
  */
 export const joinedLiving = `SELECT c.key AS key, c.version AS version, c.main AS main, c.seq AS seq, c.chain AS chain,
   coalesce(l.sub, c.sub) AS sub, coalesce(l.create_rev, c.create_rev) AS create_rev, l.lease AS lease, l.prev AS prev,
@@ -27,7 +29,7 @@ export const joinedLiving = `SELECT c.key AS key, c.version AS version, c.main A
   FROM cur c LEFT JOIN log l ON l.seq = iif(c.version = 0, NULL, c.seq)`;
 export const curColumns = "key, version, main, sub, create_rev, lease, seq, chain, head_check";
 
-/** Throws unless both rows are there and whole. */
+/** Throws unless both rows exist and are intact. */
 export function verifyJoined(row: LogRow, file: string): void {
   if (row.prev === null) {
     const place = `row of cur, key ${keyName(row.key)}`;
@@ -36,7 +38,7 @@ export function verifyJoined(row: LogRow, file: string): void {
   verifyLogRow(row, file);
 }
 
-/** Throws unless the rows are whole that `joinedLiving` joined. */
+/** Throws unless a row returned by `joinedLiving` is intact. */
 export function verifyJoinedLiving(row: LogRow, file: string): void {
   if (row.version === 0) verifyCur(row, row.key, file);
   else verifyJoined(row, file);
@@ -97,10 +99,7 @@ export class PointReader {
     this.verifyAround(key);
   }
 
-  /**
-   * A search is led astray only by a damaged key that it met, and ends beside that key: verifies the keys on both
-   * sides of the place where `key` would be.
-   */
+  /** Verifies the neighbors of `key`. A search that a corrupt key has misdirected ends next to that key. */
   verifyAround(key: Uint8Array): void {
     for (const row of this.#neighbours.all(key, key)) verifyCur(row, row.key, this.#file);
   }

@@ -1,4 +1,4 @@
-/** What the main thread and the writer's thread say to each other. Requests are answered in their order. */
+/** Messages between the main thread and the writer thread. Replies arrive in request order. */
 import type { SqliteDriverName } from "../../runtime/sqlite.ts";
 import type { CompactRequest } from "./compactor.ts";
 import type { Failure } from "./failures.ts";
@@ -14,19 +14,19 @@ export interface WorkerStart {
 }
 
 export type Request =
-  /** The buffer is handed over, and back with the answer. */
+  /** The buffer is transferred to the worker and returned with the reply. */
   | { readonly kind: "write"; readonly buffer: ArrayBuffer }
   | ({ readonly kind: "compact" } & CompactRequest)
-  /** With `memory` it begins anew. */
+  /** Passing `memory` starts a new scan. */
   | { readonly kind: "keys"; readonly memory: SharedArrayBuffer | undefined; readonly budgetMs: number }
-  /** Has what follows a row of the log read from the disk. */
+  /** Prefetches the rows of `log` after `seq`. */
   | { readonly kind: "touch"; readonly seq: number; readonly withValues: boolean }
   | { readonly kind: "vacuum"; readonly budgetMs: number }
   | { readonly kind: "checkpoint" }
   | { readonly kind: "sync" }
   | { readonly kind: "close" };
 
-/** How things stand, with every answer. */
+/** The writer's status, sent with every successful reply. */
 export interface Standing {
   readonly state: State;
   readonly durable: State;
@@ -39,9 +39,9 @@ export type Reply =
       readonly standing: Standing;
       readonly buffer?: ArrayBuffer;
       readonly removed: number;
-      /** Keys that were collected. */
+      /** Number of keys scanned. */
       readonly looked: number;
-      /** What was read of the log, unless that was all. */
+      /** The rows prefetched; undefined at the end of `log`. */
       readonly touched?: Touched | undefined;
       readonly done: boolean;
     }

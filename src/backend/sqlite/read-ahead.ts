@@ -1,37 +1,39 @@
 /**
- * Reading the log ahead of who goes over all of it. Rows that are not in the machine's memory come from the disk, and a busy
- * disk took up to 140 ms for them. So the writer's thread reads them first, and the main thread finds them in memory.
+ * Prefetches `log` for full scans. Reading uncached rows from a busy disk blocked the main thread for up to
+ * 140 ms, so the writer thread loads them into the page cache first.
  */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { HistoryPosition, HistoryPrefetcher } from "../backend.ts";
 import { pragmaValue } from "./connection.ts";
 
-/** Rows between two looks at the clock: fewer of them where values are long. What is asked of the history at a time must not be
- * more. */
+/**
+ * Maximum rows between clock checks; fewer if values are large. A caller must not read more history than this
+ * at once.
+ */
 const batchRowsMax = 512;
-/** What is read in one go, at most. A value may be longer. */
+/** Maximum bytes per prefetch, unless a single value is larger. */
 const aheadBytes = 8 * 1024 * 1024;
 const aheadMs = 10;
 /** Upper bound of what a row needs in its page besides key and value. A longer row has overflow pages. */
 const rowOverheadBytes = 160;
 
-/** A row of the log. */
+/** The position of a row in `log`. */
 export interface LogPlace {
   readonly seq: number;
   readonly main: number;
   readonly sub: number;
 }
 
-/** What was read. */
+/** The extent of one prefetch. */
 export interface Touched {
   readonly last: LogPlace;
-  /** Where the last batch begins; undefined if there was only one. */
+  /** The start of the last batch; undefined if there was only one. */
   readonly lastBatch: LogPlace | undefined;
 }
 
 type Batch = LogPlace & { readonly rows: number; readonly bytes: number; readonly longValues: number };
 
-/** In the writer's thread. */
+/** Performs the prefetch in the writer thread. */
 export class LogToucher {
   readonly #next: SqliteStatement<Batch>;
   readonly #touchValues: SqliteStatement;
@@ -44,12 +46,12 @@ export class LogToucher {
       sum(overflows) AS longValues
       FROM (SELECT seq, main, sub, length(value) AS bytes, ${overflows} AS overflows
         FROM log WHERE seq > +? ORDER BY seq LIMIT +?)`);
-    // A long value has pages of its own. All of them have to be read to get at its last byte.
+    // Reading the last byte of a large value loads all of its overflow pages.
     this.#touchValues = db.prepare(`SELECT count(substr(value, -1)) FROM log
       WHERE seq > +? AND seq <= +? AND ${overflows}`);
   }
 
-  /** Reads the next rows after `seq`; undefined if there are no more after these. */
+  /** Prefetches rows after `seq`. Returns undefined on reaching the end of `log`. */
   touch(seq: number, withValues: boolean): Touched | undefined {
     const startMs = performance.now();
     const bytesMax = withValues ? aheadBytes : Number.POSITIVE_INFINITY;
@@ -60,7 +62,7 @@ export class LogToucher {
       const from = last?.seq ?? seq;
       const batch = this.#nextBatch(from, bytesMax);
       bytes += batch.bytes;
-      // It comes with the next stretch, as a whole: whoever goes on at its beginning relies on its length.
+      // Defer the entire batch to the next window: a reader that resumes at its start relies on its length.
       if (last !== undefined && bytes > bytesMax) break;
       if (withValues && batch.longValues > 0) this.#touchValues.get(from, batch.seq);
       if (batch.rows < this.#batchRows) return undefined;
@@ -80,15 +82,15 @@ export class LogToucher {
   }
 }
 
-/** In the main thread: it has the next stretch of the log read while the one before is gone over. */
+/** Runs in the main thread and requests the next window of `log` while the current one is being read. */
 export class LogAhead implements HistoryPrefetcher {
-  /** Has the rows after a seq read. */
+  /** Prefetches the rows after a seq. */
   readonly #read: (seq: number) => Promise<Touched | undefined>;
-  /** Where the newest stretch begins. */
+  /** The start of the latest window. */
   #from: LogPlace = { seq: 0, main: 0, sub: 0 };
-  /** Where it ends; undefined at the end of the log. */
+  /** The end of the latest window; undefined at the end of `log`. */
   #to: LogPlace | undefined = this.#from;
-  /** Who goes on from here, or from before, does not get beyond what was read. */
+  /** A read that starts at or before this position stays within the prefetched rows. */
   #safe: LogPlace = { seq: -1, main: -1, sub: 0 };
   #reading: Promise<void> | undefined;
 
@@ -103,7 +105,7 @@ export class LogAhead implements HistoryPrefetcher {
   }
 
   async #goOn(from: LogPlace): Promise<void> {
-    // What is wrong with the file shows when the rows themselves are read.
+    // Errors are ignored here; the actual read reports them.
     const touched = await this.#read(from.seq).catch(() => undefined);
     this.#from = from;
     this.#to = touched?.last;

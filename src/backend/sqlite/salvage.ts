@@ -18,7 +18,7 @@ import { isWholeHead, keyName } from "./verify-row.ts";
 const cacheBytes = 16 * 1024 * 1024;
 const generationBytes = 4 * 1024 * 1024;
 const rowOverheadBytes = 100;
-/** The most keys of unidentified rows that are listed. */
+/** Maximum number of keys listed for unidentified rows. */
 const keysListedMax = 100;
 
 export interface SalvageOptions {

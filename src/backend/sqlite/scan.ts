@@ -1,4 +1,4 @@
-/** Reads of many keys. */
+/** Range scans. */
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { BinaryKey, KeySpan, ScanOptions, ScanPart, ScanPartOptions, Version } from "../backend.ts";
@@ -9,43 +9,45 @@ import type { LogRow } from "./schema.ts";
 import { SparseReader, type Stretch } from "./sparse.ts";
 import { outOfOrder, verifyCur } from "./verify-row.ts";
 
-/** Keys that a part goes over unless told otherwise. At 1 us a row that is 5 ms. */
+/** Default number of keys visited per part: 5 ms at 1 us per row. */
 const visitsDefault = 5000;
-/** In a part, the most keys whose version of that time has to be looked for in the log. Each may take 20 us. */
+/** Maximum history lookups per part. Each can take 20 us. */
 const pastVisitsMax = 200;
 /**
- * A walk that has met this many dead keys, at least half of all, expects more of them. The next keys are then read as a
- * stretch (sparse.ts), in which SQLite leaves out the dead ones.
+ * After this many tombstones, if they are at least half of the keys visited, the scan switches to sparse mode
+ * (sparse.ts), in which SQLite filters them out.
  */
 const deadExpected = 32;
-/** The keys in the first stretch. Each further one is four times as long. */
+/** Keys in the first sparse segment. Each subsequent segment is four times as long. */
 const stretchFirst = 256;
 
-/** A key met on the way: its version at the revision asked for, or a newer one from which to go back to it. */
+/**
+ * A visited key, with either its version at the requested revision or a newer version to search back from.
+ */
 interface Met {
   readonly key: BinaryKey;
   readonly answer: Version | undefined;
   readonly newer: LogRow | undefined;
 }
 
-/** How far a part has come. */
+/** The progress of one part of a scan. */
 interface Walk {
   readonly met: Met[];
-  /** Keys gone over, dead ones included. */
+  /** Keys visited, including deleted ones. */
   visited: number;
   past: number;
   /** Bytes of keys and values. */
   size: number;
   last: Uint8Array | undefined;
-  /** Dead keys met since `visited` was `visitedBefore`. They only count while `sparse` is true. */
+  /** Deleted keys seen since `visited` was `visitedBefore`. Only used while `sparse` is true. */
   dead: number;
   visitedBefore: number;
   sparse: boolean;
 }
 
 /**
- * Why a walk ended: "enough": no more fits into this part. "exhausted": the span has no more keys. "more": it may have more.
- * "sparse": most keys are dead.
+ * Why a walk stopped. "enough": the part is full. "exhausted": the span has no more keys. "more": it may have
+ * more. "sparse": most keys are deleted.
  */
 type WalkEnd = "enough" | "exhausted" | "more" | "sparse";
 
@@ -99,7 +101,7 @@ export class ScanReader {
     return { rows, rest };
   }
 
-  /** Walks over the keys, without going into the past: one statement at a time is open. */
+  /** Visits the keys and defers history lookups, so that only one statement is open at a time. */
   #visit(span: KeySpan, options: ScanPartOptions): { met: Met[]; rest: KeySpan | undefined } {
     const { limit, visits = visitsDefault, descending = false } = options;
     const walk = newWalk(!descending);
@@ -108,10 +110,10 @@ export class ScanReader {
     let to = span.to === undefined ? undefined : fromBinaryKey(span.to);
     const rest = () =>
       descending ? { from: span.from, to: toBinaryKey(to!) } : { from: toBinaryKey(from), to: span.to };
-    // Damage to a key can lead the search for the beginning astray, and can make the walk end too early.
+    // A corrupt key can misdirect the initial seek or end the walk early.
     const beginning = descending ? to : from;
     if (beginning) this.#points.verifyAround(beginning);
-    // Some drivers fetch all that a statement may return: so no more than is likely to be needed.
+    // Some drivers fetch all rows eagerly, so request only as many as are likely to be needed.
     for (let rows = limit + 4; ; rows *= 2) {
       const asked = Math.min(rows, visits - walk.visited);
       let end = this.#walk(from, to, asked, options, walk);
@@ -147,7 +149,7 @@ export class ScanReader {
     return walk.visited - before < rowsMax ? "exhausted" : "more";
   }
 
-  /** Goes on from `from` while most keys are dead. Gives where it came to. */
+  /** Continues from `from` while most keys are deleted. Returns the key to resume at. */
   #walkSparse(
     from: Uint8Array,
     to: Uint8Array | undefined,
@@ -165,7 +167,7 @@ export class ScanReader {
       const { living, reached } = this.#meetStretch(stretch, options, walk);
       const gone = reached && this.#sparse.entriesOf(reached, living);
       if (gone === undefined) {
-        // Something is damaged there, or was written just now.
+        // The segment is corrupt or was modified concurrently: fall back to verifying every row.
         met.length = count;
         Object.assign(walk, { size, past, last, sparse: false });
         break;
@@ -177,14 +179,14 @@ export class ScanReader {
     }
     walk.dead = 0;
     walk.visitedBefore = walk.visited;
-    // If nothing is found from here on, what is beside this place is verified.
+    // If no further rows are found, the neighbors of this key are verified.
     walk.last = next;
     return { from: next, end: "more" };
   }
 
   /**
-   * Meets those keys of a stretch that are not dead. `reached` is the part of it that was gone over, which is all of it
-   * unless no more fits into this part of the scan; undefined if that is not known.
+   * Visits the live keys of a segment. `reached` is the portion covered: all of it unless the part filled up,
+   * or undefined if unknown.
    */
   #meetStretch(
     stretch: Stretch,
@@ -204,7 +206,7 @@ export class ScanReader {
     return { living, reached: rows < rowsMax ? stretch : undefined };
   }
 
-  /** Takes note of a key. True when no more fits into this part. */
+  /** Verifies and records a row. Returns true when the part is full. */
   #meet(row: LogRow, options: ScanPartOptions, walk: Walk): boolean {
     const { atRevision, limit, bytes, keysOnly = false } = options;
     if (keysOnly) verifyCur(row, row.key, this.#file);
@@ -229,7 +231,9 @@ export class ScanReader {
     );
   }
 
-  /** The key as text. A page with a wrong number of rows, or in a wrong place, shows by keys that come twice. */
+  /**
+   * Converts the key and checks its order. A misplaced page or a wrong cell count shows up as repeated keys.
+   */
   #inOrder(bytes: Uint8Array, { descending = false }: ScanPartOptions, { met }: Walk): BinaryKey {
     const key = toBinaryKey(bytes);
     const before = met.length > 0 ? met[met.length - 1]!.key : undefined;
@@ -263,7 +267,7 @@ function justAbove(key: Uint8Array): Uint8Array {
   return above;
 }
 
-/** What is left of the span after `key`. */
+/** The remainder of the span after `key`. */
 function after(span: KeySpan, key: BinaryKey, options: ScanOptions): KeySpan {
   return options.descending ? { from: span.from, to: key } : { from: `${key}\0`, to: span.to };
 }

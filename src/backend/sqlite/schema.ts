@@ -1,25 +1,24 @@
 /**
- * The tables of the SQLite backend. DESIGN.md in the folder above draws them and says why they are so.
+ * The tables of the SQLite backend. See ../DESIGN.md for a diagram and the rationale.
  *
- * log        every version that is still kept, in the order of the transactions. `prev` is the seq of the key's version
- *            before (0: none was), `chain` how many versions came before it since the key entered `cur`.
- * cur        a row for each key: the head of its newest version, and where that is in the log.
- * leased     the keys whose newest version is attached to a lease. A table and not an index, because rows of an index
- *            have no checksum.
- * milestone  every 8th version of a key: how a read far in the past finds its way without walking all `prev` links.
+ * log        every retained version, in transaction order. `prev` is the seq of the key's previous version
+ *            (0 if none); `chain` counts its predecessors since the key entered `cur`.
+ * cur        one row per key: the head of its latest version and that version's seq.
+ * leased     keys attached to a lease. A table, because index rows have no checksum.
+ * milestone  every 8th version of a key, so that historical reads need not follow all `prev` links.
  * meta       the durable rows of other modules.
- * state      one row: the position, written in the same transaction as everything else.
+ * state      one row: the position, written in the same transaction as the data.
  *
- * `prev` may name a row that is gone: only if compaction removed it (see past.ts).
+ * `prev` refers to a missing row only if compaction removed it (see past.ts).
  *
- * In every statement a parameter outside VALUES and SET is written `+?`: a bare `?` in a comparison or a LIMIT lets the
- * planner look at its value, and SQLite (3.54) then prepares the statement anew at every execution. That made a
- * point read 12 us instead of 2.5 us.
+ * Parameters outside VALUES and SET are written `+?`. With a bare `?` in a comparison or LIMIT, the planner
+ * inspects the value and SQLite (3.54) re-prepares the statement on every execution, which raised a point
+ * read from 2.5 us to 12 us.
  */
 
-/** Marks the file as ours (PRAGMA application_id): "etcl". */
+/** PRAGMA application_id of an etclite database: "etcl". */
 export const applicationId = 0x6574636c;
-/** PRAGMA user_version. A file with a newer one is refused. */
+/** PRAGMA user_version. A file with a different version is rejected. */
 export const schemaVersion = 1;
 export const fileName = "store.db";
 
@@ -85,9 +84,9 @@ export interface StateRow {
   readonly applied_term: number;
   readonly compact_revision: number;
   readonly compacted_revision: number;
-  /** The seq of the next row of the log. Kept, because the log's last row may be removed. */
+  /** The seq of the next row of `log`. Stored because compaction may remove the last row. */
   readonly next_seq: number;
-  /** Compaction has been over all rows of the log up to this one. */
+  /** Compaction has processed all rows of `log` up to this seq. */
   readonly compact_seq: number;
   readonly row_check: number;
 }
