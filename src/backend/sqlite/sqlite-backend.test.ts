@@ -144,14 +144,14 @@ it("is filled, and then survives what others survive", async () => {
   assert.ok(readdirSync(dir).includes(`${fileName}-wal`));
   await store.close();
   assert.deepEqual((await checkStore(dir)).problems, []);
-  await assert.rejects(openSqliteBackend({ dir, isFilling: true }), /was there before/);
+  await assert.rejects(openSqliteBackend({ dir, isFilling: true }), /bulk load requires a new database/);
 });
 
 it("holds nobody to a store that is half imported", async () => {
   const store = await openSqliteBackend({ dir: mkdtempSync(join(folder, "half-")), isFilling: true });
   const maker = new HistoryMaker().put("a");
   await store.write({ ...maker.generation(), isImport: true, importGoesOn: true });
-  await assert.rejects(store.write(maker.put("b").generation()), /an import has not ended/);
+  await assert.rejects(store.write(maker.put("b").generation()), /regular write during an unfinished import/);
   await store.close();
 });
 
