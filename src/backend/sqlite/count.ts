@@ -13,11 +13,11 @@ import type { CurRow } from "./schema.ts";
 import { verifyCur } from "./verify-row.ts";
 
 /** Spans with fewer entries than this fraction of the limit are counted with one statement instead of two. */
-const shortPart = 1 / 2;
+const shortSpanFraction = 1 / 2;
 /** Maximum history lookups per call. Each can take 20 us. */
 const pastVisitsMax = 200;
 
-export interface Counted {
+export interface CountResult {
   count: number;
   next: BinaryKey | undefined;
 }
@@ -54,7 +54,7 @@ export class CountReader {
     this.#unbounded = prepare(db, "key >= +?");
   }
 
-  count(span: KeySpan, at: number, limit: number): Counted {
+  count(span: KeySpan, at: number, limit: number): CountResult {
     const newest = at >= this.#horizon.writtenRevision ? this.#countNewest(span, at, limit) : undefined;
     return newest ?? this.#countPast(span, at, limit);
   }
@@ -63,23 +63,23 @@ export class CountReader {
    * Returns undefined if the database has a generation newer than `at`. An in-flight write may already be
    * visible.
    */
-  #countNewest(span: KeySpan, at: number, limit: number): Counted | undefined {
-    const ends = endsOf(span);
-    const statements = this.#statements(ends);
-    const shortEntries = Math.ceil(limit * shortPart);
-    const short = statements.short.get(...ends, shortEntries, ...ends, shortEntries)!;
+  #countNewest(span: KeySpan, at: number, limit: number): CountResult | undefined {
+    const bounds = boundsOf(span);
+    const statements = this.#statements(bounds);
+    const shortEntries = Math.ceil(limit * shortSpanFraction);
+    const short = statements.short.get(...bounds, shortEntries, ...bounds, shortEntries)!;
     if (short.revision > at) return undefined;
     if (short.entries < shortEntries) {
       return { count: short.entries - short.dead, next: undefined };
     }
-    const full = statements.full.get(...ends, limit, ends[0])!;
+    const full = statements.full.get(...bounds, limit, bounds[0])!;
     if (full.revision > at) return undefined;
     if (full.boundary) return { count: limit - full.dead, next: toBinaryKey(full.boundary) };
-    const tail = statements.tail.get(...ends, ...ends)!;
+    const tail = statements.tail.get(...bounds, ...bounds)!;
     return tail.revision > at ? undefined : { count: tail.all_keys - tail.dead, next: undefined };
   }
 
-  #countPast(span: KeySpan, at: number, limit: number): Counted {
+  #countPast(span: KeySpan, at: number, limit: number): CountResult {
     // The statements must share one snapshot.
     this.#begin.run();
     try {
@@ -89,22 +89,22 @@ export class CountReader {
     }
   }
 
-  #countPastIn(span: KeySpan, at: number, limit: number): Counted {
-    let ends = endsOf(span);
+  #countPastIn(span: KeySpan, at: number, limit: number): CountResult {
+    let bounds = boundsOf(span);
     let next: BinaryKey | undefined;
-    const cutAt = (key: Uint8Array) => {
-      ends = [ends[0], key];
+    const truncateAt = (key: Uint8Array) => {
+      bounds = [bounds[0], key];
       next = toBinaryKey(key);
     };
-    const boundary = this.#statements(ends).boundary.get(...ends, limit);
-    if (boundary) cutAt(boundary.key);
-    const newer = this.#statements(ends).newer.all(...ends, at, at);
+    const boundary = this.#statements(bounds).boundary.get(...bounds, limit);
+    if (boundary) truncateAt(boundary.key);
+    const newer = this.#statements(bounds).newer.all(...bounds, at, at);
     const tooMany = newer[pastVisitsMax];
     if (tooMany) {
       newer.pop();
-      cutAt(tooMany.key);
+      truncateAt(tooMany.key);
     }
-    let count = this.#statements(ends).old.get(...ends, at)!.live;
+    let count = this.#statements(bounds).old.get(...bounds, at)!.live;
     for (const row of newer) {
       verifyCur(row, row.key, this.#file);
       const version = this.#past.versionBefore(row.key, row, at);
@@ -113,17 +113,17 @@ export class CountReader {
     return { count, next };
   }
 
-  #statements(ends: Ends): SpanStatements {
-    return ends.length === 1 ? this.#unbounded : this.#bounded;
+  #statements(bounds: Bounds): SpanStatements {
+    return bounds.length === 1 ? this.#unbounded : this.#bounded;
   }
 }
 
 /** SQL parameters for a span: its start and, if it has one, its end. */
-type Ends = readonly [Uint8Array] | readonly [Uint8Array, Uint8Array];
+type Bounds = readonly [Uint8Array] | readonly [Uint8Array, Uint8Array];
 
-function endsOf({ from, to }: KeySpan): Ends {
-  const beginning = fromBinaryKey(from);
-  return to === undefined ? [beginning] : [beginning, fromBinaryKey(to)];
+function boundsOf({ from, to }: KeySpan): Bounds {
+  const start = fromBinaryKey(from);
+  return to === undefined ? [start] : [start, fromBinaryKey(to)];
 }
 
 function prepare(db: SqliteDatabase, span: string): SpanStatements {

@@ -24,8 +24,8 @@ export function toBackendError(error: unknown, file: string): Error {
       return new BackendIoError(file, "no space left on the disk", true, error);
     case SqliteCode.readOnly:
     case SqliteCode.cannotOpen: {
-      const refusal = refusalOfDatabase(file);
-      return new BackendIoError(refusal?.path ?? file, refusal?.why ?? error.message, false, error);
+      const accessError = refusalOfDatabase(file);
+      return new BackendIoError(accessError?.path ?? file, accessError?.why ?? error.message, false, error);
     }
     case SqliteCode.ioError:
     case SqliteCode.busy:
@@ -48,15 +48,15 @@ export interface Failure {
   readonly message: string;
   readonly stack: string | undefined;
   readonly file: string;
-  readonly place: string;
+  readonly location: string;
   readonly diskFull: boolean;
 }
 
 export function toFailure(error: Error): Failure {
-  const base = { message: error.message, stack: error.stack, file: "", place: "", diskFull: false };
+  const base = { message: error.message, stack: error.stack, file: "", location: "", diskFull: false };
   if (error instanceof BackendCorruptError) {
     const kind = error instanceof BackendCopyError ? "copy" : "corrupt";
-    return { ...base, kind, file: error.file, place: error.location };
+    return { ...base, kind, file: error.file, location: error.location };
   }
   if (error instanceof BackendIoError) {
     return { ...base, kind: "io", file: error.file, diskFull: error.diskFull };
@@ -71,12 +71,12 @@ export function fromFailure(failure: Failure): Error {
   return error;
 }
 
-function revive({ kind, file, place, diskFull, message }: Failure): Error {
+function revive({ kind, file, location, diskFull, message }: Failure): Error {
   switch (kind) {
     case "corrupt":
-      return new BackendCorruptError(file, place, message);
+      return new BackendCorruptError(file, location, message);
     case "copy":
-      return new BackendCopyError(file, place, message);
+      return new BackendCopyError(file, location, message);
     case "io":
       return new BackendIoError(file, message, diskFull);
     case "closed":

@@ -6,10 +6,10 @@
 import { closeSync, fdatasyncSync, openSync } from "node:fs";
 
 /** The pause after an fsync, as a multiple of that fsync's duration. */
-const restPart = 2;
-const restMsMax = 100;
+const pauseFactor = 2;
+const pauseMsMax = 100;
 
-export class Filling {
+export class BulkLoadSyncer {
   readonly #descriptor: number | undefined;
   readonly #sleeper = new Int32Array(new SharedArrayBuffer(4));
 
@@ -22,12 +22,12 @@ export class Filling {
   }
 
   /** Syncs and then sleeps, blocking the thread. Do not call on the main thread. */
-  syncSome(): void {
+  syncAndPause(): void {
     const startMs = performance.now();
     this.sync();
     if (this.#descriptor === undefined) return;
-    const restMs = Math.min((performance.now() - startMs) * restPart, restMsMax);
-    Atomics.wait(this.#sleeper, 0, 0, restMs);
+    const pauseMs = Math.min((performance.now() - startMs) * pauseFactor, pauseMsMax);
+    Atomics.wait(this.#sleeper, 0, 0, pauseMs);
   }
 
   sync(): void {

@@ -1,8 +1,8 @@
 /** Dispatches worker requests to the writer. */
-import type { Reply, Request, Standing } from "./protocol.ts";
+import type { Reply, Request, WriterStatus } from "./protocol.ts";
 import type { SqliteWriter } from "./writer.ts";
 
-export function statusOf(writer: SqliteWriter): Standing {
+export function statusOf(writer: SqliteWriter): WriterStatus {
   return { state: writer.state, durable: writer.durable, sizes: writer.sizes() };
 }
 
@@ -13,7 +13,7 @@ export function handleRequest(writer: SqliteWriter, request: Request): Extract<R
   switch (request.kind) {
     case "write":
       writer.write(request.buffer);
-      return { ok: true, standing: statusOf(writer), removed, looked: scanned, done, buffer: request.buffer };
+      return { ok: true, status: statusOf(writer), removed, scanned, done, buffer: request.buffer };
     case "compact":
       ({ removed, done } = writer.compact(request));
       break;
@@ -23,7 +23,7 @@ export function handleRequest(writer: SqliteWriter, request: Request): Extract<R
       break;
     case "touch": {
       const touched = writer.touch(request.seq, request.withValues);
-      return { ok: true, standing: statusOf(writer), removed, looked: scanned, done, touched };
+      return { ok: true, status: statusOf(writer), removed, scanned, done, touched };
     }
     case "vacuum":
       done = writer.vacuum(request.budgetMs);
@@ -37,8 +37,8 @@ export function handleRequest(writer: SqliteWriter, request: Request): Extract<R
     case "close": {
       const last = statusOf(writer);
       writer.close();
-      return { ok: true, standing: last, removed, looked: scanned, done };
+      return { ok: true, status: last, removed, scanned, done };
     }
   }
-  return { ok: true, standing: statusOf(writer), removed, looked: scanned, done };
+  return { ok: true, status: statusOf(writer), removed, scanned, done };
 }

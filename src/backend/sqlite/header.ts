@@ -40,20 +40,21 @@ export function headerProblems(file: string): string[] {
     closeSync(descriptor);
   }
   const problems: string[] = [];
-  const wrong = (offset: number, what: string) => problems.push(`offset ${offset}: ${what}`);
+  const report = (offset: number, what: string) => problems.push(`offset ${offset}: ${what}`);
   for (const [offset, length, value, name] of constants) {
     const found = bytes.readUIntBE(offset, length);
-    if (found !== value) wrong(offset, `${name} is ${found} instead of ${value}`);
+    if (found !== value) report(offset, `${name} is ${found} instead of ${value}`);
   }
   for (let at = reserved.from; at < reserved.to; at++) {
-    if (bytes[at] !== 0) wrong(at, "a byte that is not in use is not zero");
+    if (bytes[at] !== 0) report(at, "a byte that is not in use is not zero");
   }
   const [writeVersion, readVersion] = [bytes[writeVersionAt], bytes[readVersionAt]];
   if (writeVersion !== readVersion) {
-    wrong(writeVersionAt, `the file is written as version ${writeVersion} and read as ${readVersion}`);
+    report(writeVersionAt, `the file is written as version ${writeVersion} and read as ${readVersion}`);
   }
   const [changes, validFor] = [bytes.readUInt32BE(changeCounterAt), bytes.readUInt32BE(validForAt)];
-  if (changes !== validFor) wrong(changeCounterAt, `change ${changes}, but the page count is of ${validFor}`);
-  if (bytes.readUInt32BE(schemaCookieAt) === 0) wrong(schemaCookieAt, "the schema was never changed");
+  if (changes !== validFor)
+    report(changeCounterAt, `change ${changes}, but the page count is of ${validFor}`);
+  if (bytes.readUInt32BE(schemaCookieAt) === 0) report(schemaCookieAt, "the schema was never changed");
   return problems;
 }

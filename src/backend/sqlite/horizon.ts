@@ -22,7 +22,7 @@ export class Horizon {
     this.nextSeq = state.next_seq;
   }
 
-  handed(generation: Generation): void {
+  submitted(generation: Generation): void {
     this.compactRevision = Math.max(this.compactRevision, generation.compactRevision);
     this.nextSeq += generation.versions.length;
   }

@@ -79,7 +79,7 @@ it("no key is missed while a growing file gets one filter after the other", { ti
 it("a filter is made when many keys were looked for in vain, and again when the file has twice the size", () => {
   const known = new KnownKeys();
   const search = (times: number) => {
-    for (let i = 0; i < times; i++) known.searchedInVain();
+    for (let i = 0; i < times; i++) known.recordMiss();
   };
   search(4_999);
   assert.equal(known.isDue(1_000_000), false);

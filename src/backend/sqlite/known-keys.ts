@@ -41,25 +41,25 @@ export class KeyCollector {
   }
 
   /** Scans for about `budgetMs`. Returns the number of keys read and whether the scan is complete. */
-  slice(budgetMs: number): { readonly looked: number; readonly done: boolean } {
+  slice(budgetMs: number): { readonly scanned: number; readonly done: boolean } {
     const start = performance.now();
-    let looked = 0;
+    let scanned = 0;
     while (performance.now() - start < budgetMs) {
       const rows = this.#next.all(this.#after, batchKeys);
       for (const row of rows) {
         verifyCur(row, row.key, this.#file);
         this.#filter?.add(row.key);
       }
-      looked += rows.length;
-      if (rows.length < batchKeys) return { looked, done: true };
+      scanned += rows.length;
+      if (rows.length < batchKeys) return { scanned, done: true };
       this.#after = rows.at(-1)!.key;
     }
-    return { looked, done: false };
+    return { scanned, done: false };
   }
 }
 
 /** Number of misses after which the filter is worth its memory. */
-const searchesMin = 5_000;
+const missesMin = 5_000;
 /** Minimum bytes per key in the database, used to estimate the key count from its size. */
 const keyBytesMin = 128;
 const bitsPerKey = 16;
@@ -74,14 +74,14 @@ export const keysMax = (8 * filterBytesMax) / 5;
 /** Queries the filter in the main thread. */
 export class KnownKeys {
   #isDiscarded = false;
-  readonly #searchesMin: number;
+  readonly #missesMin: number;
   #filter: KeyFilter | undefined;
-  #isBeingMade = false;
-  #searches = 0;
+  #isBuilding = false;
+  #misses = 0;
   #bytesInUse = 0;
 
-  constructor(searches = searchesMin) {
-    this.#searchesMin = searches;
+  constructor(misses = missesMin) {
+    this.#missesMin = misses;
   }
 
   /** Whether the key is definitely absent. */
@@ -90,8 +90,8 @@ export class KnownKeys {
     return this.#filter !== undefined && !this.#filter.mayHave(key);
   }
 
-  searchedInVain(): void {
-    this.#searches++;
+  recordMiss(): void {
+    this.#misses++;
   }
 
   /**
@@ -99,8 +99,8 @@ export class KnownKeys {
    * database has doubled in size.
    */
   isDue(bytesInUse: number): boolean {
-    const isWorthIt = this.#searches >= this.#searchesMin && bytesInUse >= 2 * this.#bytesInUse;
-    return isWorthIt && !this.#isBeingMade;
+    const isWorthIt = this.#misses >= this.#missesMin && bytesInUse >= 2 * this.#bytesInUse;
+    return isWorthIt && !this.#isBuilding;
   }
 
   /**
@@ -109,7 +109,7 @@ export class KnownKeys {
    */
   begin(bytesInUse: number): SharedArrayBuffer {
     this.#filter = undefined;
-    this.#isBeingMade = true;
+    this.#isBuilding = true;
     this.#bytesInUse = bytesInUse;
     const bytes = ((2 * bytesInUse) / keyBytesMin) * (bitsPerKey / 8);
     const power = 2 ** Math.ceil(Math.log2(Math.max(bytes, filterBytesMin)));
@@ -119,8 +119,8 @@ export class KnownKeys {
   /** Activates a filter that contains all keys. */
   complete(memory: SharedArrayBuffer): void {
     this.#filter = new KeyFilter(memory);
-    this.#isBeingMade = false;
-    this.#searches = 0;
+    this.#isBuilding = false;
+    this.#misses = 0;
   }
 
   /** Stops using the filter for the life of this process. */

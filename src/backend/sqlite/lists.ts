@@ -7,7 +7,7 @@ import { BackendCorruptError } from "../errors.ts";
 import { leaseBytes, leaseOf, noBytes, versionFrom } from "./heads.ts";
 import type { Horizon } from "./horizon.ts";
 import type { PastReader } from "./past.ts";
-import type { LogPlace } from "./read-ahead.ts";
+import type { LogPosition } from "./read-ahead.ts";
 import type { LeasedRow, LogHeadRow, LogRow, MetaRow } from "./schema.ts";
 import { outOfOrder, verifyLeased, verifyLogHead, verifyMeta, verifyValue } from "./verify-row.ts";
 
@@ -21,8 +21,8 @@ export class ListReader {
   readonly #horizon: Horizon;
   readonly #past: PastReader;
   /** The last rows returned by `history` and `historySizes`. */
-  #historyEnd: LogPlace | undefined;
-  #sizesEnd: LogPlace | undefined;
+  #historyEnd: LogPosition | undefined;
+  #sizesEnd: LogPosition | undefined;
   readonly #history: SqliteStatement<LogRow>;
   readonly #historySizes: SqliteStatement<LogSizeRow>;
   readonly #leased: SqliteStatement<LeasedRow>;
@@ -76,14 +76,14 @@ export class ListReader {
     onCorruption: ((error: unknown) => void) | undefined,
   ): void {
     const { writtenRevision, writtenSeq, compactRevision } = this.#horizon;
-    const afterSeq = this.#placeOf(after, this.#historyEnd);
+    const afterSeq = this.#seqOf(after, this.#historyEnd);
     // There are no gaps above the compact revision.
     let expected = after.revision > compactRevision ? afterSeq + 1 : undefined;
     let size = 0;
     for (const row of this.#history.iterate(afterSeq, limit)) {
       verifyLogHead(row, this.#file);
       if (row.main > writtenRevision) return;
-      if (expected !== undefined && row.seq !== expected) throw this.#hole(expected, row.seq);
+      if (expected !== undefined && row.seq !== expected) throw this.#gapError(expected, row.seq);
       if (row.main > compactRevision) expected = row.seq + 1;
       const version = this.#versionOf(row, onCorruption);
       versions.push(version);
@@ -93,7 +93,7 @@ export class ListReader {
       return;
     }
     if (expected !== undefined && expected <= writtenSeq) {
-      throw this.#hole(expected, writtenSeq + 1);
+      throw this.#gapError(expected, writtenSeq + 1);
     }
   }
 
@@ -112,7 +112,7 @@ export class ListReader {
   historySizes(after: { revision: number; sub: number }, limit: number): VersionSize[] {
     let { revision, sub } = after;
     const sizes: VersionSize[] = [];
-    for (const row of this.#historySizes.all(this.#placeOf(after, this.#sizesEnd), limit)) {
+    for (const row of this.#historySizes.all(this.#seqOf(after, this.#sizesEnd), limit)) {
       const { seq, main, lease, keyBytes, valueBytes } = row;
       // Checksums are not verified here, but the order is, so that a paginating caller terminates.
       if (!(main > revision || (main === revision && row.sub > sub))) {
@@ -139,12 +139,12 @@ export class ListReader {
    * Skips the search when the caller resumes after the last row. In a `log` with gaps, the search reads rows
    * from across the table.
    */
-  #placeOf({ revision, sub }: { revision: number; sub: number }, last: LogPlace | undefined): number {
+  #seqOf({ revision, sub }: { revision: number; sub: number }, last: LogPosition | undefined): number {
     if (last?.main === revision && last.sub === sub) return last.seq;
-    return this.#past.placeOf(revision, sub);
+    return this.#past.seqOf(revision, sub);
   }
 
-  #hole(from: number, to: number): BackendCorruptError {
+  #gapError(from: number, to: number): BackendCorruptError {
     return new BackendCorruptError(this.#file, `rows ${from} to ${to - 1} of log`, "versions are missing");
   }
 

@@ -39,7 +39,7 @@ export class PastReader {
   }
 
   /** Returns a seq such that the rows at or below it are exactly those at or before (main, sub). */
-  placeOf(main: number, sub: number): number {
+  seqOf(main: number, sub: number): number {
     const memo = this.#memo;
     if (memo.main === main && memo.sub === sub) return memo.seq;
     const seq = main < 1 ? 0 : this.#search(main, sub);
@@ -91,12 +91,12 @@ export class PastReader {
   /** Returns the version of `key` that was current at revision `at`, starting from a newer version. */
   versionBefore(key: Uint8Array, newer: { seq: number; chain: number }, at: number): LogRow | undefined {
     if (newer.chain === 0) return undefined;
-    const place = this.placeOf(at, lastSub);
+    const targetSeq = this.seqOf(at, lastSub);
     let { seq } = newer;
-    if (newer.chain >= milestoneEvery) seq = this.#milestone.get(key, place)?.seq ?? seq;
+    if (newer.chain >= milestoneEvery) seq = this.#milestone.get(key, targetSeq)?.seq ?? seq;
     // Two rows prove the result, however they were found: one at or before `at`, and its direct successor
     // after `at`.
-    let follower: LogHeadRow;
+    let successor: LogHeadRow;
     do {
       const row = this.#head.get(seq);
       if (!row) return this.#missing(seq, key, at);
@@ -105,13 +105,13 @@ export class PastReader {
       if (row.main <= at) throw this.#corrupt(`row ${seq} of log`, `not where revision ${at} was looked for`);
       if (row.chain === 0) return undefined;
       if (row.prev >= row.seq) throw this.#corrupt(`row ${seq} of log`, "a link to the past leads ahead");
-      follower = row;
+      successor = row;
       seq = row.prev;
-    } while (seq > place);
+    } while (seq > targetSeq);
     const row = this.#row.get(seq);
     if (!row) {
       // A key's first version can only follow a tombstone, which compaction may have removed.
-      return follower.version === 1 ? undefined : this.#missing(seq, key, at);
+      return successor.version === 1 ? undefined : this.#missing(seq, key, at);
     }
     verifyLogRow(row, this.#file);
     this.#verifyKey(row, key);
@@ -130,8 +130,8 @@ export class PastReader {
     throw this.#corrupt(`row ${row.seq} of log`, `a link of key ${keyName(key)} leads to another key`);
   }
 
-  #corrupt(place: string, what: string): BackendCorruptError {
-    return new BackendCorruptError(this.#file, place, what);
+  #corrupt(location: string, what: string): BackendCorruptError {
+    return new BackendCorruptError(this.#file, location, what);
   }
 }
 

@@ -32,8 +32,12 @@ export const curColumns = "key, version, main, sub, create_rev, lease, seq, chai
 /** Throws unless both rows exist and are intact. */
 export function verifyJoined(row: LogRow, file: string): void {
   if (row.prev === null) {
-    const place = `row of cur, key ${keyName(row.key)}`;
-    throw new BackendCorruptError(file, place, `a key's newest version is not in the log (row ${row.seq})`);
+    const location = `row of cur, key ${keyName(row.key)}`;
+    throw new BackendCorruptError(
+      file,
+      location,
+      `a key's newest version is not in the log (row ${row.seq})`,
+    );
   }
   verifyLogRow(row, file);
 }
@@ -74,10 +78,10 @@ export class PointReader {
     if (!row) return this.#notFound(bytes);
     verifyCur(row as CurRow, bytes, this.#file);
     if (row.seq >= this.#horizon.nextSeq) {
-      const place = `row of cur, key ${keyName(key)}`;
+      const location = `row of cur, key ${keyName(key)}`;
       throw new BackendCorruptError(
         this.#file,
-        place,
+        location,
         `a key's newest version is beyond the log (row ${row.seq})`,
       );
     }
@@ -95,7 +99,7 @@ export class PointReader {
   }
 
   #notFound(key: Uint8Array): undefined {
-    this.#keys.searchedInVain();
+    this.#keys.recordMiss();
     this.verifyAround(key);
   }
 

@@ -2,7 +2,7 @@
 import type { SqliteDriverName } from "../../runtime/sqlite.ts";
 import type { CompactRequest } from "./compactor.ts";
 import type { Failure } from "./failures.ts";
-import type { Touched } from "./read-ahead.ts";
+import type { PrefetchResult } from "./read-ahead.ts";
 import type { State } from "./state.ts";
 import type { Sizes, WriterOptions } from "./writer.ts";
 
@@ -27,7 +27,7 @@ export type Request =
   | { readonly kind: "close" };
 
 /** The writer's status, sent with every successful reply. */
-export interface Standing {
+export interface WriterStatus {
   readonly state: State;
   readonly durable: State;
   readonly sizes: Sizes;
@@ -36,13 +36,13 @@ export interface Standing {
 export type Reply =
   | {
       readonly ok: true;
-      readonly standing: Standing;
+      readonly status: WriterStatus;
       readonly buffer?: ArrayBuffer;
       readonly removed: number;
       /** Number of keys scanned. */
-      readonly looked: number;
+      readonly scanned: number;
       /** The rows prefetched; undefined at the end of `log`. */
-      readonly touched?: Touched | undefined;
+      readonly touched?: PrefetchResult | undefined;
       readonly done: boolean;
     }
   | { readonly ok: false; readonly failure: Failure };

@@ -3,13 +3,13 @@ import { describe, it } from "node:test";
 import type { Revision } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import { sqliteDriver } from "../../runtime/sqlite.ts";
-import { LogAhead, type LogPlace, LogToucher } from "./read-ahead.ts";
+import { type LogPosition, LogPrefetcher, LogPrefetchReader } from "./read-ahead.ts";
 import { schema } from "./schema.ts";
 
 const at = (revision: number, sub = 0) => ({ revision: revision as Revision, sub });
 
 /** A row of a log in which each revision has one. */
-const rowAt = (seq: number): LogPlace => ({ seq, main: seq, sub: 0 });
+const rowAt = (seq: number): LogPosition => ({ seq, main: seq, sub: 0 });
 
 describe("reading the log ahead", () => {
   for (const seed of [1, 2, 3]) {
@@ -19,7 +19,7 @@ describe("reading the log ahead", () => {
       const rows = 200_000;
       let read = 0;
       let reads = 0;
-      const ahead = new LogAhead(async (seq) => {
+      const ahead = new LogPrefetcher(async (seq) => {
         assert.equal(seq, read);
         reads++;
         await new Promise(setImmediate);
@@ -43,7 +43,7 @@ describe("reading the log ahead", () => {
 
   it("does not wait at the end, nor when nothing can be read", async () => {
     for (const read of [() => Promise.resolve(undefined), () => Promise.reject(new Error("no disk"))]) {
-      const ahead = new LogAhead(read);
+      const ahead = new LogPrefetcher(read);
       await ahead.before(at(0));
       assert.equal(ahead.before(at(0)), undefined);
       assert.equal(ahead.before(at(100)), undefined);
@@ -61,7 +61,7 @@ describe("reading the log ahead", () => {
       insert.run(seq, main, sub, Uint8Array.of(1), new Uint8Array(n > 1000 && n < 1100 ? 900_000 : 10));
       places.set(seq, `${main}.${sub}`);
     }
-    const toucher = new LogToucher(db);
+    const toucher = new LogPrefetchReader(db);
     for (const withValues of [true, false]) {
       let stretches = 0;
       let seq = 0;

@@ -18,23 +18,23 @@ const aheadMs = 10;
 const rowOverheadBytes = 160;
 
 /** The position of a row in `log`. */
-export interface LogPlace {
+export interface LogPosition {
   readonly seq: number;
   readonly main: number;
   readonly sub: number;
 }
 
 /** The extent of one prefetch. */
-export interface Touched {
-  readonly last: LogPlace;
+export interface PrefetchResult {
+  readonly last: LogPosition;
   /** The start of the last batch; undefined if there was only one. */
-  readonly lastBatch: LogPlace | undefined;
+  readonly lastBatch: LogPosition | undefined;
 }
 
-type Batch = LogPlace & { readonly rows: number; readonly bytes: number; readonly longValues: number };
+type Batch = LogPosition & { readonly rows: number; readonly bytes: number; readonly longValues: number };
 
 /** Performs the prefetch in the writer thread. */
-export class LogToucher {
+export class LogPrefetchReader {
   readonly #next: SqliteStatement<Batch>;
   readonly #touchValues: SqliteStatement;
   #batchRows = batchRowsMax;
@@ -52,11 +52,11 @@ export class LogToucher {
   }
 
   /** Prefetches rows after `seq`. Returns undefined on reaching the end of `log`. */
-  touch(seq: number, withValues: boolean): Touched | undefined {
+  touch(seq: number, withValues: boolean): PrefetchResult | undefined {
     const startMs = performance.now();
     const bytesMax = withValues ? aheadBytes : Number.POSITIVE_INFINITY;
-    let last: LogPlace | undefined;
-    let lastBatch: LogPlace | undefined;
+    let last: LogPosition | undefined;
+    let lastBatch: LogPosition | undefined;
     let bytes = 0;
     do {
       const from = last?.seq ?? seq;
@@ -83,28 +83,28 @@ export class LogToucher {
 }
 
 /** Runs in the main thread and requests the next window of `log` while the current one is being read. */
-export class LogAhead implements HistoryPrefetcher {
+export class LogPrefetcher implements HistoryPrefetcher {
   /** Prefetches the rows after a seq. */
-  readonly #read: (seq: number) => Promise<Touched | undefined>;
+  readonly #read: (seq: number) => Promise<PrefetchResult | undefined>;
   /** The start of the latest window. */
-  #from: LogPlace = { seq: 0, main: 0, sub: 0 };
+  #from: LogPosition = { seq: 0, main: 0, sub: 0 };
   /** The end of the latest window; undefined at the end of `log`. */
-  #to: LogPlace | undefined = this.#from;
+  #to: LogPosition | undefined = this.#from;
   /** A read that starts at or before this position stays within the prefetched rows. */
-  #safe: LogPlace = { seq: -1, main: -1, sub: 0 };
+  #safe: LogPosition = { seq: -1, main: -1, sub: 0 };
   #reading: Promise<void> | undefined;
 
-  constructor(read: (seq: number) => Promise<Touched | undefined>) {
+  constructor(read: (seq: number) => Promise<PrefetchResult | undefined>) {
     this.#read = read;
   }
 
-  before(place: HistoryPosition): Promise<void> | undefined {
+  before(position: HistoryPosition): Promise<void> | undefined {
     if (this.#to === undefined) return undefined;
-    if (compare(place, this.#from) >= 0) this.#reading ??= this.#goOn(this.#to);
-    return compare(place, this.#safe) > 0 ? this.#reading : undefined;
+    if (compare(position, this.#from) >= 0) this.#reading ??= this.#prefetchNext(this.#to);
+    return compare(position, this.#safe) > 0 ? this.#reading : undefined;
   }
 
-  async #goOn(from: LogPlace): Promise<void> {
+  async #prefetchNext(from: LogPosition): Promise<void> {
     // Errors are ignored here; the actual read reports them.
     const touched = await this.#read(from.seq).catch(() => undefined);
     this.#from = from;
@@ -114,6 +114,6 @@ export class LogAhead implements HistoryPrefetcher {
   }
 }
 
-function compare({ revision, sub }: HistoryPosition, { main, sub: ofMain }: LogPlace): number {
-  return revision - main || sub - ofMain;
+function compare({ revision, sub }: HistoryPosition, { main, sub: rowSub }: LogPosition): number {
+  return revision - main || sub - rowSub;
 }

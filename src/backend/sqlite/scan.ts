@@ -19,20 +19,20 @@ const pastVisitsMax = 200;
  */
 const deadExpected = 32;
 /** Keys in the first sparse segment. Each subsequent segment is four times as long. */
-const stretchFirst = 256;
+const firstSegmentKeys = 256;
 
 /**
  * A visited key, with either its version at the requested revision or a newer version to search back from.
  */
-interface Met {
+interface VisitedKey {
   readonly key: BinaryKey;
-  readonly answer: Version | undefined;
+  readonly version: Version | undefined;
   readonly newer: LogRow | undefined;
 }
 
 /** The progress of one part of a scan. */
 interface Walk {
-  readonly met: Met[];
+  readonly keys: VisitedKey[];
   /** Keys visited, including deleted ones. */
   visited: number;
   past: number;
@@ -52,7 +52,7 @@ interface Walk {
 type WalkEnd = "enough" | "exhausted" | "more" | "sparse";
 
 function newWalk(sparse: boolean): Walk {
-  return { met: [], visited: 0, past: 0, size: 0, last: undefined, dead: 0, visitedBefore: 0, sparse };
+  return { keys: [], visited: 0, past: 0, size: 0, last: undefined, dead: 0, visitedBefore: 0, sparse };
 }
 
 export class ScanReader {
@@ -85,15 +85,15 @@ export class ScanReader {
 
   scanPart(span: KeySpan, options: ScanPartOptions): ScanPart {
     if (options.limit <= 0) return { rows: [], rest: span };
-    const { met, rest } = this.#visit(span, options);
+    const { keys, rest } = this.#visit(span, options);
     const { atRevision, bytes = Number.POSITIVE_INFINITY, keysOnly = false } = options;
     const rows: Version[] = [];
     let size = 0;
     let last: BinaryKey | undefined;
-    for (const { key, answer, newer } of met) {
+    for (const { key, version, newer } of keys) {
       if (size >= bytes && rows.length > 0) return { rows, rest: after(span, last!, options) };
       last = key;
-      const found = answer ?? (newer && this.#fromPast(key, newer, atRevision, keysOnly));
+      const found = version ?? (newer && this.#fromPast(key, newer, atRevision, keysOnly));
       if (!found) continue;
       rows.push(found);
       size += key.length + found.value.length;
@@ -102,29 +102,29 @@ export class ScanReader {
   }
 
   /** Visits the keys and defers history lookups, so that only one statement is open at a time. */
-  #visit(span: KeySpan, options: ScanPartOptions): { met: Met[]; rest: KeySpan | undefined } {
+  #visit(span: KeySpan, options: ScanPartOptions): { keys: VisitedKey[]; rest: KeySpan | undefined } {
     const { limit, visits = visitsDefault, descending = false } = options;
     const walk = newWalk(!descending);
-    const { met } = walk;
+    const { keys } = walk;
     let from = fromBinaryKey(span.from);
     let to = span.to === undefined ? undefined : fromBinaryKey(span.to);
     const rest = () =>
       descending ? { from: span.from, to: toBinaryKey(to!) } : { from: toBinaryKey(from), to: span.to };
     // A corrupt key can misdirect the initial seek or end the walk early.
-    const beginning = descending ? to : from;
-    if (beginning) this.#points.verifyAround(beginning);
+    const start = descending ? to : from;
+    if (start) this.#points.verifyAround(start);
     // Some drivers fetch all rows eagerly, so request only as many as are likely to be needed.
     for (let rows = limit + 4; ; rows *= 2) {
-      const asked = Math.min(rows, visits - walk.visited);
-      let end = this.#walk(from, to, asked, options, walk);
+      const requested = Math.min(rows, visits - walk.visited);
+      let end = this.#walk(from, to, requested, options, walk);
       if (end === "exhausted") {
         if (walk.last) this.#points.verifyAround(walk.last);
-        return { met, rest: undefined };
+        return { keys, rest: undefined };
       }
       if (descending) to = walk.last!;
       else from = justAbove(walk.last!);
       if (end === "sparse") ({ from, end } = this.#walkSparse(from, to, options, walk));
-      if (end === "enough" || walk.visited >= visits) return { met, rest: rest() };
+      if (end === "enough" || walk.visited >= visits) return { keys, rest: rest() };
     }
   }
 
@@ -141,7 +141,7 @@ export class ScanReader {
     const before = walk.visited;
     for (const row of rows) {
       walk.visited++;
-      if (this.#meet(row, options, walk)) return "enough";
+      if (this.#visitRow(row, options, walk)) return "enough";
       if (walk.dead >= deadExpected && walk.sparse && 2 * walk.dead >= walk.visited - walk.visitedBefore) {
         return "sparse";
       }
@@ -158,24 +158,24 @@ export class ScanReader {
   ): { from: Uint8Array; end: WalkEnd } {
     const { visits = visitsDefault } = options;
     let next = from;
-    for (let entriesMax = stretchFirst; ; entriesMax *= 4) {
+    for (let entriesMax = firstSegmentKeys; ; entriesMax *= 4) {
       const left = visits - walk.visited;
-      const stretch = left > 0 ? this.#sparse.stretch(next, to, Math.min(entriesMax, left)) : undefined;
-      if (stretch === undefined) break;
-      const { met, size, past, last } = walk;
-      const count = met.length;
-      const { living, reached } = this.#meetStretch(stretch, options, walk);
-      const gone = reached && this.#sparse.entriesOf(reached, living);
-      if (gone === undefined) {
+      const segment = left > 0 ? this.#sparse.stretch(next, to, Math.min(entriesMax, left)) : undefined;
+      if (segment === undefined) break;
+      const { keys, size, past, last } = walk;
+      const count = keys.length;
+      const { live, reached } = this.#visitSegment(segment, options, walk);
+      const covered = reached && this.#sparse.entriesOf(reached, live);
+      if (covered === undefined) {
         // The segment is corrupt or was modified concurrently: fall back to verifying every row.
-        met.length = count;
+        keys.length = count;
         Object.assign(walk, { size, past, last, sparse: false });
         break;
       }
-      walk.visited += gone;
+      walk.visited += covered;
       next = reached!.end;
-      if (reached !== stretch) return { from: next, end: "enough" };
-      if (2 * living > gone) break;
+      if (reached !== segment) return { from: next, end: "enough" };
+      if (2 * live > covered) break;
     }
     walk.dead = 0;
     walk.visitedBefore = walk.visited;
@@ -188,44 +188,44 @@ export class ScanReader {
    * Visits the live keys of a segment. `reached` is the portion covered: all of it unless the part filled up,
    * or undefined if unknown.
    */
-  #meetStretch(
-    stretch: Stretch,
+  #visitSegment(
+    segment: Stretch,
     options: ScanPartOptions,
     walk: Walk,
-  ): { living: number; reached: Stretch | undefined } {
+  ): { live: number; reached: Stretch | undefined } {
     const { atRevision, limit, keysOnly = false } = options;
-    const rowsMax = limit - walk.met.length;
+    const rowsMax = limit - walk.keys.length;
     let rows = 0;
-    let living = 0;
-    for (const row of this.#sparse.rows(stretch, atRevision, keysOnly, rowsMax)) {
+    let live = 0;
+    for (const row of this.#sparse.rows(segment, atRevision, keysOnly, rowsMax)) {
       rows++;
-      if (row.version !== 0) living++;
-      if (!this.#meet(row, options, walk)) continue;
-      return { living, reached: { from: stretch.from, end: justAbove(row.key), entries: undefined } };
+      if (row.version !== 0) live++;
+      if (!this.#visitRow(row, options, walk)) continue;
+      return { live, reached: { from: segment.from, end: justAbove(row.key), entries: undefined } };
     }
-    return { living, reached: rows < rowsMax ? stretch : undefined };
+    return { live, reached: rows < rowsMax ? segment : undefined };
   }
 
   /** Verifies and records a row. Returns true when the part is full. */
-  #meet(row: LogRow, options: ScanPartOptions, walk: Walk): boolean {
+  #visitRow(row: LogRow, options: ScanPartOptions, walk: Walk): boolean {
     const { atRevision, limit, bytes, keysOnly = false } = options;
     if (keysOnly) verifyCur(row, row.key, this.#file);
     else verifyJoinedLiving(row, this.#file);
     walk.last = row.key;
     if (row.main > atRevision) {
       walk.past++;
-      walk.met.push({ key: this.#inOrder(row.key, options, walk), answer: undefined, newer: row });
+      walk.keys.push({ key: this.#inOrder(row.key, options, walk), version: undefined, newer: row });
     } else if (row.version > 0) {
       const value = keysOnly ? noBytes : row.value;
       const key = this.#inOrder(row.key, options, walk);
       walk.size += key.length + value.length;
-      walk.met.push({ key, answer: versionFrom(row, key, value), newer: undefined });
+      walk.keys.push({ key, version: versionFrom(row, key, value), newer: undefined });
     } else {
       walk.dead++;
       return false;
     }
     return (
-      walk.met.length >= limit ||
+      walk.keys.length >= limit ||
       walk.past >= pastVisitsMax ||
       walk.size >= (bytes ?? Number.POSITIVE_INFINITY)
     );
@@ -234,9 +234,9 @@ export class ScanReader {
   /**
    * Converts the key and checks its order. A misplaced page or a wrong cell count shows up as repeated keys.
    */
-  #inOrder(bytes: Uint8Array, { descending = false }: ScanPartOptions, { met }: Walk): BinaryKey {
+  #inOrder(bytes: Uint8Array, { descending = false }: ScanPartOptions, { keys }: Walk): BinaryKey {
     const key = toBinaryKey(bytes);
-    const before = met.length > 0 ? met[met.length - 1]!.key : undefined;
+    const before = keys.length > 0 ? keys[keys.length - 1]!.key : undefined;
     if (before === undefined || (descending ? key < before : key > before)) return key;
     throw outOfOrder(this.#file, "cur", bytes);
   }

@@ -62,7 +62,7 @@ export class SparseReader {
 
   /** The first `limit` entries of a stretch that are no tombstones at revision `at`. The caller verifies them. */
   rows({ from, end }: Stretch, at: number, keysOnly: boolean, limit: number): Iterable<LogRow> {
-    const place = this.#past.placeOf(at, lastSub);
+    const place = this.#past.seqOf(at, lastSub);
     return (keysOnly ? this.#heads : this.#rows).iterate(from, end, at, place, limit);
   }
 

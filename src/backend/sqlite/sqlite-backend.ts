@@ -37,7 +37,7 @@ import { KnownKeys, keysMax } from "./known-keys.ts";
 import { ListReader } from "./lists.ts";
 import { PastReader } from "./past.ts";
 import { PointReader } from "./points.ts";
-import { LogAhead } from "./read-ahead.ts";
+import { LogPrefetcher } from "./read-ahead.ts";
 import { ScanReader } from "./scan.ts";
 import { fileName, type StateRow } from "./schema.ts";
 import { toPosition } from "./state.ts";
@@ -190,7 +190,7 @@ export class SqliteBackend implements Backend {
   }
 
   historyAhead(withValues: boolean): HistoryPrefetcher {
-    return new LogAhead(async (seq) => {
+    return new LogPrefetcher(async (seq) => {
       return (await this.#client.request({ kind: "touch", seq, withValues })).touched;
     });
   }
@@ -205,7 +205,7 @@ export class SqliteBackend implements Backend {
 
   async write(generation: Generation): Promise<void> {
     if (this.#closed) throw new BackendClosedError();
-    this.#horizon.handed(generation);
+    this.#horizon.submitted(generation);
     await this.#client.write(generation);
     if (!this.#closed && !this.#isFilling) this.#assertReadable();
     this.#catchUp();
@@ -220,8 +220,8 @@ export class SqliteBackend implements Backend {
       let keys = 0;
       while (!this.#closed && keys <= keysMax) {
         const slice = { kind: "keys", memory: keys === 0 ? memory : undefined, budgetMs: sliceMs } as const;
-        const { looked, done } = await this.#client.request(slice);
-        keys += looked;
+        const { scanned, done } = await this.#client.request(slice);
+        keys += scanned;
         if (done) return this.#keys.complete(memory);
       }
     }).catch(() => {

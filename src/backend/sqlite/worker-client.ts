@@ -8,7 +8,7 @@ import type { Generation } from "../backend.ts";
 import { BackendClosedError } from "../errors.ts";
 import { fromFailure } from "./failures.ts";
 import { encodeGeneration } from "./generation-buffer.ts";
-import type { Reply, Request, Standing, WorkerStart } from "./protocol.ts";
+import type { Reply, Request, WorkerStart, WriterStatus } from "./protocol.ts";
 
 const workerPath = "backend/sqlite/worker.ts";
 /** Buffers kept for later: one is being filled while another is being written. */
@@ -21,7 +21,7 @@ export type Answer = Extract<Reply, { ok: true }>;
 /** What the backend needs of the writer, wherever it runs. */
 export interface WriterClient {
   /** What the last answer said. */
-  readonly standing: Standing;
+  readonly standing: WriterStatus;
   write(generation: Generation): Promise<Answer>;
   request(request: Request): Promise<Answer>;
   close(): Promise<void>;
@@ -37,10 +37,10 @@ export class WorkerClient implements WriterClient {
   readonly #waiters: Waiter[] = [];
   readonly #spares: ArrayBuffer[] = [];
   /** What the last answer said. */
-  standing: Standing;
+  standing: WriterStatus;
   #ended: Error | undefined;
 
-  private constructor(worker: Worker, standing: Standing) {
+  private constructor(worker: Worker, standing: WriterStatus) {
     this.#worker = worker;
     this.standing = standing;
   }
@@ -60,7 +60,7 @@ export class WorkerClient implements WriterClient {
       await worker.terminate();
       throw fromFailure(first.failure);
     }
-    const client = new WorkerClient(worker, first.standing);
+    const client = new WorkerClient(worker, first.status);
     worker.on("message", (reply: Reply) => client.#answered(reply));
     worker.on("error", (error: Error) => client.#end(error));
     worker.on("exit", () => client.#end(new BackendClosedError()));
@@ -96,7 +96,7 @@ export class WorkerClient implements WriterClient {
       waiter.reject(fromFailure(reply.failure));
       return;
     }
-    this.standing = reply.standing;
+    this.standing = reply.status;
     const { buffer } = reply;
     if (buffer && buffer.byteLength <= spareBytesMax && this.#spares.length < spareBuffersMax) {
       this.#spares.push(buffer);

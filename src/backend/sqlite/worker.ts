@@ -91,7 +91,7 @@ sqliteDriver(start.driver).then(
       send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
       return;
     }
-    send({ ok: true, standing: statusOf(writer), removed: 0, looked: 0, done: true });
+    send({ ok: true, status: statusOf(writer), removed: 0, scanned: 0, done: true });
     for (const request of early.splice(0)) handle(request);
   },
   (error: unknown) => {

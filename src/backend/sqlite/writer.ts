@@ -16,10 +16,10 @@ import {
   syncWal,
 } from "./connection.ts";
 import { isDiskFull, toBackendError } from "./failures.ts";
-import { Filling } from "./filling.ts";
+import { BulkLoadSyncer } from "./filling.ts";
 import { GenerationReader } from "./generation-buffer.ts";
 import { KeyCollector } from "./known-keys.ts";
-import { LogToucher, type Touched } from "./read-ahead.ts";
+import { LogPrefetchReader, type PrefetchResult } from "./read-ahead.ts";
 import { type SealOccasion, SealWriter } from "./seal.ts";
 import { prepareStateUpdate, readState, type State, values } from "./state.ts";
 
@@ -49,7 +49,7 @@ export class SqliteWriter {
   readonly #seal: SealWriter;
   readonly #compactor: Compactor;
   readonly #keys: KeyCollector;
-  readonly #toucher: LogToucher;
+  readonly #toucher: LogPrefetchReader;
   readonly #updateState: SqliteStatement;
   readonly #begin: SqliteStatement;
   readonly #commit: SqliteStatement;
@@ -57,7 +57,7 @@ export class SqliteWriter {
   readonly #pageCount: SqliteStatement<{ page_count: number }>;
   readonly #freeCount: SqliteStatement<{ freelist_count: number }>;
   readonly #pageSize: number;
-  #filling: Filling | undefined;
+  #filling: BulkLoadSyncer | undefined;
   #state: State;
   #durable: State;
   /** The generation that failed. Until it is written no other is, for they have to follow each other. */
@@ -78,7 +78,7 @@ export class SqliteWriter {
       this.#seal = new SealWriter(db, file, this.#state);
       this.#generations = new GenerationWriter(db, file, this.#keys, this.#seal, options.importKeysMax);
       this.#compactor = new Compactor(db, file);
-      this.#toucher = new LogToucher(db);
+      this.#toucher = new LogPrefetchReader(db);
       this.#updateState = prepareStateUpdate(db);
       this.#begin = db.prepare("BEGIN IMMEDIATE");
       this.#commit = db.prepare("COMMIT");
@@ -86,7 +86,7 @@ export class SqliteWriter {
       this.#pageCount = db.prepare("PRAGMA page_count");
       this.#freeCount = db.prepare("PRAGMA freelist_count");
       this.#pageSize = Number(pragmaValue(db, "page_size"));
-      if (options.isFilling) this.#filling = new Filling(file, options.sync);
+      if (options.isFilling) this.#filling = new BulkLoadSyncer(file, options.sync);
     } catch (error) {
       db?.close();
       throw toBackendError(error, file);
@@ -109,7 +109,7 @@ export class SqliteWriter {
     this.#refused = undefined;
     try {
       this.#transaction(() => {
-        return this.#generations.apply(generation, this.#state, () => this.#filling?.syncSome());
+        return this.#generations.apply(generation, this.#state, () => this.#filling?.syncAndPause());
       });
     } catch (error) {
       this.#refused = { appliedIndex, error };
@@ -140,7 +140,7 @@ export class SqliteWriter {
   }
 
   /** Has the rows of the log after `seq` read from the disk, some at a time. Undefined if there are no more after these. */
-  touch(seq: number, withValues: boolean): Touched | undefined {
+  touch(seq: number, withValues: boolean): PrefetchResult | undefined {
     return this.#toucher.touch(seq, withValues);
   }
 
@@ -190,7 +190,7 @@ export class SqliteWriter {
   /** Brings to the disk what was written, so that it does not become much, unless nobody waits for the disk. */
   syncSome(): void {
     if (this.#filling === undefined) this.sync();
-    else this.#guard(() => this.#filling?.syncSome());
+    else this.#guard(() => this.#filling?.syncAndPause());
   }
 
   /** Makes what was written durable. */

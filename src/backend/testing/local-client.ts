@@ -6,7 +6,7 @@ import { openReader } from "../sqlite/connection.ts";
 import { toBackendError } from "../sqlite/failures.ts";
 import { encodeGeneration } from "../sqlite/generation-buffer.ts";
 import { handleRequest, statusOf } from "../sqlite/handle-request.ts";
-import type { Request, Standing } from "../sqlite/protocol.ts";
+import type { Request, WriterStatus } from "../sqlite/protocol.ts";
 import { fileName } from "../sqlite/schema.ts";
 import { SqliteBackend } from "../sqlite/sqlite-backend.ts";
 import type { Answer, WriterClient } from "../sqlite/worker-client.ts";
@@ -14,7 +14,7 @@ import { SqliteWriter, type WriterOptions } from "../sqlite/writer.ts";
 
 class LocalClient implements WriterClient {
   readonly #writer: SqliteWriter;
-  standing: Standing;
+  standing: WriterStatus;
 
   constructor(writer: SqliteWriter) {
     this.#writer = writer;
@@ -27,7 +27,7 @@ class LocalClient implements WriterClient {
 
   async request(request: Request): Promise<Answer> {
     const reply = handleRequest(this.#writer, request);
-    this.standing = reply.standing;
+    this.standing = reply.status;
     return reply;
   }
 
