@@ -3,17 +3,23 @@ import type { Trial } from "../crash/kill-trials.ts";
 import { WrongDataError } from "../crash/model.ts";
 import type { Journal } from "../crash/workload.ts";
 
-/** How much longer than it should a lease may live. That is for the suite `crash` to judge; here members start over and over. */
+/**
+ * How far a lease may outlive its TTL. The `crash` suite checks that bound; here members restart too often
+ * for it to hold.
+ */
 const leaseToleranceMs = 120_000;
 
-/** Holds a member that has just started against all that is known. Throws at the first thing that is wrong. */
+/** Verifies a restarted member against the model. Throws on the first violation. */
 export async function checkData(trial: Trial, journal: Journal): Promise<void> {
   trial.leases.restarted(performance.now());
   trial.leases.stalled(leaseToleranceMs);
   await trial.checkWithoutRestart(journal);
 }
 
-/** Throws unless `utl check` finds no damage in a data folder, or refuses to look at it for a reason that is `allowed`. */
+/**
+ * Runs `utl check` on a data directory.
+ * @throws WrongDataError if the check fails with an error that does not match `allowed`.
+ */
 export async function checkDir(program: string, dataDir: string, allowed?: RegExp): Promise<void> {
   const { status, stdout, stderr } = await exec(program, ["utl", "check", "--data-dir", dataDir]);
   if (status !== 0 && !allowed?.test(stderr))

@@ -1,4 +1,4 @@
-/** Makes the log longer and leaves the store as it is, so that a load soon needs the next segment. */
+/** Grows the WAL without changing the store, so that the workload soon triggers a segment rollover. */
 import { statSync } from "node:fs";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { callOnce } from "../../support/cluster/calls.ts";
@@ -6,13 +6,13 @@ import type { ServerProcess } from "../../support/server-process.ts";
 import { bytes } from "../crash/api.ts";
 import { lastSegment } from "../crash/corruption-trials.ts";
 
-/** Of a segment of the log, and of a request. */
+/** Size of a WAL segment. */
 const segmentBytes = 16 * 1024 * 1024;
 const requestBytes = 1024 * 1024;
 
 const types = { input: rpc.TxnRequestSchema, output: rpc.TxnResponseSchema };
 
-/** A transaction whose condition does not hold is in the log with all that it would have written. */
+/** Sends a transaction whose comparison fails. It is written to the WAL in full but changes no keys. */
 async function fill({ url }: ServerProcess): Promise<void> {
   const condition = {
     key: bytes("none"),
@@ -25,12 +25,12 @@ async function fill({ url }: ServerProcess): Promise<void> {
   await callOnce(url, "KV/Txn", types, { compare: [condition], success });
 }
 
-/** Resolves when the next request of this kind needs another segment, or the one after it. */
+/** Fills the current WAL segment until it is within two requests of rolling over. */
 export async function fillSegment(server: ServerProcess): Promise<void> {
   while (statSync(lastSegment(server.dataDir)).size < segmentBytes - 2 * requestBytes) await fill(server);
 }
 
-/** Goes on until the server is gone. */
+/** Keeps filling the WAL until the server exits. */
 export async function fillOn(server: ServerProcess): Promise<void> {
   while (server.exit === undefined) await fill(server).catch(() => undefined);
 }

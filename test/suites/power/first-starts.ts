@@ -1,4 +1,7 @@
-/** A server's first start on a folder, which loses its power again and again before it has ended, and once when it has. */
+/**
+ * Injects repeated power failures during a server's first start on a data directory, and one more after it
+ * has started.
+ */
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { freePort } from "../../support/ports.ts";
@@ -10,9 +13,9 @@ import { newTook, PowerDisk, tookText } from "./power-disk.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
 export interface FirstStarts {
-  /** What is there before. Default nothing. */
+  /** Directory with the initial disk contents. The disk is empty by default. */
   readonly from?: string;
-  /** Looks at a server that has started. Throws if anything is wrong. */
+  /** Verifies the started server. Throws on a violation. */
   readonly check?: (api: Api) => Promise<void>;
 }
 
@@ -20,7 +23,7 @@ export async function firstStarts(options: TrialOptions, { from, check }: FirstS
   const { folder: dir, losses, random } = options;
   const took = newTook();
   const totals = { losses: 0, folders: 0, interrupted: 0 };
-  // How many changes to the disk a start makes is known when one has ended.
+  // Number of disk operations in a first start; known once one has completed.
   let changes = 0;
   while (totals.losses < losses) {
     const own = join(dir, `${++totals.folders}`);
@@ -29,7 +32,7 @@ export async function firstStarts(options: TrialOptions, { from, check }: FirstS
     const first = new FirstStart(disk, await serverOptions(options.program, own, random.chance(0.5)));
     try {
       while (changes > 0 && disk.losses < 3 && random.chance(0.8)) {
-        // Folders are made in the beginning.
+        // Favour the first few operations, which create the directories.
         const at = random.below(random.chance(0.3) ? 5 : changes);
         if (random.chance(0.4)) await first.interrupt("kill", at);
         else {
@@ -51,7 +54,7 @@ export async function firstStarts(options: TrialOptions, { from, check }: FirstS
   );
 }
 
-/** `withCertificates`: for other members, and the first start makes them. */
+/** With `withCertificates`, the first start also generates peer TLS certificates. */
 async function serverOptions(
   program: string,
   dir: string,
@@ -94,7 +97,7 @@ class FirstStart {
     }
   }
 
-  /** Begins, and is killed after so many changes to the disk; or the power is lost then. */
+  /** Starts the server, then kills it or cuts its power after `changes` disk operations. */
   async interrupt(by: "kill" | "loss", changes: number): Promise<void> {
     const server = await this.#start();
     const moment = { changes, ms: 3_000 };
@@ -102,7 +105,10 @@ class FirstStart {
     else await this.#disk.lose(server, moment);
   }
 
-  /** Lets it end. What is written then is there after another loss. Gives the changes to the disk. */
+  /**
+   * Completes the start and checks that a write survives another power failure. Returns the number of disk
+   * operations.
+   */
   async finish(check: FirstStarts["check"]): Promise<number> {
     const server = await this.#start();
     await server.ready();

@@ -1,4 +1,7 @@
-/** A disk that can lose its power: a mounted file system that knows what a real one would have kept. DESIGN.md says more. */
+/**
+ * Simulates power failures with a FUSE file system that tracks what a real disk would have persisted. See
+ * DESIGN.md.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +10,7 @@ import type { Random } from "../../support/random.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
 import { goProgram } from "../../support/tools.ts";
 
-/** How many losses took something with them: content of files, or changes of names. */
+/** Number of power failures that lost file contents, directory entries, or nothing. */
 export interface Took {
   files: number;
   names: number;
@@ -20,17 +23,17 @@ export const tookText = ({ files, names, nothing }: Took): string =>
   `writes were lost ${files} times, names ${names} times, nothing ${nothing} times`;
 
 export interface PowerDiskOptions {
-  /** A server's folder: its `data` becomes a link to the disk. Exists. */
+  /** The server's directory, which must exist. Its `data` entry becomes a symlink to the mount point. */
   readonly folder: string;
   readonly random: Random;
-  /** What is on the disk at first. Default nothing. */
+  /** Directory with the initial disk contents. The disk is empty by default. */
   readonly from?: string | undefined;
-  /** Syncs of files and folders with such a name do nothing. */
+  /** Regular expression. Syncs of files and directories with a matching name have no effect. */
   readonly ignoreSyncs?: string | undefined;
   readonly took: Took;
 }
 
-/** When the power is lost: after so many changes to the disk, or after a time if that is sooner. */
+/** When to cut the power: after `changes` disk operations or `ms` milliseconds, whichever comes first. */
 export interface Moment {
   readonly changes: number;
   readonly ms: number;
@@ -48,7 +51,7 @@ export class PowerDisk {
     this.#left = options.from;
   }
 
-  /** The folder with what was left by the last loss. */
+  /** The directory with the data that survived the last power failure. */
   get left(): string {
     if (this.#left === undefined) throw new Error("the disk was never used");
     return this.#left;
@@ -62,7 +65,7 @@ export class PowerDisk {
     return this.#losses;
   }
 
-  /** Turns the power on, with what is left, unless it is on. */
+  /** Mounts the disk with the surviving data, unless it is already mounted. */
   async on(): Promise<void> {
     if (this.#process !== undefined) return;
     const { folder: dir, ignoreSyncs } = this.#options;
@@ -71,7 +74,7 @@ export class PowerDisk {
       ...(this.#left === undefined ? [] : ["--from", this.#left]),
       ...(ignoreSyncs === undefined ? [] : ["--ignore-syncs", ignoreSyncs]),
     ];
-    // It ends with its standard input, also when this process is killed.
+    // The child exits when its stdin closes, so it also exits if this process is killed.
     this.#process = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
     this.#answers = createInterface({ input: this.#process.stdout! })[Symbol.asyncIterator]();
     const mountPoint = await this.#answer(/^on (.+)$/);
@@ -81,8 +84,8 @@ export class PowerDisk {
   }
 
   /**
-   * Only kills the server, at such a moment. The next one finds all that was written, synced or not: before it relies on that
-   * it has to sync it.
+   * Kills the server at the given point without losing power. The next server sees unsynced writes too, and
+   * must sync them before relying on them.
    */
   async outlive(server: ServerProcess, { changes, ms }: Moment): Promise<void> {
     await this.#ask(`cut ${changes} ${ms}`, /^off \d+$/);
@@ -91,11 +94,13 @@ export class PowerDisk {
     await server.exited;
   }
 
-  /** Takes the power away under a server, which does not live on. Gives the changes to the disk since it was turned on. */
+  /**
+   * Cuts the power and kills the server. Returns the number of disk operations since the disk was mounted.
+   */
   async lose(server: ServerProcess, { changes, ms }: Moment): Promise<number> {
     const { folder: dir, random, from, took } = this.#options;
     const [, made] = await this.#ask(`cut ${changes} ${ms}`, /^off (\d+)$/);
-    // It waits for its disk, and must not see that the disk is gone.
+    // The server is blocked on the disk. Kill it first, so that it never sees an I/O error.
     server.signal("SIGKILL");
     await this.#ask("break", /^broken$/);
     await server.exited;
@@ -110,7 +115,7 @@ export class PowerDisk {
     return Number(made);
   }
 
-  /** The disk is not needed any more. */
+  /** Unmounts the disk. */
   async off(): Promise<void> {
     const running = this.#process;
     this.#process = undefined;
@@ -133,7 +138,7 @@ export class PowerDisk {
   }
 }
 
-/** Why there can be no such disk here, or undefined if there can. */
+/** Returns why the simulated disk is unavailable on this host, or undefined if it is available. */
 export function whyNoPowerDisk(): string | undefined {
   return existsSync("/dev/fuse") ? undefined : "there is no /dev/fuse: it takes Linux with FUSE";
 }

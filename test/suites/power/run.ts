@@ -1,4 +1,6 @@
-/** `npm run suite -- power`: the power goes, and what was not synced with it. DESIGN.md beside this says what is checked. */
+/**
+ * `npm run suite -- power`: simulates power failures that lose unsynced writes. See DESIGN.md for the checks.
+ */
 import { join } from "node:path";
 import { Random, seedFrom } from "../../support/random.ts";
 import { Report, skip } from "../../support/report.ts";
@@ -19,11 +21,11 @@ const single =
   (options) =>
     singleTrials({ ...options, ...more });
 
-/** Of the losses of power, how many percent a part gets. */
+/** The scenarios, each with its percentage of the power failures. */
 const parts: Readonly<Record<string, { readonly percent: number; readonly trials: Trials }>> = {
   first: { percent: 10, trials: firstStarts },
   log: { percent: 25, trials: single({ flags: [], loadMs: 300 }) },
-  // What the log may forget has to be in the store.
+  // Entries trimmed from the WAL must be durable in the store.
   store: { percent: 20, trials: single({ flags: ["--snapshot-count=200"], loadMs: 1_500 }) },
   segments: {
     percent: 15,
@@ -33,7 +35,7 @@ const parts: Readonly<Record<string, { readonly percent: number; readonly trials
   takeover: { percent: 15, trials: takeoverTrials },
 };
 
-/** Disks that say that they have synced these files, or folders, and have not. */
+/** Negative controls: disks that acknowledge syncs of these files or directories without performing them. */
 const lies = [
   { what: "the log", part: "log", ignoreSyncs: "\\.wal$" },
   { what: "the store", part: "store", ignoreSyncs: "^store\\.db" },

@@ -1,4 +1,4 @@
-/** One member under load loses its power again and again. */
+/** Injects repeated power failures into a single member under load. */
 import { mkdirSync } from "node:fs";
 import { ServerProcess } from "../../support/server-process.ts";
 import { Trial } from "../crash/kill-trials.ts";
@@ -9,13 +9,13 @@ import type { TrialOptions } from "./trial-options.ts";
 
 export interface SingleOptions extends TrialOptions {
   readonly flags: readonly string[];
-  /** For how long the load runs before a loss, at most. */
+  /** Maximum time that the workload runs before a power failure. */
   readonly loadMs: number;
-  /** Most losses come when the log gets another segment. */
+  /** Makes most power failures coincide with a WAL segment rollover. */
   readonly fillsLog?: boolean;
 }
 
-/** Throws at the first thing that is wrong. Gives a line with what happened. */
+/** Returns a one-line summary. Throws on the first violation. */
 export async function singleTrials(options: SingleOptions): Promise<string> {
   const { program, folder: dir, random, flags, loadMs, fillsLog = false } = options;
   mkdirSync(dir, { recursive: true });

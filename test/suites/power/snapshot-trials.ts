@@ -1,6 +1,7 @@
 /**
- * Three members of which two run, so that each of the two has all that is acknowledged. The one that was away gets a
- * snapshot, loses its power while it does and under the load that follows, and has to bring everything to the third alone.
+ * Runs two members of three at a time, so that both must have every acknowledged write. The member that was
+ * down receives a snapshot and loses power during the transfer and under the following load. It is then the
+ * only source of data for the third member.
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -11,10 +12,10 @@ import { checkData, checkDir } from "./checks.ts";
 import { type Moment, newTook, PowerDisk, tookText } from "./power-disk.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
-/** So few that whoever was away needs a snapshot. */
+/** Low enough that a member that was down needs a snapshot. */
 const logFlags = ["--snapshot-count=50", "--snapshot-catchup-entries=10"];
 
-/** A member that gets a snapshot is interrupted within so many changes to its disk, at most. */
+/** Maximum number of disk operations before a member that is receiving a snapshot is interrupted. */
 const changesOfASnapshot = 400;
 
 export async function snapshotTrials(options: TrialOptions): Promise<string> {
@@ -26,7 +27,7 @@ export async function snapshotTrials(options: TrialOptions): Promise<string> {
   const lost = () => members.reduce((sum, member) => sum + member.disk.losses, 0);
   let [leading, behind, third] = members as [Member, Member, Member];
 
-  /** Two members that serve; the first is asked. */
+  /** Starts two members and directs the workload at the first. */
   const serve = async (...pair: readonly [Member, Member]) => {
     await Promise.all(pair.map((member) => member.start()));
     await Promise.all(pair.map((member) => member.server!.ready()));
@@ -80,13 +81,13 @@ class Member {
     this.server = await ServerProcess.start(this.#options);
   }
 
-  /** What is left of one that was not behind is checked at once. */
+  /** Cuts the power and, unless the member was lagging, checks the surviving data directory. */
   async lose(moment: Moment, { isBehind } = { isBehind: false }): Promise<void> {
     await this.disk.lose(this.server!, moment);
     if (!isBehind) await checkDir(this.#options.program, this.disk.left, /snapshot is being installed/);
   }
 
-  /** How many it got from others. */
+  /** Returns the number of snapshots received from peers. */
   snapshots(): number {
     return this.server?.log().match(/"received database snapshot"/g)?.length ?? 0;
   }

@@ -1,4 +1,4 @@
-/** A server takes over the data folder of an etcd, and loses its power before, while or after. */
+/** Injects power failures before, during and after the import of an etcd data directory. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { tool } from "../../support/tools.ts";
@@ -19,7 +19,7 @@ export async function takeoverTrials(options: TrialOptions): Promise<string> {
   });
 }
 
-/** What an etcd leaves that was killed after some load. */
+/** Returns the data directory and model of an etcd that was killed after some load. */
 async function killedEtcd({ folder: dir, random, workers }: TrialOptions) {
   const own = join(dir, "etcd");
   mkdirSync(own, { recursive: true });

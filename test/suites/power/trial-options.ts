@@ -1,15 +1,18 @@
 import type { Random } from "../../support/random.ts";
 
-/** What each part of the suite is told. */
+/** Options common to all scenarios of the suite. */
 export interface TrialOptions {
   readonly program: string;
-  /** For its files. It is made. */
+  /** Scratch directory; created by the scenario. */
   readonly folder: string;
   readonly random: Random;
-  /** How often the power is lost, at least. */
+  /** Minimum number of power failures. */
   readonly losses: number;
-  /** Concurrent writers. */
+  /** Number of concurrent writers. */
   readonly workers: number;
-  /** The disk only says that it has synced files and folders with such a name: a regular expression. */
+  /**
+   * Regular expression. Syncs of files and directories with a matching name are acknowledged but have no
+   * effect.
+   */
   readonly ignoreSyncs?: string;
 }
