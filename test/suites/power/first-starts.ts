@@ -49,8 +49,8 @@ export async function firstStarts(options: TrialOptions, { from, check }: FirstS
     rmSync(own, { recursive: true });
   }
   return (
-    `${totals.losses} losses of power, ${totals.interrupted} of them while a server started for the first time on one of ` +
-    `${totals.folders} folders, which takes ${changes} changes to the disk; ${tookText(took)}`
+    `${totals.losses} power failures, ${totals.interrupted} of them during a first start on one of ` +
+    `${totals.folders} data directories; a first start takes ${changes} disk operations; ${tookText(took)}`
   );
 }
 
@@ -121,7 +121,8 @@ class FirstStart {
     await checkDir(this.#options.program, this.#disk.left);
     await (await this.#start()).ready();
     const found = await this.#ask((api) => api.get("new"));
-    if (found?.value !== value) throw new WrongDataError(`the first write is ${found?.value}`);
+    if (found?.value !== value)
+      throw new WrongDataError(`unexpected value of the first write: ${found?.value}`);
     return made;
   }
 

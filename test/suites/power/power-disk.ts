@@ -20,7 +20,7 @@ export interface Took {
 export const newTook = (): Took => ({ files: 0, names: 0, nothing: 0 });
 
 export const tookText = ({ files, names, nothing }: Took): string =>
-  `writes were lost ${files} times, names ${names} times, nothing ${nothing} times`;
+  `file writes lost ${files} times, directory entries ${names} times, nothing ${nothing} times`;
 
 export interface PowerDiskOptions {
   /** The server's directory, which must exist. Its `data` entry becomes a symlink to the mount point. */
@@ -133,12 +133,12 @@ export class PowerDisk {
   async #answer(expected: RegExp): Promise<RegExpExecArray> {
     const { value } = (await this.#answers?.next()) ?? {};
     const match = expected.exec(value ?? "");
-    if (match === null) throw new Error(`the disk answered ${value ?? "nothing"}, expected ${expected}`);
+    if (match === null) throw new Error(`disk process replied ${value ?? "nothing"}, expected ${expected}`);
     return match;
   }
 }
 
 /** Returns why the simulated disk is unavailable on this host, or undefined if it is available. */
 export function whyNoPowerDisk(): string | undefined {
-  return existsSync("/dev/fuse") ? undefined : "there is no /dev/fuse: it takes Linux with FUSE";
+  return existsSync("/dev/fuse") ? undefined : "/dev/fuse does not exist; Linux with FUSE is required";
 }

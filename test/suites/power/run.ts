@@ -37,9 +37,9 @@ const parts: Readonly<Record<string, { readonly percent: number; readonly trials
 
 /** Negative controls: disks that acknowledge syncs of these files or directories without performing them. */
 const lies = [
-  { what: "the log", part: "log", ignoreSyncs: "\\.wal$" },
+  { what: "the WAL", part: "log", ignoreSyncs: "\\.wal$" },
   { what: "the store", part: "store", ignoreSyncs: "^store\\.db" },
-  { what: "folders", part: "first", ignoreSyncs: "^(member|log|store|snap|etclite)?$" },
+  { what: "directories", part: "first", ignoreSyncs: "^(member|log|store|snap|etclite)?$" },
 ];
 const lossesUntilFound = 20;
 
@@ -51,10 +51,10 @@ const { options, program, dir } = setUpSuite(
     workers: { type: "string", default: "24" },
     seed: { type: "string" },
   },
-  `  --only LIST     of ${Object.keys(parts)},lies (default all)
-  --rounds N      how often the power is lost, in all parts together (default 300)
+  `  --only LIST     any of ${Object.keys(parts)},lies (default all)
+  --rounds N      total number of power failures (default 300)
   --workers N     concurrent writers (default 24)
-  --seed S        repeats the choices of a run, though not its timing`,
+  --seed S        reproduces a run's random choices, but not its timing`,
 );
 
 const seed = seedFrom(options.seed);
@@ -79,7 +79,7 @@ for (const [name, part] of Object.entries(parts)) {
   if (!chosen.includes(name)) continue;
   const losses = Math.ceil((rounds * part.percent) / percent);
   await report.check(
-    `${name}: ${losses} losses of power take nothing that was acknowledged`,
+    `${name}: ${losses} power failures lose no acknowledged write`,
     async () => {
       if (why !== undefined) skip(why);
       console.log(await part.trials(optionsFor(name, losses)));
@@ -91,7 +91,7 @@ for (const [name, part] of Object.entries(parts)) {
 if (chosen.includes("lies")) {
   for (const { what, part, ignoreSyncs } of lies) {
     await report.check(
-      `a disk that does not sync ${what} is found out`,
+      `detects a disk that does not sync ${what}`,
       async () => {
         if (why !== undefined) skip(why);
         const trials = parts[part]!.trials({
@@ -103,7 +103,7 @@ if (chosen.includes("lies")) {
           (error: Error) => error,
         );
         if (found === undefined)
-          throw new Error(`${lossesUntilFound} losses of power, and nothing was wrong`);
+          throw new Error(`no data loss detected after ${lossesUntilFound} power failures`);
         const isLoss = found instanceof WrongDataError || /before it was healthy/.test(found.message);
         if (!isLoss) throw found;
       },

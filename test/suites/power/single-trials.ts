@@ -53,7 +53,7 @@ export async function singleTrials(options: SingleOptions): Promise<string> {
   }
   const { acknowledged, openDone, revision } = trial.totals;
   return (
-    `${disk.losses} losses of power, ${whileStarting} of them while starting; ${acknowledged} operations acknowledged, ` +
-    `${openDone} open ones done, revision ${revision}; ${tookText(took)}`
+    `${disk.losses} power failures, ${whileStarting} of them while starting; ${acknowledged} operations acknowledged, ` +
+    `${openDone} indeterminate ones applied, revision ${revision}; ${tookText(took)}`
   );
 }

@@ -59,9 +59,9 @@ export async function snapshotTrials(options: TrialOptions): Promise<string> {
     await Promise.all(members.map((member) => member.end()));
   }
   const snapshots = members.reduce((sum, member) => sum + member.snapshots(), 0);
-  if (snapshots === 0) throw new Error("no member got a snapshot");
+  if (snapshots === 0) throw new Error("no member received a snapshot");
   return (
-    `${lost()} losses of power, ${totals.whileBehind} of them of a member that was behind; ${snapshots} snapshots received; ` +
+    `${lost()} power failures, ${totals.whileBehind} of them on a lagging member; ${snapshots} snapshots received; ` +
     `${trial.totals.acknowledged} operations acknowledged; ${tookText(took)}`
   );
 }

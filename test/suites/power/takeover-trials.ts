@@ -14,7 +14,8 @@ export async function takeoverTrials(options: TrialOptions): Promise<string> {
     from: dataDir,
     check: async (api) => {
       const outcome = await compare(api, model);
-      if (outcome.kind !== "right") throw new WrongDataError(`the server has ${JSON.stringify(outcome)}`);
+      if (outcome.kind !== "right")
+        throw new WrongDataError(`unexpected server state: ${JSON.stringify(outcome)}`);
     },
   });
 }
