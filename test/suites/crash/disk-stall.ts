@@ -29,7 +29,7 @@ export function filesOf(dataDir: string, parts: readonly Part[]): string[] {
   return files.filter((file) => parts.includes(partOf(file) as Part));
 }
 
-export interface StallOptions2 {
+export interface DiskStallOptions {
   readonly pid: number;
   readonly files: readonly string[];
   /** Delay per write. By default, writes block until `end` is called. */
@@ -55,7 +55,7 @@ export class DiskStall {
   }
 
   /** Resolves once writes are being delayed. Rejects with strace's output if it cannot attach. */
-  static async begin({ pid, files, delayMs = 3_600_000, traceFile }: StallOptions2): Promise<DiskStall> {
+  static async begin({ pid, files, delayMs = 3_600_000, traceFile }: DiskStallOptions): Promise<DiskStall> {
     if (files.length === 0) throw new Error("no files to stall");
     rmSync(traceFile, { force: true });
     const paths = files.flatMap((file) => ["-P", file]);

@@ -48,16 +48,16 @@ async function onDisks(
   names: readonly string[],
   run: (mounted: readonly MemberOnDisk[]) => Promise<void>,
 ): Promise<void> {
-  const placed: MemberOnDisk[] = [];
+  const membersOnDisks: MemberOnDisk[] = [];
   try {
     for (const name of names) {
       const ports = { clientPort: await freePort(), peerPort: await freePort() };
       const member = new MemberProcess({ name, dir: join(dir, "full"), program, ...ports });
-      placed.push({ member, disk: await SmallDisk.mount(member.dataDir, 128 * MiB) });
+      membersOnDisks.push({ member, disk: await SmallDisk.mount(member.dataDir, 128 * MiB) });
     }
-    await run(placed);
+    await run(membersOnDisks);
   } finally {
-    for (const { member, disk } of placed) {
+    for (const { member, disk } of membersOnDisks) {
       await member.stop("SIGKILL");
       await disk.unmount();
     }

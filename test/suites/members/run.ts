@@ -38,9 +38,17 @@ console.log(`seed ${seed}`);
 await report.check(
   "members come and go by themselves, and nothing is lost",
   async () => {
-    const trouble = (stage: NemesisContext) => new Comings(stage, chosen, rounds);
+    const nemesis = (stage: NemesisContext) => new Comings(stage, chosen, rounds);
     const settings = { "initial-cluster-state": "auto" };
-    const run = { program, folder: join(dir, "cluster"), seed, trouble, settings, hasNetwork: false, log };
+    const run = {
+      program,
+      folder: join(dir, "cluster"),
+      seed,
+      trouble: nemesis,
+      settings,
+      hasNetwork: false,
+      log,
+    };
     printReport(await new FaultRun(run).run());
   },
   rounds * 120_000 + 300_000,

@@ -31,6 +31,6 @@ export async function fillSegment(server: ServerProcess): Promise<void> {
 }
 
 /** Keeps filling the WAL until the server exits. */
-export async function fillOn(server: ServerProcess): Promise<void> {
+export async function fillUntilExit(server: ServerProcess): Promise<void> {
   while (server.exit === undefined) await fill(server).catch(() => undefined);
 }

@@ -9,7 +9,7 @@ import { type ServerOptions, ServerProcess } from "../../support/server-process.
 import { Api } from "../crash/api.ts";
 import { WrongDataError } from "../crash/model.ts";
 import { checkDir } from "./checks.ts";
-import { newTook, PowerDisk, tookText } from "./power-disk.ts";
+import { createLossStats, formatLossStats, PowerDisk } from "./power-disk.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
 export interface FirstStarts {
@@ -21,15 +21,15 @@ export interface FirstStarts {
 
 export async function firstStarts(options: TrialOptions, { from, check }: FirstStarts = {}): Promise<string> {
   const { folder: dir, losses, random } = options;
-  const took = newTook();
+  const lossStats = createLossStats();
   const totals = { losses: 0, folders: 0, interrupted: 0 };
   // Number of disk operations in a first start; known once one has completed.
   let changes = 0;
   while (totals.losses < losses) {
-    const own = join(dir, `${++totals.folders}`);
-    mkdirSync(own, { recursive: true });
-    const disk = new PowerDisk({ ...options, folder: own, from, took });
-    const first = new FirstStart(disk, await serverOptions(options.program, own, random.chance(0.5)));
+    const trialDir = join(dir, `${++totals.folders}`);
+    mkdirSync(trialDir, { recursive: true });
+    const disk = new PowerDisk({ ...options, folder: trialDir, from, lossStats });
+    const first = new FirstStart(disk, await serverOptions(options.program, trialDir, random.chance(0.5)));
     try {
       while (changes > 0 && disk.losses < 3 && random.chance(0.8)) {
         // Favour the first few operations, which create the directories.
@@ -40,17 +40,17 @@ export async function firstStarts(options: TrialOptions, { from, check }: FirstS
           totals.interrupted++;
         }
       }
-      const made = await first.finish(check);
-      if (changes === 0) changes = made;
+      const changeCount = await first.finish(check);
+      if (changes === 0) changes = changeCount;
     } finally {
       await first.end();
     }
     totals.losses += disk.losses;
-    rmSync(own, { recursive: true });
+    rmSync(trialDir, { recursive: true });
   }
   return (
     `${totals.losses} power failures, ${totals.interrupted} of them during a first start on one of ` +
-    `${totals.folders} data directories; a first start takes ${changes} disk operations; ${tookText(took)}`
+    `${totals.folders} data directories; a first start takes ${changes} disk operations; ${formatLossStats(lossStats)}`
   );
 }
 
@@ -88,10 +88,10 @@ class FirstStart {
     return this.#server;
   }
 
-  async #ask<T>(question: (api: Api) => Promise<T>): Promise<T> {
+  async #withApi<T>(call: (api: Api) => Promise<T>): Promise<T> {
     const api = new Api(this.#server!.url);
     try {
-      return await question(api);
+      return await call(api);
     } finally {
       api.close();
     }
@@ -100,9 +100,9 @@ class FirstStart {
   /** Starts the server, then kills it or cuts its power after `changes` disk operations. */
   async interrupt(by: "kill" | "loss", changes: number): Promise<void> {
     const server = await this.#start();
-    const moment = { changes, ms: 3_000 };
-    if (by === "kill") await this.#disk.outlive(server, moment);
-    else await this.#disk.lose(server, moment);
+    const point = { changes, ms: 3_000 };
+    if (by === "kill") await this.#disk.killOnly(server, point);
+    else await this.#disk.cutPower(server, point);
   }
 
   /**
@@ -113,17 +113,17 @@ class FirstStart {
     const server = await this.#start();
     await server.ready();
     const value = "the first";
-    await this.#ask(async (api) => {
+    await this.#withApi(async (api) => {
       await check?.(api);
       await api.change([{ key: "new", value, lease: 0n }]);
     });
-    const made = await this.#disk.lose(server, { changes: 0, ms: 0 });
+    const changeCount = await this.#disk.cutPower(server, { changes: 0, ms: 0 });
     await checkDir(this.#options.program, this.#disk.left);
     await (await this.#start()).ready();
-    const found = await this.#ask((api) => api.get("new"));
+    const found = await this.#withApi((api) => api.get("new"));
     if (found?.value !== value)
       throw new WrongDataError(`unexpected value of the first write: ${found?.value}`);
-    return made;
+    return changeCount;
   }
 
   async end(): Promise<void> {

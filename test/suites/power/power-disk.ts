@@ -11,15 +11,15 @@ import type { ServerProcess } from "../../support/server-process.ts";
 import { goProgram } from "../../support/tools.ts";
 
 /** Number of power failures that lost file contents, directory entries, or nothing. */
-export interface Took {
+export interface LossStats {
   files: number;
   names: number;
   nothing: number;
 }
 
-export const newTook = (): Took => ({ files: 0, names: 0, nothing: 0 });
+export const createLossStats = (): LossStats => ({ files: 0, names: 0, nothing: 0 });
 
-export const tookText = ({ files, names, nothing }: Took): string =>
+export const formatLossStats = ({ files, names, nothing }: LossStats): string =>
   `file writes lost ${files} times, directory entries ${names} times, nothing ${nothing} times`;
 
 export interface PowerDiskOptions {
@@ -30,11 +30,11 @@ export interface PowerDiskOptions {
   readonly from?: string | undefined;
   /** Regular expression. Syncs of files and directories with a matching name have no effect. */
   readonly ignoreSyncs?: string | undefined;
-  readonly took: Took;
+  readonly lossStats: LossStats;
 }
 
 /** When to cut the power: after `changes` disk operations or `ms` milliseconds, whichever comes first. */
-export interface Moment {
+export interface FailurePoint {
   readonly changes: number;
   readonly ms: number;
 }
@@ -42,7 +42,7 @@ export interface Moment {
 export class PowerDisk {
   readonly #options: PowerDiskOptions;
   #process: ChildProcess | undefined;
-  #answers: AsyncIterator<string> | undefined;
+  #replies: AsyncIterator<string> | undefined;
   #left: string | undefined;
   #losses = 0;
 
@@ -76,8 +76,8 @@ export class PowerDisk {
     ];
     // The child exits when its stdin closes, so it also exits if this process is killed.
     this.#process = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
-    this.#answers = createInterface({ input: this.#process.stdout! })[Symbol.asyncIterator]();
-    const mountPoint = await this.#answer(/^on (.+)$/);
+    this.#replies = createInterface({ input: this.#process.stdout! })[Symbol.asyncIterator]();
+    const mountPoint = await this.#readReply(/^on (.+)$/);
     const link = join(dir, "data");
     rmSync(link, { force: true });
     symlinkSync(mountPoint[1]!, link);
@@ -87,32 +87,32 @@ export class PowerDisk {
    * Kills the server at the given point without losing power. The next server sees unsynced writes too, and
    * must sync them before relying on them.
    */
-  async outlive(server: ServerProcess, { changes, ms }: Moment): Promise<void> {
-    await this.#ask(`cut ${changes} ${ms}`, /^off \d+$/);
+  async killOnly(server: ServerProcess, { changes, ms }: FailurePoint): Promise<void> {
+    await this.#send(`cut ${changes} ${ms}`, /^off \d+$/);
     server.signal("SIGKILL");
-    await this.#ask("go on", /^on$/);
+    await this.#send("go on", /^on$/);
     await server.exited;
   }
 
   /**
    * Cuts the power and kills the server. Returns the number of disk operations since the disk was mounted.
    */
-  async lose(server: ServerProcess, { changes, ms }: Moment): Promise<number> {
-    const { folder: dir, random, from, took } = this.#options;
-    const [, made] = await this.#ask(`cut ${changes} ${ms}`, /^off (\d+)$/);
+  async cutPower(server: ServerProcess, { changes, ms }: FailurePoint): Promise<number> {
+    const { folder: dir, random, from, lossStats } = this.#options;
+    const [, changeCount] = await this.#send(`cut ${changes} ${ms}`, /^off (\d+)$/);
     // The server is blocked on the disk. Kill it first, so that it never sees an I/O error.
     server.signal("SIGKILL");
-    await this.#ask("break", /^broken$/);
+    await this.#send("break", /^broken$/);
     await server.exited;
     const left = join(dir, `left-${++this.#losses}`);
-    const [, files, names] = await this.#ask(`leave ${random.next()} ${left}`, /^left (\d+) (\d+)$/);
-    if (Number(files) > 0) took.files++;
-    if (Number(names) > 0) took.names++;
-    if (Number(files) + Number(names) === 0) took.nothing++;
+    const [, files, names] = await this.#send(`leave ${random.next()} ${left}`, /^left (\d+) (\d+)$/);
+    if (Number(files) > 0) lossStats.files++;
+    if (Number(names) > 0) lossStats.names++;
+    if (Number(files) + Number(names) === 0) lossStats.nothing++;
     if (this.#left !== undefined && this.#left !== from) rmSync(this.#left, { recursive: true, force: true });
     this.#left = left;
     await this.off();
-    return Number(made);
+    return Number(changeCount);
   }
 
   /** Unmounts the disk. */
@@ -125,13 +125,13 @@ export class PowerDisk {
     await ended;
   }
 
-  #ask(command: string, expected: RegExp): Promise<RegExpExecArray> {
+  #send(command: string, expected: RegExp): Promise<RegExpExecArray> {
     this.#process?.stdin?.write(`${command}\n`);
-    return this.#answer(expected);
+    return this.#readReply(expected);
   }
 
-  async #answer(expected: RegExp): Promise<RegExpExecArray> {
-    const { value } = (await this.#answers?.next()) ?? {};
+  async #readReply(expected: RegExp): Promise<RegExpExecArray> {
+    const { value } = (await this.#replies?.next()) ?? {};
     const match = expected.exec(value ?? "");
     if (match === null) throw new Error(`disk process replied ${value ?? "nothing"}, expected ${expected}`);
     return match;
@@ -139,6 +139,6 @@ export class PowerDisk {
 }
 
 /** Returns why the simulated disk is unavailable on this host, or undefined if it is available. */
-export function whyNoPowerDisk(): string | undefined {
+export function powerDiskUnsupportedReason(): string | undefined {
   return existsSync("/dev/fuse") ? undefined : "/dev/fuse does not exist; Linux with FUSE is required";
 }

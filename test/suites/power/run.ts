@@ -8,7 +8,7 @@ import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { WrongDataError } from "../crash/model.ts";
 import { firstStarts } from "./first-starts.ts";
-import { whyNoPowerDisk } from "./power-disk.ts";
+import { powerDiskUnsupportedReason } from "./power-disk.ts";
 import { type SingleOptions, singleTrials } from "./single-trials.ts";
 import { snapshotTrials } from "./snapshot-trials.ts";
 import { takeoverTrials } from "./takeover-trials.ts";
@@ -36,7 +36,7 @@ const parts: Readonly<Record<string, { readonly percent: number; readonly trials
 };
 
 /** Negative controls: disks that acknowledge syncs of these files or directories without performing them. */
-const lies = [
+const ignoredSyncCases = [
   { what: "the WAL", part: "log", ignoreSyncs: "\\.wal$" },
   { what: "the store", part: "store", ignoreSyncs: "^store\\.db" },
   { what: "directories", part: "first", ignoreSyncs: "^(member|log|store|snap|etclite)?$" },
@@ -64,7 +64,7 @@ const rounds = Number(options.rounds);
 console.log(`seed ${seed}`);
 
 const report = new Report();
-const why = whyNoPowerDisk();
+const why = powerDiskUnsupportedReason();
 const optionsFor = (name: string, losses: number): TrialOptions => ({
   program,
   folder: join(dir, name),
@@ -89,7 +89,7 @@ for (const [name, part] of Object.entries(parts)) {
   );
 }
 if (chosen.includes("lies")) {
-  for (const { what, part, ignoreSyncs } of lies) {
+  for (const { what, part, ignoreSyncs } of ignoredSyncCases) {
     await report.check(
       `detects a disk that does not sync ${what}`,
       async () => {

@@ -3,8 +3,8 @@ import { mkdirSync } from "node:fs";
 import { ServerProcess } from "../../support/server-process.ts";
 import { Trial } from "../crash/kill-trials.ts";
 import { checkData, checkDir } from "./checks.ts";
-import { fillOn, fillSegment } from "./fill-log.ts";
-import { newTook, PowerDisk, tookText } from "./power-disk.ts";
+import { fillSegment, fillUntilExit } from "./fill-log.ts";
+import { createLossStats, formatLossStats, PowerDisk } from "./power-disk.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
 export interface SingleOptions extends TrialOptions {
@@ -19,8 +19,8 @@ export interface SingleOptions extends TrialOptions {
 export async function singleTrials(options: SingleOptions): Promise<string> {
   const { program, folder: dir, random, flags, loadMs, fillsLog = false } = options;
   mkdirSync(dir, { recursive: true });
-  const took = newTook();
-  const disk = new PowerDisk({ ...options, took });
+  const lossStats = createLossStats();
+  const disk = new PowerDisk({ ...options, lossStats });
   const trial = new Trial({ ...options, kills: 0, leaseRestart: "full" });
   let whileStarting = 0;
   try {
@@ -29,16 +29,16 @@ export async function singleTrials(options: SingleOptions): Promise<string> {
     while (disk.losses < options.losses) {
       if (fillsLog) await fillSegment(trial.server!);
       const journal = await trial.load(random.below(loadMs), (server) => {
-        if (fillsLog) void fillOn(server);
-        const moment = { changes: random.below(100), ms: 300 };
-        return random.chance(0.25) ? disk.outlive(server, moment) : disk.lose(server, moment);
+        if (fillsLog) void fillUntilExit(server);
+        const point = { changes: random.below(100), ms: 300 };
+        return random.chance(0.25) ? disk.killOnly(server, point) : disk.cutPower(server, point);
       });
       if (!disk.isOn) await checkDir(program, disk.left);
       while (random.chance(0.25)) {
         await disk.on();
         const { clientPort, peerPort } = trial.server!;
         const early = await ServerProcess.start({ program, dir, flags, clientPort, peerPort });
-        await disk.lose(early, { changes: random.below(60), ms: 2_000 });
+        await disk.cutPower(early, { changes: random.below(60), ms: 2_000 });
         whileStarting++;
         await checkDir(program, disk.left);
       }
@@ -54,6 +54,6 @@ export async function singleTrials(options: SingleOptions): Promise<string> {
   const { acknowledged, openDone, revision } = trial.totals;
   return (
     `${disk.losses} power failures, ${whileStarting} of them while starting; ${acknowledged} operations acknowledged, ` +
-    `${openDone} indeterminate ones applied, revision ${revision}; ${tookText(took)}`
+    `${openDone} indeterminate ones applied, revision ${revision}; ${formatLossStats(lossStats)}`
   );
 }

@@ -9,19 +9,19 @@ import { freePort } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 import { Trial } from "../crash/kill-trials.ts";
 import { checkData, checkDir } from "./checks.ts";
-import { type Moment, newTook, PowerDisk, tookText } from "./power-disk.ts";
+import { createLossStats, type FailurePoint, formatLossStats, PowerDisk } from "./power-disk.ts";
 import type { TrialOptions } from "./trial-options.ts";
 
 /** Low enough that a member that was down needs a snapshot. */
 const logFlags = ["--snapshot-count=50", "--snapshot-catchup-entries=10"];
 
 /** Maximum number of disk operations before a member that is receiving a snapshot is interrupted. */
-const changesOfASnapshot = 400;
+const snapshotChangesMax = 400;
 
 export async function snapshotTrials(options: TrialOptions): Promise<string> {
   const { random, losses } = options;
-  const took = newTook();
-  const members = await newMembers({ ...options, took });
+  const lossStats = createLossStats();
+  const members = await createMembers({ ...options, lossStats });
   const trial = new Trial({ ...options, flags: [], kills: 0, leaseRestart: "full" });
   const totals = { losses: 0, whileBehind: 0 };
   const lost = () => members.reduce((sum, member) => sum + member.disk.losses, 0);
@@ -38,18 +38,18 @@ export async function snapshotTrials(options: TrialOptions): Promise<string> {
     await serve(leading, third);
     while (lost() < losses) {
       await checkData(trial, await trial.load(400 + random.below(400)));
-      await third.lose({ changes: 0, ms: 0 });
+      await third.cutPower({ changes: 0, ms: 0 });
 
       for (; random.chance(0.6); totals.whileBehind++) {
         await behind.start();
-        await behind.lose({ changes: random.below(changesOfASnapshot), ms: 3_000 }, { isBehind: true });
+        await behind.cutPower({ changes: random.below(snapshotChangesMax), ms: 3_000 }, { isBehind: true });
       }
       await behind.start();
       await Promise.all([leading.server!.ready(), behind.server!.ready()]);
       const journal = await trial.load(random.below(300), () =>
-        behind.lose({ changes: random.below(100), ms: 300 }),
+        behind.cutPower({ changes: random.below(100), ms: 300 }),
       );
-      await leading.lose({ changes: 0, ms: 0 });
+      await leading.cutPower({ changes: 0, ms: 0 });
 
       await serve(behind, third);
       await checkData(trial, journal);
@@ -62,7 +62,7 @@ export async function snapshotTrials(options: TrialOptions): Promise<string> {
   if (snapshots === 0) throw new Error("no member received a snapshot");
   return (
     `${lost()} power failures, ${totals.whileBehind} of them on a lagging member; ${snapshots} snapshots received; ` +
-    `${trial.totals.acknowledged} operations acknowledged; ${tookText(took)}`
+    `${trial.totals.acknowledged} operations acknowledged; ${formatLossStats(lossStats)}`
   );
 }
 
@@ -82,8 +82,8 @@ class Member {
   }
 
   /** Cuts the power and, unless the member was lagging, checks the surviving data directory. */
-  async lose(moment: Moment, { isBehind } = { isBehind: false }): Promise<void> {
-    await this.disk.lose(this.server!, moment);
+  async cutPower(point: FailurePoint, { isBehind } = { isBehind: false }): Promise<void> {
+    await this.disk.cutPower(this.server!, point);
     if (!isBehind) await checkDir(this.#options.program, this.disk.left, /snapshot is being installed/);
   }
 
@@ -98,15 +98,15 @@ class Member {
   }
 }
 
-async function newMembers(
-  options: TrialOptions & { readonly took: ReturnType<typeof newTook> },
+async function createMembers(
+  options: TrialOptions & { readonly lossStats: ReturnType<typeof createLossStats> },
 ): Promise<Member[]> {
-  const places = [];
+  const endpoints = [];
   for (const name of ["one", "two", "three"]) {
-    places.push({ name, clientPort: await freePort(), peerPort: await freePort() });
+    endpoints.push({ name, clientPort: await freePort(), peerPort: await freePort() });
   }
-  const cluster = places.map(({ name, peerPort }) => `${name}=http://127.0.0.1:${peerPort}`).join();
-  return places.map(({ name, clientPort, peerPort }) => {
+  const cluster = endpoints.map(({ name, peerPort }) => `${name}=http://127.0.0.1:${peerPort}`).join();
+  return endpoints.map(({ name, clientPort, peerPort }) => {
     const dir = join(options.folder, name);
     mkdirSync(dir, { recursive: true });
     const flags = [`--name=${name}`, `--initial-cluster=${cluster}`, ...logFlags];

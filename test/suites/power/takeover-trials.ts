@@ -22,11 +22,19 @@ export async function takeoverTrials(options: TrialOptions): Promise<string> {
 
 /** Returns the data directory and model of an etcd that was killed after some load. */
 async function killedEtcd({ folder: dir, random, workers }: TrialOptions) {
-  const own = join(dir, "etcd");
-  mkdirSync(own, { recursive: true });
+  const trialDir = join(dir, "etcd");
+  mkdirSync(trialDir, { recursive: true });
   const program = await tool("etcd");
   const flags = ["--snapshot-count=500"];
-  const trial = new Trial({ program, folder: own, random, workers, flags, kills: 0, leaseRestart: "full" });
+  const trial = new Trial({
+    program,
+    folder: trialDir,
+    random,
+    workers,
+    flags,
+    kills: 0,
+    leaseRestart: "full",
+  });
   const server = await trial.start(false);
   await trial.checkWithoutRestart(await trial.load(1_500));
   await server.kill();

@@ -47,12 +47,12 @@ for (const version of releasedVersions) {
     ["today's program", program],
     [version, released],
   ]);
-  const trouble = (stage: NemesisContext) => new Roll(stage, programs);
+  const nemesis = (stage: NemesisContext) => new Roll(stage, programs);
   await report.check(
     `three members go from ${version} to today's program and back, and lose nothing`,
     async () => {
       const paths = { program: released, folder: join(dir, version) };
-      printReport(await new FaultRun({ ...paths, seed, nemesis: trouble, snapshotCount, log }).run());
+      printReport(await new FaultRun({ ...paths, seed, nemesis, snapshotCount, log }).run());
     },
     900_000,
   );
