@@ -11,19 +11,19 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// A file or a folder.
+// A file or a directory.
 type node struct {
 	id      uint64
 	mode    uint32
 	links   uint32
 	changed time.Time
-	// The name it was last given, for `ignored`.
+	// The most recent name, matched against `ignored`.
 	name string
-	// Of a file.
+	// Set for files only.
 	content *file
-	// Of a folder: what programs see, and what is on the disk.
-	children     map[string]*node
-	keptChildren map[string]entry
+	// Set for directories only: the entries that processes see, and the durable entries.
+	children        map[string]*node
+	durableChildren map[string]entry
 }
 
 // An open file.
@@ -32,21 +32,21 @@ type handle struct {
 	// Opened with O_DSYNC: a write is followed by a sync of the pages that it wrote, and of no others.
 	isDurable bool
 	written   map[int64]bool
-	// Of an open folder: what was in it when it was first read.
+	// For an open directory: its entries at the time of the first read.
 	entries []fuse.DirEntry
 }
 
-// A file system in memory that knows what a disk would have of it.
+// An in-memory file system that tracks which of its data is durable.
 type disk struct {
 	fuse.RawFileSystem
 	lock sync.Mutex
-	// Signals changes of the fields up to the next gap.
+	// Signals changes to isOff and isBroken.
 	power *sync.Cond
-	// Whoever asks for something now waits.
+	// While set, all operations block.
 	isOff bool
-	// And gets an error from now on.
+	// Once set, all operations fail with EIO.
 	isBroken bool
-	// With isCounting: after how many changes the power goes.
+	// While isCounting is set, the power fails after offAfter more changes.
 	isCounting bool
 	offAfter   int
 
@@ -55,9 +55,9 @@ type disk struct {
 	handles map[uint64]*handle
 	next    uint64
 	names   names
-	// Syncs of files and folders with such a name do nothing.
+	// Syncs of files and directories with a matching name have no effect.
 	ignored *regexp.Regexp
-	// A sync takes up to this long.
+	// Maximum duration of a sync.
 	syncTime time.Duration
 }
 
@@ -77,7 +77,7 @@ func newDisk(ignored *regexp.Regexp, syncTime time.Duration) *disk {
 func (d *disk) add(mode uint32, content []byte) *node {
 	n := &node{id: d.next, mode: mode, links: 1, changed: time.Now()}
 	if mode&syscall.S_IFMT == syscall.S_IFDIR {
-		n.children, n.keptChildren = map[string]*node{}, map[string]entry{}
+		n.children, n.durableChildren = map[string]*node{}, map[string]entry{}
 	} else {
 		n.content = newFile(content)
 	}
@@ -86,7 +86,7 @@ func (d *disk) add(mode uint32, content []byte) *node {
 	return n
 }
 
-// Begins an operation: waits while there is no power. After it the caller holds the lock, unless it is false.
+// Starts an operation, blocking while the power is off. If it returns true, the caller holds the lock.
 func (d *disk) begin() bool {
 	d.lock.Lock()
 	for d.isOff && !d.isBroken {
@@ -99,7 +99,7 @@ func (d *disk) begin() bool {
 	return true
 }
 
-// Begins an operation that changes something. These are counted, so that the power can be lost behind any one of them.
+// Starts a mutating operation. These are counted, so that the power can fail after any one of them.
 func (d *disk) beginChange() bool {
 	if !d.begin() {
 		return false
@@ -121,8 +121,8 @@ func (d *disk) turnOff() {
 	d.power.Broadcast()
 }
 
-// Turns the power off after so many changes, or after that time if it is sooner, and returns then, with the
-// number of all changes.
+// Blocks until the power is cut, after `changes` more changes or the duration `after`, whichever comes first.
+// Returns the total number of changes.
 func (d *disk) cut(changes int, after time.Duration) int64 {
 	d.lock.Lock()
 	defer d.lock.Unlock()
@@ -139,16 +139,16 @@ func (d *disk) cut(changes int, after time.Duration) int64 {
 	return d.clock
 }
 
-// Lets whoever waits for the disk go on.
-func (d *disk) goOn() {
+// Restores the power and unblocks pending operations.
+func (d *disk) resume() {
 	d.lock.Lock()
 	defer d.lock.Unlock()
 	d.isOff = false
 	d.power.Broadcast()
 }
 
-// Ends the waiting of whoever uses the disk, with an error.
-func (d *disk) breakOff() {
+// Fails all pending and future operations.
+func (d *disk) fail() {
 	d.lock.Lock()
 	defer d.lock.Unlock()
 	d.isOff, d.isBroken = true, true
@@ -165,13 +165,13 @@ func (d *disk) attributes(n *node, out *fuse.Attr) {
 	out.Owner = owner
 }
 
-// All changes come through the kernel, so it may remember what it was told.
-const remembered = time.Hour
+// All changes go through the kernel, so it may cache entries and attributes.
+const cacheTimeout = time.Hour
 
 func (d *disk) entry(n *node, out *fuse.EntryOut) {
 	out.NodeId = n.id
-	out.SetEntryTimeout(remembered)
-	out.SetAttrTimeout(remembered)
+	out.SetEntryTimeout(cacheTimeout)
+	out.SetAttrTimeout(cacheTimeout)
 	d.attributes(n, &out.Attr)
 }
 
@@ -193,7 +193,7 @@ func (d *disk) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut)
 		return fuse.EIO
 	}
 	defer d.lock.Unlock()
-	out.SetTimeout(remembered)
+	out.SetTimeout(cacheTimeout)
 	d.attributes(d.nodes[in.NodeId], &out.Attr)
 	return fuse.OK
 }
@@ -214,39 +214,39 @@ func (d *disk) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut)
 	if changed, isSet := in.GetMTime(); isSet {
 		n.changed = changed
 	}
-	out.SetTimeout(remembered)
+	out.SetTimeout(cacheTimeout)
 	d.attributes(n, &out.Attr)
 	return fuse.OK
 }
 
-// Carries out a change of names. The caller has the lock.
+// Applies a change to directory entries. The caller must hold the lock.
 func (d *disk) rename(removed, added *slot, n *node) {
 	if removed != nil {
-		delete(removed.folder.children, removed.name)
-		removed.folder.changed = time.Now()
+		delete(removed.dir.children, removed.name)
+		removed.dir.changed = time.Now()
 		n.links--
 	}
 	if added != nil {
-		if old := added.folder.children[added.name]; old != nil {
+		if old := added.dir.children[added.name]; old != nil {
 			old.links--
 		}
-		added.folder.children[added.name] = n
-		added.folder.changed = time.Now()
+		added.dir.children[added.name] = n
+		added.dir.changed = time.Now()
 		n.name = added.name
 		n.links++
 	}
 	d.names.changes = append(d.names.changes, &nameChange{d.clock, removed, added, n})
 }
 
-// A new file or folder in a folder.
+// Creates a file or a directory.
 func (d *disk) create(in *fuse.InHeader, name string, mode uint32, out *fuse.EntryOut) (*node, fuse.Status) {
-	folder := d.nodes[in.NodeId]
-	if folder.children[name] != nil {
+	dir := d.nodes[in.NodeId]
+	if dir.children[name] != nil {
 		return nil, fuse.Status(syscall.EEXIST)
 	}
 	n := d.add(mode, nil)
 	n.links = 0
-	d.rename(nil, &slot{folder, name}, n)
+	d.rename(nil, &slot{dir, name}, n)
 	d.entry(n, out)
 	return n, fuse.OK
 }
@@ -277,15 +277,15 @@ func (d *disk) Unlink(_ <-chan struct{}, in *fuse.InHeader, name string) fuse.St
 		return fuse.EIO
 	}
 	defer d.lock.Unlock()
-	folder := d.nodes[in.NodeId]
-	n := folder.children[name]
+	dir := d.nodes[in.NodeId]
+	n := dir.children[name]
 	if n == nil {
 		return fuse.ENOENT
 	}
 	if len(n.children) > 0 {
 		return fuse.Status(syscall.ENOTEMPTY)
 	}
-	d.rename(&slot{folder, name}, nil, n)
+	d.rename(&slot{dir, name}, nil, n)
 	return fuse.OK
 }
 
@@ -298,8 +298,8 @@ func (d *disk) Rename(_ <-chan struct{}, in *fuse.RenameIn, from string, to stri
 		return fuse.EIO
 	}
 	defer d.lock.Unlock()
-	folder, target := d.nodes[in.NodeId], d.nodes[in.Newdir]
-	n, old := folder.children[from], target.children[to]
+	dir, target := d.nodes[in.NodeId], d.nodes[in.Newdir]
+	n, old := dir.children[from], target.children[to]
 	switch {
 	case in.Flags != 0:
 		return fuse.EINVAL
@@ -310,7 +310,7 @@ func (d *disk) Rename(_ <-chan struct{}, in *fuse.RenameIn, from string, to stri
 	case old != nil && len(old.children) > 0:
 		return fuse.Status(syscall.ENOTEMPTY)
 	}
-	d.rename(&slot{folder, from}, &slot{target, to}, n)
+	d.rename(&slot{dir, from}, &slot{target, to}, n)
 	return fuse.OK
 }
 
@@ -319,11 +319,11 @@ func (d *disk) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.E
 		return fuse.EIO
 	}
 	defer d.lock.Unlock()
-	folder, n := d.nodes[in.NodeId], d.nodes[in.Oldnodeid]
-	if folder.children[name] != nil {
+	dir, n := d.nodes[in.NodeId], d.nodes[in.Oldnodeid]
+	if dir.children[name] != nil {
 		return fuse.Status(syscall.EEXIST)
 	}
-	d.rename(nil, &slot{folder, name}, n)
+	d.rename(nil, &slot{dir, name}, n)
 	d.entry(n, out)
 	return fuse.OK
 }
@@ -380,7 +380,7 @@ func (d *disk) Write(_ <-chan struct{}, in *fuse.WriteIn, bytes []byte) (uint32,
 	return uint32(len(bytes)), fuse.OK
 }
 
-// Makes durable what was written before the call. The power may be lost while it runs.
+// Makes everything written before the call durable. The power may fail while the sync is in progress.
 func (d *disk) sync(n *node, finish func(until int64)) fuse.Status {
 	if !d.beginChange() {
 		return fuse.EIO
@@ -401,14 +401,14 @@ func (d *disk) sync(n *node, finish func(until int64)) fuse.Status {
 func (d *disk) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	d.lock.Lock()
 	n, h := d.nodes[in.NodeId], d.handles[in.Fh]
-	isAsked := func(int64) bool { return true }
+	shouldSync := func(int64) bool { return true }
 	if h != nil && h.isDurable {
 		written := h.written
 		h.written = map[int64]bool{}
-		isAsked = func(number int64) bool { return written[number] }
+		shouldSync = func(number int64) bool { return written[number] }
 	}
 	d.lock.Unlock()
-	return d.sync(n, func(until int64) { n.content.sync(until, isAsked) })
+	return d.sync(n, func(until int64) { n.content.sync(until, shouldSync) })
 }
 
 func (d *disk) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {

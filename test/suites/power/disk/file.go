@@ -4,13 +4,13 @@ import "math/rand/v2"
 
 const (
 	pageBytes = 4096
-	// What a disk writes as a whole.
+	// The unit that a disk writes atomically.
 	sectorBytes = 512
 )
 
 type page = [pageBytes]byte
 
-// One state of a page. Without bytes the page was cut off by a truncation.
+// One version of a page. Nil bytes mean that the page was removed by truncation.
 type version struct {
 	at    int64
 	bytes *page
@@ -21,25 +21,25 @@ type sizeChange struct {
 	size int64
 }
 
-// What programs see of a file, and beside it what the disk has: each page and the size as they were when they were last
-// synced, and all that they have been since.
+// A file's visible contents, plus its durable state: each page and the size as of their last sync, and every
+// version since.
 type file struct {
-	now      []byte
-	kept     map[int64]*page
-	keptSize int64
-	versions map[int64][]version
-	sizes    []sizeChange
+	now         []byte
+	kept        map[int64]*page
+	durableSize int64
+	versions    map[int64][]version
+	sizes       []sizeChange
 }
 
 func newFile(content []byte) *file {
-	f := &file{now: content, keptSize: int64(len(content)), kept: map[int64]*page{}, versions: map[int64][]version{}}
-	for number := int64(0); number*pageBytes < f.keptSize; number++ {
+	f := &file{now: content, durableSize: int64(len(content)), kept: map[int64]*page{}, versions: map[int64][]version{}}
+	for number := int64(0); number*pageBytes < f.durableSize; number++ {
 		f.kept[number] = f.page(number)
 	}
 	return f
 }
 
-// A copy of a page as it is now.
+// Returns a copy of the page's current contents.
 func (f *file) page(number int64) *page {
 	bytes := new(page)
 	if start := number * pageBytes; start < int64(len(f.now)) {
@@ -83,17 +83,17 @@ func (f *file) truncate(at int64, size int64) {
 	}
 }
 
-// Makes durable what was there at the moment `until`: the size, and the pages for which `isAsked` says so. A page that was
-// cut off goes with the size.
-func (f *file) sync(until int64, isAsked func(number int64) bool) {
+// Makes the state at logical time `until` durable: the size, and the pages selected by `shouldSync`. The removal
+// of a page by truncation becomes durable together with the size.
+func (f *file) sync(until int64, shouldSync func(number int64) bool) {
 	for len(f.sizes) > 0 && f.sizes[0].at <= until {
-		f.keptSize = f.sizes[0].size
+		f.durableSize = f.sizes[0].size
 		f.sizes = f.sizes[1:]
 	}
 	for number, versions := range f.versions {
 		done := 0
 		for i, v := range versions {
-			if v.at <= until && (v.bytes == nil || isAsked(number)) {
+			if v.at <= until && (v.bytes == nil || shouldSync(number)) {
 				done = i + 1
 			}
 		}
@@ -113,14 +113,14 @@ func (f *file) sync(until int64, isAsked func(number int64) bool) {
 	}
 }
 
-// What is left of the file after the power was lost, and whether that is less than what programs saw.
+// Returns the contents that survive a power failure, and whether the file had unsynced changes.
 func (f *file) afterLoss(random *rand.Rand) (left []byte, lost bool) {
 	if len(f.versions) == 0 && len(f.sizes) == 0 {
 		return f.now, false
 	}
-	// Up to which moment all is on the disk, and how probable it is for each page written later.
-	until, chance := f.lossMoment(random)
-	size, sizeUntil := f.keptSize, int64(0)
+	// All writes up to `until` survive. Each later page write survives with probability `chance`.
+	until, chance := f.lossPoint(random)
+	size, sizeUntil := f.durableSize, int64(0)
 	for _, change := range f.sizes {
 		if change.at > until && random.Float64() >= chance {
 			break // sizes reach the disk in their order
@@ -144,11 +144,11 @@ func (f *file) afterLoss(random *rand.Rand) (left []byte, lost bool) {
 			continue
 		}
 		candidates := []*page{f.kept[number]}
-		first := 0 // the oldest that may be there
+		first := 0 // the oldest version that may survive
 		for _, v := range versions {
 			if v.bytes == nil {
 				if v.at > sizeUntil {
-					break // what was written later went to places that the disk does not know as the file's
+					break // later writes went to blocks that are not durably part of the file
 				}
 				candidates = []*page{nil}
 				first = 0
@@ -179,7 +179,7 @@ func (f *file) afterLoss(random *rand.Rand) (left []byte, lost bool) {
 	return left, true
 }
 
-func (f *file) lossMoment(random *rand.Rand) (until int64, chance float64) {
+func (f *file) lossPoint(random *rand.Rand) (until int64, chance float64) {
 	first, last := int64(1<<62), int64(0)
 	for _, change := range f.sizes {
 		first, last = min(first, change.at), max(last, change.at)
@@ -188,11 +188,11 @@ func (f *file) lossMoment(random *rand.Rand) (until int64, chance float64) {
 		first, last = min(first, versions[0].at), max(last, versions[len(versions)-1].at)
 	}
 	switch random.IntN(5) {
-	case 0: // nothing that was not synced
+	case 0: // only synced data
 		return 0, 0
 	case 1: // everything
 		return last, 1
-	case 2: // all that was written up to a moment
+	case 2: // everything up to a random point in time
 		return first + random.Int64N(last-first+1) - 1, 0
 	case 3: // the same, and some of the rest
 		return first + random.Int64N(last-first+1) - 1, random.Float64()

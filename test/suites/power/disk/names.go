@@ -3,17 +3,17 @@ package main
 import "math/rand/v2"
 
 type slot struct {
-	folder *node
-	name   string
+	dir  *node
+	name string
 }
 
-// What a name stands for on the disk, since when. Without a node the name is gone.
+// The durable target of a directory entry, and when it was set. A nil node means that the entry was removed.
 type entry struct {
 	at   int64
 	node *node
 }
 
-// A change of names that happens wholly or not at all: a rename is one.
+// An atomic change to directory entries, such as a rename.
 type nameChange struct {
 	at      int64
 	removed *slot
@@ -21,16 +21,16 @@ type nameChange struct {
 	node    *node
 }
 
-func (change *nameChange) touches(folder *node) bool {
-	return (change.removed != nil && change.removed.folder == folder) ||
-		(change.added != nil && change.added.folder == folder)
+func (change *nameChange) touches(dir *node) bool {
+	return (change.removed != nil && change.removed.dir == dir) ||
+		(change.added != nil && change.added.dir == dir)
 }
 
-// Writes the change to the disk, unless the disk has a later one of the same name.
+// Makes the change durable, unless a later change to the same entry already is.
 func (change *nameChange) keep() {
 	set := func(s *slot, n *node) {
-		if s != nil && s.folder.keptChildren[s.name].at < change.at {
-			s.folder.keptChildren[s.name] = entry{change.at, n}
+		if s != nil && s.dir.durableChildren[s.name].at < change.at {
+			s.dir.durableChildren[s.name] = entry{change.at, n}
 		}
 	}
 	set(change.removed, nil)
@@ -41,11 +41,11 @@ type names struct {
 	changes []*nameChange
 }
 
-// Makes durable the changes in a folder that were there at the moment `until`.
-func (n *names) sync(folder *node, until int64) {
+// Makes a directory's changes up to logical time `until` durable.
+func (n *names) sync(dir *node, until int64) {
 	rest := n.changes[:0:0]
 	for _, change := range n.changes {
-		if change.at <= until && change.touches(folder) {
+		if change.at <= until && change.touches(dir) {
 			change.keep()
 		} else {
 			rest = append(rest, change)
@@ -54,7 +54,7 @@ func (n *names) sync(folder *node, until int64) {
 	n.changes = rest
 }
 
-// The power is lost: some of the changes that were not synced are on the disk. With `ordered` these are the first ones.
+// Simulates a power failure: a random subset of the unsynced changes survives, or a prefix if `ordered` is set.
 func (n *names) afterLoss(random *rand.Rand, ordered bool) (lost int) {
 	chance := []float64{0, 1, random.Float64(), random.Float64()}[random.IntN(4)]
 	kept := len(n.changes)
