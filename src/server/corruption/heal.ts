@@ -8,7 +8,7 @@ import type { CheckDependencies } from "./check-dependencies.ts";
 import { compareHashes } from "./compare-hashes.ts";
 
 export interface HealDependencies {
-  readonly check: Pick<CheckDependencies, "localId" | "hashNow" | "askPeers">;
+  readonly check: Pick<CheckDependencies, "localId" | "hashNow" | "fetchPeerHashes">;
   readonly isLeader: () => boolean;
   /** Proposes to disarm the alarm. */
   readonly disarmAlarm: () => void;

@@ -86,7 +86,7 @@ it("a member with --auto-compaction-near-quota accepts unlimited writes to one k
     }
     const { alarms } = await member.call<{ alarms?: unknown[] }>("maintenance/alarm", { action: "GET" });
     assert.deepEqual(alarms ?? [], []);
-    assert.match(member.log(), /forgetting history, for there is little room/);
+    assert.match(member.log(), /compacting because the database is near its quota/);
   } finally {
     await member.stop("SIGKILL");
     rmSync(dir, { recursive: true, force: true });

@@ -104,7 +104,7 @@ async function discover(config: Config, logger: Logger): ReturnType<AutoHost<unk
       maxLearners: config.maxLearners,
       timeoutMs: requestTimeoutMs(settingsOf(config)),
     });
-    return { localId, clusterId: id, founders: [], remotes: members };
+    return { localId, clusterId: id, initialMembers: [], remotes: members };
   };
   return { urlsByName, client, joinExisting };
 }
