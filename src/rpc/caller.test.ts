@@ -8,7 +8,7 @@ import type { ProposalDone } from "../requests/request-kind.ts";
 import type { GrpcCall } from "../transport/grpc.ts";
 import { type AuthSource, asCaller, callerOf, pinStreamStart, proposeFor, withCaller } from "./caller.ts";
 
-/** A server whose users and roles change before each of the first `changes` requests is applied. */
+/** A server whose auth revision advances before each of the first `changes` requests is applied. */
 function changing(changes: number, speaksOf: "now" | "then" = "now") {
   const state = { revision: 5 };
   const identify = (): Caller => ({

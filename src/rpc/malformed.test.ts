@@ -9,7 +9,7 @@ import { snapshotMethod } from "./maintenance/snapshot.ts";
 import type { RpcMethod, ServiceDependencies } from "./method.ts";
 import type { MaintenanceSource } from "./rpc-server.ts";
 
-/** A field of a length that the message does not have. */
+/** A field whose length prefix is truncated. */
 const malformed = Uint8Array.of(0x0a, 0xff);
 const server = {} as MaintenanceSource;
 

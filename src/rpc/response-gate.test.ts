@@ -6,7 +6,7 @@ import type { GrpcCall } from "../transport/grpc.ts";
 import { runRead, runUnaryRead } from "./response-gate.ts";
 import type { RpcServer } from "./rpc-server.ts";
 
-/** Runs nothing in the turn in which it is asked to, as on a machine that is busy. */
+/** A server that defers all steps to a later event-loop iteration, as a busy one does. */
 function busyServer() {
   const jobs: (() => void)[] = [];
   const server: Pick<RpcServer, "runSteps"> = {
@@ -44,7 +44,7 @@ it("a small read passes larger ones to its end, however many turns it takes", ()
     requestBytes: 1,
     steps: oneStep,
     done: (_value, gate) => {
-      // As a transaction is encoded after it was read.
+      // A transaction does the same: it is encoded after it is read.
       runRead(server, { call, gate, steps: oneStep(), done: (value) => void answers.push(value), failed });
       return true;
     },

@@ -13,7 +13,7 @@ describe("The methods that a server serves", () => {
   });
 });
 
-/** `npm run types` is what fails here: when something compiles that must not. */
+/** These cases are checked by `npm run types`, which fails if the invalid code compiles. */
 describe("The compiler", () => {
   const pathOf = ({ path }: RpcMethod<never> | RpcStreamMethod<never>) => path;
 

@@ -1,4 +1,4 @@
-/** The metrics of calls and connections, by etcd's names. */
+/** Registers call and connection metrics under etcd's names. */
 import { methodsOf } from "../codec/message-table.ts";
 import { codeNames } from "../errors/table.ts";
 import type { Labels, Metrics } from "../lib/metrics.ts";
@@ -21,7 +21,10 @@ export function registerTransportMetrics(metrics: Metrics, transport: TransportS
   countCalls(metrics, transport);
 }
 
-/** Hundreds of series, of which nothing is made until somebody scrapes: making them took 12 of the 47 ms of a first start. */
+/**
+ * These hundreds of series are created only when scraped: creating them eagerly took 12 of the 47 ms of a
+ * first start.
+ */
 function countCalls(metrics: Metrics, transport: TransportServer): void {
   const all = methodLabels();
   const methods = [...transport.methods].flatMap(([path, { counters }]) => {
@@ -67,7 +70,7 @@ function countCalls(metrics: Metrics, transport: TransportServer): void {
 
 const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0);
 
-/** go-grpc-prometheus' labels of every method, by path. */
+/** Returns the go-grpc-prometheus labels of every method, keyed by path. */
 export function methodLabels(): Map<string, Labels> {
   const names = {
     unary: "unary",

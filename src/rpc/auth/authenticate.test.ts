@@ -20,7 +20,10 @@ import { PlaceWorld } from "../waiters/testing/place-world.ts";
 
 const service = `/${Auth.typeName}`;
 
-/** A member with authentication on, root and alice; passwords are looked at when the test says so. */
+/**
+ * Starts a member with authentication enabled and users root and alice. Password checks block until the test
+ * releases them.
+ */
 async function secured() {
   const tokens = new FakeTokens();
   const fake = fakeAuthentication(tokens);

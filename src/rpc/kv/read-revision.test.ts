@@ -28,7 +28,10 @@ const everything = toBinary(
   create(RangeRequestSchema, { key: text.encode("a"), rangeEnd: text.encode("z") }),
 );
 
-/** What a call answers when reading begins only after one more key was written, and `meanwhile`: other reads had the turn. */
+/**
+ * Returns the response of a call whose read is delayed until another key has been written and `meanwhile` has
+ * run.
+ */
 function answerOfLateRead(
   method: RpcMethod,
   auth: object = { enabled: false, state: { enabled: false }, streams: new OpenStreams(new AuthState()) },
@@ -78,7 +81,7 @@ function answerOfLateRead(
   handler.onRequest(call as unknown as GrpcCall, everything);
   put("c");
   meanwhile();
-  // A read that has to begin again comes to the end of these.
+  // A restarted read is appended to this list.
   for (const run of later) run();
   return Buffer.concat(messages);
 }

@@ -18,7 +18,10 @@ import { bytes, held, PlaceWorld } from "../waiters/testing/place-world.ts";
 
 const denied = "etcdserver: permission denied";
 
-/** `alice` may do everything under `a/`, and `bob` nothing. Their names are their tokens, as is root's. */
+/**
+ * Enables authentication. `alice` may read and write `a/`; `bob` has no permissions. Each user's token is its
+ * name.
+ */
 async function secured(): Promise<{ world: PlaceWorld; tokens: FakeTokens }> {
   const tokens = new FakeTokens();
   const world = await PlaceWorld.start({ authentication: fakeAuthentication(tokens) });

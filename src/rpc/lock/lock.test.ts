@@ -115,7 +115,7 @@ describe("Lock", () => {
     lock.cancel();
     await world.run();
     assert.deepEqual(await world.keys("a/1"), []);
-    // Two revisions: it was there.
+    // Two revisions show that the key was created and then deleted.
     assert.equal(world.server.server.store.revision, 3);
   });
 
@@ -129,7 +129,7 @@ describe("Lock", () => {
     given.cancel();
     await world.run();
     world.routes.set(txnPath, txn);
-    // The client calls again before its first call is undone.
+    // The client retries before its first call is cleaned up.
     const again = await world.lock("a", 2n);
     await world.unlock("a/1");
     assert.equal(held(again), "a/2");

@@ -17,7 +17,7 @@ import { snapshotMethod } from "./snapshot.ts";
 
 const noParts = {} as ServiceDependencies;
 
-/** A call whose peer takes only so many messages before it must be asked again. */
+/** A call that accepts `capacity` messages before it must be drained. */
 class TestCall {
   readonly messages: SnapshotResponse[] = [];
   readonly peer = { address: "", secure: false };
@@ -66,7 +66,7 @@ class TestCall {
 
 interface TestSource {
   readonly source: MaintenanceSource;
-  /** How many chunks were made. */
+  /** Number of chunks generated. */
   made: number;
   closed: number;
   reader: SnapshotReader | undefined;
@@ -74,7 +74,7 @@ interface TestSource {
 
 const chunkBytes = 1000;
 
-/** A server with a snapshot of `count` chunks, which goes wrong at one of them if told to. */
+/** A server with a snapshot of `count` chunks that optionally fails at one of them. */
 function sourceOf(count: number, failure?: { readonly at: number; readonly error: Error }): TestSource {
   const test = { made: 0, closed: 0 } as { -readonly [Key in keyof TestSource]: TestSource[Key] };
   function* chunks(): Generator<Uint8Array | undefined, void, undefined> {
@@ -150,7 +150,7 @@ describe("Maintenance.Snapshot", () => {
     call.drain(100);
     assert.equal(call.messages.length, 11);
     assert.equal(call.ended, true);
-    // A drain that comes late finds nothing to do.
+    // A drain after completion has no effect.
     call.drain(100);
     assert.equal(call.messages.length, 11);
   });

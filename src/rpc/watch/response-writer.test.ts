@@ -13,7 +13,7 @@ import type { WatchService } from "../rpc-server.ts";
 import { WatchResponseWriter } from "./response-writer.ts";
 
 const maxRequestBytes = 1000;
-/** etcd's: the largest request, and 512 KiB. */
+/** etcd's limit: the maximum request size plus 512 KiB. */
 const limit = maxRequestBytes + 524_288;
 
 const header = (revision: number) => ({
@@ -41,7 +41,7 @@ function callAccepting(capacity: number) {
   return { call, writer, sent, bodies, take };
 }
 
-/** Events with values of so many bytes. */
+/** Builds a batch of events whose values have the given sizes. */
 function batchOf(valueBytes: readonly number[], revisionOf = (_index: number) => 9): EventBatch {
   const batch = new EventBatch(
     valueBytes.map((length, i) => {

@@ -36,7 +36,7 @@ export class WatchResponseWriter implements WatchSink {
   /** The batch that filled the call. Other watchers may still receive it, because it is in memory anyway. */
   #kept: EventBatch | undefined;
 
-  /** `onCapacity` is called when the connection has send budget again after `hasRoom` returned false. */
+  /** `onCapacity` is called when the connection has send budget again after a capacity check failed. */
   constructor(server: WatchService, call: GrpcCall, onCapacity: () => void) {
     this.#server = server;
     this.#call = call;

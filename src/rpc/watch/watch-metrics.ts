@@ -1,4 +1,4 @@
-/** The metrics of watches, by etcd's names. */
+/** Registers the watch metrics under etcd's names. */
 import type { Metrics } from "../../lib/metrics.ts";
 import type { WatchHub } from "../../mvcc/watch/watch-hub.ts";
 

@@ -1,4 +1,4 @@
-/** Watch.Watch: any number of watches on one stream. */
+/** Watch.Watch: multiplexes any number of watches on one stream. */
 import type { Caller } from "../../auth/caller.ts";
 import { checkRange, isAdmin, mayRead } from "../../auth/permission.ts";
 import { encode } from "../../codec/messages.ts";
@@ -32,9 +32,9 @@ function watchHandler(server: WatchService): StreamRequestHandler {
   };
 }
 
-/** An empty key stands for this one. */
+/** Substituted for an empty key. */
 const smallestKey = Uint8Array.of(0);
-/** The reasons that etcd tells; all others it calls a lack of permission. */
+/** Errors that etcd passes on as the cancel reason. It reports all others as permission denied. */
 const refusals: ReadonlySet<string> = new Set([
   errors.invalidAuthToken.text,
   errors.authOldRevision.text,
@@ -47,12 +47,12 @@ class WatchHandler {
   readonly #begun: ReturnType<typeof pinStreamStart>;
   readonly #responses: WatchResponseWriter;
   readonly #stream: WatchStream;
-  /** Who asked for the latest watch, for the audit log. */
+  /** The user who requested the latest watch, for the audit log. */
   #username: string | undefined;
   /** Whether the stream is registered for permission changes. */
   #isRegistered = false;
   #progressTimer: Timer | undefined;
-  /** Requests that came while the one before them waits to know who the client is. */
+  /** Requests received while an earlier request waits for its token to be verified. */
   #waiting: Uint8Array[] | undefined;
 
   constructor(server: WatchService, call: GrpcCall) {
@@ -85,7 +85,7 @@ class WatchHandler {
     }
   }
 
-  /** A client that has no more to ask goes on to get its events. */
+  /** A client that has finished sending still receives events. */
   onHalfClose(): void {}
 
   #handle(message: Uint8Array): void {
@@ -103,7 +103,7 @@ class WatchHandler {
       case "none":
         return;
     }
-    // A client that asks without reading the answers is not read either.
+    // Backpressure: stop reading requests while the client is not reading responses.
     if (this.#responses.isFull || !this.#responses.hasRoom()) this.#call.pause();
   }
 
@@ -135,7 +135,10 @@ class WatchHandler {
       });
   }
 
-  /** What is checked is what will be watched: a zero byte as the end means all that follows, not the one key. */
+  /**
+   * Authorizes the range that will actually be watched: a range end of one zero byte means all keys from
+   * `key` on, not a single key.
+   */
   #createFor(create: WatchCreateRequest, caller: Caller | undefined): void {
     if (this.#stream.closed) return;
     this.#username = caller?.username;
@@ -198,7 +201,9 @@ class WatchHandler {
     if (create.progressNotify) this.#tickLater();
   }
 
-  /** Streams that have come together do not tell their progress together: each waits up to a tenth longer, by chance. */
+  /**
+   * Adds up to 10% jitter, so that streams opened together do not send their progress notifications together.
+   */
   #tickLater(): void {
     if (this.#progressTimer) return;
     const server = this.#server;

@@ -1,8 +1,10 @@
 /**
- * `--audit-log`: who changed what, and who was refused. Each line is JSON, and none has a value, a password or a token.
+ * `--audit-log`: records changes and denied calls as JSON lines, which never contain values, passwords or
+ * tokens.
  *
- * A change is written down once in a cluster, by the member that was asked for it: only that one knows who asked, and from
- * where. What the members do by themselves (a lease that ends, a compaction that is due) the member writes that proposed it.
+ * Each change is recorded once per cluster, by the member that received the call, because only that member
+ * knows the caller and its address. Internal changes (lease expiry, automatic compaction) are recorded by the
+ * member that proposed them.
  */
 
 import type {
@@ -39,30 +41,35 @@ import { requestJson } from "./request-facts.ts";
 import { parseRecord, unknownStart } from "./timelines.ts";
 
 export interface AuditLogOptions {
-  /** Takes a line with its line feed, and holds nobody up. */
+  /** Writes one line, including its line feed, without blocking. */
   readonly write: (line: string) => void;
-  /** The same for denials, which have their own output so that they cannot evict change records. Default: `write`. */
+  /**
+   * Writes a denial. Denials have their own output so that they cannot evict change records. Default:
+   * `write`.
+   */
   readonly writeDenial?: (line: string) => void;
   /** Prepares a new file for a timeline that starts at `revision`. Returns whether it needs a marker. */
   readonly startFile?: (revision: number) => boolean;
-  /** Milliseconds since 1970. */
+  /** Unix time in milliseconds. */
   readonly wallMs: () => number;
-  /** Finds the lines of changes again, where they can be found. Rejects with the system's error. */
+  /**
+   * Looks up the change records of `revisions`, if the output is searchable. Rejects with the system error.
+   */
   readonly linesAt?: (revisions: readonly number[]) => Promise<string[]>;
 }
 
-/** A call, with its message if it has but one. */
+/** A call, with its request message if it has exactly one. */
 export interface AuditedCall extends RequestOrigin {
   readonly request?: Uint8Array | undefined;
 }
 
-/** Why members do something by themselves, by the name of the request. */
+/** The `cause` recorded for internally proposed requests, keyed by request name. */
 const causes: Readonly<Record<string, string>> = {
   [leaseRevoke.name]: "a lease ended",
   [compaction.name]: "automatic compaction",
 };
 
-/** Requests that only ask, and those by which members tell each other something. */
+/** Read-only requests and requests between members, which are not recorded. */
 const unspoken: ReadonlySet<string> = new Set([
   "authenticate",
   "authStatus",
@@ -81,10 +88,10 @@ const unspoken: ReadonlySet<string> = new Set([
 const deniedRequestCharsMax = 2048;
 
 export class AuditLog {
-  /** Written so far, those included that were dropped later. */
+  /** Number of lines written, including those dropped later. */
   lines = 0;
   readonly #options: AuditLogOptions;
-  /** Who makes calls whose requests name nobody. */
+  /** The users of calls whose proposals carry no user name. */
   readonly #callers = new WeakMap<RequestOrigin, string>();
   #timeMs = Number.NaN;
   #time = "";
@@ -93,12 +100,12 @@ export class AuditLog {
     this.#options = options;
   }
 
-  /** The lines of the changes that made these revisions, as far as they are in this log. Rejects with the system's error. */
+  /** Returns this member's change records for `revisions`. Rejects with the system error. */
   async linesAt(revisions: readonly number[]): Promise<string[]> {
     return (await this.#options.linesAt?.(revisions)) ?? [];
   }
 
-  /** Who makes a call, for one that goes through the log without a name, or not at all. */
+  /** Remembers the user of a call that proposes without a user name, or does not propose at all. */
   identified(call: RequestOrigin, username: string | undefined): void {
     if (username !== undefined) this.#callers.set(call, username);
   }
@@ -131,7 +138,7 @@ export class AuditLog {
     isPermitted: (request: ProposedRequest) => boolean = () => true,
   ): void {
     const { kind, origin } = asked;
-    // What was applied and answered with an error has a result, too.
+    // A request that was applied despite its error also has a result.
     if (error !== undefined && result === undefined) {
       if (origin === undefined || !isUncertain(error) || unspoken.has(kind.name)) return;
       const who = this.#who(origin, asked.caller?.username);
@@ -150,7 +157,7 @@ export class AuditLog {
     this.#write(`${who}${what},"revision":${revision}`);
   }
 
-  /** A call has done something that needs no request in the log, or several. */
+  /** Records a successful call that does not correspond to exactly one proposal. */
   did(call: RequestOrigin, request: Uint8Array): void {
     this.#write(`${this.#who(call)}${requestOf(call.path, request)}`);
   }
@@ -166,18 +173,18 @@ export class AuditLog {
     this.#write(`${who},"request":${JSON.stringify(facts)}${outcome}`);
   }
 
-  /** A call was refused because of who made it. */
+  /** Records a call that failed authentication or authorization. */
   refused(call: AuditedCall, username: string | undefined, { message }: EtcdError): void {
     const request = bounded(requestOf(call.path, call.request));
     this.#writeDenial(`${this.#who(call, username)}${request},"refused":${textJson(message)}`);
   }
 
-  /** So many lines were dropped, because the disk was full or too slow. */
+  /** Records the number of lines dropped because the disk was full or too slow. */
   dropped(lines: number): void {
     this.#write(`"dropped_lines":${lines}`);
   }
 
-  /** The same for the output of denials. */
+  /** Like `dropped`, for the denial output. */
   droppedDenials(lines: number): void {
     this.#writeDenial(`"dropped_lines":${lines}`);
   }
@@ -203,7 +210,7 @@ export class AuditLog {
 
 function whoAsked({ path, parentPath, peer, metadata }: RequestOrigin, username: string | undefined): string {
   const { address, certificateCommonName } = peer;
-  // Said by a proxy in between, or by anybody: nothing vouches for it.
+  // Unverified: a proxy or the client itself can set this header.
   const forwardedFor = metadata.get("x-forwarded-for");
   let text = username === undefined ? "" : `"user":${textJson(username)},`;
   if (certificateCommonName) text += `"certificate":${textJson(certificateCommonName)},`;
@@ -212,10 +219,12 @@ function whoAsked({ path, parentPath, peer, metadata }: RequestOrigin, username:
   return `${text}"call":"${parentPath ?? path}"`;
 }
 
-/** `,"changes":[…]` or `,"request":{…}`; undefined for what changes nothing that anybody asks about. */
+/**
+ * Returns `,"changes":[…]` or `,"request":{…}`, or undefined if the request made no change worth recording.
+ */
 function whatChanged({ kind, request, bytes }: ProposedRequest, result: unknown): string | undefined {
   if (unspoken.has(kind.name)) return undefined;
-  // By far the most frequent.
+  // Fast path for the most frequent request.
   if (kind.name === put.name) return `,"changes":[{"put":${keyJson((request as PutRequest).key)}}]`;
   const changes = new KeyChanges();
   switch (kind.name) {
@@ -248,7 +257,7 @@ const bounded = (request: string): string =>
 const requestOf = (path: string, request: Uint8Array | undefined): string =>
   requestText(inputs().get(path), request);
 
-/** The message of a kind of request: that of its field in the log's entries. */
+/** Returns the message schema of a request kind, from its InternalRaftRequest field. */
 const schemaOf = ({ field }: RequestKind<unknown, unknown>): MessageTable | undefined =>
   layoutOf(InternalRaftRequestSchema).byNumber.get(field)?.message;
 
@@ -260,5 +269,5 @@ function inputs(): ReadonlyMap<string, MessageTable> {
   return inputsByPath;
 }
 
-/** An answer that says "unavailable" is no answer. */
+/** After Unavailable, the outcome of the request is unknown. */
 const isUncertain = ({ code }: EtcdError): boolean => code === GrpcCode.unavailable;

@@ -1,21 +1,21 @@
-/** Pieces of lines of JSON, made quickly: an audit log has a line for each write. */
+/** Fast formatting of JSON fragments. The audit log formats a line for every write. */
 import { toBinaryKey } from "../../lib/binary-key.ts";
 
-/** Of a key or a name no more is shown. */
+/** Longer keys and names are truncated. */
 const charsMax = 1024;
 const needsNoEscape = /^[ !#-[\]-~]*$/;
 
-/** A text in quotation marks. */
+/** Formats a JSON string. */
 export function textJson(text: string): string {
   if (text.length > charsMax)
     return JSON.stringify(`${text.slice(0, charsMax)}… (${text.length} characters)`);
   return needsNoEscape.test(text) ? `"${text}"` : JSON.stringify(text);
 }
 
-/** A key: a string, or `{"base64": …}` for bytes that are no UTF-8. */
+/** Formats a key as a JSON string, or as `{"base64": …}` if it is not valid UTF-8. */
 export const keyJson = (key: Uint8Array): string => binaryKeyJson(toBinaryKey(key));
 
-/** The same for a key as a binary string. */
+/** Like `keyJson`, for a key given as a binary string. */
 export function binaryKeyJson(key: string): string {
   if (key.length <= charsMax && needsNoEscape.test(key)) return `"${key}"`;
   const bytes = Buffer.from(key.slice(0, charsMax), "latin1");
@@ -25,7 +25,7 @@ export function binaryKeyJson(key: string): string {
   return JSON.stringify(isCut ? `${text}… (${key.length} bytes)` : text);
 }
 
-/** Undefined if the bytes are no UTF-8. Those of a key that was cut may end within a character. */
+/** Returns undefined for invalid UTF-8. A truncated key may end in the middle of a character. */
 function utf8Of(bytes: Uint8Array, isCut: boolean): string | undefined {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes, { stream: isCut });

@@ -1,4 +1,4 @@
-/** Which keys a request has put or deleted, as the audit log tells it. */
+/** Lists the keys that a request put or deleted, in audit log format. */
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -9,7 +9,7 @@ import type {
 } from "../../codec/kv.ts";
 import { binaryKeyJson, keyJson } from "./json-text.ts";
 
-/** Changes in one line; how many there are besides is said behind them. */
+/** Maximum number of changes per line. The number of omitted changes is appended. */
 const changesMax = 100;
 
 /** `[{"put":"a"},{"delete":"b","range_end":"c","deleted":12},{"more":3}]`. */
@@ -25,14 +25,14 @@ export class KeyChanges {
     if (this.#count++ < changesMax) this.#texts.push(`{"put":${keyJson(key)}}`);
   }
 
-  /** What deleted nothing is no change. */
+  /** A delete that matched no keys is not recorded. */
   deleteRange({ key, rangeEnd }: DeleteRangeRequest, { deleted }: DeleteRangeResponse): void {
     if (deleted === 0 || this.#count++ >= changesMax) return;
     const range = rangeEnd.length === 0 ? "" : `,"range_end":${keyJson(rangeEnd)},"deleted":${deleted}`;
     this.#texts.push(`{"delete":${keyJson(key)}${range}}`);
   }
 
-  /** Keys as binary strings. */
+  /** `keys` are binary strings. */
   deleteAll(keys: readonly string[]): void {
     for (const key of keys.slice(0, changesMax)) this.#texts.push(`{"delete":${binaryKeyJson(key)}}`);
     this.#count += keys.length;

@@ -1,11 +1,14 @@
-/** What the audit log tells of requests that are neither puts nor deletes, and of those that were refused. */
+/** Formats requests for the audit log: denied ones, and those other than puts and deletes. */
 import { layoutOf, type MessageTable, plainTable } from "../../codec/message-table.ts";
 import { decode } from "../../codec/messages.ts";
 import { keyJson, textJson } from "./json-text.ts";
 
-/** Fields that may be shown, by their names in etcd's .proto files. All others may be values, passwords or tokens. */
+/**
+ * Allowlist of fields, by their names in etcd's .proto files. Other fields may contain values, passwords or
+ * tokens.
+ */
 const shown: ReadonlySet<string> = new Set([
-  // Keys, and transactions of them.
+  // Keys and transactions.
   "key",
   "range_end",
   "success",
@@ -38,17 +41,20 @@ const shown: ReadonlySet<string> = new Set([
 ]);
 const hexNames: ReadonlySet<string> = new Set(["ID", "lease", "targetID", "memberID"]);
 
-/** Of all lists of a request together. */
+/** Maximum number of list items per request, across all lists. */
 const itemsMax = 100;
 
-/** `{"user":"alice","role":"editor"}`; undefined for a request with nothing to show. */
+/**
+ * Formats a request, for example `{"user":"alice","role":"editor"}`. Returns undefined if it has no loggable
+ * field.
+ */
 export function requestJson(schema: MessageTable, bytes: Uint8Array): string | undefined {
   try {
     const table = plainTable(schema);
     const text = messageJson(table, decode(table, bytes) as Fields, { left: itemsMax });
     return text === "{}" ? undefined : text;
   } catch {
-    // It was refused because it cannot be read.
+    // The request is malformed and was rejected.
     return undefined;
   }
 }
@@ -63,7 +69,7 @@ function messageJson(table: MessageTable, message: Fields, budget: Budget): stri
   const members: string[] = [];
   for (const { name, message: inner, isRepeated, enum: names } of layoutOf(table).fields) {
     const value = message[name];
-    // Zero is a name as others are: READ, for a permission.
+    // Enum values are logged even when zero, such as READ for a permission.
     if (!shown.has(name) || (names === undefined && isEmpty(value))) continue;
     const one = (item: unknown): string => {
       if (inner !== undefined) return messageJson(inner, item as Fields, budget);

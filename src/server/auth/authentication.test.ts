@@ -22,7 +22,7 @@ import { FakeTokens, fakeAuthentication } from "./testing/fake-tokens.ts";
 const bytes = (text: string) => new TextEncoder().encode(text);
 const none = new Uint8Array(0);
 
-/** Proposes in somebody's name, with a message that apply takes as it is. */
+/** Proposes an already decoded request as `caller`. */
 function ask<T>(
   { server, run }: TestServer,
   kind: ProposedRequest["kind"],
@@ -48,7 +48,7 @@ function put(test: TestServer, key: string, caller?: Caller, lease = 0n): Promis
 const refused = (answer: Promise<unknown>, { text }: { readonly text: string }) =>
   assert.rejects(answer, (error: Error) => error.message === text);
 
-/** Root, and "eve" who may write the keys "e…". */
+/** Enables authentication with users root and eve, who may write the keys with prefix "e". */
 async function secured(tokens = new FakeTokens()): Promise<{
   test: TestServer;
   as: (username: string) => Caller;

@@ -1,4 +1,4 @@
-/** Authentication as the server has it: the replicated users and roles, and beside them what gives out tokens. */
+/** The server's authentication component: the replicated users and roles, plus the token provider. */
 import type { AuthState } from "../../auth/auth-state.ts";
 import { type Caller, rootName } from "../../auth/caller.ts";
 import { errors } from "../../errors/table.ts";
@@ -8,25 +8,27 @@ import type { TokenIdentity } from "../../requests/auth/authenticate.ts";
 import { OpenStreams } from "./open-streams.ts";
 import type { MakeTokenProvider, PasswordHasher, TokenHost, TokenProvider } from "./token-provider.ts";
 
-/** What authentication is made with. */
 export interface AuthenticationOptions {
   readonly makeTokens: MakeTokenProvider;
   readonly hasher: PasswordHasher;
-  /** `--client-cert-auth`: a verified client certificate's common name is a user. */
+  /** `--client-cert-auth`: use the common name of a verified client certificate as the user name. */
   readonly trustCertificates: boolean;
-  /** What a token is called in logs. */
+  /** Returns the identifier that is logged instead of a token. */
   readonly fingerprint: (token: string) => string;
-  /** `enable-authorization`: nobody is served before authentication is on for the first time. */
+  /** `enable-authorization`: serve no client until authentication has been enabled for the first time. */
   readonly startsEnabled?: boolean;
-  /** Neither certificates nor tokens from elsewhere speak for a user: who has no password cannot come in. */
+  /**
+   * Neither client certificates nor externally issued tokens are accepted, so a user without a password
+   * cannot authenticate.
+   */
   readonly takesOnlyPasswords?: boolean;
   /** Called when authentication is found enabled at startup, and whenever it is enabled later. */
   readonly onEnabled?: (() => void) | undefined;
 }
 
-/** The server that it is part of. */
+/** The server interface that `Authentication` needs. */
 export interface AuthenticationHost extends TokenHost {
-  /** Nobody has to wait any more: see `isAwaited`. */
+  /** Called when `isPendingEnable` becomes false. */
   onBegun(): void;
 }
 
@@ -37,12 +39,12 @@ export interface AuthenticationParts {
   readonly clock: Clock;
 }
 
-/** What a call shows of who makes it. */
+/** The credentials that a call presents. */
 export interface Credentials {
   readonly token: string | undefined;
-  /** Of a verified client certificate. */
+  /** Common name of the verified client certificate. */
   readonly commonName: string | undefined;
-  /** When the stream began, if it is one: as `wallMs` was. */
+  /** For a stream, its start time according to `wallMs`. */
   readonly beganMs?: number | undefined;
 }
 
@@ -71,7 +73,7 @@ export class Authentication {
     if (state.enabled) this.turnedOn();
   }
 
-  /** Milliseconds since 1970: the time by which tokens are judged. */
+  /** Unix time in milliseconds, used to check token expiry. */
   wallMs(): number {
     return this.#clock.wallMs();
   }
@@ -80,7 +82,7 @@ export class Authentication {
     return this.state.enabled;
   }
 
-  /** True while nobody may be served because authentication is about to be turned on. */
+  /** True while clients must be rejected because authentication is about to be enabled. */
   get isAwaited(): boolean {
     return !this.#hasBegun;
   }
@@ -89,8 +91,10 @@ export class Authentication {
     return this.#options.takesOnlyPasswords === true;
   }
 
-  /** The state was loaded from a leader's snapshot. The entries that it stands for may have changed passwords or removed
-   * users, and nobody says whose: tokens from before are forgotten. */
+  /**
+   * Called after the state was loaded from a leader's snapshot. The entries that it replaces may have changed
+   * any password or deleted any user, so all stored tokens are invalidated.
+   */
   restored(): void {
     this.tokens.disable();
     if (this.state.enabled) this.turnedOn();
@@ -105,13 +109,14 @@ export class Authentication {
     this.#host.onBegun();
   }
 
-  /** How the server itself asks for what is checked at apply. */
+  /** The identity for the server's own proposals that are authorized at apply time. */
   get asRoot(): Caller | undefined {
     return this.state.enabled ? { username: rootName, authRevision: this.state.revision } : undefined;
   }
 
   /**
-   * Who makes a call: undefined if it does not say, or if nobody is asked. Throws ErrInvalidAuthToken, or rejects with it.
+   * Identifies the caller. Returns undefined if there are no credentials or authentication is disabled.
+   * @throws EtcdError `invalidAuthToken`, synchronously or as a rejection.
    */
   identify({ token, commonName, beganMs }: Credentials): Caller | undefined | Promise<Caller | undefined> {
     if (!this.state.enabled) return undefined;
@@ -139,7 +144,10 @@ export class Authentication {
   }
 }
 
-/** For servers that were told nothing of authentication: it can be turned on, but nobody gets in any more. */
+/**
+ * Default for servers without authentication options. Authentication can be enabled, but then no client can
+ * authenticate.
+ */
 export const noTokens: AuthenticationOptions = {
   makeTokens: () => ({
     enable() {},

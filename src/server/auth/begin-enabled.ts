@@ -1,6 +1,6 @@
 /**
- * `enable-authorization`: a cluster that has no authentication yet gets it before anybody is served. All members may do this
- * at the same time; whoever adds the root user first decides its password.
+ * `enable-authorization`: enables authentication before any client is served. All members may do this
+ * concurrently; the first to add the root user determines its password.
  */
 import type { DescMessage, MessageInitShape } from "@bufbuild/protobuf";
 import { rootName } from "../../auth/caller.ts";
@@ -19,7 +19,7 @@ export interface EnablingServer {
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void;
 }
 
-/** Nobody could act as root any more, not even to turn authentication off again. Trying again does not help. */
+/** Enabling authentication would lock out root permanently, even from disabling it again. Not retryable. */
 export class RootWithoutPasswordError extends Error {
   constructor() {
     super("the user root has no password, and nothing else speaks for it");
@@ -28,8 +28,10 @@ export class RootWithoutPasswordError extends Error {
 }
 
 /**
- * Resolves when authentication is on. `onPassword` is told the password of a root user that was made for it, once it is in
- * the log and before anybody can use it. Rejects with etcd's errors, after which it can be tried again, or with a RootWithoutPasswordError.
+ * Resolves once authentication is enabled. If this call creates the root user, `onPassword` receives its
+ * password after the entry is committed and before the password can be used.
+ * @throws EtcdError, after which the call can be retried.
+ * @throws RootWithoutPasswordError
  */
 export async function beginEnabled(
   server: EnablingServer,
@@ -61,7 +63,7 @@ async function addRoot(
     await propose(server, authUserAdd, user);
     onPassword(password);
   } catch (error) {
-    // Another member has added the root user first, and tells the user's password.
+    // Another member added the root user first and reports its password.
     if (!(error instanceof EtcdError && error.message === errors.userAlreadyExist.text)) throw error;
   }
 }
@@ -72,7 +74,7 @@ function propose<Desc extends DescMessage>(
   init: MessageInitShape<Desc>,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
-    // In its own name, in case another member has turned authentication on meanwhile.
+    // Propose as root, in case another member has enabled authentication in the meantime.
     const request = { ...proposalOf(kind, init), caller: server.auth.asRoot };
     server.propose(request, (error) => (error ? reject(error) : resolve()));
   });

@@ -1,11 +1,11 @@
-/** The keys that sign and verify tokens, read as etcd reads them: PEM files, or any bytes for the methods with a shared secret. */
+/** Loads the JWT signing and verification keys as etcd does: PEM files, or raw bytes for HMAC methods. */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
 import { type CryptoKey, importPKCS8, importSPKI } from "jose";
 import { systemWords } from "../../lib/system-words.ts";
 import type { KeyFiles } from "./key-files.ts";
 import { TokenOptionsError, tokenFaults } from "./token-options.ts";
 
-/** The methods that etcd knows, and the kind of key of each. */
+/** The signing methods that etcd supports, and the key type of each. */
 const families: Readonly<Record<string, Family>> = {
   RS256: "RSA",
   RS384: "RSA",
@@ -58,7 +58,7 @@ async function readKey(files: KeyFiles, setting: string, path: string | undefine
   });
 }
 
-/** Rejects with a `TokenOptionsError`, or the error of a file that cannot be read. */
+/** Rejects with a `TokenOptionsError` for invalid keys, or an `Error` for an unreadable file. */
 export async function loadJwtKeys(settings: JwtKeySettings, files: KeyFiles): Promise<JwtKeys> {
   const { method, publicPath, privatePath } = settings;
   const publicBytes = await readKey(files, "pub-key", publicPath);
@@ -83,13 +83,13 @@ export async function loadJwtKeys(settings: JwtKeySettings, files: KeyFiles): Pr
       sign: secret && (await importPKCS8(pkcs8(secret), method)),
     };
   } catch {
-    // The curve is not the one of the method.
+    // The key's curve does not match the signing method.
     throw new TokenOptionsError("key is invalid");
   }
 }
 
 const noBytes = new Uint8Array();
-/** The standard (RFC 7518, section 3.3) allows no less, nor do today's libraries. */
+/** The minimum that RFC 7518, section 3.3, and current libraries require. */
 const rsaBitsMin = 2048;
 
 function parsePrivate(bytes: Uint8Array, family: Exclude<Family, "HMAC">): KeyObject {
@@ -112,7 +112,9 @@ function parsePublic(bytes: Uint8Array, family: Exclude<Family, "HMAC">): KeyObj
   return key;
 }
 
-/** The first block with one of these labels. A public key is never taken from a file with a private one. */
+/**
+ * Returns the first PEM block with one of `labels`. A private key block is never accepted as a public key.
+ */
 function pemBlock(bytes: Uint8Array, labels: readonly string[]): { label: string; block: string } {
   const text = new TextDecoder().decode(bytes);
   const blocks = [...text.matchAll(/-----BEGIN ([A-Z0-9 ]+)-----[^-]+-----END \1-----/g)];

@@ -52,7 +52,7 @@ async function open(text: string, keyFiles = files()) {
   return { tokens, clock, logger, keyFiles };
 }
 
-/** Of a certificate for this test, signed by itself. */
+/** Private key of the self-signed test certificate below. */
 const certificateKey = `-----BEGIN PRIVATE KEY-----
 MIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQgL3VysBMYWEJIN2vm
 bMesuTav17ipe8cHBEkFkgzD24uhRANCAARHvfLsE2XwTgnzsrwaawz8VDshHiuw
@@ -74,7 +74,7 @@ BAUwAwEB/zAKBggqhkjOPQQDAgNIADBFAiEA1wH0kWc+mLmQLKXkoiS0qQvDmS0P
 const grant = { username: "alice", authRevision: 123, prefix: "", index: 5 };
 const alice = { username: "alice", authRevision: 123 };
 
-/** What etcd's tests call a good configuration, and the key forms that Go reads. */
+/** The configurations that etcd's tests accept, and the key encodings that Go can parse. */
 const good = [
   "jwt,priv-key=rsa.key,sign-method=RS256,ttl=1h",
   "jwt,pub-key=rsa.pub,priv-key=rsa.key,sign-method=RS384",
@@ -240,7 +240,7 @@ describe("JwtTokens", () => {
   });
 });
 
-/** Until it holds; the time limit of the test ends what never does. */
+/** Polls until `condition` is true. The test timeout bounds the wait. */
 async function waitFor(holds: () => boolean): Promise<void> {
   while (!holds()) {
     await settle();

@@ -1,8 +1,8 @@
 /**
- * Signed tokens (JWT, RFC 7519): whoever has the key can tell whose they are, and no member remembers them. Claims, methods
- * and settings are etcd's, so that tokens of one are good at the other.
+ * Stateless signed tokens (JWT, RFC 7519), which any member with the key can verify. Claims, methods and
+ * options match etcd's, so tokens are interchangeable between the two.
  *
- * Beyond etcd: keys are read again when their files change, and a token that was verified once is known until it is over.
+ * Unlike etcd, etclite reloads the keys when their files change and caches verified tokens.
  */
 import { type JWTPayload, errors as joseErrors, jwtVerify, SignJWT } from "jose";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
@@ -16,15 +16,17 @@ import type { KeyFiles } from "./key-files.ts";
 import { type TokenOptions, TokenOptionsError, tokenFaults, warnOfUnknown } from "./token-options.ts";
 import type { TokenProvider } from "./token-provider.ts";
 
-/** etcd's, where neither `ttl` nor `JwtTokensOptions.ttlMs` says more. */
+/** etcd's default, used when neither `ttl` nor `JwtTokensOptions.ttlMs` is set. */
 const defaultTtlMs = 300_000;
-/** Verified tokens that are remembered, by the sum of their lengths. */
+/** Limit on the total length of the cached verified tokens. */
 const cacheCharactersMax = 8 * 1024 * 1024;
-/** Signatures that are made or verified at the same time, and how many requests may wait for that: all clients come with a
- * token that is new to this member when it was started again. */
+/**
+ * Maximum number of concurrent signature operations, and of requests waiting for one. The queue is large
+ * because after a restart every client presents an uncached token.
+ */
 const slots = 2;
 const waitingMax = 32_768;
-/** At most one refused token is logged in this time. */
+/** At most one rejected token is logged per interval. */
 const refusalLogMs = 1_000;
 
 export interface JwtTokensOptions {
@@ -32,13 +34,13 @@ export interface JwtTokensOptions {
   readonly logger: Logger;
   readonly files: KeyFiles;
   readonly tokenOptions: TokenOptions;
-  /** For how long a token is good if its options do not say it with `ttl`. */
+  /** Token lifetime, unless the `ttl` option is set. */
   readonly ttlMs?: number;
 }
 
-/** What a token says. */
+/** The identity in a token's claims. */
 export interface JwtIdentity extends TokenIdentity {
-  /** Which login of the user it belongs to, where logins are kept: see kept-logins.ts. */
+  /** Fingerprint of the user's password hash, with `--auth-token-persistent`; see persistent-tokens.ts. */
   readonly login?: string;
 }
 
@@ -56,7 +58,7 @@ export class JwtTokens implements TokenProvider {
   readonly #watching: { close(): void };
   readonly #slots = new WorkSlots(slots, waitingMax);
   #keys: JwtKeys;
-  /** By token, oldest first. */
+  /** Keyed by token, oldest first. */
   #verified = new Map<string, Verified>();
   #verifiedCharacters = 0;
   readonly #underWay = new Map<string, Promise<Verified | undefined>>();
@@ -78,7 +80,7 @@ export class JwtTokens implements TokenProvider {
     this.#watching = watch(() => this.#reload());
   }
 
-  /** Reads the keys. Rejects with a `TokenOptionsError`. */
+  /** Loads the keys. Rejects with a `TokenOptionsError`. */
   static async open(options: JwtTokensOptions): Promise<JwtTokens> {
     const { tokenOptions, logger, files } = options;
     let changed = () => {};
@@ -86,7 +88,7 @@ export class JwtTokens implements TokenProvider {
     try {
       const { settings, ttlMs } = jwtSettings(tokenOptions, options.ttlMs ?? defaultTtlMs);
       const paths = [settings.publicPath, settings.privatePath].filter((path) => path !== undefined);
-      // Watched before it is read: no change is missed.
+      // Start watching before reading, so that no change is missed.
       watching = files.watch(paths, () => changed());
       const keys = await loadJwtKeys(settings, files);
       warnOfUnknown(tokenOptions, logger);
@@ -126,14 +128,14 @@ export class JwtTokens implements TokenProvider {
     return this.identifyAt(token);
   }
 
-  /** As `identify`, of a token that was good at a time: milliseconds since 1970. */
+  /** Like `identify`, but checks expiry as of `atMs` (Unix time in milliseconds). */
   identifyAt(
     token: string,
     atMs = this.#clock.wallMs(),
   ): JwtIdentity | undefined | Promise<JwtIdentity | undefined> {
     const known = this.#verified.get(token);
     if (known) return this.#goodAt(known, atMs);
-    // Cheap refusals first: what is no JWT at all costs nobody a signature.
+    // Reject anything that does not look like a JWT before paying for a signature check.
     if (!/^[\w-]+\.[\w-]+\.[\w-]+$/.test(token)) return this.#refused("token is malformed");
     let verifying = this.#underWay.get(token);
     if (!verifying) {
@@ -151,7 +153,7 @@ export class JwtTokens implements TokenProvider {
     this.#watching.close();
   }
 
-  /** All but whether it is over, which depends on who asks. */
+  /** Verifies everything except expiry, which depends on the time that the caller passes. */
   async #verify(token: string): Promise<Verified | undefined> {
     const keys = this.#keys;
     try {
@@ -177,7 +179,7 @@ export class JwtTokens implements TokenProvider {
       const currentDate = new Date(this.#clock.wallMs());
       return (await jwtVerify(token, keys.verify, { algorithms: [keys.method], currentDate })).payload;
     } catch (error) {
-      // Said of tokens whose signature is right.
+      // jose throws this only after the signature has been verified.
       if (error instanceof joseErrors.JWTExpired) return error.payload;
       throw error;
     }
@@ -208,7 +210,7 @@ export class JwtTokens implements TokenProvider {
     return undefined;
   }
 
-  /** One after the other, so that the newest state of the files is what stays. */
+  /** Reloads are serialized, so that the latest file contents win. */
   #reload(): void {
     this.#reloads = this.#reloads.then(async () => {
       try {

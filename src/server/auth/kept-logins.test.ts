@@ -20,7 +20,7 @@ interface MemberOptions {
   readonly files?: MemoryFiles;
   readonly clock?: FakeClock;
   readonly users?: AuthState;
-  /** What is committed, and not yet applied here. */
+  /** Applies the entries that are committed but not yet applied on this member. */
   readonly apply?: () => void;
 }
 
@@ -53,7 +53,7 @@ async function member(options: MemberOptions = {}) {
 
 const user = (name: string, hash: string) => ({ name, hashedPassword: btoa(hash), noPassword: false });
 
-/** A member that alice has logged in to. */
+/** Creates a member on which alice has authenticated. */
 async function loggedIn(options: MemberOptions = {}) {
   const own = await member(options);
   addUser(own.users, user("alice", "salt1 hash"));
@@ -125,7 +125,7 @@ describe("--auth-token-persistent", () => {
     const users = new AuthState();
     const { tokens } = await member({ users, apply: () => addUser(users, user("alice", "salt1 hash")) });
     assert.deepEqual(await tokens.identify(first.token, users.revision), alice(first.users));
-    // In a store from an older backup she never comes.
+    // A store restored from an older backup never gets the user.
     const older = await member({ apply: () => {} });
     assert.equal(await older.tokens.identify(first.token, 1), undefined);
   });

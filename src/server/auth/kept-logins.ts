@@ -1,6 +1,7 @@
 /**
- * `--auth-token-persistent`: a signed token is good until it is over, or until its user is removed or gets another password, whatever
- * else happens to users and roles. What the user may do is always looked up as it is now. src/auth/DESIGN.md says why so.
+ * `--auth-token-persistent`: a signed token stays valid until it expires, its user is deleted or the password
+ * changes, regardless of other changes to users and roles. Permissions are always taken from the current
+ * state. See src/auth/DESIGN.md for the rationale.
  */
 import { createHash } from "node:crypto";
 import type { AuthState } from "../../auth/auth-state.ts";
@@ -14,7 +15,7 @@ export class KeptLogins implements TokenProvider {
   readonly #tokens: JwtTokens;
   readonly #users: Users;
   readonly #host: Pick<TokenHost, "linearizable">;
-  /** By password hash. Those of users who are gone go with them. */
+  /** Keyed weakly by password hash, so entries are collected with their users. */
   readonly #logins = new WeakMap<Uint8Array, string>();
 
   constructor(tokens: JwtTokens, users: Users, host: Pick<TokenHost, "linearizable">) {
@@ -52,11 +53,11 @@ export class KeptLogins implements TokenProvider {
   }
 
   #asOfNow(found: JwtIdentity | undefined): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
-    // An etcd gave it out, or a member without the flag: it speaks of its own time, as everywhere.
+    // Issued by etcd or by a member without the flag, so it keeps its original auth revision.
     if (found?.login === undefined) return found;
     if (this.#isCurrent(found)) return this.#current(found);
     if (found.authRevision <= this.#users.revision) return undefined;
-    // Given out by a member that was further on: the user or its password may be newer than what is known here.
+    // The issuing member was ahead of this one: the user or password may not have been applied here yet.
     return new Promise((resolve, reject) =>
       this.#host.linearizable(
         () => resolve(this.#isCurrent(found) ? this.#current(found) : undefined),
@@ -74,9 +75,9 @@ export class KeptLogins implements TokenProvider {
   }
 
   /**
-   * What all logins with a user's password have in common, and none with another: each hash has its own random salt, even of
-   * the same password. Undefined for a user that is not there, or has no password. Who has a token reads this in it, and
-   * cannot try passwords with it, because the salt is not told.
+   * Returns the SHA-256 of the user's password hash, or undefined if the user does not exist or has no
+   * password. It changes whenever a password is set, even the same one, because each hash has a random salt.
+   * A token holder can read it but cannot use it to guess passwords, because the salt stays secret.
    */
   #loginOf(username: string): string | undefined {
     const hash = this.#users.user(username)?.password;

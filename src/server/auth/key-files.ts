@@ -1,7 +1,7 @@
-/** What tokens need of the machine's files. */
+/** The file access that token providers need. */
 export interface KeyFiles {
-  /** All of a file. Rejects with an error of `node:fs`. */
+  /** Reads an entire file. Rejects with a `node:fs` error. */
   read(path: string): Promise<Uint8Array>;
-  /** Calls `changed` after any of the files has changed, appeared or gone, until it is closed. */
+  /** Calls `changed` whenever one of the files is modified, created or deleted, until closed. */
   watch(paths: readonly string[], changed: () => void): { close(): void };
 }

@@ -1,4 +1,4 @@
-/** `--auth-token` as something that gives out and recognizes tokens. */
+/** Creates the token provider that `--auth-token` selects. */
 import { errors } from "../../errors/table.ts";
 import type { KeyFiles } from "./key-files.ts";
 import { PresharedSecret, PresharedToken } from "./preshared-token.ts";
@@ -16,8 +16,8 @@ export interface OpenTokensOptions extends Omit<SimpleTokensOptions, "appliedInd
 }
 
 /**
- * Reads what `--auth-token` names; the rest is for when there is a server. Rejects with a `TokenOptionsError`, after which
- * the server cannot start.
+ * Loads the keys or secret that `--auth-token` names, and returns a factory to call once the server exists.
+ * @throws TokenOptionsError, which prevents startup.
  */
 export async function openTokens(options: OpenTokensOptions): Promise<MakeTokenProvider> {
   const { authToken, authTokenPersistent = false, logger } = options;
@@ -32,7 +32,7 @@ export async function openTokens(options: OpenTokensOptions): Promise<MakeTokenP
     return simple;
   }
   if (kind === "jwt") {
-    // With all its signature methods: loaded only for those who want it.
+    // Imported lazily, because the JWT library is large.
     const { JwtTokens } = await import("./jwt-tokens.ts");
     const tokenOptions = parseTokenOptions(authToken, logger);
     if (!authTokenPersistent) {
@@ -51,7 +51,7 @@ const needsKey =
   "--auth-token-persistent needs tokens that are signed with a key of all members, as with " +
   "--auth-token=jwt,sign-method=HS256,priv-key=FILE (docs/tokens.md)";
 
-/** With an empty `--auth-token` nobody gets a token. */
+/** With an empty `--auth-token`, no tokens are issued. */
 const noTokens: TokenProvider = {
   enable() {},
   disable() {},

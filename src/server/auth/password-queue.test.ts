@@ -5,7 +5,7 @@ import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { PasswordQueue } from "./password-queue.ts";
 
-/** A thread whose work is done when the test says so. */
+/** A thread whose job completes when the test calls `finish`. */
 class HeldThread implements PasswordThread {
   work: PasswordWork | undefined;
   ended = false;
@@ -94,7 +94,7 @@ describe("PasswordQueue", () => {
     quiet(queue.matches("root", "root", { source: "10.0.0.2" }));
     const order: string[] = [];
     for (let n = 0; n < 5; n++) order.push((await threads[0]!.finish()).password);
-    // The first was taken before anybody else had come.
+    // The first guess started before the other jobs were queued.
     assert.deepEqual(order, ["guess 0", "alice", "root", "bob", "guess 1"]);
   });
 

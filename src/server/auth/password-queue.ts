@@ -1,9 +1,9 @@
 /**
- * Passwords are hashed by a few threads, because a hash takes tens of milliseconds, and the work waits in a queue in
- * which everybody has a turn (`PasswordTurns`). So a flood of logins waits for itself.
+ * Runs bcrypt on a few worker threads, because a hash takes tens of milliseconds. Jobs are queued fairly
+ * (`PasswordScheduler`), so a client that floods Authenticate delays only itself.
  *
- * Equal questions at the same time are answered together: when a thousand programs of one user come back after an
- * outage, their password is looked at once.
+ * Identical concurrent jobs are coalesced: when a thousand clients of one user reconnect after an outage,
+ * their password is verified once.
  */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
@@ -13,19 +13,21 @@ import type { PasswordThread, PasswordWork } from "../../lib/password-work.ts";
 import { type PasswordPath, PasswordTurns } from "./password-turns.ts";
 import type { Asking, PasswordHasher } from "./token-provider.ts";
 
-/** Callers that may wait. Each takes 3.5 KiB with its call, or 30 KiB where it has a connection of its own: so all of them
- * take between 60 and 500 MiB. */
+/**
+ * Maximum number of waiting callers. Each uses 3.5 KiB including its call, or 30 KiB with its own connection,
+ * for a total of 60 to 500 MiB.
+ */
 const askersMax = 16_384;
-/** Callers of one source that may wait: room for others stays. */
+/** Maximum number of waiting callers per source address, which leaves capacity for others. */
 const askersPerSourceMax = askersMax / 2;
-/** Different passwords for one user that may wait of one source: all but one of them are wrong. */
+/** Maximum number of distinct queued passwords per user and source. At most one of them is correct. */
 const passwordsPerUserMax = 1024;
-/** A thread that has had nothing to do for this long is ended: it takes some megabytes. */
+/** Threads are stopped after this idle time, because each uses several megabytes. */
 const idleMs = 60_000;
-/** A hash that takes longer (its cost is beyond 17 or so) is given up, because others wait for the thread. */
+/** A hash that takes longer (a cost above about 17) is aborted, because other jobs need the thread. */
 const workMsMax = 60_000;
 
-/** The bytes of a password that bcrypt looks at. It ignores the rest. */
+/** bcrypt uses only this many bytes of a password. */
 export const passwordBytesMax = 72;
 export const bcryptCosts = { min: 4, max: 31, default: 10 } as const;
 
@@ -47,7 +49,7 @@ interface Question {
   readonly work: PasswordWork;
   readonly path: PasswordPath;
   readonly askers: Set<Asker>;
-  /** Under which name others find it; empty if it cannot be shared. */
+  /** The key for coalescing identical jobs; empty if the job cannot be shared. */
   readonly name: string;
 }
 
@@ -68,12 +70,12 @@ export class PasswordQueue implements PasswordHasher {
     this.#cost = usableCost(options.cost, options.logger);
   }
 
-  /** How many questions wait for a thread. */
+  /** Number of jobs waiting for a thread. */
   get waiting(): number {
     return this.#waiting.size;
   }
 
-  /** How many callers wait for an answer. */
+  /** Number of callers waiting for a result. */
   get askers(): number {
     return this.#askers;
   }
@@ -186,7 +188,7 @@ export class PasswordQueue implements PasswordHasher {
     question.askers.clear();
   }
 
-  /** Ends the threads when nobody asked for a while. */
+  /** Stops the threads after `idleMs` without work. */
   #restLater(): void {
     this.#idleTimer?.cancel();
     if (this.#closed || this.#busy.size > 0) return;
@@ -196,7 +198,10 @@ export class PasswordQueue implements PasswordHasher {
   }
 }
 
-/** The part of a password that counts, with nothing of the rest kept alive. One more unit, lest a pair is cut. */
+/**
+ * Copies the prefix that bcrypt uses, so that the rest can be garbage-collected. One extra code unit avoids
+ * splitting a surrogate pair.
+ */
 function significant(password: string): string {
   if (password.length <= passwordBytesMax) return password;
   return Buffer.from(password.slice(0, passwordBytesMax + 1), "utf16le").toString("utf16le");
@@ -213,6 +218,6 @@ function usableCost(cost: number, logger: Logger): number {
   return bcryptCosts.default;
 }
 
-/** Not in etcd's table, so Unknown; the words are those of Go's bcrypt. */
+/** The message is that of Go's bcrypt. etcd has no gRPC mapping for it, so the code is Unknown. */
 const passwordTooLong = (): EtcdError =>
   new EtcdError(GrpcCode.unknown, "bcrypt: password length exceeds 72 bytes");

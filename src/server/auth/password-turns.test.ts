@@ -45,7 +45,7 @@ describe("PasswordTurns", () => {
     const turns = new PasswordTurns<string>();
     turns.put(guesser, "a");
     turns.found(guesser, false);
-    // So many others fail that this one is forgotten, while its password still waits behind.
+    // Evict the failure record while the item is still in the low-priority queue.
     for (let n = 0; n < 10_000; n++) turns.found(["10.0.0.3", `${n}`], false);
     assert.equal(turns.remove(guesser, "a"), true);
     assert.equal(turns.remove(guesser, "a"), false);

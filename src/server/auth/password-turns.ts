@@ -1,16 +1,18 @@
 /**
- * Whose password is looked at next. Each host has its turn, and of each host each user. But where the last password for a
- * user from a host was wrong, the next ones come after those of everybody else: a guesser is not to hold up people who know
- * theirs. They are not left out altogether, for somebody may have mistyped.
+ * Schedules password jobs round-robin by host, then by user. After a wrong password, further attempts from
+ * that host for that user get low priority, so that password guessing does not delay legitimate users. They
+ * are not starved, because the failure may have been a typo.
  */
 import { FairQueue } from "../../lib/fair-queue.ts";
 
-/** One turn in this many is for callers whose last password was wrong, while other callers wait too. */
+/** Under contention, one in this many jobs is taken from the low-priority queue. */
 const doubtedTurn = 8;
-/** Hosts and users whose last password was wrong; those are forgotten first that have not tried for longest. */
+/** Maximum number of tracked (host, user) failures. The least recently tried are evicted first. */
 const doubtedMax = 10_000;
 
-/** A host, and of whom the password is: the stored hash, or nothing where one is to be made. */
+/**
+ * The client host and the user, represented by the stored hash. The hash is empty for jobs that create one.
+ */
 export type PasswordPath = readonly [source: string, hash: string];
 
 export class PasswordTurns<Item> {
@@ -23,7 +25,7 @@ export class PasswordTurns<Item> {
     return this.#trusted.size + this.#doubted.size;
   }
 
-  /** How many wait of a host, or of one user of a host. */
+  /** Number of queued items for a host, or for one user of a host. */
   sizeUnder(path: readonly string[]): number {
     return this.#trusted.sizeUnder(path) + this.#doubted.sizeUnder(path);
   }
@@ -33,19 +35,19 @@ export class PasswordTurns<Item> {
     queue.put(path, item);
   }
 
-  /** The next item, or undefined if there is none. */
+  /** Dequeues the next item, or returns undefined if there is none. */
   take(): Item | undefined {
     const isDoubtedTurn = ++this.#turns % doubtedTurn === 0;
     const [first, second] = isDoubtedTurn ? [this.#doubted, this.#trusted] : [this.#trusted, this.#doubted];
     return first.take() ?? second.take();
   }
 
-  /** False if it does not wait any more. */
+  /** Returns false if the item is no longer queued. */
   remove(path: PasswordPath, item: Item): boolean {
     return this.#trusted.remove(path, item) || this.#doubted.remove(path, item);
   }
 
-  /** What a password of this host and user turned out to be. */
+  /** Records whether a password was correct, and reprioritizes the queued items of that host and user. */
   found(path: PasswordPath, isRight: boolean): void {
     const name = nameOf(path);
     this.#wrong.delete(name);

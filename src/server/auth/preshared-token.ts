@@ -1,6 +1,6 @@
 /**
- * A pre-shared bearer token: an `--auth-token` that is neither `simple` nor `jwt` is itself a token, and acts as root.
- * etcd has no such thing. Users with passwords get simple tokens besides.
+ * Pre-shared bearer token, an etclite extension: an `--auth-token` value other than `simple` or `jwt` is
+ * itself a token that authenticates as root. Users with passwords still get simple tokens.
  */
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { Logger } from "../../lib/logger.ts";
@@ -9,7 +9,7 @@ import type { KeyFiles } from "./key-files.ts";
 import { TokenOptionsError, tokenFaults } from "./token-options.ts";
 import type { TokenProvider } from "./token-provider.ts";
 
-/** Also lest a misspelt kind of token becomes a secret that everybody can guess. */
+/** The minimum also prevents a misspelled token type from becoming a guessable secret. */
 const charactersMin = 16;
 const rootUser = "root";
 const scheme = /^bearer +/i;
@@ -22,7 +22,7 @@ export interface PresharedSecretOptions {
   readonly logger: Logger;
 }
 
-/** The token, and where it comes from. */
+/** Holds the token's digest, and reloads it when the token comes from a file. */
 export class PresharedSecret {
   #digest: Buffer;
   #watching: { close(): void } | undefined;
@@ -68,7 +68,7 @@ export class PresharedSecret {
     }
   }
 
-  /** Digests have one length, and comparing them tells nothing about how much of the token was right. */
+  /** Compares fixed-length digests in constant time, so that timing reveals nothing about the secret. */
   is(token: string): boolean {
     return timingSafeEqual(digest(token.replace(scheme, "")), this.#digest);
   }
@@ -92,7 +92,7 @@ export class PresharedSecret {
 
 export class PresharedToken implements TokenProvider {
   readonly #secret: PresharedSecret;
-  /** For everybody else. */
+  /** Handles all other tokens. */
   readonly #others: TokenProvider;
 
   constructor(secret: PresharedSecret, others: TokenProvider) {
@@ -140,7 +140,7 @@ async function readSecret(files: KeyFiles, path: string): Promise<string> {
   return checkSecret(text.replace(/\r?\n$/, ""), path);
 }
 
-/** Throws a `TokenOptionsError`, which does not show the secret. */
+/** @throws TokenOptionsError if the secret is invalid. The message never includes it. */
 function checkSecret(secret: string, where: string): string {
   const refuse = (why: string) => new TokenOptionsError(`${tokenFaults.invalidOptions}: ${where} ${why}`);
   if (/^(simple|jwt)/i.test(secret)) throw refuse("is neither a kind of token nor a secret");

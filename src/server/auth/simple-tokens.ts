@@ -1,6 +1,6 @@
 /**
- * Simple tokens: random letters and an index of the log. The members remember them, each for itself and in memory, and
- * forget those that nobody used for `--auth-token-ttl`.
+ * Simple tokens consist of random letters and a Raft index. Each member stores them in memory and expires
+ * those unused for `--auth-token-ttl`.
  */
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -10,12 +10,17 @@ import type { TokenProvider } from "./token-provider.ts";
 const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const prefixLetters = 16;
 const defaultTtlSeconds = 300;
-/** Tokens that are remembered. Beyond it whoever has most of them loses the one that was not used for longest. */
+/**
+ * Maximum number of stored tokens. At the limit, the user with the most tokens loses the least recently used
+ * one.
+ */
 const tokensMax = 100_000;
-/** How often what is over is looked for. */
+/** Interval between sweeps for expired tokens. */
 const sweepMs = 1_000;
-/** Requests that may wait for their token: another member has granted it, and the entry is not applied here yet. After an
- * outage all clients log in at once, and this member may be behind. */
+/**
+ * Maximum number of requests waiting for a token whose entry is not yet applied here. After an outage all
+ * clients authenticate at once, and this member may lag.
+ */
 const waitersMax = 8_192;
 const waitMs = 5_000;
 const waitLookMs = 100;
@@ -23,18 +28,18 @@ const waitLookMs = 100;
 export interface SimpleTokensOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** A random number below 2^32 that nobody can foretell. */
+  /** Returns a cryptographically secure random integer below 2^32. */
   readonly randomU32: () => number;
-  /** `--auth-token-ttl`; 0 is the default. */
+  /** `--auth-token-ttl`; 0 selects the default. */
   readonly ttlSeconds: number;
-  /** Index of the last entry that was applied here. */
+  /** Index of the last entry applied on this member. */
   readonly appliedIndex: () => number;
 }
 
 interface Token {
   readonly username: string;
   expiresMs: number;
-  /** When it went to the end of its user's tokens: they are in the order of this. */
+  /** When the token was last moved to the end of its user's map, which is ordered by this time. */
   movedMs: number;
 }
 
@@ -50,7 +55,7 @@ export class SimpleTokens implements TokenProvider {
   readonly #ttlMs: number;
   readonly #tokens = new Map<string, Token>();
   readonly #byUser = new Map<string, Map<string, Token>>();
-  /** By token. */
+  /** Keyed by token. */
   readonly #waiters = new Map<string, Waiter[]>();
   #waiterCount = 0;
   #enabled = false;
@@ -62,7 +67,7 @@ export class SimpleTokens implements TokenProvider {
     this.#ttlMs = ttlMsOf(options);
   }
 
-  /** How many tokens are remembered. */
+  /** Number of stored tokens. */
   get size(): number {
     return this.#tokens.size;
   }
@@ -84,7 +89,7 @@ export class SimpleTokens implements TokenProvider {
     return prefix;
   }
 
-  /** Each letter is as likely as any other, so numbers beyond the last whole multiple are thrown again. */
+  /** Uses rejection sampling, so that all letters are equally likely. */
   #letter(): string {
     const fair = 2 ** 32 - (2 ** 32 % letters.length);
     for (;;) {
@@ -134,7 +139,7 @@ export class SimpleTokens implements TokenProvider {
     this.#waiterCount = 0;
   }
 
-  /** Whose token it is, and for another while. */
+  /** Looks up a token and extends its lifetime. */
   #known(name: string, authRevision: number): TokenIdentity | undefined {
     const token = this.#tokens.get(name);
     if (!token) return undefined;
@@ -144,7 +149,7 @@ export class SimpleTokens implements TokenProvider {
       return undefined;
     }
     token.expiresMs = nowMs + this.#ttlMs;
-    // Not at each use: most requests come within a second of another.
+    // Reorder at most once per sweep interval; most uses are less than a second apart.
     if (nowMs - token.movedMs > sweepMs) this.#moveToEnd(name, token, nowMs);
     return { username: token.username, authRevision };
   }
@@ -193,9 +198,7 @@ export class SimpleTokens implements TokenProvider {
     });
   }
 
-  /**
-   * A token may have been granted by an entry that others have applied and this member has not: then it is worth waiting.
-   */
+  /** Waits for a token that may have been granted by an entry that this member has not applied yet. */
   #whenApplied(name: string, authRevision: number): undefined | Promise<TokenIdentity | undefined> {
     const [, digits] = /^[^.]*\.(\d{1,20})$/.exec(name) ?? [];
     if (digits === undefined || !this.#enabled) return undefined;
@@ -219,7 +222,9 @@ export class SimpleTokens implements TokenProvider {
     this.#look = this.#options.clock.after(waitLookMs, () => this.#lookAgain());
   }
 
-  /** Answers those who wait for a token if it has come, cannot come any more, or did not come in time. */
+  /**
+   * Resolves the waiters of a token once it is assigned, its entry is applied without it, or they time out.
+   */
   #settle(name: string): void {
     const waiters = this.#waiters.get(name);
     if (!waiters) return;
@@ -241,5 +246,8 @@ export class SimpleTokens implements TokenProvider {
 export const ttlMsOf = ({ ttlSeconds }: Pick<SimpleTokensOptions, "ttlSeconds">): number =>
   (ttlSeconds || defaultTtlSeconds) * 1000;
 
-/** Members of both kinds have to make the same token of an entry. etcd names the entry before the one that granted it. */
+/**
+ * etcd and etclite members must derive the same token from an entry. etcd uses the index of the preceding
+ * entry.
+ */
 const tokenOf = ({ prefix, index }: TokenGrant): string => `${prefix}.${index - 1}`;

@@ -1,7 +1,7 @@
-/** `--auth-token` as etcd reads it: a kind, and settings behind commas. */
+/** Parses `--auth-token` as etcd does: a token type followed by comma-separated options. */
 import type { Logger } from "../../lib/logger.ts";
 
-/** `--auth-token` cannot be used; the server does not start. The messages are etcd's where it has one. */
+/** `--auth-token` is invalid, which prevents startup. Uses etcd's message where one exists. */
 export class TokenOptionsError extends Error {
   constructor(message: string) {
     super(message);

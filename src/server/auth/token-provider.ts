@@ -1,60 +1,75 @@
-/** What gives out and recognizes tokens: simple ones that members remember, or signed ones (JWT) that carry all. */
+/**
+ * Interfaces for issuing and verifying tokens: simple tokens that members store, or self-contained signed
+ * tokens (JWT).
+ */
 import type { AuthState } from "../../auth/auth-state.ts";
 import type { EtcdError } from "../../errors/etcd-error.ts";
 import type { TokenGrant, TokenIdentity } from "../../requests/auth/authenticate.ts";
 
 export interface TokenProvider {
-  /** Authentication was turned on, here or by a restored state; tokens are remembered from now on. */
+  /**
+   * Called when authentication is enabled, by a request or by restored state. Tokens are stored from then on.
+   */
   enable(): void;
-  /** Authentication was turned off; remembered tokens are forgotten. */
+  /** Called when authentication is disabled. Discards the stored tokens. */
   disable(): void;
-  /** The random part of a token to be, made by the member that proposes it. */
+  /** Generates the random part of a new token, on the member that proposes it. */
   newPrefix(): string;
-  /** Called at apply on every member. */
+  /** Called on every member when the grant is applied. */
   assign(grant: TokenGrant): void;
-  /** The token for the client, on the member that it asked, after apply. Rejects with etcd's errors. */
+  /**
+   * Returns the token for the client. Called after apply, on the member that received the call. Rejects with
+   * etcd's errors.
+   */
   issue(grant: TokenGrant): string | Promise<string>;
   /**
-   * Whom a token speaks for; undefined if it is none of ours or is over. Without a promise where nothing has to be
-   * verified, because every request asks. `authRevision` is the auth store's now: a token that members remember speaks for
-   * its user as of now, a signed one as of when it was signed. `beganMs` is when the stream began that asks (milliseconds
-   * since 1970): where logins are kept, a token that ends later does not end it.
+   * Returns the identity of a token, or undefined if it is unknown or expired. This runs for every request,
+   * so it is synchronous unless verification is needed.
+   * @param authRevision The current auth revision. Stored tokens take this revision; signed tokens keep the
+   *   one at which they were issued.
+   * @param startedMs Start of the calling stream (Unix time in milliseconds). With persistent tokens, expiry
+   *   is checked as of this time.
    */
   identify(
     token: string,
     authRevision: number,
     beganMs?: number,
   ): TokenIdentity | undefined | Promise<TokenIdentity | undefined>;
-  /** The user's password or roles changed, or it was removed: remembered tokens of it are forgotten. */
+  /** Discards the stored tokens of a user who was deleted or whose password changed. */
   forgetUser(username: string): void;
-  /** The server stops: no more timers and files. */
+  /** Releases timers and file watchers on shutdown. */
   close?(): void;
 }
 
-/** What a provider may ask of the server that it is part of. */
+/** The server interface that a token provider needs. */
 export interface TokenHost {
-  /** Index of the last entry that was applied here. A member that is behind does not know yet the tokens that others gave
-   * out. */
+  /**
+   * Index of the last entry applied on this member. A lagging member does not yet know the tokens that its
+   * peers issued.
+   */
   appliedIndex(): number;
-  /** Calls `ready` once everything is applied here that was committed when this was called. `failed` gets etcd's errors. */
+  /**
+   * Calls `ready` once this member has applied every entry that was committed at the time of the call.
+   * `failed` receives etcd's errors.
+   */
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void;
 }
 
-/** Called once, while the server is being made. */
+/** Called once, while the server is constructed. */
 export type MakeTokenProvider = (host: TokenHost, users: AuthState) => TokenProvider;
 
-/** Who asks for work on a password. */
+/** Identifies the caller of a password job. */
 export interface Asking {
-  /** The host at the other end: each host has its turn, however much the others ask. */
+  /** The client host. Jobs are scheduled fairly between hosts. */
   readonly source?: string | undefined;
-  /** When nobody waits for the answer any more. */
+  /** Aborts when the result is no longer needed. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /** Hashes passwords as etcd stores them (bcrypt), outside the event loop and with a bounded queue. */
 export interface PasswordHasher {
-  /** Rejects with etcd's errors if the password cannot be hashed, or when too many wait. */
+  /** Rejects with an etcd error if the password cannot be hashed or the queue is full. */
   hash(password: string, asking?: Asking): Promise<string>;
-  /** Whether the password is that of the hash. Rejects when too many wait. */
+  /** Resolves to whether the password matches the hash. Rejects if the queue is full. */
   matches(password: string, hash: string, asking?: Asking): Promise<boolean>;
 }

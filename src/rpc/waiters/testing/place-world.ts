@@ -1,4 +1,4 @@
-/** A member in this process, and clients that lock and campaign. */
+/** Test fixture: an in-process member with Lock and Election clients. */
 import {
   create,
   type DescMessage,
@@ -39,15 +39,15 @@ const nobody = {
   peer: { address: "127.0.0.1:1", secure: false },
 };
 
-/** A call under way: its end so far. */
+/** A call that may still be in flight. */
 export interface Asked<Answer> {
   readonly answer: Promise<Answer>;
-  /** Undefined while it goes on. */
+  /** The response or error message; undefined while the call is pending. */
   readonly outcome: () => Answer | string | undefined;
   cancel(): void;
 }
 
-/** A stream of answers. */
+/** A server-streaming call that collects its responses. */
 export class StreamCall extends LocalCall {
   readonly messages: Uint8Array[] = [];
   room = Number.POSITIVE_INFINITY;
@@ -71,7 +71,7 @@ export class StreamCall extends LocalCall {
 export class PlaceWorld {
   readonly server: TestServer;
   readonly routes: Map<string, GrpcHandler>;
-  /** Sent along with the calls that are made from now on. */
+  /** Auth token for subsequent calls. */
   token: string | undefined;
 
   private constructor(server: TestServer) {
@@ -109,7 +109,7 @@ export class PlaceWorld {
     return { answer: response, outcome: () => outcome, cancel: () => call.cancel() };
   }
 
-  /** The same, when everything has happened that can happen now. */
+  /** Like `startCall`, then runs the server until it is idle. */
   async asked<Input extends DescMessage, Output extends DescMessage>(
     path: string,
     schemas: readonly [Input, Output],
@@ -157,13 +157,15 @@ export class PlaceWorld {
     for (const id of ids) await this.server.grant(id, 60);
   }
 
-  /** Keys under a prefix that live now. */
+  /** Returns those of `names` that exist. */
   async keys(...names: string[]): Promise<string[]> {
     return names.filter((name) => this.server.get(name) !== undefined);
   }
 }
 
-/** The name of the lock's key, once it is held; the error's text if it is not; undefined while the call waits. */
+/**
+ * Returns the lock's key once it is held, the error message on failure, or undefined while the call waits.
+ */
 export function held(asked: Asked<MessageShape<typeof LockResponseSchema>>): string | undefined {
   const outcome = asked.outcome();
   return typeof outcome === "object" ? text(outcome.key) : outcome;

@@ -1,4 +1,4 @@
-/** Tokens and hashes that cost nothing and hide nothing. */
+/** Fast, insecure tokens and password hashes for tests. */
 import { errors } from "../../../errors/table.ts";
 import type { TokenGrant, TokenIdentity } from "../../../requests/auth/authenticate.ts";
 import type { AuthenticationOptions } from "../authentication.ts";
@@ -6,7 +6,7 @@ import type { TokenProvider } from "../token-provider.ts";
 
 export class FakeTokens implements TokenProvider {
   readonly users = new Map<string, string>();
-  /** With it all answers come as promises, as those of tokens that have to be verified. */
+  /** Makes `identify` asynchronous, as it is for tokens that need verification. */
   isSlow = false;
   isEnabled = false;
   #next = 1;
@@ -48,7 +48,7 @@ export class FakeTokens implements TokenProvider {
 
 const tokenOf = ({ prefix, index }: TokenGrant): string => `${prefix}.${index}`;
 
-/** `tokens` are those of the server that is made with them. */
+/** Creates authentication options that use `tokens` as the server's token provider. */
 export function fakeAuthentication(
   tokens = new FakeTokens(),
   more: Partial<AuthenticationOptions> = {},

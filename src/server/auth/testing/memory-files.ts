@@ -1,4 +1,4 @@
-/** Key files in memory, which a test changes. */
+/** In-memory key files that tests can modify. */
 import type { KeyFiles } from "../key-files.ts";
 
 export class MemoryFiles implements KeyFiles {
@@ -13,7 +13,7 @@ export class MemoryFiles implements KeyFiles {
     return this.#watchers.size;
   }
 
-  /** Writes a file and tells those who watch it. */
+  /** Writes a file and notifies its watchers. */
   write(path: string, text: string): void {
     this.#contents.set(path, Buffer.from(text));
     for (const { paths, changed } of this.#watchers) if (paths.includes(path)) changed();
