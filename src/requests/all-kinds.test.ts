@@ -4,7 +4,7 @@ import { layoutOf } from "../codec/message-table.ts";
 import { InternalRaftRequestSchema } from "../gen/tables/etcdserverpb/raft_internal.ts";
 import { kindOf, requestKinds } from "./all-kinds.ts";
 
-it("names each request as etcd does, by etcd's number", () => {
+it("uses etcd's name and field number for every request", () => {
   const { fields } = layoutOf(InternalRaftRequestSchema);
   const expected = fields.filter(({ number }) => number !== 1 && number !== 100);
   assert.deepEqual(
@@ -14,7 +14,7 @@ it("names each request as etcd does, by etcd's number", () => {
   for (const kind of Object.values(requestKinds)) assert.equal(kindOf(kind.field), kind);
 });
 
-it("reads a request without fields as one that has its defaults", () => {
+it("decodes an empty message to default values", () => {
   for (const [name, kind] of Object.entries(requestKinds)) {
     const request = kind.decode(new Uint8Array(0));
     assert.notEqual(request, undefined, name);

@@ -20,7 +20,7 @@ export interface ApplyState extends MembershipState {
     readonly streams: { recheck(): void };
     readonly tokens: {
       assign(grant: TokenGrant): void;
-      forgetUser(username: string): void;
+      invalidateUser(username: string): void;
       /** Called when authentication is disabled. */
       disable(): void;
     };

@@ -30,7 +30,7 @@ const range: RangeRequest = {
   maxCreateRevision: 0,
 };
 
-it("shows the size of a value and never the value", () => {
+it("logs the size of a value instead of the value", () => {
   assert.equal(textOf(requestKinds.put, put("k", "secret")), 'put:<key:"k" value_size:6>');
   const txn: TxnRequest = {
     compare: [{ result: 0, target: 3, key: bytes("k"), rangeEnd: bytes(""), operand: bytes("secret") }],
@@ -45,7 +45,7 @@ it("shows the size of a value and never the value", () => {
   );
 });
 
-it("shows fields by protobuf's names, without those that have their default", () => {
+it("uses protobuf field names and omits default values", () => {
   assert.equal(
     textOf(requestKinds.range, range),
     'range:<key:"a\\n\\303\\277" range_end:"\\000" limit:3 sort_order:DESCEND sort_target:MOD serializable:true>',
@@ -57,7 +57,7 @@ it("shows fields by protobuf's names, without those that have their default", ()
   assert.equal(textOf(requestKinds.alarm, {}), "alarm:<>");
 });
 
-it("ends somewhere", () => {
+it("truncates long texts", () => {
   const text = textOf(requestKinds.put, put("k".repeat(10_000), ""));
   assert.equal(text.length, 4096 + 3);
   const success = Array(100).fill({ kind: "put", put: put("k".repeat(100_000), "") });

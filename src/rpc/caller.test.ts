@@ -46,26 +46,26 @@ function proposed(server: ReturnType<typeof changing>["server"], by = call()): P
 
 const isOld = { message: errors.authOldRevision.text };
 
-describe("a request that a change of users and roles overtakes", () => {
-  it("is proposed again, as of now", async () => {
+describe("a request that races with a change of users or roles", () => {
+  it("is retried at the current auth revision", async () => {
     const { server, revisions } = changing(3);
     assert.equal(await proposed(server), "done");
     assert.deepEqual(revisions(), [5, 6, 7, 8]);
   });
 
-  it("is refused once and for all with a token that speaks of an older time", async () => {
+  it("is rejected without retry if the token has an old auth revision", async () => {
     const { server, revisions } = changing(1, "then");
     await assert.rejects(proposed(server), isOld);
     assert.deepEqual(revisions(), [5]);
   });
 
-  it("is not tried again for a client that went away", async () => {
+  it("is not retried after the client has cancelled", async () => {
     const { server, revisions } = changing(1);
     await assert.rejects(proposed(server, call(true)), isOld);
     assert.deepEqual(revisions(), [5]);
   });
 
-  it("is read again too, whether that fails at once or later", async () => {
+  it("is retried for reads too, after synchronous and asynchronous failures", async () => {
     const later = changing(2);
     const work = async (caller: Caller | undefined) => {
       later.apply(caller);
@@ -78,15 +78,15 @@ describe("a request that a change of users and roles overtakes", () => {
     assert.deepEqual(atOnce.revisions(), [5, 6, 7]);
   });
 
-  it("fails with every other error as before", async () => {
+  it("passes other errors through", async () => {
     const { server } = changing(0);
     const work = () => Promise.reject(errors.permissionDenied());
     await assert.rejects(asCaller(server, call(), work), { message: errors.permissionDenied.text });
   });
 });
 
-describe("a stream of ours", () => {
-  it("is that of the user it acts for", () => {
+describe("an internal stream", () => {
+  it("runs as the user that it acts for", () => {
     const { server } = changing(0);
     const stream = pinStreamStart(server, { ...call(), actsFor: "bob" });
     assert.deepEqual(callerOf(server, stream), { username: "bob", authRevision: 5 });

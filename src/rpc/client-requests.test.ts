@@ -9,7 +9,7 @@ const callOf = (version: string | undefined) =>
     metadata: { get: (name: string) => (name === "client-api-version" ? version : undefined) },
   }) as unknown as GrpcCall;
 
-it("counts by kind and version, however many versions clients think of", () => {
+it("counts by type and version, with bounded label cardinality", () => {
   const metrics = new Metrics();
   const requests = new ClientRequests(metrics);
   const call = callOf("3.7");

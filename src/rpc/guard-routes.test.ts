@@ -15,7 +15,7 @@ it("rejects gRPC health checks on a learner", () => {
     servesAll: false,
     isLearner: true,
     hasLeader: true,
-    auth: { isAwaited: false },
+    auth: { isPendingEnable: false },
     electionTimeoutMs: 1000,
     after: clock.after.bind(clock),
   };
@@ -48,7 +48,7 @@ describe("streams of clients that require a leader", () => {
       servesAll: true,
       isLearner: false,
       hasLeader: true,
-      auth: { isAwaited: false },
+      auth: { isPendingEnable: false },
       electionTimeoutMs: 1000,
       after: clock.after.bind(clock),
     };
@@ -73,7 +73,7 @@ describe("streams of clients that require a leader", () => {
     return { clock, server, guard, open };
   }
 
-  it("end when there has been none for a while", async () => {
+  it("fail after three election timeouts without a leader", async () => {
     const { clock, server, open } = setUp();
     const call = open();
     await clock.advance(5_000);
@@ -83,7 +83,7 @@ describe("streams of clients that require a leader", () => {
     assert.equal(call.failed, 1);
   });
 
-  it("are forgotten when they are over", async () => {
+  it("are no longer monitored once closed", async () => {
     const { clock, guard, open } = setUp();
     const calls = [open(), open(), open()];
     await clock.advance(1_000);

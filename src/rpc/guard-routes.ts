@@ -18,7 +18,7 @@ export interface GuardedServer {
   readonly servesAll: boolean;
   readonly isLearner: boolean;
   readonly hasLeader: boolean;
-  readonly auth: { readonly isAwaited: boolean };
+  readonly auth: { readonly isPendingEnable: boolean };
   readonly electionTimeoutMs: number;
   after(delayMs: number, callback: () => void): Timer;
 }
@@ -61,7 +61,7 @@ export class RouteGuard {
     const server = this.#server;
     const dispatch = (call: GrpcCall, message: Uint8Array) => {
       if (server.servesAll) handler.onRequest(call, message);
-      else if (server.auth.isAwaited) call.fail(errors.unhealthy());
+      else if (server.auth.isPendingEnable) call.fail(errors.unhealthy());
       else if (server.isLearner && !serves(learnerServes, message))
         call.fail(errors.notSupportedForLearner());
       else if (!server.hasLeader && requiresLeader(call)) call.fail(errors.noLeader());
@@ -95,7 +95,7 @@ export class RouteGuard {
 
   #streamRejection(call: GrpcCall, learnerServes: LearnerServes): EtcdError | undefined {
     const { isLearner, hasLeader, auth } = this.#server;
-    if (auth.isAwaited) return errors.unhealthy();
+    if (auth.isPendingEnable) return errors.unhealthy();
     if (isLearner && learnerServes === "none") return errors.notSupportedForLearner();
     return !hasLeader && requiresLeader(call) ? errors.noLeader() : undefined;
   }

@@ -21,14 +21,14 @@ function refusal(method: RpcMethod<MaintenanceSource>): EtcdError {
   return errors[0]!;
 }
 
-describe("A request that is no Protobuf", () => {
-  it("is refused in the words that grpc-go has for one answer", () => {
+describe("A malformed request", () => {
+  it("is rejected with grpc-go's message for unary methods", () => {
     const { code, message } = refusal(rangeMethod);
     assert.equal(code, GrpcCode.internal);
     assert.match(message, /^grpc: error unmarshalling request: /);
   });
 
-  it("is refused in those that it has for a stream of answers", () => {
+  it("is rejected with grpc-go's message for streaming methods", () => {
     const methods = [rangeStreamMethod, snapshotMethod, observeMethod];
     for (const { code, message } of methods.map(refusal)) {
       assert.equal(code, GrpcCode.internal);

@@ -30,7 +30,7 @@ function* oneStep(): Generator<undefined, string, undefined> {
   return "small";
 }
 
-it("a small read passes larger ones to its end, however many turns it takes", () => {
+it("completes a small read while larger ones wait, even across event-loop iterations", () => {
   const room = new AnswerMemory(new FakeClock(), { connectionBytes: 100, serverBytes: 1000 }).open();
   room.addLarge({ pendingBytes: 200 });
   room.changePending(260);

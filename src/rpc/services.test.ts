@@ -6,8 +6,8 @@ import type { RpcMethod, RpcStreamMethod } from "./method.ts";
 import { extensionServices, methods, services } from "./services.ts";
 import { watchMethod } from "./watch/watch.ts";
 
-describe("The methods that a server serves", () => {
-  it("are all that its services have, each once", () => {
+describe("The served methods", () => {
+  it("cover every method of every service exactly once", () => {
     const described = [...services, ...extensionServices].flatMap(methodsOf).map(({ path }) => path);
     assert.deepEqual(methods.map(({ path }) => path).toSorted(), described.toSorted());
   });
@@ -17,13 +17,13 @@ describe("The methods that a server serves", () => {
 describe("The compiler", () => {
   const pathOf = ({ path }: RpcMethod<never> | RpcStreamMethod<never>) => path;
 
-  it("refuses a method that does not say who may call it", () => {
+  it("rejects a method without an access level", () => {
     const { path, learnerServes, handler } = putMethod;
     // @ts-expect-error: `access` is missing.
     assert.equal(pathOf({ path, learnerServes, handler }), path);
   });
 
-  it("refuses a stream of requests that leaves it to the guard, which does not see it", () => {
+  it("rejects a client-streaming method that relies on the access guard", () => {
     const { path, learnerServes, handler } = watchMethod;
     // @ts-expect-error: `access` may not be "root".
     assert.equal(pathOf({ path, learnerServes, handler, access: "root" }), path);

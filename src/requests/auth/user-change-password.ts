@@ -10,7 +10,7 @@ export const authUserChangePassword = authChange({
   secretFields: ["password"],
   authorize: rootOnly,
   change: (state, { name, hashedPassword }) => changePassword(state, name, hashedPassword),
-  onChanged: ({ tokens }, { name }) => tokens.forgetUser(name),
+  onChanged: ({ tokens }, { name }) => tokens.invalidateUser(name),
   logMessage: "changed a password of a user",
   fields: ({ name }) => ({ "user-name": name }),
 });

@@ -9,7 +9,7 @@ export const authUserDelete = authChange({
   schema: AuthUserDeleteRequestSchema,
   authorize: rootOnly,
   change: (state, { name }) => deleteUser(state, name),
-  onChanged: ({ tokens }, { name }) => tokens.forgetUser(name),
+  onChanged: ({ tokens }, { name }) => tokens.invalidateUser(name),
   logMessage: "deleted a user",
   fields: ({ name }) => ({ "user-name": name }),
 });

@@ -65,7 +65,7 @@ async function secured() {
 }
 
 describe("Authenticate", () => {
-  it("looks at a password once, also when users and roles change while it waits", async () => {
+  it("verifies a password only once when users and roles change during the check", async () => {
     const { held, addRole, logIn, look } = await secured();
     const login = await logIn("alice", "alice");
     assert.ok(typeof (await addRole("other")).outcome() === "object");
@@ -75,7 +75,7 @@ describe("Authenticate", () => {
     assert.ok(typeof outcome === "object" && outcome.token !== "", String(outcome));
   });
 
-  it("does not take a password that was changed while it waited", async () => {
+  it("rejects a password that was changed during the check", async () => {
     const { world, held, logIn, look } = await secured();
     const login = await logIn("alice", "alice");
     const change = [AuthUserChangePasswordRequestSchema, AuthUserChangePasswordResponseSchema] as const;

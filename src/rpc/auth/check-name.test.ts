@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { checkName } from "./check-name.ts";
 
-it("refuses a name that is too long, counted in bytes", () => {
+it("rejects a name that exceeds the limit in bytes", () => {
   checkName("user", "käs", 4);
   const message = "etcdserver: role name is too long: 5 bytes, at most 4 are possible";
   assert.throws(() => checkName("role", "käse", 4), { message });

@@ -44,7 +44,7 @@ describe("Election", () => {
     assert.equal((await leads(world, "e"))?.length, value.length);
   });
 
-  it("has one leader after the other", async () => {
+  it("elects candidates in order", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n, 2n);
     assert.equal(await leads(world, "e"), "election: no leader");
@@ -61,7 +61,7 @@ describe("Election", () => {
     assert.equal(await leads(world, "e"), "election: no leader");
   });
 
-  it("never elects a candidate whose lease has ended", async () => {
+  it("never elects a candidate whose lease was revoked", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n, 2n);
     await won(world, "e", 1n, "one");
@@ -71,7 +71,7 @@ describe("Election", () => {
     assert.equal(second.outcome(), notLeader);
   });
 
-  it("takes a new value from who campaigns again", async () => {
+  it("updates the value when the leader campaigns again", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n);
     const { rev } = await won(world, "e", 1n, "one");
@@ -79,7 +79,7 @@ describe("Election", () => {
     assert.equal(await leads(world, "e"), "two");
   });
 
-  it("lets the leader proclaim, and nobody else", async () => {
+  it("allows only the leader to proclaim", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n);
     const leader = await won(world, "e", 1n, "one");
@@ -93,7 +93,7 @@ describe("Election", () => {
     assert.equal((await proclaim(world, undefined, "x")).outcome(), '"leader" field must be provided');
   });
 
-  it("lets only the leader resign, and tells nobody", async () => {
+  it("ignores Resign from a non-leader without an error", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n);
     const leader = await won(world, "e", 1n, "one");
@@ -102,7 +102,7 @@ describe("Election", () => {
     assert.equal((await resign(world, undefined)).outcome(), '"leader" field must be provided');
   });
 
-  it("is observed: who leads, new values, and who comes next", async () => {
+  it("streams the leader, its new values and its successors to observers", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n, 2n, 3n);
     const early = await world.observe("e");
@@ -128,7 +128,7 @@ describe("Election", () => {
     assert.equal(seen(early).length, 4);
   });
 
-  it("tells an observer no more than it reads", async () => {
+  it("applies backpressure from a slow observer", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n);
     const leader = await won(world, "e", 1n, "0");

@@ -11,14 +11,14 @@ import type { RpcServer } from "../rpc-server.ts";
 import { HealthStatus } from "./health-status.ts";
 import { healthListMethod } from "./list.ts";
 
-it("lists the server as a whole, serving or not", () => {
+it("lists the overall serving status", () => {
   const health = new HealthStatus();
   const handler = healthListMethod.handler({} as RpcServer, { health } as ServiceDependencies);
   const list = () => {
     let answer: Uint8Array | undefined;
     const call = { respond: (bytes: Uint8Array) => (answer = bytes) } as unknown as GrpcCall;
     handler.onRequest(call, new Uint8Array());
-    const { statuses } = fromBinary(HealthListResponseSchema, answer ?? assert.fail("no answer"));
+    const { statuses } = fromBinary(HealthListResponseSchema, answer ?? assert.fail("no response"));
     return Object.entries(statuses).map(([name, { status }]) => [name, status]);
   };
   assert.deepEqual(list(), [["", Status.SERVING]]);

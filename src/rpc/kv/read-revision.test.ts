@@ -86,18 +86,18 @@ function answerOfLateRead(
   return Buffer.concat(messages);
 }
 
-describe("A range that is read later than it was asked for", () => {
-  it("has the revision in its header that its keys are of", () => {
+describe("A delayed range read", () => {
+  it("reports the revision that it read in the header", () => {
     const { header, kvs } = fromBinary(RangeResponseSchema, answerOfLateRead(rangeMethod));
     assert.deepEqual([kvs.length, header!.revision], [2, 3n]);
   });
 
-  it("has it as a stream too", () => {
+  it("reports that revision for RangeStream too", () => {
     const { rangeResponse } = fromBinary(RangeStreamResponseSchema, answerOfLateRead(rangeStreamMethod));
     assert.deepEqual([rangeResponse!.kvs.length, rangeResponse!.header!.revision], [2, 3n]);
   });
 
-  it("is answered although users and roles changed meanwhile, if it is allowed now", () => {
+  it("succeeds after a change of users or roles only if it is still permitted", () => {
     for (const method of [rangeMethod, rangeStreamMethod]) {
       const state = new AuthState();
       for (const name of ["root", "alice"]) addUser(state, { name, hashedPassword: "", noPassword: true });

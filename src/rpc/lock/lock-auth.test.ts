@@ -63,7 +63,7 @@ async function secured(): Promise<{ world: PlaceWorld; tokens: FakeTokens }> {
 }
 
 describe("Lock, with authentication", () => {
-  it("is for those who may read and write the lock's keys", async () => {
+  it("requires read and write permission on the lock's keys", async () => {
     const { world } = await secured();
     assert.equal(held(await world.lock("a", 1n)), "etcdserver: user name is empty");
     world.token = "bob";
@@ -77,7 +77,7 @@ describe("Lock, with authentication", () => {
     assert.ok(typeof (await world.unlock("a/1")).outcome() === "object");
   });
 
-  it("is waited for longer than the token is good", async () => {
+  it("keeps waiting after the token expires", async () => {
     const { world, tokens } = await secured();
     world.token = "alice";
     await world.lock("a", 1n);

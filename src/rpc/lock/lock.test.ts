@@ -10,7 +10,7 @@ const txnPath = "/etcdserverpb.KV/Txn";
 const expired = "mutex: session is expired";
 
 describe("Lock", () => {
-  it("is held by one after the other, in the order in which they came", async () => {
+  it("is acquired in arrival order", async () => {
     const world = await PlaceWorld.start();
     await world.grant(10n, 11n, 12n);
     const [first, second, third] = [
@@ -27,7 +27,7 @@ describe("Lock", () => {
     assert.equal(held(await world.lock("a", 10n)), "a/a");
   });
 
-  it("goes to the next when the holder's lease ends", async () => {
+  it("passes to the next waiter when the holder's lease is revoked", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n, 2n);
     await world.lock("a", 1n);
@@ -37,7 +37,7 @@ describe("Lock", () => {
     assert.equal(held(waiting), "a/2");
   });
 
-  it("is refused to who has lost the lease while waiting, at once", async () => {
+  it("fails immediately when a waiter loses its lease", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n, 2n);
     await world.lock("a", 1n);
@@ -47,7 +47,7 @@ describe("Lock", () => {
     assert.equal(held(waiting), expired);
   });
 
-  it("is refused when both leases end in one turn, in either order", async () => {
+  it("fails when both leases are revoked in one event-loop iteration, in either order", async () => {
     for (const order of [
       [1n, 2n],
       [2n, 1n],
@@ -58,11 +58,11 @@ describe("Lock", () => {
       const waiting = await world.lock("a", 2n);
       await Promise.all(order.map((lease) => world.server.revoke(lease)));
       await world.run();
-      assert.equal(held(waiting), expired, `leases end in the order ${order}`);
+      assert.equal(held(waiting), expired, `leases revoked in the order ${order}`);
     }
   });
 
-  it("is refused when the lease is over and its key not deleted yet", async () => {
+  it("fails when the lease has expired but its key is not yet deleted", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n, 2n);
     await world.lock("a", 1n);
@@ -82,7 +82,7 @@ describe("Lock", () => {
     assert.deepEqual(await world.keys("a/1", "a/2"), []);
   });
 
-  it("is not held by a key that was made anew meanwhile", async () => {
+  it("is not acquired through a key that was recreated", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n, 2n);
     await world.lock("a", 1n);
@@ -92,7 +92,7 @@ describe("Lock", () => {
     assert.equal(held(waiting), expired);
   });
 
-  it("is left to those behind when a call is cancelled", async () => {
+  it("passes to later waiters when a call is cancelled", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n, 2n, 3n);
     await world.lock("a", 1n);
@@ -104,7 +104,7 @@ describe("Lock", () => {
     assert.equal(held(kept), "a/3");
   });
 
-  it("gives up a place that a call took although it was cancelled", async () => {
+  it("removes the key that a cancelled call created", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n);
     const name = bytes("a");
@@ -119,7 +119,7 @@ describe("Lock", () => {
     assert.equal(world.server.server.store.revision, 3);
   });
 
-  it("stays with the later of two calls for one place when the earlier gives it up late", async () => {
+  it("is kept by a later call when the cleanup of an earlier call for the same key is delayed", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n, 2n);
     await world.lock("a", 1n);
@@ -137,7 +137,7 @@ describe("Lock", () => {
     assert.deepEqual(await world.keys("a/2"), ["a/2"]);
   });
 
-  it("is answered at once to who holds it, and keeps what is in its key", async () => {
+  it("returns immediately to the current holder and keeps the key's value", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n);
     await world.lock("a", 1n);
@@ -146,7 +146,7 @@ describe("Lock", () => {
     assert.equal(world.server.get("a/1"), "who I am");
   });
 
-  it("takes a lease of its own for who has none, and ends it when the call is cancelled", async () => {
+  it("grants a lease if the caller has none, and revokes it on cancellation", async () => {
     const world = await PlaceWorld.start();
     const first = await world.lock("a", 0n);
     assert.match(held(first) ?? "", /^a\/[0-9a-f]+$/);
@@ -161,7 +161,7 @@ describe("Lock", () => {
     assert.equal(world.server.get(held(first)!), undefined);
   });
 
-  it("says in etcd's words what is wrong", async () => {
+  it("returns etcd's error messages", async () => {
     const world = await PlaceWorld.start();
     await world.grant(-5n);
     assert.equal(held(await world.lock("a", 7n)), "etcdserver: requested lease not found");
@@ -169,7 +169,7 @@ describe("Lock", () => {
     assert.equal(held(await world.lock("", -5n)), "/-5");
   });
 
-  it("gives up a place again and again until it is gone", async () => {
+  it("retries removing a waiter until it succeeds", async () => {
     const world = await PlaceWorld.start();
     await world.grant(1n, 2n, 3n);
     await world.lock("a", 1n);

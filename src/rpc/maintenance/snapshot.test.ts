@@ -119,7 +119,7 @@ async function start(test: TestSource, call: TestCall): Promise<void> {
 }
 
 describe("Maintenance.Snapshot", () => {
-  it("sends the file, then its SHA-256, and how much is to come", async () => {
+  it("sends the file with the remaining byte counts, then its SHA-256", async () => {
     const test = sourceOf(3);
     const call = new TestCall();
     await start(test, call);
@@ -139,7 +139,7 @@ describe("Maintenance.Snapshot", () => {
     assert.equal(test.closed, 1);
   });
 
-  it("makes no more than its reader takes", async () => {
+  it("generates chunks only as fast as the client reads them", async () => {
     const test = sourceOf(10);
     const call = new TestCall(2);
     await start(test, call);
@@ -155,7 +155,7 @@ describe("Maintenance.Snapshot", () => {
     assert.equal(call.messages.length, 11);
   });
 
-  it("lets go when its reader leaves", async () => {
+  it("closes the snapshot when the client cancels", async () => {
     const test = sourceOf(10);
     const call = new TestCall(2);
     await start(test, call);
@@ -164,7 +164,7 @@ describe("Maintenance.Snapshot", () => {
     assert.equal(test.reader?.isCancelled(), true);
   });
 
-  it("fails when the snapshot does", async () => {
+  it("fails when reading the snapshot fails", async () => {
     const test = sourceOf(10, { at: 4, error: errors.corrupt() });
     const call = new TestCall();
     await start(test, call);
@@ -174,7 +174,7 @@ describe("Maintenance.Snapshot", () => {
     assert.equal(test.closed, 1);
   });
 
-  it("fails when it is given up, or was never opened", async () => {
+  it("fails when the snapshot is aborted or cannot be opened", async () => {
     const test = sourceOf(10);
     const call = new TestCall(2);
     await start(test, call);

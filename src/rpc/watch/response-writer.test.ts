@@ -71,7 +71,7 @@ const marks = (sent: readonly WatchResponse[]) =>
   sent.map(({ fragment, events }) => [fragment, events.length]);
 
 describe("A large revision", () => {
-  it("comes in fragments once it reaches the largest request and what gRPC adds", () => {
+  it("is fragmented once it reaches the request size limit plus gRPC overhead", () => {
     const { sizes: small } = responsesTo([200_000, 200_000], true);
     const spare = limit - small[0]!;
     assert.deepEqual(marks(responsesTo([200_000, 200_000 + spare - 1], true).sent), [[false, 2]]);
@@ -81,7 +81,7 @@ describe("A large revision", () => {
     ]);
   });
 
-  it("comes in as few fragments as fit, each below the limit", () => {
+  it("uses as few fragments as possible, each below the limit", () => {
     const { sent, sizes } = responsesTo([200_000, 200_000, 200_000, 100_000, 300_000], true);
     assert.deepEqual(marks(sent), [
       [true, 2],
@@ -95,7 +95,7 @@ describe("A large revision", () => {
     );
   });
 
-  it("is never less than one event, nor in fragments for who does not want them", () => {
+  it("is never split within an event, or for watchers that did not request fragments", () => {
     assert.deepEqual(marks(responsesTo([600_000, 600_000], true).sent), [
       [true, 1],
       [false, 1],
@@ -162,7 +162,7 @@ describe("A watch stream whose client does not read", () => {
     assert.deepEqual(ids(), [3n]);
   });
 
-  it("takes no more events but those that it keeps, for all who want them", () => {
+  it("shares the retained batch between all watchers and accepts no other", () => {
     const { writer, bodies, call } = callAccepting(1);
     const batch = batchOf([100_000, 100_000]);
     assert.equal(writer.keeps(batch), false);

@@ -29,14 +29,14 @@ const who = {
   call: "/etcdserverpb.KV/Put",
 };
 
-describe("a line of the audit log", () => {
-  it("says by what certificate, and through which proxy", () => {
+describe("an audit record", () => {
+  it("includes the client certificate and the forwarded address", () => {
     const { log, asked, told } = world();
     log.ended(asked, undefined, { prevKv: undefined }, 7);
     assert.deepEqual(told(), [{ ...who, changes: [{ put: "k" }], revision: 7 }]);
   });
 
-  it("says when nobody knows whether it was done", () => {
+  it("marks a request with an unknown outcome as uncertain", () => {
     const { log, asked, told } = world();
     log.ended(asked, errors.timeout(), undefined, 7);
     assert.deepEqual(told(), [{ ...who, request: { key: "k" }, uncertain: "etcdserver: request timed out" }]);
@@ -53,7 +53,7 @@ describe("a line of the audit log", () => {
     assert.deepEqual(lines, { changes: 0, denials: 1 });
   });
 
-  it("tells of a change that was answered with an error, and of no other that was", () => {
+  it("is written for a failed request only if it was applied", () => {
     const { log, asked, told } = world();
     log.ended(asked, errors.noSpace(), undefined, 7);
     log.ended(asked, errors.leaseNotFound(), undefined, 7);

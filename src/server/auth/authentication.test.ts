@@ -67,7 +67,7 @@ async function secured(tokens = new FakeTokens()): Promise<{
 }
 
 describe("authentication at apply", () => {
-  it("refuses entries of nobody, of old revisions and of those without permission", async () => {
+  it("rejects entries with no user, an old auth revision or insufficient permissions", async () => {
     const { test, as } = await secured();
     await refused(put(test, "e"), errors.userEmpty);
     await refused(put(test, "x", as("eve")), errors.permissionDenied);
@@ -80,7 +80,7 @@ describe("authentication at apply", () => {
     assert.deepEqual(test.server.auth.state.roleNames(), ["e", "more"]);
   });
 
-  it("hears of a full store before it hears of a permission, as in etcd", async () => {
+  it("reports NOSPACE before permission errors, as etcd does", async () => {
     const { test, as } = await secured();
     const action = AlarmRequest_AlarmAction.ACTIVATE;
     const request = create(AlarmRequestSchema, { action, memberID: 5n, alarm: AlarmType.NOSPACE });
@@ -89,7 +89,7 @@ describe("authentication at apply", () => {
     await refused(put(test, "x"), errors.noSpace);
   });
 
-  it("goes on after an entry that was refused, at the next index", async () => {
+  it("advances the applied index past a rejected entry", async () => {
     const { test, as } = await secured();
     const { appliedIndex } = test.server.raftStatus();
     await refused(put(test, "x", as("eve")), errors.permissionDenied);
@@ -98,7 +98,7 @@ describe("authentication at apply", () => {
     assert.equal(test.get("x"), "v");
   });
 
-  it("looks at all keys of a lease, however many, before a key is attached or the lease revoked", async () => {
+  it("checks every key of a lease before attaching a key or revoking the lease", async () => {
     const { test, as } = await secured();
     const grant = { id: 5n as LeaseId, ttlSeconds: 1000 };
     await ask(test, requestKinds.leaseGrant, grant, as("eve"));
@@ -115,7 +115,7 @@ describe("authentication at apply", () => {
     assert.equal(test.server.lessor.has(5n as LeaseId), false);
   });
 
-  it("lets leases whose time is over end all the same", async () => {
+  it("still revokes expired leases", async () => {
     const { test, as } = await secured();
     await ask(test, requestKinds.leaseGrant, { id: 5n as LeaseId, ttlSeconds: 2 }, as("eve"));
     await put(test, "x", as("root"), 5n);
@@ -123,7 +123,7 @@ describe("authentication at apply", () => {
     assert.equal(test.get("x"), undefined);
   });
 
-  it("forgets the tokens of users who are removed or get another password, and all when it is turned off", async () => {
+  it("invalidates tokens on user deletion, on password change and when authentication is disabled", async () => {
     const tokens = new FakeTokens();
     const { test, as } = await secured(tokens);
     const login = (name: string) =>
@@ -142,7 +142,7 @@ describe("authentication at apply", () => {
     await refused(login("root"), errors.authNotEnabled);
   });
 
-  it("is in the store, in the buckets that etcd keeps it in", async () => {
+  it("stores its state in etcd's buckets", async () => {
     const backend = new MemoryBackend({});
     const first = await startTestServer({ backend, authentication: fakeAuthentication() });
     const root = { name: "root", hashedPassword: btoa("hash"), options: undefined };
@@ -167,7 +167,7 @@ describe("enable-authorization", () => {
     await Promise.all([begun, test.run()]);
   };
 
-  it("makes a root user with a password that is told once, and lets nobody in before", async () => {
+  it("creates a root user, reports its password once, and serves no client until then", async () => {
     const authentication = fakeAuthentication(new FakeTokens(), { startsEnabled: true });
     const test = await startTestServer({ authentication });
     assert.equal(test.server.auth.isAwaited, true);
@@ -182,7 +182,7 @@ describe("enable-authorization", () => {
     assert.deepEqual(passwords, ["generated"]);
   });
 
-  it("keeps a root user that is there", async () => {
+  it("keeps an existing root user", async () => {
     passwords.length = 0;
     const authentication = fakeAuthentication(new FakeTokens(), { startsEnabled: true });
     const test = await startTestServer({ authentication });
@@ -194,7 +194,7 @@ describe("enable-authorization", () => {
     assert.equal(String.fromCharCode(...test.server.auth.state.user("root")!.password), "mine");
   });
 
-  it("refuses a root user without a password where nothing else speaks for it", async () => {
+  it("rejects a root user without a password if only passwords are accepted", async () => {
     for (const takesOnlyPasswords of [true, false]) {
       const options = { startsEnabled: true, takesOnlyPasswords };
       const test = await startTestServer({ authentication: fakeAuthentication(new FakeTokens(), options) });
@@ -207,14 +207,14 @@ describe("enable-authorization", () => {
   });
 });
 
-describe("who a call is from", () => {
-  it("is what its token says, or else its certificate where certificates count", async () => {
+describe("caller identity", () => {
+  it("comes from the token, or else from a trusted client certificate", async () => {
     const tokens = new FakeTokens();
     const test = await startTestServer({
       authentication: fakeAuthentication(tokens, { trustCertificates: true }),
     });
     const { auth } = test.server;
-    assert.equal(auth.identify({ token: "any", commonName: "cn" }), undefined, "nobody is asked");
+    assert.equal(auth.identify({ token: "any", commonName: "cn" }), undefined, "authentication is disabled");
     await ask(test, requestKinds.authUserAdd, { name: "root", hashedPassword: "", options: undefined });
     await ask(test, requestKinds.authUserGrantRole, { user: "root", role: "root" });
     await ask(test, requestKinds.authEnable, {});
@@ -235,7 +235,7 @@ describe("who a call is from", () => {
     );
   });
 
-  it("is not what a token from before a leader's snapshot says", async () => {
+  it("is not taken from a token issued before a snapshot was restored", async () => {
     const tokens = new FakeTokens();
     const { auth } = (await secured(tokens)).test.server;
     const login = (prefix: string) => {
@@ -250,7 +250,7 @@ describe("who a call is from", () => {
     assert.ok(auth.identify(login("after")));
   });
 
-  it("is not what a certificate says where certificates do not count", async () => {
+  it("is not taken from a certificate unless certificates are trusted", async () => {
     const { test } = await secured();
     assert.equal(test.server.auth.identify({ token: undefined, commonName: "root" }), undefined);
   });

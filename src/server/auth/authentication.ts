@@ -156,7 +156,7 @@ export const noTokens: AuthenticationOptions = {
     assign() {},
     issue: () => Promise.reject(errors.invalidAuthToken()),
     identify: () => undefined,
-    forgetUser() {},
+    invalidateUser() {},
   }),
   hasher: {
     hash: () => Promise.reject(errors.noPasswordUser()),

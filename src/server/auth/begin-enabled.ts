@@ -22,7 +22,7 @@ export interface EnablingServer {
 /** Enabling authentication would lock out root permanently, even from disabling it again. Not retryable. */
 export class RootWithoutPasswordError extends Error {
   constructor() {
-    super("the user root has no password, and nothing else speaks for it");
+    super("the root user has no password, and no other authentication method is configured");
     this.name = "RootWithoutPasswordError";
   }
 }

@@ -52,9 +52,7 @@ export const isSignMethod = (method: string): boolean => Object.hasOwn(families,
 async function readKey(files: KeyFiles, setting: string, path: string | undefined): Promise<Uint8Array> {
   if (path === undefined) return noBytes;
   return files.read(path).catch((error: Error) => {
-    throw new Error(
-      `cannot read the file that ${setting} names: ${systemWords(error).replaceAll(path, "...")}`,
-    );
+    throw new Error(`cannot read the ${setting} file: ${systemWords(error).replaceAll(path, "...")}`);
   });
 }
 
@@ -137,7 +135,7 @@ function parsed(parse: () => KeyObject): KeyObject {
 function checkStrength(key: KeyObject): void {
   const bits = key.asymmetricKeyDetails?.modulusLength;
   if (key.asymmetricKeyType !== "rsa" || bits === undefined || bits >= rsaBitsMin) return;
-  throw new TokenOptionsError(`key is invalid: ${bits} bits, and an RSA key has ${rsaBitsMin} at least`);
+  throw new TokenOptionsError(`key is invalid: ${bits} bits, but RSA keys must have at least ${rsaBitsMin}`);
 }
 
 const spki = (key: KeyObject): string => key.export({ type: "spki", format: "pem" }) as string;

@@ -115,7 +115,7 @@ describe("JwtTokens", () => {
     });
   }
 
-  it("takes the public key of a certificate", async () => {
+  it("reads the public key from a certificate", async () => {
     const { tokens } = await open(
       "jwt,pub-key=cert,sign-method=ES256",
       new MemoryFiles({ cert: certificate }),
@@ -152,21 +152,21 @@ describe("JwtTokens", () => {
     ["jwt,sign-method=RS256,priv-key=weak.key", /^key is invalid: 1024 bits/],
   ];
   for (const [text, message] of bad) {
-    it(`refuses ${text}`, async () => {
+    it(`rejects ${text}`, async () => {
       const keyFiles = files();
       await assert.rejects(open(text, keyFiles), { name: "TokenOptionsError", message });
       assert.equal(keyFiles.watched, 0);
     });
   }
 
-  it("warns of settings that it does not know", async () => {
+  it("warns about unknown options", async () => {
     const { logger } = await open("jwt,priv-key=ed.key,sign-method=EdDSA,kid=1");
     assert.deepEqual(logger.lines, [
       { level: "warn", message: "unknown JWT options", fields: { keys: ["kid"] } },
     ]);
   });
 
-  it("refuses tokens that are over, not signed, of another method or without a claim", async () => {
+  it("rejects tokens that are expired, unsigned, signed with another method or missing a claim", async () => {
     const { tokens, clock } = await open("jwt,priv-key=rsa.key,sign-method=RS256,ttl=10s");
     const sign = (claims: Record<string, unknown>, alg = "RS256", key = rsa.privateKey) =>
       new SignJWT(claims).setProtectedHeader({ alg }).sign(key);
@@ -192,7 +192,7 @@ describe("JwtTokens", () => {
     }
   });
 
-  it("knows a verified token at once, until it is over", async () => {
+  it("identifies a cached token synchronously until it expires", async () => {
     const { tokens, clock } = await open("jwt,priv-key=ed.key,sign-method=EdDSA,ttl=10s");
     const token = await tokens.issue(grant);
     const first = tokens.identify(token);
@@ -203,7 +203,7 @@ describe("JwtTokens", () => {
     assert.equal(await tokens.identify(token), undefined);
   });
 
-  it("verifies a token once for all who ask meanwhile", async () => {
+  it("verifies a token once for concurrent callers", async () => {
     const { tokens, clock, logger } = await open("jwt,priv-key=ed.key,sign-method=EdDSA");
     const forged = (await tokens.issue(grant)).replace(/\.[^.]{10}/, ".AAAAAAAAAA");
     assert.deepEqual(await Promise.all([tokens.identify(forged), tokens.identify(forged)]), [
@@ -215,22 +215,22 @@ describe("JwtTokens", () => {
     assert.equal(logger.lines.at(-1)?.fields?.["not-logged"], 0);
   });
 
-  it("reads keys again when their files change, and keeps the old ones if the new ones are broken", async () => {
+  it("reloads keys when their files change, and keeps the previous keys if the new ones are invalid", async () => {
     const { tokens, keyFiles, logger } = await open("jwt,priv-key=ed.key,sign-method=EdDSA");
     const token = await tokens.issue(grant);
     assert.deepEqual(await tokens.identify(token), alice);
     keyFiles.write("ed.key", "half of a k");
-    await waitFor(() => logger.lines.some(({ message }) => /old ones stay in use/.test(message)));
+    await waitFor(() => logger.lines.some(({ message }) => /keeping the previous keys/.test(message)));
     assert.deepEqual(await tokens.identify(token), alice);
     keyFiles.write("ed.key", pkcs8(generateKeyPairSync("ed25519")));
-    await waitFor(() => logger.lines.some(({ message }) => message === "read the JWT keys again"));
+    await waitFor(() => logger.lines.some(({ message }) => message === "reloaded JWT keys"));
     assert.equal(await tokens.identify(token), undefined);
     assert.deepEqual(await tokens.identify(await tokens.issue(grant)), alice);
     tokens.close();
     assert.equal(keyFiles.watched, 0);
   });
 
-  it("logs refused tokens, but not each of a flood", async () => {
+  it("rate-limits log messages about rejected tokens", async () => {
     const { tokens, logger, clock } = await open("jwt,priv-key=ed.key,sign-method=EdDSA");
     for (let n = 0; n < 100; n++) assert.equal(tokens.identify(`x${n}`), undefined);
     assert.equal(logger.lines.length, 1);

@@ -107,7 +107,7 @@ export class JwtTokens implements TokenProvider {
   enable(): void {}
   disable(): void {}
   assign(_grant: TokenGrant): void {}
-  forgetUser(_username: string): void {}
+  invalidateUser(_username: string): void {}
 
   newPrefix(): string {
     return "";
@@ -158,8 +158,8 @@ export class JwtTokens implements TokenProvider {
     const keys = this.#keys;
     try {
       const { username, revision, exp, login } = await this.#claims(token, keys);
-      if (typeof username !== "string") return this.#refused("no claim username");
-      if (typeof revision !== "number" || !(revision >= 0)) return this.#refused("no claim revision");
+      if (typeof username !== "string") return this.#refused("missing username claim");
+      if (typeof revision !== "number" || !(revision >= 0)) return this.#refused("missing revision claim");
       const identity = {
         username,
         authRevision: Math.trunc(revision),
@@ -216,14 +216,14 @@ export class JwtTokens implements TokenProvider {
       try {
         this.#keys = await loadJwtKeys(this.#settings, this.#files);
       } catch (error) {
-        this.#logger.warn("failed to read the JWT keys again; the old ones stay in use", {
+        this.#logger.warn("failed to reload JWT keys; keeping the previous keys", {
           error: (error as Error).message,
         });
         return;
       }
       this.#verified = new Map();
       this.#verifiedCharacters = 0;
-      this.#logger.info("read the JWT keys again", { "sign-method": this.#keys.method });
+      this.#logger.info("reloaded JWT keys", { "sign-method": this.#keys.method });
     });
   }
 }

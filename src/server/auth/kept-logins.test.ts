@@ -67,7 +67,7 @@ async function login(tokens: TokenProvider, { revision: authRevision }: AuthStat
 const alice = ({ revision: authRevision }: AuthState) => ({ username: "alice", authRevision });
 
 describe("--auth-token-persistent", () => {
-  it("lets a login outlive changes of roles and of others, at the newest revision", async () => {
+  it("keeps a token valid, at the current revision, across changes to roles and other users", async () => {
     const { tokens, users, token } = await loggedIn();
     const before = users.revision;
     addUser(users, user("bob", "salt2 hash"));
@@ -80,10 +80,10 @@ describe("--auth-token-persistent", () => {
     assert.equal(users.revision, before + 6);
     assert.deepEqual(await tokens.identify(token, users.revision), alice(users));
     addRole(users, "s");
-    assert.deepEqual(tokens.identify(token, users.revision), alice(users), "known from now on");
+    assert.deepEqual(tokens.identify(token, users.revision), alice(users), "cached from now on");
   });
 
-  it("ends it with the user's password, also with the same one anew", async () => {
+  it("invalidates a token when the password is set, even to the same value", async () => {
     const { tokens, users, token } = await loggedIn();
     assert.ok(await tokens.identify(token, users.revision));
     changePassword(users, "alice", btoa("salt3 hash"));
@@ -92,7 +92,7 @@ describe("--auth-token-persistent", () => {
     assert.deepEqual(await tokens.identify(next, users.revision), alice(users));
   });
 
-  it("ends it with the user, and does not give it to another of the same name", async () => {
+  it("invalidates a token when its user is deleted, even if the name is reused", async () => {
     const { tokens, users, token } = await loggedIn();
     deleteUser(users, "alice");
     assert.equal(await tokens.identify(token, users.revision), undefined);
@@ -103,7 +103,7 @@ describe("--auth-token-persistent", () => {
     assert.equal(await tokens.identify(token, users.revision), undefined);
   });
 
-  it("needs no more than the store and the key: for another member, or after a restart", async () => {
+  it("needs only the store and the key, so tokens work on other members and after a restart", async () => {
     const rows: MetaChange[] = [];
     const first = await member();
     rows.push(...addUser(first.users, user("alice", "salt1 hash")));
@@ -120,7 +120,7 @@ describe("--auth-token-persistent", () => {
     assert.equal(await stranger.tokens.identify(token, users.revision), undefined);
   });
 
-  it("is known to a member that has not heard of the user yet", async () => {
+  it("accepts a token on a member that has not yet applied the user's creation", async () => {
     const first = await loggedIn();
     const users = new AuthState();
     const { tokens } = await member({ users, apply: () => addUser(users, user("alice", "salt1 hash")) });
@@ -130,7 +130,7 @@ describe("--auth-token-persistent", () => {
     assert.equal(await older.tokens.identify(first.token, 1), undefined);
   });
 
-  it("is over after --auth-token-ttl or `ttl`, but for streams that began before", async () => {
+  it("expires tokens after --auth-token-ttl or `ttl`, except for streams that started earlier", async () => {
     for (const [authToken, ttlMs] of [
       [signed, 60_000],
       [`${signed},ttl=10s`, 10_000],
@@ -148,7 +148,7 @@ describe("--auth-token-persistent", () => {
     }
   });
 
-  it("knows tokens of members without it, and they its own, as of when they were given out", async () => {
+  it("interoperates with members without the flag, at the token's original auth revision", async () => {
     const { tokens, users, token } = await loggedIn();
     const plain = await member({ users, authTokenPersistent: false });
     const old = await login(plain.tokens, users);
@@ -159,7 +159,7 @@ describe("--auth-token-persistent", () => {
     assert.deepEqual([known?.username, known?.authRevision], ["alice", then.authRevision]);
   });
 
-  it("is refused with tokens that the members cannot check by themselves", async () => {
+  it("is rejected unless tokens are signed", async () => {
     for (const authToken of ["simple", "", "some-secret-token"]) {
       await assert.rejects(member({ authToken }), {
         name: "TokenOptionsError",

@@ -27,7 +27,7 @@ export class KeptLogins implements TokenProvider {
   enable(): void {}
   disable(): void {}
   assign(_grant: TokenGrant): void {}
-  forgetUser(_username: string): void {}
+  invalidateUser(_username: string): void {}
 
   newPrefix(): string {
     return this.#tokens.newPrefix();

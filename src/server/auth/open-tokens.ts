@@ -48,7 +48,7 @@ export async function openTokens(options: OpenTokensOptions): Promise<MakeTokenP
 }
 
 const needsKey =
-  "--auth-token-persistent needs tokens that are signed with a key of all members, as with " +
+  "--auth-token-persistent needs tokens signed with a key shared by all members, for example " +
   "--auth-token=jwt,sign-method=HS256,priv-key=FILE (docs/tokens.md)";
 
 /** With an empty `--auth-token`, no tokens are issued. */
@@ -61,5 +61,5 @@ const noTokens: TokenProvider = {
     throw errors.authFailed();
   },
   identify: () => undefined,
-  forgetUser() {},
+  invalidateUser() {},
 };

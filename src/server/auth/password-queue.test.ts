@@ -53,7 +53,7 @@ const tooMany = { message: "etcdserver: too many requests" };
 const quiet = (promise: Promise<unknown>) => void promise.catch(() => {});
 
 describe("PasswordQueue", () => {
-  it("hashes with the cost and compares", async () => {
+  it("hashes with the configured cost and verifies passwords", async () => {
     const { queue, threads } = setUp({ cost: 12 });
     const hash = queue.hash("secret");
     assert.deepEqual(await threads[0]!.finish(), { kind: "hash", password: "secret", cost: 12 });
@@ -65,7 +65,7 @@ describe("PasswordQueue", () => {
     assert.equal(threads.length, 1);
   });
 
-  it("takes bcrypt's usual cost for one that is out of range", async () => {
+  it("uses bcrypt's default cost if the configured one is out of range", async () => {
     for (const cost of [0, 3, 32]) {
       const { queue, threads, logger } = setUp({ cost });
       quiet(queue.hash("x"));
@@ -74,7 +74,7 @@ describe("PasswordQueue", () => {
     }
   });
 
-  it("refuses to hash more than 72 bytes, and compares the first 72", async () => {
+  it("rejects hashing more than 72 bytes, and compares only the first 72", async () => {
     const { queue, threads } = setUp();
     await assert.rejects(queue.hash(`${"a".repeat(71)}é`), {
       code: 2,
@@ -87,7 +87,7 @@ describe("PasswordQueue", () => {
     assert.ok(password.length < 80 && password.startsWith("a".repeat(72)));
   });
 
-  it("has a guesser wait for everybody who has not given a wrong password", async () => {
+  it("schedules a password guesser after callers without failures", async () => {
     const { queue, threads } = setUp();
     for (let n = 0; n < 1000; n++) quiet(queue.matches(`guess ${n}`, "root", { source: "10.0.0.1" }));
     for (const user of ["alice", "bob"]) quiet(queue.matches(user, user, { source: "10.0.0.1" }));
@@ -98,7 +98,7 @@ describe("PasswordQueue", () => {
     assert.deepEqual(order, ["guess 0", "alice", "root", "bob", "guess 1"]);
   });
 
-  it("makes 1,500 users of one address wait, and refuses none", async () => {
+  it("queues 1,500 users from one address without rejecting any", async () => {
     const { queue, threads } = setUp();
     const users = Array.from({ length: 1500 }, (_, n) => `user ${n}`);
     const answers = Promise.all(users.map((user) => queue.matches(user, user, { source: "10.0.0.1" })));
@@ -107,7 +107,7 @@ describe("PasswordQueue", () => {
     assert.equal(queue.askers, 0);
   });
 
-  it("answers equal questions together", async () => {
+  it("coalesces identical jobs", async () => {
     const { queue, threads } = setUp();
     const all = Array.from({ length: 1000 }, () => queue.matches("p", "p"));
     assert.equal(queue.waiting, 0);
@@ -118,7 +118,7 @@ describe("PasswordQueue", () => {
     assert.equal(await again, true);
   });
 
-  it("refuses callers when they would take too much memory, of one source and of all", async () => {
+  it("limits waiting callers per source and in total", async () => {
     const { queue } = setUp();
     const ask = (source: string) => queue.matches("p", "p", { source });
     for (let n = 0; n < 8_192; n++) quiet(ask("a"));
@@ -128,7 +128,7 @@ describe("PasswordQueue", () => {
     await assert.rejects(ask("c"), tooMany);
   });
 
-  it("refuses more than a thousand passwords for one user from one source", async () => {
+  it("limits the queued passwords per user and source to 1,024", async () => {
     const { queue } = setUp();
     quiet(queue.matches("first", "x"));
     for (let n = 0; n < 1024; n++) quiet(queue.matches(`${n}`, "root", { source: "a" }));
@@ -138,7 +138,7 @@ describe("PasswordQueue", () => {
     assert.equal(queue.waiting, 1026);
   });
 
-  it("drops what nobody waits for any more", async () => {
+  it("drops a job when all its callers have cancelled", async () => {
     const { queue, threads } = setUp();
     quiet(queue.matches("first", "x"));
     const [one, other] = [new AbortController(), new AbortController()];
@@ -160,7 +160,7 @@ describe("PasswordQueue", () => {
     assert.equal(await again, false);
   });
 
-  it("works with several threads, no more than allowed, and ends them when idle", async () => {
+  it("uses at most `threadsMax` threads and stops them when idle", async () => {
     const { queue, threads, clock } = setUp({ threadsMax: 2 });
     const asked = ["a", "b", "c"].map((password) => queue.matches(password, "b"));
     assert.equal(threads.length, 2);
@@ -176,7 +176,7 @@ describe("PasswordQueue", () => {
     assert.equal(clock.pendingTimers, 1);
   });
 
-  it("goes on with another thread when one fails or takes too long", async () => {
+  it("starts a new thread when one fails or times out", async () => {
     const { queue, threads, clock } = setUp();
     const [first, second, third] = ["a", "b", "c"].map((password) => queue.matches(password, "c"));
     await threads[0]!.fail();
@@ -190,7 +190,7 @@ describe("PasswordQueue", () => {
     assert.equal(await third, true);
   });
 
-  it("answers everybody when it is closed", async () => {
+  it("rejects all callers when closed", async () => {
     const { queue, threads } = setUp();
     const asked = ["a", "b"].map((password) => queue.matches(password, "c"));
     queue.close();

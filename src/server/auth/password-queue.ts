@@ -168,7 +168,7 @@ export class PasswordQueue implements PasswordHasher {
       if (!this.#closed) this.#idle.push(thread);
     } catch (error) {
       thread.end();
-      if (!this.#closed) logger.warn("failed to work on a password", { error: String(error) });
+      if (!this.#closed) logger.warn("failed to hash or verify password", { error: String(error) });
       answer = this.#closed ? errors.stopped() : new EtcdError(GrpcCode.internal, "password check failed");
     }
     tooLong.cancel();

@@ -8,8 +8,8 @@ function take(turns: PasswordTurns<string>, count: number): (string | undefined)
   return Array.from({ length: count }, () => turns.take());
 }
 
-describe("PasswordTurns", () => {
-  it("lets those behind whose last password was wrong, but for one turn in eight", () => {
+describe("PasswordScheduler", () => {
+  it("gives callers with a recent failure one slot in eight", () => {
     const turns = new PasswordTurns<string>();
     turns.put(guesser, "guess 1");
     turns.found(guesser, false);
@@ -22,7 +22,7 @@ describe("PasswordTurns", () => {
     assert.equal(turns.size, 0);
   });
 
-  it("forgives when a password is right", () => {
+  it("restores priority after a correct password", () => {
     const turns = new PasswordTurns<string>();
     turns.found(guesser, false);
     turns.put(guesser, "a");
@@ -32,7 +32,7 @@ describe("PasswordTurns", () => {
     assert.deepEqual(take(turns, 4), ["a", "c", "b", undefined]);
   });
 
-  it("holds nothing against the same user elsewhere, nor against others there", () => {
+  it("does not penalize the same user on another host, or other users on the same host", () => {
     const turns = new PasswordTurns<string>();
     turns.found(guesser, false);
     turns.put(guesser, "guess");
@@ -41,7 +41,7 @@ describe("PasswordTurns", () => {
     assert.deepEqual(take(turns, 3), ["elsewhere", "other", "guess"]);
   });
 
-  it("finds what is to be removed wherever it waits", () => {
+  it("removes an item from either queue", () => {
     const turns = new PasswordTurns<string>();
     turns.put(guesser, "a");
     turns.found(guesser, false);

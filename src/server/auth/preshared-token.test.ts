@@ -28,14 +28,14 @@ const root = { username: "root", authRevision: 4 };
 const alice = { username: "alice", authRevision: 4, prefix: "abc", index: 7 };
 
 describe("openTokens", () => {
-  it("gives simple tokens, and warns of them as etcd does", async () => {
+  it("provides simple tokens and logs etcd's warning", async () => {
     const { provider, logger } = await make("simple");
     assert.equal(logger.lines[0]?.message, "simple token is not cryptographically signed");
     provider.assign(alice);
     assert.deepEqual(provider.identify("abc.6", 4), { username: "alice", authRevision: 4 });
   });
 
-  it("gives nobody a token when --auth-token is empty", async () => {
+  it("issues no tokens when --auth-token is empty", async () => {
     const { provider } = await make("");
     provider.assign(alice);
     assert.throws(() => provider.issue(alice), {
@@ -44,7 +44,7 @@ describe("openTokens", () => {
     assert.equal(provider.identify("abc.6", 4), undefined);
   });
 
-  it("refuses settings that are none, or there twice", async () => {
+  it("rejects malformed and duplicate options", async () => {
     for (const text of ["jwt,sign-method", "jwt,ttl=1s,ttl=2s", "jwt,ttl=a=b", "simple,x", "jwt"]) {
       await assert.rejects(make(text), { message: "auth: invalid auth options" }, text);
     }
@@ -58,7 +58,7 @@ describe("openTokens", () => {
 });
 
 describe("a pre-shared token", () => {
-  it("acts as root, with and without the word Bearer, and warns of plain text", async () => {
+  it("authenticates as root with or without the Bearer prefix, and warns about plain text", async () => {
     const { provider, logger } = await make(secret);
     assert.deepEqual(provider.identify(secret, 4), root);
     assert.deepEqual(provider.identify(`Bearer ${secret}`, 4), root);
@@ -70,16 +70,16 @@ describe("a pre-shared token", () => {
     assert.ok(!JSON.stringify(logger.lines).includes(secret));
   });
 
-  it("leaves users their simple tokens", async () => {
+  it("still issues simple tokens to users", async () => {
     const { provider } = await make(secret);
     provider.assign(alice);
     assert.equal(provider.issue(alice), "abc.6");
     assert.deepEqual(provider.identify("abc.6", 4), { username: "alice", authRevision: 4 });
-    provider.forgetUser("alice");
+    provider.invalidateUser("alice");
     assert.equal(provider.identify("abc.6", 4), undefined);
   });
 
-  it("comes from a variable", async () => {
+  it("can be read from an environment variable", async () => {
     const reference = "$" + "{TOKEN_1}";
     const { provider, logger } = await make(reference, undefined, { TOKEN_1: secret });
     assert.deepEqual(provider.identify(secret, 4), root);
@@ -87,13 +87,13 @@ describe("a pre-shared token", () => {
     await assert.rejects(make(reference), { message: "--auth-token: the variable TOKEN_1 is not set" });
   });
 
-  it("comes from a file, and follows it", async () => {
+  it("can be read from a file, and is reloaded when the file changes", async () => {
     const files = new MemoryFiles({ "/run/token": `${secret}\n` });
     const { provider, logger } = await make("file:/run/token", files);
     assert.deepEqual(provider.identify(secret, 4), root);
     files.write("/run/token", "short");
     await settle();
-    assert.match(logger.lines.at(-1)?.message ?? "", /the old one stays in use/);
+    assert.match(logger.lines.at(-1)?.message ?? "", /keeping the previous token/);
     assert.deepEqual(provider.identify(secret, 4), root);
     files.write("/run/token", "another-secret-token");
     await settle();
@@ -104,7 +104,7 @@ describe("a pre-shared token", () => {
     await assert.rejects(make("file:/missing"), { message: "--auth-token: ENOENT: /missing" });
   });
 
-  it("is not what was meant to be a kind of token", async () => {
+  it("rejects values that look like a misspelled token type", async () => {
     const texts = [
       "smple",
       "JWT",

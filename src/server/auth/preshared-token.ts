@@ -44,8 +44,8 @@ export class PresharedSecret {
     }
     const secret = checkSecret(text, "--auth-token");
     logger.warn(
-      "the token in --auth-token acts as root and is in plain text: who can read the command line, the environment or " +
-        "the configuration file of this process can do everything; use file:PATH or $" +
+      "the token in --auth-token acts as root and is in plain text: anyone who can read the command line, environment or " +
+        "configuration file of this process has full access; use file:PATH or $" +
         "{VARIABLE} instead",
     );
     return new PresharedSecret(secret);
@@ -80,9 +80,9 @@ export class PresharedSecret {
   async #reread({ files, logger }: PresharedSecretOptions, path: string): Promise<void> {
     try {
       this.#digest = digest(await readSecret(files, path));
-      logger.info("read the pre-shared token again", { path });
+      logger.info("reloaded pre-shared token", { path });
     } catch (error) {
-      logger.warn("failed to read the pre-shared token again; the old one stays in use", {
+      logger.warn("failed to reload pre-shared token; keeping the previous token", {
         path,
         error: (error as Error).message,
       });
@@ -115,8 +115,8 @@ export class PresharedToken implements TokenProvider {
   issue(grant: TokenGrant): string | Promise<string> {
     return this.#others.issue(grant);
   }
-  forgetUser(username: string): void {
-    this.#others.forgetUser(username);
+  invalidateUser(username: string): void {
+    this.#others.invalidateUser(username);
   }
 
   identify(
@@ -143,13 +143,15 @@ async function readSecret(files: KeyFiles, path: string): Promise<string> {
 /** @throws TokenOptionsError if the secret is invalid. The message never includes it. */
 function checkSecret(secret: string, where: string): string {
   const refuse = (why: string) => new TokenOptionsError(`${tokenFaults.invalidOptions}: ${where} ${why}`);
-  if (/^(simple|jwt)/i.test(secret)) throw refuse("is neither a kind of token nor a secret");
+  if (/^(simple|jwt)/i.test(secret)) throw refuse("is neither a valid token type nor a pre-shared token");
   if (secret.length < charactersMin) {
-    throw refuse(`is no kind of token, and a pre-shared token has ${charactersMin} characters at least`);
+    throw refuse(
+      `is not a token type, and a pre-shared token must have at least ${charactersMin} characters`,
+    );
   }
   if (!/^[\x21-\x2b\x2d-\x7e]+$/.test(secret)) {
     throw refuse(
-      "has characters that a pre-shared token cannot have: printable ASCII without spaces and commas",
+      "contains invalid characters: a pre-shared token must be printable ASCII without spaces or commas",
     );
   }
   return secret;

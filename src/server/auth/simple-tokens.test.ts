@@ -29,7 +29,7 @@ function setUp(ttlSeconds = 10) {
 }
 
 describe("SimpleTokens", () => {
-  it("makes the token that an etcd makes of the same entry", () => {
+  it("derives the same token from an entry as etcd", () => {
     const { tokens } = setUp();
     const prefix = tokens.newPrefix();
     assert.match(prefix, /^[a-zA-Z]{16}$/);
@@ -46,11 +46,11 @@ describe("SimpleTokens", () => {
     assert.equal(counts.size, 52);
     const expected = (2000 * 16) / 52;
     for (const [letter, count] of counts) {
-      assert.ok(Math.abs(count - expected) < expected / 3, `seed ${seed}: ${letter} came ${count} times`);
+      assert.ok(Math.abs(count - expected) < expected / 3, `seed ${seed}: ${letter} occurred ${count} times`);
     }
   });
 
-  it("knows whose a token is, with the auth revision of now", () => {
+  it("identifies the user at the current auth revision", () => {
     const { tokens, grant } = setUp();
     const token = grant("alice", 7);
     assert.deepEqual(tokens.identify(token, 1), { username: "alice", authRevision: 1 });
@@ -61,7 +61,7 @@ describe("SimpleTokens", () => {
     }
   });
 
-  it("forgets a token that nobody used for its time to live, and not before", async () => {
+  it("expires a token only after it has been unused for its TTL", async () => {
     const { tokens, grant, clock } = setUp(10);
     const used = grant("alice", 1);
     const unused = grant("alice", 2);
@@ -81,7 +81,7 @@ describe("SimpleTokens", () => {
     assert.equal(clock.pendingTimers, 0);
   });
 
-  it("takes five minutes when no time is given", async () => {
+  it("defaults to a TTL of five minutes", async () => {
     const { tokens, grant, clock } = setUp(0);
     const token = grant("alice", 1);
     await clock.advance(299_000);
@@ -90,11 +90,11 @@ describe("SimpleTokens", () => {
     assert.equal(tokens.identify(token, 1), undefined);
   });
 
-  it("forgets a user's tokens, and all when authentication is turned off", () => {
+  it("invalidates one user's tokens, and all tokens when authentication is disabled", () => {
     const { tokens, grant } = setUp();
     const [a1, a2, b] = [grant("alice", 1), grant("alice", 2), grant("bob", 3)];
-    tokens.forgetUser("alice");
-    tokens.forgetUser("nobody");
+    tokens.invalidateUser("alice");
+    tokens.invalidateUser("nobody");
     assert.deepEqual([tokens.identify(a1, 1), tokens.identify(a2, 1)], [undefined, undefined]);
     assert.ok(tokens.identify(b, 1));
     tokens.disable();
@@ -105,7 +105,7 @@ describe("SimpleTokens", () => {
     assert.ok(tokens.identify(grant("carol", 5), 1));
   });
 
-  it("waits for a token whose entry others have applied", async () => {
+  it("waits for a token whose entry is not yet applied", async () => {
     const { tokens, clock, state } = setUp();
     state.applied = 5;
     const grant = { username: "alice", authRevision: 1, prefix: "prefix", index: 6 };
@@ -122,7 +122,7 @@ describe("SimpleTokens", () => {
     assert.equal(await never, undefined);
   });
 
-  it("lets only so many wait", async () => {
+  it("limits the number of waiters", async () => {
     const { tokens } = setUp();
     const waiting = Array.from({ length: 8_192 }, (_, at) => tokens.identify(`x.${at + 1}`, 1));
     assert.ok(waiting.every((answer) => answer instanceof Promise));
@@ -131,7 +131,7 @@ describe("SimpleTokens", () => {
     assert.deepEqual(new Set(await Promise.all(waiting)), new Set([undefined]));
   });
 
-  it("takes the oldest token of whoever has most when there are too many", () => {
+  it("evicts the oldest token of the user with the most tokens at the limit", () => {
     const { tokens, grant } = setUp();
     const bob = grant("bob", 1);
     const first = grant("alice", 2);

@@ -124,7 +124,7 @@ export class SimpleTokens implements TokenProvider {
     return this.#known(name, authRevision) ?? this.#whenApplied(name, authRevision);
   }
 
-  forgetUser(username: string): void {
+  invalidateUser(username: string): void {
     for (const name of this.#byUser.get(username)?.keys() ?? []) this.#tokens.delete(name);
     this.#byUser.delete(username);
   }
@@ -193,7 +193,7 @@ export class SimpleTokens implements TokenProvider {
     for (const own of this.#byUser.values()) if (own.size > (most?.size ?? 0)) most = own;
     const [name, { username }] = most!.entries().next().value!;
     this.#forget(name);
-    this.#options.logger.debug("deleted a simple token, because there are too many", {
+    this.#options.logger.debug("evicted a simple token because the limit was reached", {
       "user-name": username,
     });
   }

@@ -36,7 +36,7 @@ export interface TokenProvider {
     beganMs?: number,
   ): TokenIdentity | undefined | Promise<TokenIdentity | undefined>;
   /** Discards the stored tokens of a user who was deleted or whose password changed. */
-  forgetUser(username: string): void;
+  invalidateUser(username: string): void;
   /** Releases timers and file watchers on shutdown. */
   close?(): void;
 }

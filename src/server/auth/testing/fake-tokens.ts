@@ -41,7 +41,7 @@ export class FakeTokens implements TokenProvider {
     return this.isSlow ? Promise.resolve(identity) : identity;
   }
 
-  forgetUser(username: string): void {
+  invalidateUser(username: string): void {
     for (const [token, name] of this.users) if (name === username) this.users.delete(token);
   }
 }
