@@ -53,7 +53,7 @@ function guarded(
       withCaller(server, call, (caller) => {
         if (requiredAccess(message) === "root") checkAdmin(server.auth.state, caller);
         else checkUser(server.auth.state, caller);
-        server.audit?.identified(call, caller?.username);
+        server.audit?.setCaller(call, caller?.username);
         handler.onRequest(call, message);
       });
     },

@@ -14,7 +14,7 @@ export function audited<Request, Response>(
   if (audit === undefined) return handle;
   return async (request, call, bytes) => {
     const response = await handle(request, call, bytes);
-    audit.did(call, bytes);
+    audit.recordCall(call, bytes);
     return response;
   };
 }

@@ -9,11 +9,11 @@ import type { GrpcCall } from "../transport/grpc.ts";
 import { type AuthSource, asCaller, callerOf, pinStreamStart, proposeFor, withCaller } from "./caller.ts";
 
 /** A server whose auth revision advances before each of the first `changes` requests is applied. */
-function changing(changes: number, speaksOf: "now" | "then" = "now") {
+function changing(changes: number, tokenRevision: "now" | "then" = "now") {
   const state = { revision: 5 };
   const identify = (): Caller => ({
     username: "alice",
-    authRevision: speaksOf === "now" ? state.revision : 5,
+    authRevision: tokenRevision === "now" ? state.revision : 5,
   });
   const callers: (Caller | undefined)[] = [];
   const apply = (caller: Caller | undefined) => {
@@ -37,10 +37,10 @@ function changing(changes: number, speaksOf: "now" | "then" = "now") {
 const call = (cancelled = false) =>
   ({ metadata: new Map([["token", "t"]]), peer: {}, cancelled }) as unknown as GrpcCall;
 
-function proposed(server: ReturnType<typeof changing>["server"], by = call()): Promise<unknown> {
+function proposed(server: ReturnType<typeof changing>["server"], origin = call()): Promise<unknown> {
   const proposal = { kind: requestKinds.put, bytes: new Uint8Array(0), request: {} };
   return new Promise((resolve, reject) =>
-    proposeFor(server, by, proposal, (error, result) => (error ? reject(error) : resolve(result))),
+    proposeFor(server, origin, proposal, (error, result) => (error ? reject(error) : resolve(result))),
   );
 }
 

@@ -8,7 +8,7 @@ import { errors } from "../errors/table.ts";
 import type { ProposalDone, ProposedRequest } from "../requests/request-kind.ts";
 import type { AuditLog } from "../server/audit/audit-log.ts";
 import type { Authentication } from "../server/auth/authentication.ts";
-import type { Asking } from "../server/auth/token-provider.ts";
+import type { PasswordJobContext } from "../server/auth/token-provider.ts";
 import type { GrpcCall } from "../transport/grpc.ts";
 import { statusOf } from "./status-of.ts";
 
@@ -72,7 +72,7 @@ export function callerOf(
   return server.auth.identify({
     token: tokenOf(metadata),
     commonName: isProxied ? undefined : peer.certificateCommonName,
-    beganMs: startedMs,
+    startedMs,
   });
 }
 
@@ -95,7 +95,7 @@ export function auditDenial(
   const isUnknownUser =
     (error.message === errors.userEmpty.text && !username) ||
     (error.message === errors.userNotFound.text && !auth.state.user(username ?? ""));
-  if (isUnknownUser || denialMessages.has(error.message)) audit.refused(call, username, error);
+  if (isUnknownUser || denialMessages.has(error.message)) audit.recordDenial(call, username, error);
 }
 
 type Failed = (error: EtcdError) => void;
@@ -212,7 +212,7 @@ export function proposedFor<Request, Result>(
  * Returns the context of a password job: the client address, for fair queuing, and a signal that aborts when
  * the call is cancelled.
  */
-export function passwordJobContext(call: GrpcCall): Asking {
+export function passwordJobContext(call: GrpcCall): PasswordJobContext {
   const controller = new AbortController();
   call.onCancel(() => controller.abort());
   return { source: call.peer.address.replace(/:\d+$/, ""), signal: controller.signal };

@@ -13,7 +13,7 @@ import type { MaintenanceSource } from "./rpc-server.ts";
 const malformed = Uint8Array.of(0x0a, 0xff);
 const server = {} as MaintenanceSource;
 
-function refusal(method: RpcMethod<MaintenanceSource>): EtcdError {
+function rejectionOf(method: RpcMethod<MaintenanceSource>): EtcdError {
   const errors: EtcdError[] = [];
   const call = { fail: (error: EtcdError) => errors.push(error) };
   method.handler(server, {} as ServiceDependencies).onRequest(call as unknown as GrpcCall, malformed);
@@ -23,14 +23,14 @@ function refusal(method: RpcMethod<MaintenanceSource>): EtcdError {
 
 describe("A malformed request", () => {
   it("is rejected with grpc-go's message for unary methods", () => {
-    const { code, message } = refusal(rangeMethod);
+    const { code, message } = rejectionOf(rangeMethod);
     assert.equal(code, GrpcCode.internal);
     assert.match(message, /^grpc: error unmarshalling request: /);
   });
 
   it("is rejected with grpc-go's message for streaming methods", () => {
     const methods = [rangeStreamMethod, snapshotMethod, observeMethod];
-    for (const { code, message } of methods.map(refusal)) {
+    for (const { code, message } of methods.map(rejectionOf)) {
       assert.equal(code, GrpcCode.internal);
       assert.match(message, /^grpc: failed to unmarshal the received message: /);
     }

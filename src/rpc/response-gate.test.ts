@@ -31,26 +31,26 @@ function* oneStep(): Generator<undefined, string, undefined> {
 }
 
 it("completes a small read while larger ones wait, even across event-loop iterations", () => {
-  const room = new AnswerMemory(new FakeClock(), { connectionBytes: 100, serverBytes: 1000 }).open();
-  room.addLarge({ pendingBytes: 200 });
-  room.changePending(260);
-  assert.deepEqual([room.isCrowdedForReads, room.isCrowded], [true, false]);
-  const call = { peer: { room }, cancelled: false, onCancel: () => {} } as unknown as GrpcCall;
+  const budget = new AnswerMemory(new FakeClock(), { connectionBytes: 100, serverBytes: 1000 }).open();
+  budget.addLarge({ pendingBytes: 200 });
+  budget.changePending(260);
+  assert.deepEqual([budget.isCrowdedForReads, budget.isCrowded], [true, false]);
+  const call = { peer: { room: budget }, cancelled: false, onCancel: () => {} } as unknown as GrpcCall;
   const { server, runAll } = busyServer();
   const failed = assert.fail;
-  const answers: string[] = [];
+  const responses: string[] = [];
   runUnaryRead(server, {
     call,
     requestBytes: 1,
     steps: oneStep,
     done: (_value, gate) => {
       // A transaction does the same: it is encoded after it is read.
-      runRead(server, { call, gate, steps: oneStep(), done: (value) => void answers.push(value), failed });
+      runRead(server, { call, gate, steps: oneStep(), done: (value) => void responses.push(value), failed });
       return true;
     },
     failed,
   });
   runAll();
-  assert.deepEqual(answers, ["small"]);
-  assert.equal(room.waitingCalls, 0);
+  assert.deepEqual(responses, ["small"]);
+  assert.equal(budget.waitingCalls, 0);
 });

@@ -128,7 +128,7 @@ export class ServerCore {
     this.auth = new Authentication(parts, {
       appliedIndex: () => this.#applyLoop.applied,
       linearizable: (ready, failed) => this.linearizable(ready, failed),
-      onBegun: () => this.#leadershipChanged(),
+      onReady: () => this.#leadershipChanged(),
     });
     this.#applyLoop = this.#createApplyLoop();
     this.#raftLoop = this.#createRaftLoop();
@@ -501,7 +501,7 @@ export class ServerCore {
 
   #leadershipChanged(): void {
     this.leadership.update();
-    this.servesAll = !this.#isLearner && this.parts.node.leader !== noMember && !this.auth.isAwaited;
+    this.servesAll = !this.#isLearner && this.parts.node.leader !== noMember && !this.auth.isPendingEnable;
     if (!this.isLeader) this.leases.demote();
   }
 

@@ -21,7 +21,7 @@ async function open(...args: string[]) {
   /** Lines of about a kilobyte. */
   const write = (count: number) => {
     for (let i = 0; i < count; i++)
-      log.did({ ...call, peer: { address: "n".repeat(900) } }, new Uint8Array(0));
+      log.recordCall({ ...call, peer: { address: "n".repeat(900) } }, new Uint8Array(0));
   };
   const metric = (name: string): number =>
     Number(new RegExp(`^etclite_audit_log_${name} (\\d+)$`, "m").exec(metrics.expose())?.[1]);
@@ -71,7 +71,7 @@ describe("the file of --audit-log", () => {
       "--audit-log-maxbackup=1",
     );
     write(1);
-    for (let i = 0; i < 10_000; i++) log.refused(call, "n".repeat(900), errors.permissionDenied());
+    for (let i = 0; i < 10_000; i++) log.recordDenial(call, "n".repeat(900), errors.permissionDenied());
     write(1);
     await close();
     assert.match(readFileSync(own, "utf8"), /^(\{.*"address":"n+".*\}\n){2}$/);

@@ -48,12 +48,12 @@ export async function openAuthentication(
     logger: logger.at("server/auth/password-queue.ts"),
   });
   return {
-    makeTokens,
+    createTokenProvider: makeTokens,
     hasher,
     trustCertificates: config.clientCertAuth,
     fingerprint: (token) => createHash("sha256").update(token).digest("hex").slice(0, 12),
     startsEnabled: config.enableAuthorization,
-    takesOnlyPasswords: takesOnlyPasswords(config),
+    isPasswordOnly: takesOnlyPasswords(config),
     onEnabled,
     close: () => hasher.close(),
   };

@@ -7,7 +7,7 @@ import { loadGood, refusal } from "../../config/testing/load.ts";
 import { createLogger, silentLogger } from "../../lib/logger.ts";
 import { authUserAdd } from "../../requests/auth/user-add.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
-import type { EnablingServer } from "../../server/auth/begin-enabled.ts";
+import type { EnablingServer } from "../../server/auth/enable-at-startup.ts";
 import { fakeAuthentication } from "../../server/auth/testing/fake-tokens.ts";
 import { startTestServer, type TestServer } from "../../server/testing/test-server.ts";
 import { openAuthentication } from "./authentication.ts";
@@ -167,7 +167,7 @@ describe("a root user without a password", () => {
     for (const [args, expected] of cases) {
       const { config } = await loadGood({ args });
       const authentication = await openAuthentication(config, silentLogger);
-      assert.equal(authentication.takesOnlyPasswords, expected, args.join(" "));
+      assert.equal(authentication.isPasswordOnly, expected, args.join(" "));
       authentication.close();
     }
     rmSync(dir, { recursive: true, force: true });

@@ -16,10 +16,10 @@ import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import {
-  beginEnabled,
   type EnablingServer,
+  enableAuthAtStartup,
   RootWithoutPasswordError,
-} from "../../server/auth/begin-enabled.ts";
+} from "../../server/auth/enable-at-startup.ts";
 import { passwordBytesMax } from "../../server/auth/password-queue.ts";
 
 const retryMs = 500;
@@ -128,7 +128,7 @@ async function tryEnable(
   log: Logger,
 ): Promise<boolean> {
   try {
-    await beginEnabled(server, newPassword, onCreated);
+    await enableAuthAtStartup(server, newPassword, onCreated);
     return true;
   } catch (error) {
     if (error instanceof RootWithoutPasswordError) {

@@ -16,7 +16,7 @@ import {
   AuthUserGrantRoleResponseSchema,
 } from "../../gen/etcdserverpb/rpc_pb.ts";
 import { FakeTokens, fakeAuthentication } from "../../server/auth/testing/fake-tokens.ts";
-import { PlaceWorld } from "../waiters/testing/place-world.ts";
+import { ConcurrencyFixture } from "../waiters/testing/concurrency-fixture.ts";
 
 const service = `/${Auth.typeName}`;
 
@@ -35,55 +35,55 @@ async function secured() {
       return fake.hasher.matches(password, hash);
     },
   };
-  const world = await PlaceWorld.start({ authentication: { ...fake, hasher } });
+  const fixture = await ConcurrencyFixture.start({ authentication: { ...fake, hasher } });
   for (const name of ["root", "alice"]) {
     const schemas = [AuthUserAddRequestSchema, AuthUserAddResponseSchema] as const;
-    await world.asked(`${service}/UserAdd`, schemas, { name, password: name });
+    await fixture.call(`${service}/UserAdd`, schemas, { name, password: name });
   }
   const addRole = (name: string) =>
-    world.asked(`${service}/RoleAdd`, [AuthRoleAddRequestSchema, AuthRoleAddResponseSchema], { name });
+    fixture.call(`${service}/RoleAdd`, [AuthRoleAddRequestSchema, AuthRoleAddResponseSchema], { name });
   await addRole("root");
   const grant = [AuthUserGrantRoleRequestSchema, AuthUserGrantRoleResponseSchema] as const;
-  await world.asked(`${service}/UserGrantRole`, grant, { user: "root", role: "root" });
-  await world.asked(`${service}/AuthEnable`, [AuthEnableRequestSchema, AuthEnableResponseSchema], {});
+  await fixture.call(`${service}/UserGrantRole`, grant, { user: "root", role: "root" });
+  await fixture.call(`${service}/AuthEnable`, [AuthEnableRequestSchema, AuthEnableResponseSchema], {});
   tokens.users.set("root", "root");
-  world.token = "root";
+  fixture.token = "root";
   return {
-    world,
+    fixture,
     held,
     addRole,
     logIn: (name: string, password: string) =>
-      world.asked(`${service}/Authenticate`, [AuthenticateRequestSchema, AuthenticateResponseSchema], {
+      fixture.call(`${service}/Authenticate`, [AuthenticateRequestSchema, AuthenticateResponseSchema], {
         name,
         password,
       }),
-    async look() {
+    async finishChecks() {
       for (const release of held.splice(0)) release();
-      await world.run();
+      await fixture.run();
     },
   };
 }
 
 describe("Authenticate", () => {
   it("verifies a password only once when users and roles change during the check", async () => {
-    const { held, addRole, logIn, look } = await secured();
+    const { held, addRole, logIn, finishChecks } = await secured();
     const login = await logIn("alice", "alice");
     assert.ok(typeof (await addRole("other")).outcome() === "object");
-    await look();
+    await finishChecks();
     assert.equal(held.length, 0);
     const outcome = login.outcome();
     assert.ok(typeof outcome === "object" && outcome.token !== "", String(outcome));
   });
 
   it("rejects a password that was changed during the check", async () => {
-    const { world, held, logIn, look } = await secured();
+    const { fixture, held, logIn, finishChecks } = await secured();
     const login = await logIn("alice", "alice");
     const change = [AuthUserChangePasswordRequestSchema, AuthUserChangePasswordResponseSchema] as const;
-    await world.asked(`${service}/UserChangePassword`, change, { name: "alice", password: "new" });
-    await look();
+    await fixture.call(`${service}/UserChangePassword`, change, { name: "alice", password: "new" });
+    await finishChecks();
     assert.equal(login.outcome(), undefined);
     assert.equal(held.length, 1);
-    await look();
+    await finishChecks();
     assert.equal(login.outcome(), "etcdserver: authentication failed, invalid user ID or password");
   });
 });

@@ -15,10 +15,10 @@ it("lists the overall serving status", () => {
   const health = new HealthStatus();
   const handler = healthListMethod.handler({} as RpcServer, { health } as ServiceDependencies);
   const list = () => {
-    let answer: Uint8Array | undefined;
-    const call = { respond: (bytes: Uint8Array) => (answer = bytes) } as unknown as GrpcCall;
+    let response: Uint8Array | undefined;
+    const call = { respond: (bytes: Uint8Array) => (response = bytes) } as unknown as GrpcCall;
     handler.onRequest(call, new Uint8Array());
-    const { statuses } = fromBinary(HealthListResponseSchema, answer ?? assert.fail("no response"));
+    const { statuses } = fromBinary(HealthListResponseSchema, response ?? assert.fail("no response"));
     return Object.entries(statuses).map(([name, { status }]) => [name, status]);
   };
   assert.deepEqual(list(), [["", Status.SERVING]]);

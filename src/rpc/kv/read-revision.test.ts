@@ -32,7 +32,7 @@ const everything = toBinary(
  * Returns the response of a call whose read is delayed until another key has been written and `meanwhile` has
  * run.
  */
-function answerOfLateRead(
+function delayedReadResponse(
   method: RpcMethod,
   auth: object = { enabled: false, state: { enabled: false }, streams: new OpenStreams(new AuthState()) },
   meanwhile = () => {},
@@ -88,12 +88,12 @@ function answerOfLateRead(
 
 describe("A delayed range read", () => {
   it("reports the revision that it read in the header", () => {
-    const { header, kvs } = fromBinary(RangeResponseSchema, answerOfLateRead(rangeMethod));
+    const { header, kvs } = fromBinary(RangeResponseSchema, delayedReadResponse(rangeMethod));
     assert.deepEqual([kvs.length, header!.revision], [2, 3n]);
   });
 
   it("reports that revision for RangeStream too", () => {
-    const { rangeResponse } = fromBinary(RangeStreamResponseSchema, answerOfLateRead(rangeStreamMethod));
+    const { rangeResponse } = fromBinary(RangeStreamResponseSchema, delayedReadResponse(rangeStreamMethod));
     assert.deepEqual([rangeResponse!.kvs.length, rangeResponse!.header!.revision], [2, 3n]);
   });
 
@@ -109,12 +109,12 @@ describe("A delayed range read", () => {
       enableAuth(state);
       const identify = () => ({ username: "alice", authRevision: state.revision });
       const auth = { enabled: true, state, identify, streams: new OpenStreams(state) };
-      assert.ok(answerOfLateRead(method, auth, () => addRole(state, "other")).length > 0);
+      assert.ok(delayedReadResponse(method, auth, () => addRole(state, "other")).length > 0);
       const revoke = () => {
         revokePermission(state, "r", all);
         auth.streams.recheck();
       };
-      assert.throws(() => answerOfLateRead(method, auth, revoke), { message: /permission denied/ });
+      assert.throws(() => delayedReadResponse(method, auth, revoke), { message: /permission denied/ });
     }
   });
 });

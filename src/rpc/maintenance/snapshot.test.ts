@@ -15,7 +15,7 @@ import type { ServiceDependencies } from "../method.ts";
 import type { MaintenanceSource } from "../rpc-server.ts";
 import { snapshotMethod } from "./snapshot.ts";
 
-const noParts = {} as ServiceDependencies;
+const noDependencies = {} as ServiceDependencies;
 
 /** A call that accepts `capacity` messages before it must be drained. */
 class TestCall {
@@ -24,17 +24,17 @@ class TestCall {
   cancelled = false;
   ended = false;
   error: EtcdError | undefined;
-  room: number;
+  capacity: number;
   #onDrain = () => {};
   #onCancel = () => {};
 
-  constructor(room = Number.POSITIVE_INFINITY) {
-    this.room = room;
+  constructor(capacity = Number.POSITIVE_INFINITY) {
+    this.capacity = capacity;
   }
 
   write(message: Uint8Array): boolean {
     this.messages.push(fromBinary(SnapshotResponseSchema, message));
-    return --this.room > 0;
+    return --this.capacity > 0;
   }
 
   end(): void {
@@ -53,8 +53,8 @@ class TestCall {
     this.#onCancel = callback;
   }
 
-  drain(room: number): void {
-    this.room = room;
+  drain(capacity: number): void {
+    this.capacity = capacity;
     this.#onDrain();
   }
 
@@ -67,7 +67,7 @@ class TestCall {
 interface TestSource {
   readonly source: MaintenanceSource;
   /** Number of chunks generated. */
-  made: number;
+  generated: number;
   closed: number;
   reader: SnapshotReader | undefined;
 }
@@ -76,11 +76,11 @@ const chunkBytes = 1000;
 
 /** A server with a snapshot of `count` chunks that optionally fails at one of them. */
 function sourceOf(count: number, failure?: { readonly at: number; readonly error: Error }): TestSource {
-  const test = { made: 0, closed: 0 } as { -readonly [Key in keyof TestSource]: TestSource[Key] };
+  const test = { generated: 0, closed: 0 } as { -readonly [Key in keyof TestSource]: TestSource[Key] };
   function* chunks(): Generator<Uint8Array | undefined, void, undefined> {
     for (let i = 0; i < count; i++) {
       if (failure?.at === i) throw failure.error;
-      test.made++;
+      test.generated++;
       yield undefined;
       yield new Uint8Array(chunkBytes).fill(i);
     }
@@ -113,7 +113,9 @@ function sourceOf(count: number, failure?: { readonly at: number; readonly error
 }
 
 async function start(test: TestSource, call: TestCall): Promise<void> {
-  snapshotMethod.handler(test.source, noParts).onRequest(call as unknown as GrpcCall, new Uint8Array(0));
+  snapshotMethod
+    .handler(test.source, noDependencies)
+    .onRequest(call as unknown as GrpcCall, new Uint8Array(0));
   await Promise.resolve();
   await Promise.resolve();
 }
@@ -143,9 +145,9 @@ describe("Maintenance.Snapshot", () => {
     const test = sourceOf(10);
     const call = new TestCall(2);
     await start(test, call);
-    assert.equal(test.made, 2);
+    assert.equal(test.generated, 2);
     call.drain(3);
-    assert.equal(test.made, 5);
+    assert.equal(test.generated, 5);
     assert.equal(call.ended, false);
     call.drain(100);
     assert.equal(call.messages.length, 11);
@@ -181,13 +183,13 @@ describe("Maintenance.Snapshot", () => {
     test.reader?.onGivenUp(errors.timeout());
     assert.equal(call.error?.message, errors.timeout.text);
 
-    const refused = new TestCall();
+    const rejected = new TestCall();
     const never = sourceOf(1);
     const source = { ...never.source, openSnapshot: async () => Promise.reject(errors.tooManyRequests()) };
     snapshotMethod
-      .handler(source as MaintenanceSource, noParts)
-      .onRequest(refused as unknown as GrpcCall, new Uint8Array(0));
+      .handler(source as MaintenanceSource, noDependencies)
+      .onRequest(rejected as unknown as GrpcCall, new Uint8Array(0));
     await new Promise((resolve) => setImmediate(resolve));
-    assert.equal(refused.error?.message, errors.tooManyRequests.text);
+    assert.equal(rejected.error?.message, errors.tooManyRequests.text);
   });
 });

@@ -30,9 +30,9 @@ function callAccepting(capacity: number) {
   const call = {
     peer: {},
     capacity,
-    writeNews(head: Uint8Array, news: readonly Uint8Array[]) {
-      sent.push(Buffer.concat([head, ...news]));
-      bodies.push(news);
+    writeNews(head: Uint8Array, payload: readonly Uint8Array[]) {
+      sent.push(Buffer.concat([head, ...payload]));
+      bodies.push(payload);
       return --call.capacity > 0;
     },
   };
@@ -67,15 +67,15 @@ function responsesTo(
   return { sizes: sent.map(({ length }) => length), sent: take() };
 }
 
-const marks = (sent: readonly WatchResponse[]) =>
+const fragmentsOf = (sent: readonly WatchResponse[]) =>
   sent.map(({ fragment, events }) => [fragment, events.length]);
 
 describe("A large revision", () => {
   it("is fragmented once it reaches the request size limit plus gRPC overhead", () => {
     const { sizes: small } = responsesTo([200_000, 200_000], true);
     const spare = limit - small[0]!;
-    assert.deepEqual(marks(responsesTo([200_000, 200_000 + spare - 1], true).sent), [[false, 2]]);
-    assert.deepEqual(marks(responsesTo([200_000, 200_000 + spare], true).sent), [
+    assert.deepEqual(fragmentsOf(responsesTo([200_000, 200_000 + spare - 1], true).sent), [[false, 2]]);
+    assert.deepEqual(fragmentsOf(responsesTo([200_000, 200_000 + spare], true).sent), [
       [true, 1],
       [false, 1],
     ]);
@@ -83,7 +83,7 @@ describe("A large revision", () => {
 
   it("uses as few fragments as possible, each below the limit", () => {
     const { sent, sizes } = responsesTo([200_000, 200_000, 200_000, 100_000, 300_000], true);
-    assert.deepEqual(marks(sent), [
+    assert.deepEqual(fragmentsOf(sent), [
       [true, 2],
       [true, 2],
       [false, 1],
@@ -96,12 +96,12 @@ describe("A large revision", () => {
   });
 
   it("is never split within an event, or for watchers that did not request fragments", () => {
-    assert.deepEqual(marks(responsesTo([600_000, 600_000], true).sent), [
+    assert.deepEqual(fragmentsOf(responsesTo([600_000, 600_000], true).sent), [
       [true, 1],
       [false, 1],
     ]);
-    assert.deepEqual(marks(responsesTo([600_000], true).sent), [[false, 1]]);
-    assert.deepEqual(marks(responsesTo([600_000, 600_000], false).sent), [[false, 2]]);
+    assert.deepEqual(fragmentsOf(responsesTo([600_000], true).sent), [[false, 1]]);
+    assert.deepEqual(fragmentsOf(responsesTo([600_000, 600_000], false).sent), [[false, 2]]);
   });
 });
 

@@ -35,7 +35,7 @@ function watchHandler(server: WatchService): StreamRequestHandler {
 /** Substituted for an empty key. */
 const smallestKey = Uint8Array.of(0);
 /** Errors that etcd passes on as the cancel reason. It reports all others as permission denied. */
-const refusals: ReadonlySet<string> = new Set([
+const reportedErrors: ReadonlySet<string> = new Set([
   errors.invalidAuthToken.text,
   errors.authOldRevision.text,
   errors.userEmpty.text,
@@ -44,7 +44,7 @@ const refusals: ReadonlySet<string> = new Set([
 class WatchHandler {
   readonly #server: WatchService;
   readonly #call: GrpcCall;
-  readonly #begun: ReturnType<typeof pinStreamStart>;
+  readonly #pinnedCall: ReturnType<typeof pinStreamStart>;
   readonly #responses: WatchResponseWriter;
   readonly #stream: WatchStream;
   /** The user who requested the latest watch, for the audit log. */
@@ -58,7 +58,7 @@ class WatchHandler {
   constructor(server: WatchService, call: GrpcCall) {
     this.#server = server;
     this.#call = call;
-    this.#begun = pinStreamStart(server, call);
+    this.#pinnedCall = pinStreamStart(server, call);
     const resume = () => {
       if (!this.#responses.flush()) return;
       call.resume();
@@ -113,20 +113,20 @@ class WatchHandler {
       return;
     }
     try {
-      const caller = callerOf(this.#server, this.#begun);
-      if (caller instanceof Promise) this.#createLater(create, caller);
+      const caller = callerOf(this.#server, this.#pinnedCall);
+      if (caller instanceof Promise) this.#createAfterAuth(create, caller);
       else this.#createFor(create, caller);
     } catch (error) {
-      this.#refuse(create, error);
+      this.#reject(create, error);
     }
   }
 
-  #createLater(create: WatchCreateRequest, caller: Promise<Caller | undefined>): void {
+  #createAfterAuth(create: WatchCreateRequest, caller: Promise<Caller | undefined>): void {
     this.#waiting = [];
     this.#call.pause();
     caller
       .then((known) => this.#createFor(create, known))
-      .catch((error: unknown) => this.#refuse(create, error))
+      .catch((error: unknown) => this.#reject(create, error))
       .finally(() => {
         const waiting = this.#waiting ?? [];
         this.#waiting = undefined;
@@ -175,10 +175,10 @@ class WatchHandler {
     auditDenial(this.#server, { path, metadata, peer, request }, this.#username, EtcdError.from(error));
   }
 
-  #refuse(create: WatchCreateRequest, error: unknown): void {
+  #reject(create: WatchCreateRequest, error: unknown): void {
     if (this.#stream.closed) return;
     this.#auditDenial(create, error);
-    const known = error instanceof EtcdError && refusals.has(error.message);
+    const known = error instanceof EtcdError && reportedErrors.has(error.message);
     this.#responses.rejected(goStatusText(known ? error : errors.permissionDenied()));
   }
 
@@ -198,20 +198,20 @@ class WatchHandler {
       this.#isRegistered = true;
       keepAuthorized(this.#server, this.#call, caller, (current) => this.#cancelDenied(current));
     }
-    if (create.progressNotify) this.#tickLater();
+    if (create.progressNotify) this.#scheduleProgress();
   }
 
   /**
    * Adds up to 10% jitter, so that streams opened together do not send their progress notifications together.
    */
-  #tickLater(): void {
+  #scheduleProgress(): void {
     if (this.#progressTimer) return;
     const server = this.#server;
     this.#progressTimer = server.after(server.watchProgressIntervalMs * (1 + server.jitter() / 10), () => {
       this.#progressTimer = undefined;
       if (this.#stream.closed) return;
       this.#stream.tick();
-      this.#tickLater();
+      this.#scheduleProgress();
     });
   }
 

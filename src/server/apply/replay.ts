@@ -93,7 +93,7 @@ export class Replay {
       logger,
       auth: new Authentication(
         { auth, authentication: noTokens, logger, clock },
-        { appliedIndex: () => this.#store.position.appliedIndex, linearizable: noop, onBegun: noop },
+        { appliedIndex: () => this.#store.position.appliedIndex, linearizable: noop, onReady: noop },
       ),
       proposals: { find: () => undefined, finish: noop },
       leaseClockMs: () => 0,

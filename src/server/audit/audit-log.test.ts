@@ -7,21 +7,21 @@ import { put } from "../../requests/kv/put.ts";
 import type { ProposedRequest, RequestOrigin } from "../../requests/request-kind.ts";
 import { AuditLog } from "./audit-log.ts";
 
-const by: RequestOrigin = {
+const origin: RequestOrigin = {
   path: "/etcdserverpb.KV/Put",
   peer: { address: "10.0.0.7:4711", certificateCommonName: "apiserver" },
   metadata: new Map([["x-forwarded-for", "192.0.2.1"]]),
 };
 
-function world() {
+function setUp() {
   const lines: string[] = [];
   const log = new AuditLog({ write: (line) => void lines.push(line), wallMs: () => 0 });
   const bytes = encode(PutRequestSchema, { key: Buffer.from("k"), value: Buffer.from("secret") });
-  const asked = { kind: put, request: put.decode(bytes), bytes, by } as unknown as ProposedRequest;
-  return { log, asked, told: () => lines.map((line) => JSON.parse(line)) };
+  const proposal = { kind: put, request: put.decode(bytes), bytes, by: origin } as unknown as ProposedRequest;
+  return { log, proposal, records: () => lines.map((line) => JSON.parse(line)) };
 }
 
-const who = {
+const callerFields = {
   time: "1970-01-01T00:00:00.000Z",
   certificate: "apiserver",
   address: "10.0.0.7:4711",
@@ -31,15 +31,17 @@ const who = {
 
 describe("an audit record", () => {
   it("includes the client certificate and the forwarded address", () => {
-    const { log, asked, told } = world();
-    log.ended(asked, undefined, { prevKv: undefined }, 7);
-    assert.deepEqual(told(), [{ ...who, changes: [{ put: "k" }], revision: 7 }]);
+    const { log, proposal, records } = setUp();
+    log.recordProposal(proposal, undefined, { prevKv: undefined }, 7);
+    assert.deepEqual(records(), [{ ...callerFields, changes: [{ put: "k" }], revision: 7 }]);
   });
 
   it("marks a request with an unknown outcome as uncertain", () => {
-    const { log, asked, told } = world();
-    log.ended(asked, errors.timeout(), undefined, 7);
-    assert.deepEqual(told(), [{ ...who, request: { key: "k" }, uncertain: "etcdserver: request timed out" }]);
+    const { log, proposal, records } = setUp();
+    log.recordProposal(proposal, errors.timeout(), undefined, 7);
+    assert.deepEqual(records(), [
+      { ...callerFields, request: { key: "k" }, uncertain: "etcdserver: request timed out" },
+    ]);
   });
 
   it("goes to the denials if it timed out and its caller has no permission", () => {
@@ -49,16 +51,16 @@ describe("an audit record", () => {
       writeDenial: () => lines.denials++,
       wallMs: () => 0,
     });
-    log.ended(world().asked, errors.timeout(), undefined, 7, () => false);
+    log.recordProposal(setUp().proposal, errors.timeout(), undefined, 7, () => false);
     assert.deepEqual(lines, { changes: 0, denials: 1 });
   });
 
   it("is written for a failed request only if it was applied", () => {
-    const { log, asked, told } = world();
-    log.ended(asked, errors.noSpace(), undefined, 7);
-    log.ended(asked, errors.leaseNotFound(), undefined, 7);
-    assert.deepEqual(told(), []);
-    log.ended(asked, errors.noSpace(), { prevKv: undefined }, 8);
-    assert.equal(told()[0].revision, 8);
+    const { log, proposal, records } = setUp();
+    log.recordProposal(proposal, errors.noSpace(), undefined, 7);
+    log.recordProposal(proposal, errors.leaseNotFound(), undefined, 7);
+    assert.deepEqual(records(), []);
+    log.recordProposal(proposal, errors.noSpace(), { prevKv: undefined }, 8);
+    assert.equal(records()[0].revision, 8);
   });
 });

@@ -37,7 +37,7 @@ import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
 import type { ProposedRequest, RequestKind, RequestOrigin } from "../../requests/request-kind.ts";
 import { keyJson, textJson } from "./json-text.ts";
 import { KeyChanges } from "./key-changes.ts";
-import { requestJson } from "./request-facts.ts";
+import { requestJson } from "./request-json.ts";
 import { parseRecord, unknownStart } from "./timelines.ts";
 
 export interface AuditLogOptions {
@@ -70,7 +70,7 @@ const causes: Readonly<Record<string, string>> = {
 };
 
 /** Read-only requests and requests between members, which are not recorded. */
-const unspoken: ReadonlySet<string> = new Set([
+const unauditedKinds: ReadonlySet<string> = new Set([
   "authenticate",
   "authStatus",
   "authUserGet",
@@ -106,7 +106,7 @@ export class AuditLog {
   }
 
   /** Remembers the user of a call that proposes without a user name, or does not propose at all. */
-  identified(call: RequestOrigin, username: string | undefined): void {
+  setCaller(call: RequestOrigin, username: string | undefined): void {
     if (username !== undefined) this.#callers.set(call, username);
   }
 
@@ -130,36 +130,36 @@ export class AuditLog {
    * @param revision The store's current revision.
    * @param isPermitted Whether the caller may make a request; consulted for one that timed out before it was authorized.
    */
-  ended(
-    asked: ProposedRequest,
+  recordProposal(
+    proposal: ProposedRequest,
     error: EtcdError | undefined,
     result: unknown,
     revision: number,
     isPermitted: (request: ProposedRequest) => boolean = () => true,
   ): void {
-    const { kind, origin } = asked;
+    const { kind, origin } = proposal;
     // A request that was applied despite its error also has a result.
     if (error !== undefined && result === undefined) {
-      if (origin === undefined || !isUncertain(error) || unspoken.has(kind.name)) return;
-      const who = this.#who(origin, asked.caller?.username);
-      const request = requestText(schemaOf(kind), asked.bytes);
+      if (origin === undefined || !isUncertain(error) || unauditedKinds.has(kind.name)) return;
+      const callerFields = this.#callerJson(origin, proposal.caller?.username);
+      const request = requestText(schemaOf(kind), proposal.bytes);
       // The request may have been applied, or may still be.
       const outcome = `,"uncertain":${textJson(error.message)}`;
-      if (isPermitted(asked)) this.#write(who + request + outcome);
-      else this.#writeDenial(who + bounded(request) + outcome);
+      if (isPermitted(proposal)) this.#write(callerFields + request + outcome);
+      else this.#writeDenial(callerFields + bounded(request) + outcome);
       return;
     }
-    const what = whatChanged(asked, result);
-    if (what === undefined) return;
-    const who = origin
-      ? this.#who(origin, asked.caller?.username)
+    const change = changeJson(proposal, result);
+    if (change === undefined) return;
+    const callerFields = origin
+      ? this.#callerJson(origin, proposal.caller?.username)
       : `"cause":"${causes[kind.name] ?? "the server"}"`;
-    this.#write(`${who}${what},"revision":${revision}`);
+    this.#write(`${callerFields}${change},"revision":${revision}`);
   }
 
   /** Records a successful call that does not correspond to exactly one proposal. */
-  did(call: RequestOrigin, request: Uint8Array): void {
-    this.#write(`${this.#who(call)}${requestOf(call.path, request)}`);
+  recordCall(call: RequestOrigin, request: Uint8Array): void {
+    this.#write(`${this.#callerJson(call)}${requestOf(call.path, request)}`);
   }
 
   /**
@@ -167,16 +167,16 @@ export class AuditLog {
    * @param call The join request; undefined if a member changed its own entry.
    * @param uncertain Set if the change timed out and may still be committed.
    */
-  memberChanged(call: RequestOrigin | undefined, facts: object, uncertain?: EtcdError): void {
-    const who = call ? this.#who(call) : `"cause":"automatic membership"`;
+  memberChanged(call: RequestOrigin | undefined, details: object, uncertain?: EtcdError): void {
+    const callerFields = call ? this.#callerJson(call) : `"cause":"automatic membership"`;
     const outcome = uncertain ? `,"uncertain":${textJson(uncertain.message)}` : "";
-    this.#write(`${who},"request":${JSON.stringify(facts)}${outcome}`);
+    this.#write(`${callerFields},"request":${JSON.stringify(details)}${outcome}`);
   }
 
   /** Records a call that failed authentication or authorization. */
-  refused(call: AuditedCall, username: string | undefined, { message }: EtcdError): void {
+  recordDenial(call: AuditedCall, username: string | undefined, { message }: EtcdError): void {
     const request = bounded(requestOf(call.path, call.request));
-    this.#writeDenial(`${this.#who(call, username)}${request},"refused":${textJson(message)}`);
+    this.#writeDenial(`${this.#callerJson(call, username)}${request},"refused":${textJson(message)}`);
   }
 
   /** Records the number of lines dropped because the disk was full or too slow. */
@@ -189,8 +189,8 @@ export class AuditLog {
     this.#writeDenial(`"dropped_lines":${lines}`);
   }
 
-  #who(call: RequestOrigin, username = this.#callers.get(call)): string {
-    return whoAsked(call, username);
+  #callerJson(call: RequestOrigin, username = this.#callers.get(call)): string {
+    return callerJson(call, username);
   }
 
   #writeDenial(members: string): void {
@@ -208,7 +208,10 @@ export class AuditLog {
   }
 }
 
-function whoAsked({ path, parentPath, peer, metadata }: RequestOrigin, username: string | undefined): string {
+function callerJson(
+  { path, parentPath, peer, metadata }: RequestOrigin,
+  username: string | undefined,
+): string {
   const { address, certificateCommonName } = peer;
   // Unverified: a proxy or the client itself can set this header.
   const forwardedFor = metadata.get("x-forwarded-for");
@@ -222,8 +225,8 @@ function whoAsked({ path, parentPath, peer, metadata }: RequestOrigin, username:
 /**
  * Returns `,"changes":[…]` or `,"request":{…}`, or undefined if the request made no change worth recording.
  */
-function whatChanged({ kind, request, bytes }: ProposedRequest, result: unknown): string | undefined {
-  if (unspoken.has(kind.name)) return undefined;
+function changeJson({ kind, request, bytes }: ProposedRequest, result: unknown): string | undefined {
+  if (unauditedKinds.has(kind.name)) return undefined;
   // Fast path for the most frequent request.
   if (kind.name === put.name) return `,"changes":[{"put":${keyJson((request as PutRequest).key)}}]`;
   const changes = new KeyChanges();

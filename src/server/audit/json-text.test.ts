@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { keyJson, textJson } from "./json-text.ts";
 
-const shown = (...bytes: number[]): unknown => JSON.parse(keyJson(Uint8Array.from(bytes)));
+const formatted = (...bytes: number[]): unknown => JSON.parse(keyJson(Uint8Array.from(bytes)));
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 describe("keys in an audit log", () => {
@@ -13,8 +13,8 @@ describe("keys in an audit log", () => {
   });
 
   it("are base64 otherwise", () => {
-    assert.deepEqual(shown(0xff, 0x00, 0x41), { base64: "/wBB", bytes: 3 });
-    assert.deepEqual(shown(0x41, 0xc3), { base64: "QcM=", bytes: 2 });
+    assert.deepEqual(formatted(0xff, 0x00, 0x41), { base64: "/wBB", bytes: 3 });
+    assert.deepEqual(formatted(0x41, 0xc3), { base64: "QcM=", bytes: 2 });
   });
 
   it("are truncated when long, with the original length appended", () => {

@@ -19,16 +19,16 @@ export const keyJson = (key: Uint8Array): string => binaryKeyJson(toBinaryKey(ke
 export function binaryKeyJson(key: string): string {
   if (key.length <= charsMax && needsNoEscape.test(key)) return `"${key}"`;
   const bytes = Buffer.from(key.slice(0, charsMax), "latin1");
-  const isCut = key.length > charsMax;
-  const text = utf8Of(bytes, isCut);
+  const isTruncated = key.length > charsMax;
+  const text = utf8Of(bytes, isTruncated);
   if (text === undefined) return JSON.stringify({ base64: bytes.toString("base64"), bytes: key.length });
-  return JSON.stringify(isCut ? `${text}… (${key.length} bytes)` : text);
+  return JSON.stringify(isTruncated ? `${text}… (${key.length} bytes)` : text);
 }
 
 /** Returns undefined for invalid UTF-8. A truncated key may end in the middle of a character. */
-function utf8Of(bytes: Uint8Array, isCut: boolean): string | undefined {
+function utf8Of(bytes: Uint8Array, isTruncated: boolean): string | undefined {
   try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes, { stream: isCut });
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes, { stream: isTruncated });
   } catch {
     return undefined;
   }

@@ -16,37 +16,37 @@ import type { LeaseId } from "../../lib/ids.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
 import { startTestServer, type TestServer } from "../testing/test-server.ts";
-import { beginEnabled, RootWithoutPasswordError } from "./begin-enabled.ts";
+import { enableAuthAtStartup, RootWithoutPasswordError } from "./enable-at-startup.ts";
 import { FakeTokens, fakeAuthentication } from "./testing/fake-tokens.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const none = new Uint8Array(0);
 
 /** Proposes an already decoded request as `caller`. */
-function ask<T>(
+function propose<T>(
   { server, run }: TestServer,
   kind: ProposedRequest["kind"],
   request: unknown,
   caller?: Caller,
   body: Uint8Array = none,
 ): Promise<T> {
-  const answer = new Promise<T>((resolve, reject) => {
+  const result = new Promise<T>((resolve, reject) => {
     server.propose({ kind, bytes: body, request, caller }, (error, result) =>
       error ? reject(error) : resolve(result as T),
     );
   });
-  answer.catch(() => {});
-  return run().then(() => answer);
+  result.catch(() => {});
+  return run().then(() => result);
 }
 
 function put(test: TestServer, key: string, caller?: Caller, lease = 0n): Promise<unknown> {
   const request = { ...emptyPutRequest(), key: bytes(key), value: bytes("v"), lease: lease as LeaseId };
   const body = toBinary(PutRequestSchema, create(PutRequestSchema, request));
-  return ask(test, requestKinds.put, request, caller, body);
+  return propose(test, requestKinds.put, request, caller, body);
 }
 
-const refused = (answer: Promise<unknown>, { text }: { readonly text: string }) =>
-  assert.rejects(answer, (error: Error) => error.message === text);
+const assertRejects = (result: Promise<unknown>, { text }: { readonly text: string }) =>
+  assert.rejects(result, (error: Error) => error.message === text);
 
 /** Enables authentication with users root and eve, who may write the keys with prefix "e". */
 async function secured(tokens = new FakeTokens()): Promise<{
@@ -55,27 +55,30 @@ async function secured(tokens = new FakeTokens()): Promise<{
 }> {
   const test = await startTestServer({ authentication: fakeAuthentication(tokens) });
   const user = (name: string) => ({ name, hashedPassword: btoa(`hash of ${name}`), options: undefined });
-  await ask(test, requestKinds.authUserAdd, user("root"));
-  await ask(test, requestKinds.authUserGrantRole, { user: "root", role: "root" });
-  await ask(test, requestKinds.authUserAdd, user("eve"));
-  await ask(test, requestKinds.authRoleAdd, { name: "e" });
+  await propose(test, requestKinds.authUserAdd, user("root"));
+  await propose(test, requestKinds.authUserGrantRole, { user: "root", role: "root" });
+  await propose(test, requestKinds.authUserAdd, user("eve"));
+  await propose(test, requestKinds.authRoleAdd, { name: "e" });
   const perm = { permType: 1, key: bytes("e"), rangeEnd: bytes("f") };
-  await ask(test, requestKinds.authRoleGrantPermission, { name: "e", perm });
-  await ask(test, requestKinds.authUserGrantRole, { user: "eve", role: "e" });
-  await ask(test, requestKinds.authEnable, {});
+  await propose(test, requestKinds.authRoleGrantPermission, { name: "e", perm });
+  await propose(test, requestKinds.authUserGrantRole, { user: "eve", role: "e" });
+  await propose(test, requestKinds.authEnable, {});
   return { test, as: (username) => ({ username, authRevision: test.server.auth.state.revision }) };
 }
 
 describe("authentication at apply", () => {
   it("rejects entries with no user, an old auth revision or insufficient permissions", async () => {
     const { test, as } = await secured();
-    await refused(put(test, "e"), errors.userEmpty);
-    await refused(put(test, "x", as("eve")), errors.permissionDenied);
+    await assertRejects(put(test, "e"), errors.userEmpty);
+    await assertRejects(put(test, "x", as("eve")), errors.permissionDenied);
     await put(test, "e", as("eve"));
     const before = as("eve");
-    await ask(test, requestKinds.authRoleAdd, { name: "more" }, as("root"));
-    await refused(put(test, "e", before), errors.authOldRevision);
-    await refused(ask(test, requestKinds.authRoleAdd, { name: "own" }, as("eve")), errors.permissionDenied);
+    await propose(test, requestKinds.authRoleAdd, { name: "more" }, as("root"));
+    await assertRejects(put(test, "e", before), errors.authOldRevision);
+    await assertRejects(
+      propose(test, requestKinds.authRoleAdd, { name: "own" }, as("eve")),
+      errors.permissionDenied,
+    );
     assert.equal(test.get("x"), undefined);
     assert.deepEqual(test.server.auth.state.roleNames(), ["e", "more"]);
   });
@@ -84,15 +87,15 @@ describe("authentication at apply", () => {
     const { test, as } = await secured();
     const action = AlarmRequest_AlarmAction.ACTIVATE;
     const request = create(AlarmRequestSchema, { action, memberID: 5n, alarm: AlarmType.NOSPACE });
-    await ask(test, requestKinds.alarm, request, as("root"));
-    await refused(put(test, "x", as("eve")), errors.noSpace);
-    await refused(put(test, "x"), errors.noSpace);
+    await propose(test, requestKinds.alarm, request, as("root"));
+    await assertRejects(put(test, "x", as("eve")), errors.noSpace);
+    await assertRejects(put(test, "x"), errors.noSpace);
   });
 
   it("advances the applied index past a rejected entry", async () => {
     const { test, as } = await secured();
     const { appliedIndex } = test.server.raftStatus();
-    await refused(put(test, "x", as("eve")), errors.permissionDenied);
+    await assertRejects(put(test, "x", as("eve")), errors.permissionDenied);
     assert.equal(test.server.raftStatus().appliedIndex, appliedIndex + 1);
     await put(test, "x", as("root"));
     assert.equal(test.get("x"), "v");
@@ -101,14 +104,14 @@ describe("authentication at apply", () => {
   it("checks every key of a lease before attaching a key or revoking the lease", async () => {
     const { test, as } = await secured();
     const grant = { id: 5n as LeaseId, ttlSeconds: 1000 };
-    await ask(test, requestKinds.leaseGrant, grant, as("eve"));
+    await propose(test, requestKinds.leaseGrant, grant, as("eve"));
     for (let i = 0; i < 600; i++) await put(test, `e${i}`, as("eve"), 5n);
     await put(test, "e", as("eve"), 5n);
     await put(test, "x", as("root"), 5n);
-    await refused(put(test, "e", as("eve"), 5n), errors.permissionDenied);
+    await assertRejects(put(test, "e", as("eve"), 5n), errors.permissionDenied);
     const revoke = (caller: Caller) =>
-      ask(test, requestKinds.leaseRevoke, 5n, caller, encodeLeaseId(5n as LeaseId));
-    await refused(revoke(as("eve")), errors.permissionDenied);
+      propose(test, requestKinds.leaseRevoke, 5n, caller, encodeLeaseId(5n as LeaseId));
+    await assertRejects(revoke(as("eve")), errors.permissionDenied);
     assert.equal(test.get("e599"), "v");
     await revoke(as("root"));
     assert.equal(test.get("e599"), undefined);
@@ -117,7 +120,7 @@ describe("authentication at apply", () => {
 
   it("still revokes expired leases", async () => {
     const { test, as } = await secured();
-    await ask(test, requestKinds.leaseGrant, { id: 5n as LeaseId, ttlSeconds: 2 }, as("eve"));
+    await propose(test, requestKinds.leaseGrant, { id: 5n as LeaseId, ttlSeconds: 2 }, as("eve"));
     await put(test, "x", as("root"), 5n);
     await test.pass(4000);
     assert.equal(test.get("x"), undefined);
@@ -127,28 +130,28 @@ describe("authentication at apply", () => {
     const tokens = new FakeTokens();
     const { test, as } = await secured(tokens);
     const login = (name: string) =>
-      ask(test, requestKinds.authenticate, { name, simpleToken: tokens.newPrefix() });
+      propose(test, requestKinds.authenticate, { name, simpleToken: tokens.newPrefix() });
     for (const name of ["root", "root", "eve", "eve"]) await login(name);
     assert.equal(tokens.users.size, 4);
     const newPassword = { name: "root", hashedPassword: btoa("another") };
-    await ask(test, requestKinds.authUserChangePassword, newPassword, as("root"));
+    await propose(test, requestKinds.authUserChangePassword, newPassword, as("root"));
     assert.deepEqual([...tokens.users.values()], ["eve", "eve"]);
-    await ask(test, requestKinds.authUserDelete, { name: "eve" }, as("root"));
+    await propose(test, requestKinds.authUserDelete, { name: "eve" }, as("root"));
     assert.equal(tokens.users.size, 0);
-    await refused(login("eve"), errors.authFailed);
+    await assertRejects(login("eve"), errors.authFailed);
     await login("root");
-    await ask(test, requestKinds.authDisable, {}, as("root"));
+    await propose(test, requestKinds.authDisable, {}, as("root"));
     assert.equal(tokens.isEnabled, false);
-    await refused(login("root"), errors.authNotEnabled);
+    await assertRejects(login("root"), errors.authNotEnabled);
   });
 
   it("stores its state in etcd's buckets", async () => {
     const backend = new MemoryBackend({});
     const first = await startTestServer({ backend, authentication: fakeAuthentication() });
     const root = { name: "root", hashedPassword: btoa("hash"), options: undefined };
-    await ask(first, requestKinds.authUserAdd, root);
-    await ask(first, requestKinds.authUserGrantRole, { user: "root", role: "root" });
-    await ask(first, requestKinds.authEnable, {});
+    await propose(first, requestKinds.authUserAdd, root);
+    await propose(first, requestKinds.authUserGrantRole, { user: "root", role: "root" });
+    await propose(first, requestKinds.authEnable, {});
     await first.pass(200);
     const rows = (bucket: string) => backend.meta(bucket, undefined, 10).map(({ key }) => key);
     assert.deepEqual(rows("auth"), ["authEnabled", "authRevision"]);
@@ -158,27 +161,27 @@ describe("authentication at apply", () => {
 
 describe("enable-authorization", () => {
   const passwords: string[] = [];
-  const begin = async (test: TestServer) => {
-    const begun = beginEnabled(
+  const enable = async (test: TestServer) => {
+    const enabling = enableAuthAtStartup(
       test.server,
       () => "generated",
       (password) => passwords.push(password),
     );
-    await Promise.all([begun, test.run()]);
+    await Promise.all([enabling, test.run()]);
   };
 
   it("creates a root user, reports its password once, and serves no client until then", async () => {
     const authentication = fakeAuthentication(new FakeTokens(), { startsEnabled: true });
     const test = await startTestServer({ authentication });
-    assert.equal(test.server.auth.isAwaited, true);
+    assert.equal(test.server.auth.isPendingEnable, true);
     assert.equal(test.server.servesAll, false);
-    await begin(test);
+    await enable(test);
     assert.deepEqual(passwords, ["generated"]);
     assert.equal(test.server.auth.enabled, true);
     assert.equal(test.server.servesAll, true);
     const hash = String.fromCharCode(...test.server.auth.state.user("root")!.password);
     assert.equal(hash, "hash of generated");
-    await begin(test);
+    await enable(test);
     assert.deepEqual(passwords, ["generated"]);
   });
 
@@ -187,8 +190,8 @@ describe("enable-authorization", () => {
     const authentication = fakeAuthentication(new FakeTokens(), { startsEnabled: true });
     const test = await startTestServer({ authentication });
     const root = { name: "root", hashedPassword: btoa("mine"), options: undefined };
-    await ask(test, requestKinds.authUserAdd, root);
-    await begin(test);
+    await propose(test, requestKinds.authUserAdd, root);
+    await enable(test);
     assert.deepEqual(passwords, []);
     assert.equal(test.server.auth.enabled, true);
     assert.equal(String.fromCharCode(...test.server.auth.state.user("root")!.password), "mine");
@@ -199,9 +202,9 @@ describe("enable-authorization", () => {
       const options = { startsEnabled: true, takesOnlyPasswords };
       const test = await startTestServer({ authentication: fakeAuthentication(new FakeTokens(), options) });
       const root = { name: "root", hashedPassword: "", options: { noPassword: true } };
-      await ask(test, requestKinds.authUserAdd, root);
-      if (takesOnlyPasswords) await assert.rejects(begin(test), RootWithoutPasswordError);
-      else await begin(test);
+      await propose(test, requestKinds.authUserAdd, root);
+      if (takesOnlyPasswords) await assert.rejects(enable(test), RootWithoutPasswordError);
+      else await enable(test);
       assert.equal(test.server.auth.enabled, !takesOnlyPasswords);
     }
   });
@@ -215,9 +218,9 @@ describe("caller identity", () => {
     });
     const { auth } = test.server;
     assert.equal(auth.identify({ token: "any", commonName: "cn" }), undefined, "authentication is disabled");
-    await ask(test, requestKinds.authUserAdd, { name: "root", hashedPassword: "", options: undefined });
-    await ask(test, requestKinds.authUserGrantRole, { user: "root", role: "root" });
-    await ask(test, requestKinds.authEnable, {});
+    await propose(test, requestKinds.authUserAdd, { name: "root", hashedPassword: "", options: undefined });
+    await propose(test, requestKinds.authUserGrantRole, { user: "root", role: "root" });
+    await propose(test, requestKinds.authEnable, {});
     tokens.users.set("t", "root");
     const authRevision = auth.state.revision;
     assert.deepEqual(auth.identify({ token: "t", commonName: "cn" }), { username: "root", authRevision });

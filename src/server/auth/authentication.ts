@@ -6,10 +6,10 @@ import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { TokenIdentity } from "../../requests/auth/authenticate.ts";
 import { OpenStreams } from "./open-streams.ts";
-import type { MakeTokenProvider, PasswordHasher, TokenHost, TokenProvider } from "./token-provider.ts";
+import type { PasswordHasher, TokenHost, TokenProvider, TokenProviderFactory } from "./token-provider.ts";
 
 export interface AuthenticationOptions {
-  readonly makeTokens: MakeTokenProvider;
+  readonly createTokenProvider: TokenProviderFactory;
   readonly hasher: PasswordHasher;
   /** `--client-cert-auth`: use the common name of a verified client certificate as the user name. */
   readonly trustCertificates: boolean;
@@ -21,7 +21,7 @@ export interface AuthenticationOptions {
    * Neither client certificates nor externally issued tokens are accepted, so a user without a password
    * cannot authenticate.
    */
-  readonly takesOnlyPasswords?: boolean;
+  readonly isPasswordOnly?: boolean;
   /** Called when authentication is found enabled at startup, and whenever it is enabled later. */
   readonly onEnabled?: (() => void) | undefined;
 }
@@ -29,10 +29,10 @@ export interface AuthenticationOptions {
 /** The server interface that `Authentication` needs. */
 export interface AuthenticationHost extends TokenHost {
   /** Called when `isPendingEnable` becomes false. */
-  onBegun(): void;
+  onReady(): void;
 }
 
-export interface AuthenticationParts {
+export interface AuthenticationDependencies {
   readonly auth: AuthState;
   readonly authentication: AuthenticationOptions;
   readonly logger: Logger;
@@ -45,7 +45,7 @@ export interface Credentials {
   /** Common name of the verified client certificate. */
   readonly commonName: string | undefined;
   /** For a stream, its start time according to `wallMs`. */
-  readonly beganMs?: number | undefined;
+  readonly startedMs?: number | undefined;
 }
 
 export class Authentication {
@@ -57,20 +57,20 @@ export class Authentication {
   readonly #options: AuthenticationOptions;
   readonly #host: AuthenticationHost;
   readonly #clock: Clock;
-  #hasBegun: boolean;
+  #isReady: boolean;
 
-  constructor(parts: AuthenticationParts, host: AuthenticationHost) {
-    const { auth: state, authentication: options, logger } = parts;
+  constructor(dependencies: AuthenticationDependencies, host: AuthenticationHost) {
+    const { auth: state, authentication: options, logger } = dependencies;
     this.state = state;
     this.streams = new OpenStreams(state);
-    this.#clock = parts.clock;
+    this.#clock = dependencies.clock;
     this.logger = logger.at("server/auth/authentication.ts");
     this.hasher = options.hasher;
-    this.tokens = options.makeTokens(host, state);
+    this.tokens = options.createTokenProvider(host, state);
     this.#options = options;
     this.#host = host;
-    this.#hasBegun = !options.startsEnabled || state.enabled;
-    if (state.enabled) this.turnedOn();
+    this.#isReady = !options.startsEnabled || state.enabled;
+    if (state.enabled) this.onEnabled();
   }
 
   /** Unix time in milliseconds, used to check token expiry. */
@@ -83,12 +83,12 @@ export class Authentication {
   }
 
   /** True while clients must be rejected because authentication is about to be enabled. */
-  get isAwaited(): boolean {
-    return !this.#hasBegun;
+  get isPendingEnable(): boolean {
+    return !this.#isReady;
   }
 
-  get takesOnlyPasswords(): boolean {
-    return this.#options.takesOnlyPasswords === true;
+  get isPasswordOnly(): boolean {
+    return this.#options.isPasswordOnly === true;
   }
 
   /**
@@ -97,16 +97,16 @@ export class Authentication {
    */
   restored(): void {
     this.tokens.disable();
-    if (this.state.enabled) this.turnedOn();
+    if (this.state.enabled) this.onEnabled();
     this.streams.recheck();
   }
 
-  turnedOn(): void {
+  onEnabled(): void {
     this.tokens.enable();
     this.#options.onEnabled?.();
-    if (this.#hasBegun) return;
-    this.#hasBegun = true;
-    this.#host.onBegun();
+    if (this.#isReady) return;
+    this.#isReady = true;
+    this.#host.onReady();
   }
 
   /** The identity for the server's own proposals that are authorized at apply time. */
@@ -118,13 +118,13 @@ export class Authentication {
    * Identifies the caller. Returns undefined if there are no credentials or authentication is disabled.
    * @throws EtcdError `invalidAuthToken`, synchronously or as a rejection.
    */
-  identify({ token, commonName, beganMs }: Credentials): Caller | undefined | Promise<Caller | undefined> {
+  identify({ token, commonName, startedMs }: Credentials): Caller | undefined | Promise<Caller | undefined> {
     if (!this.state.enabled) return undefined;
     if (token === undefined) return this.#identifyByName(commonName);
-    const found = this.tokens.identify(token, this.state.revision, beganMs);
+    const found = this.tokens.identify(token, this.state.revision, startedMs);
     return found instanceof Promise
-      ? found.then((identity) => this.#known(token, identity))
-      : this.#known(token, found);
+      ? found.then((identity) => this.#requireIdentity(token, identity))
+      : this.#requireIdentity(token, found);
   }
 
   #identifyByName(commonName: string | undefined): Caller | undefined {
@@ -132,7 +132,7 @@ export class Authentication {
     return { username: commonName, authRevision: this.state.revision };
   }
 
-  #known(token: string, identity: TokenIdentity | undefined): TokenIdentity {
+  #requireIdentity(token: string, identity: TokenIdentity | undefined): TokenIdentity {
     if (identity) return identity;
     this.logger.warn("invalid auth token", { "token-fingerprint": this.#options.fingerprint(token) });
     throw errors.invalidAuthToken();
@@ -149,7 +149,7 @@ export class Authentication {
  * authenticate.
  */
 export const noTokens: AuthenticationOptions = {
-  makeTokens: () => ({
+  createTokenProvider: () => ({
     enable() {},
     disable() {},
     newPrefix: () => "",

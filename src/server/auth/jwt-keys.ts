@@ -3,7 +3,7 @@ import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } fr
 import { type CryptoKey, importPKCS8, importSPKI } from "jose";
 import { systemWords } from "../../lib/system-words.ts";
 import type { KeyFiles } from "./key-files.ts";
-import { TokenOptionsError, tokenFaults } from "./token-options.ts";
+import { TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
 
 /** The signing methods that etcd supports, and the key type of each. */
 const families: Readonly<Record<string, Family>> = {
@@ -63,22 +63,22 @@ export async function loadJwtKeys(settings: JwtKeySettings, files: KeyFiles): Pr
   const privateBytes = await readKey(files, "priv-key", privatePath);
   const family = families[method]!;
   if (family === "HMAC") {
-    if (privateBytes.length === 0) throw new TokenOptionsError(tokenFaults.missingKey);
+    if (privateBytes.length === 0) throw new TokenOptionsError(tokenErrorMessages.missingKey);
     return { method, verify: privateBytes, sign: privateBytes };
   }
-  const secret = privateBytes.length === 0 ? undefined : parsePrivate(privateBytes, family);
-  const open = publicBytes.length === 0 ? undefined : parsePublic(publicBytes, family);
-  if (secret && open && spki(createPublicKey(secret)) !== spki(open)) {
-    throw new TokenOptionsError(tokenFaults.keyMismatch);
+  const privateKey = privateBytes.length === 0 ? undefined : parsePrivate(privateBytes, family);
+  const publicKey = publicBytes.length === 0 ? undefined : parsePublic(publicBytes, family);
+  if (privateKey && publicKey && spki(createPublicKey(privateKey)) !== spki(publicKey)) {
+    throw new TokenOptionsError(tokenErrorMessages.keyMismatch);
   }
-  const verifying = open ?? (secret && createPublicKey(secret));
-  if (!verifying) throw new TokenOptionsError(tokenFaults.missingKey);
-  checkStrength(verifying);
+  const verifyKey = publicKey ?? (privateKey && createPublicKey(privateKey));
+  if (!verifyKey) throw new TokenOptionsError(tokenErrorMessages.missingKey);
+  checkStrength(verifyKey);
   try {
     return {
       method,
-      verify: await importSPKI(spki(verifying), method),
-      sign: secret && (await importPKCS8(pkcs8(secret), method)),
+      verify: await importSPKI(spki(verifyKey), method),
+      sign: privateKey && (await importPKCS8(pkcs8(privateKey), method)),
     };
   } catch {
     // The key's curve does not match the signing method.

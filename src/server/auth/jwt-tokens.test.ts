@@ -75,7 +75,7 @@ const grant = { username: "alice", authRevision: 123, prefix: "", index: 5 };
 const alice = { username: "alice", authRevision: 123 };
 
 /** The configurations that etcd's tests accept, and the key encodings that Go can parse. */
-const good = [
+const validOptions = [
   "jwt,priv-key=rsa.key,sign-method=RS256,ttl=1h",
   "jwt,pub-key=rsa.pub,priv-key=rsa.key,sign-method=RS384",
   "jwt,pub-key=rsa1.pub,priv-key=rsa1.key,sign-method=RS512",
@@ -92,7 +92,7 @@ const good = [
 ];
 
 describe("JwtTokens", () => {
-  for (const text of good) {
+  for (const text of validOptions) {
     it(`signs and verifies with ${text}`, async () => {
       const { tokens, clock } = await open(text);
       const token = await tokens.issue(grant);
@@ -127,7 +127,7 @@ describe("JwtTokens", () => {
   });
 
   const options = "auth: invalid auth options";
-  const bad: readonly (readonly [string, string | RegExp])[] = [
+  const invalidOptions: readonly (readonly [string, string | RegExp])[] = [
     ["jwt", options],
     ["jwt,sign-method=invalid", options],
     ["jwt,sign-method=RS256,ttl=forever", options],
@@ -151,7 +151,7 @@ describe("JwtTokens", () => {
     ["jwt,sign-method=ES256,priv-key=p384.key", "key is invalid"],
     ["jwt,sign-method=RS256,priv-key=weak.key", /^key is invalid: 1024 bits/],
   ];
-  for (const [text, message] of bad) {
+  for (const [text, message] of invalidOptions) {
     it(`rejects ${text}`, async () => {
       const keyFiles = files();
       await assert.rejects(open(text, keyFiles), { name: "TokenOptionsError", message });
@@ -173,7 +173,7 @@ describe("JwtTokens", () => {
     const full = { username: "alice", revision: 1 };
     const nowSeconds = Math.floor(clock.wallMs() / 1000);
     assert.ok(await tokens.identify(await sign(full)), "exp may be missing");
-    const refused = {
+    const invalidTokens = {
       expired: await sign({ ...full, exp: nowSeconds }),
       "not yet": await sign({ ...full, nbf: nowSeconds + 60 }),
       "no username": await sign({ revision: 1 }),
@@ -187,8 +187,8 @@ describe("JwtTokens", () => {
         .setProtectedHeader({ alg: "HS256" })
         .sign(Buffer.from(spki(rsa))),
     };
-    for (const [why, token] of Object.entries(refused)) {
-      assert.equal(await tokens.identify(token), undefined, why);
+    for (const [reason, token] of Object.entries(invalidTokens)) {
+      assert.equal(await tokens.identify(token), undefined, reason);
     }
   });
 
@@ -241,8 +241,8 @@ describe("JwtTokens", () => {
 });
 
 /** Polls until `condition` is true. The test timeout bounds the wait. */
-async function waitFor(holds: () => boolean): Promise<void> {
-  while (!holds()) {
+async function waitFor(condition: () => boolean): Promise<void> {
+  while (!condition()) {
     await settle();
     await new Promise((resolve) => setImmediate(resolve));
   }

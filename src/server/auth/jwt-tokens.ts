@@ -13,7 +13,12 @@ import type { TokenGrant, TokenIdentity } from "../../requests/auth/authenticate
 import { WorkSlots } from "../work-slots.ts";
 import { isSignMethod, type JwtKeySettings, type JwtKeys, loadJwtKeys } from "./jwt-keys.ts";
 import type { KeyFiles } from "./key-files.ts";
-import { type TokenOptions, TokenOptionsError, tokenFaults, warnOfUnknown } from "./token-options.ts";
+import {
+  type TokenOptions,
+  TokenOptionsError,
+  tokenErrorMessages,
+  warnAboutUnknownOptions,
+} from "./token-options.ts";
 import type { TokenProvider } from "./token-provider.ts";
 
 /** etcd's default, used when neither `ttl` nor `JwtTokensOptions.ttlMs` is set. */
@@ -27,7 +32,7 @@ const cacheCharactersMax = 8 * 1024 * 1024;
 const slots = 2;
 const waitingMax = 32_768;
 /** At most one rejected token is logged per interval. */
-const refusalLogMs = 1_000;
+const rejectionLogIntervalMs = 1_000;
 
 export interface JwtTokensOptions {
   readonly clock: Clock;
@@ -55,15 +60,15 @@ export class JwtTokens implements TokenProvider {
   readonly #files: KeyFiles;
   readonly #settings: JwtKeySettings;
   readonly #ttlMs: number;
-  readonly #watching: { close(): void };
+  readonly #watcher: { close(): void };
   readonly #slots = new WorkSlots(slots, waitingMax);
   #keys: JwtKeys;
   /** Keyed by token, oldest first. */
   #verified = new Map<string, Verified>();
   #verifiedCharacters = 0;
-  readonly #underWay = new Map<string, Promise<Verified | undefined>>();
-  #refusalLoggedMs = Number.NEGATIVE_INFINITY;
-  #refusalsUnlogged = 0;
+  readonly #inFlight = new Map<string, Promise<Verified | undefined>>();
+  #rejectionLoggedMs = Number.NEGATIVE_INFINITY;
+  #suppressedRejections = 0;
   #reloads: Promise<void> = Promise.resolve();
 
   private constructor(
@@ -77,30 +82,31 @@ export class JwtTokens implements TokenProvider {
     this.#settings = settings;
     this.#ttlMs = ttlMs;
     this.#keys = keys;
-    this.#watching = watch(() => this.#reload());
+    this.#watcher = watch(() => this.#reload());
   }
 
   /** Loads the keys. Rejects with a `TokenOptionsError`. */
   static async open(options: JwtTokensOptions): Promise<JwtTokens> {
     const { tokenOptions, logger, files } = options;
     let changed = () => {};
-    let watching: { close(): void } | undefined;
+    let watcher: { close(): void } | undefined;
     try {
       const { settings, ttlMs } = jwtSettings(tokenOptions, options.ttlMs ?? defaultTtlMs);
       const paths = [settings.publicPath, settings.privatePath].filter((path) => path !== undefined);
       // Start watching before reading, so that no change is missed.
-      watching = files.watch(paths, () => changed());
+      watcher = files.watch(paths, () => changed());
       const keys = await loadJwtKeys(settings, files);
-      warnOfUnknown(tokenOptions, logger);
+      warnAboutUnknownOptions(tokenOptions, logger);
       return new JwtTokens(options, { keys, settings, ttlMs }, (reload) => {
         changed = reload;
-        return watching!;
+        return watcher!;
       });
     } catch (error) {
-      watching?.close();
-      if (error instanceof TokenOptionsError && error.message !== tokenFaults.invalidMethod) throw error;
+      watcher?.close();
+      if (error instanceof TokenOptionsError && error.message !== tokenErrorMessages.invalidMethod)
+        throw error;
       logger.error("problem loading JWT options", { error: (error as Error).message });
-      throw new TokenOptionsError(tokenFaults.invalidOptions);
+      throw new TokenOptionsError(tokenErrorMessages.invalidOptions);
     }
   }
 
@@ -115,7 +121,7 @@ export class JwtTokens implements TokenProvider {
 
   async issue({ username, authRevision }: TokenGrant, login?: string): Promise<string> {
     const { method, sign } = this.#keys;
-    if (!sign) throw new EtcdError(GrpcCode.unknown, tokenFaults.verifyOnly);
+    if (!sign) throw new EtcdError(GrpcCode.unknown, tokenErrorMessages.verifyOnly);
     const exp = Math.floor((this.#clock.wallMs() + this.#ttlMs) / 1000);
     return this.#slots.run(() =>
       new SignJWT({ username, revision: authRevision, exp, ...(login !== undefined && { login }) })
@@ -133,24 +139,24 @@ export class JwtTokens implements TokenProvider {
     token: string,
     atMs = this.#clock.wallMs(),
   ): JwtIdentity | undefined | Promise<JwtIdentity | undefined> {
-    const known = this.#verified.get(token);
-    if (known) return this.#goodAt(known, atMs);
+    const cached = this.#verified.get(token);
+    if (cached) return this.#validAt(cached, atMs);
     // Reject anything that does not look like a JWT before paying for a signature check.
-    if (!/^[\w-]+\.[\w-]+\.[\w-]+$/.test(token)) return this.#refused("token is malformed");
-    let verifying = this.#underWay.get(token);
+    if (!/^[\w-]+\.[\w-]+\.[\w-]+$/.test(token)) return this.#reject("token is malformed");
+    let verifying = this.#inFlight.get(token);
     if (!verifying) {
-      verifying = this.#slots.run(() => this.#verify(token)).finally(() => this.#underWay.delete(token));
-      this.#underWay.set(token, verifying);
+      verifying = this.#slots.run(() => this.#verify(token)).finally(() => this.#inFlight.delete(token));
+      this.#inFlight.set(token, verifying);
     }
-    return verifying.then((verified) => verified && this.#goodAt(verified, atMs));
+    return verifying.then((verified) => verified && this.#validAt(verified, atMs));
   }
 
-  #goodAt({ identity, expiresMs }: Verified, atMs: number): JwtIdentity | undefined {
-    return atMs < expiresMs ? identity : this.#refused("token is expired");
+  #validAt({ identity, expiresMs }: Verified, atMs: number): JwtIdentity | undefined {
+    return atMs < expiresMs ? identity : this.#reject("token is expired");
   }
 
   close(): void {
-    this.#watching.close();
+    this.#watcher.close();
   }
 
   /** Verifies everything except expiry, which depends on the time that the caller passes. */
@@ -158,8 +164,8 @@ export class JwtTokens implements TokenProvider {
     const keys = this.#keys;
     try {
       const { username, revision, exp, login } = await this.#claims(token, keys);
-      if (typeof username !== "string") return this.#refused("missing username claim");
-      if (typeof revision !== "number" || !(revision >= 0)) return this.#refused("missing revision claim");
+      if (typeof username !== "string") return this.#reject("missing username claim");
+      if (typeof revision !== "number" || !(revision >= 0)) return this.#reject("missing revision claim");
       const identity = {
         username,
         authRevision: Math.trunc(revision),
@@ -167,10 +173,10 @@ export class JwtTokens implements TokenProvider {
       };
       const expiresMs = exp === undefined ? Number.POSITIVE_INFINITY : exp * 1000;
       const verified = { identity, expiresMs };
-      if (keys === this.#keys) this.#remember(token, verified);
+      if (keys === this.#keys) this.#cache(token, verified);
       return verified;
     } catch (error) {
-      return this.#refused((error as Error).message);
+      return this.#reject((error as Error).message);
     }
   }
 
@@ -185,28 +191,28 @@ export class JwtTokens implements TokenProvider {
     }
   }
 
-  #remember(token: string, verified: Verified): void {
+  #cache(token: string, verified: Verified): void {
     if (this.#verified.has(token) || token.length > cacheCharactersMax) return;
     this.#verifiedCharacters += token.length;
     this.#verified.set(token, verified);
     while (this.#verifiedCharacters > cacheCharactersMax) {
-      this.#forget(this.#verified.keys().next().value!);
+      this.#evict(this.#verified.keys().next().value!);
     }
   }
 
-  #forget(token: string): void {
+  #evict(token: string): void {
     if (this.#verified.delete(token)) this.#verifiedCharacters -= token.length;
   }
 
-  #refused(error: string): undefined {
+  #reject(error: string): undefined {
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#refusalLoggedMs < refusalLogMs) {
-      this.#refusalsUnlogged++;
+    if (nowMs - this.#rejectionLoggedMs < rejectionLogIntervalMs) {
+      this.#suppressedRejections++;
       return undefined;
     }
-    this.#logger.warn("failed to parse a JWT token", { error, "not-logged": this.#refusalsUnlogged });
-    this.#refusalLoggedMs = nowMs;
-    this.#refusalsUnlogged = 0;
+    this.#logger.warn("failed to parse a JWT token", { error, "not-logged": this.#suppressedRejections });
+    this.#rejectionLoggedMs = nowMs;
+    this.#suppressedRejections = 0;
     return undefined;
   }
 
@@ -238,7 +244,7 @@ function jwtSettings(
   if (method === "none") {
     throw new TokenOptionsError("unsupported signing method: *jwt.signingMethodNone");
   }
-  if (!isSignMethod(method)) throw new TokenOptionsError(tokenFaults.invalidMethod);
+  if (!isSignMethod(method)) throw new TokenOptionsError(tokenErrorMessages.invalidMethod);
   return {
     settings: {
       method,

@@ -4,7 +4,7 @@ import type { KeyFiles } from "./key-files.ts";
 import { PresharedSecret, PresharedToken } from "./preshared-token.ts";
 import { SimpleTokens, type SimpleTokensOptions, ttlMsOf } from "./simple-tokens.ts";
 import { parseTokenOptions, TokenOptionsError } from "./token-options.ts";
-import type { MakeTokenProvider, TokenHost, TokenProvider } from "./token-provider.ts";
+import type { TokenHost, TokenProvider, TokenProviderFactory } from "./token-provider.ts";
 
 export interface OpenTokensOptions extends Omit<SimpleTokensOptions, "appliedIndex"> {
   /** `--auth-token`. */
@@ -19,7 +19,7 @@ export interface OpenTokensOptions extends Omit<SimpleTokensOptions, "appliedInd
  * Loads the keys or secret that `--auth-token` names, and returns a factory to call once the server exists.
  * @throws TokenOptionsError, which prevents startup.
  */
-export async function openTokens(options: OpenTokensOptions): Promise<MakeTokenProvider> {
+export async function openTokens(options: OpenTokensOptions): Promise<TokenProviderFactory> {
   const { authToken, authTokenPersistent = false, logger } = options;
   const simple = (host: Pick<TokenHost, "appliedIndex">) =>
     new SimpleTokens({ ...options, appliedIndex: () => host.appliedIndex() });
@@ -39,7 +39,7 @@ export async function openTokens(options: OpenTokensOptions): Promise<MakeTokenP
       const tokens = await JwtTokens.open({ ...options, tokenOptions });
       return () => tokens;
     }
-    const { KeptLogins } = await import("./kept-logins.ts");
+    const { KeptLogins: PersistentTokens } = await import("./persistent-tokens.ts");
     const tokens = await JwtTokens.open({ ...options, tokenOptions, ttlMs: ttlMsOf(options) });
     return (host, users) => new KeptLogins(tokens, users, host);
   }

@@ -9,30 +9,30 @@ import { PasswordQueue } from "./password-queue.ts";
 class HeldThread implements PasswordThread {
   work: PasswordWork | undefined;
   ended = false;
-  #answer: PromiseWithResolvers<string | boolean> | undefined;
+  #result: PromiseWithResolvers<string | boolean> | undefined;
 
   run(work: PasswordWork): Promise<string | boolean> {
     this.work = work;
-    this.#answer = Promise.withResolvers();
-    return this.#answer.promise;
+    this.#result = Promise.withResolvers();
+    return this.#result.promise;
   }
 
   async finish(): Promise<PasswordWork> {
     const work = this.work!;
     this.work = undefined;
-    this.#answer!.resolve(work.kind === "hash" ? `hash of ${work.password}` : work.hash === work.password);
+    this.#result!.resolve(work.kind === "hash" ? `hash of ${work.password}` : work.hash === work.password);
     await settle();
     return work;
   }
 
   async fail(): Promise<void> {
-    this.#answer!.reject(new Error("broken"));
+    this.#result!.reject(new Error("broken"));
     await settle();
   }
 
   end(): void {
     this.ended = true;
-    this.#answer?.reject(new Error("ended"));
+    this.#result?.reject(new Error("ended"));
   }
 }
 
@@ -50,7 +50,7 @@ function setUp({ threadsMax = 1, cost = 10 } = {}) {
 }
 
 const tooMany = { message: "etcdserver: too many requests" };
-const quiet = (promise: Promise<unknown>) => void promise.catch(() => {});
+const ignoreErrors = (promise: Promise<unknown>) => void promise.catch(() => {});
 
 describe("PasswordQueue", () => {
   it("hashes with the configured cost and verifies passwords", async () => {
@@ -68,7 +68,7 @@ describe("PasswordQueue", () => {
   it("uses bcrypt's default cost if the configured one is out of range", async () => {
     for (const cost of [0, 3, 32]) {
       const { queue, threads, logger } = setUp({ cost });
-      quiet(queue.hash("x"));
+      ignoreErrors(queue.hash("x"));
       assert.deepEqual(threads[0]!.work, { kind: "hash", password: "x", cost: 10 });
       assert.equal(logger.lines[0]?.message, "use default bcrypt cost instead of the invalid given cost");
     }
@@ -80,18 +80,18 @@ describe("PasswordQueue", () => {
       code: 2,
       message: "bcrypt: password length exceeds 72 bytes",
     });
-    quiet(queue.hash("a".repeat(72)));
+    ignoreErrors(queue.hash("a".repeat(72)));
     await threads[0]!.finish();
-    quiet(queue.matches("a".repeat(1_000_000), "hash"));
+    ignoreErrors(queue.matches("a".repeat(1_000_000), "hash"));
     const { password } = threads[0]!.work!;
     assert.ok(password.length < 80 && password.startsWith("a".repeat(72)));
   });
 
   it("schedules a password guesser after callers without failures", async () => {
     const { queue, threads } = setUp();
-    for (let n = 0; n < 1000; n++) quiet(queue.matches(`guess ${n}`, "root", { source: "10.0.0.1" }));
-    for (const user of ["alice", "bob"]) quiet(queue.matches(user, user, { source: "10.0.0.1" }));
-    quiet(queue.matches("root", "root", { source: "10.0.0.2" }));
+    for (let n = 0; n < 1000; n++) ignoreErrors(queue.matches(`guess ${n}`, "root", { source: "10.0.0.1" }));
+    for (const user of ["alice", "bob"]) ignoreErrors(queue.matches(user, user, { source: "10.0.0.1" }));
+    ignoreErrors(queue.matches("root", "root", { source: "10.0.0.2" }));
     const order: string[] = [];
     for (let n = 0; n < 5; n++) order.push((await threads[0]!.finish()).password);
     // The first guess started before the other jobs were queued.
@@ -101,10 +101,10 @@ describe("PasswordQueue", () => {
   it("queues 1,500 users from one address without rejecting any", async () => {
     const { queue, threads } = setUp();
     const users = Array.from({ length: 1500 }, (_, n) => `user ${n}`);
-    const answers = Promise.all(users.map((user) => queue.matches(user, user, { source: "10.0.0.1" })));
+    const results = Promise.all(users.map((user) => queue.matches(user, user, { source: "10.0.0.1" })));
     for (const _ of users) await threads[0]!.finish();
-    assert.deepEqual(new Set(await answers), new Set([true]));
-    assert.equal(queue.askers, 0);
+    assert.deepEqual(new Set(await results), new Set([true]));
+    assert.equal(queue.callers, 0);
   });
 
   it("coalesces identical jobs", async () => {
@@ -120,37 +120,37 @@ describe("PasswordQueue", () => {
 
   it("limits waiting callers per source and in total", async () => {
     const { queue } = setUp();
-    const ask = (source: string) => queue.matches("p", "p", { source });
-    for (let n = 0; n < 8_192; n++) quiet(ask("a"));
-    await assert.rejects(ask("a"), tooMany);
-    for (let n = 0; n < 8_192; n++) quiet(ask(`b${n}`));
-    assert.equal(queue.askers, 16_384);
-    await assert.rejects(ask("c"), tooMany);
+    const submit = (source: string) => queue.matches("p", "p", { source });
+    for (let n = 0; n < 8_192; n++) ignoreErrors(submit("a"));
+    await assert.rejects(submit("a"), tooMany);
+    for (let n = 0; n < 8_192; n++) ignoreErrors(submit(`b${n}`));
+    assert.equal(queue.callers, 16_384);
+    await assert.rejects(submit("c"), tooMany);
   });
 
   it("limits the queued passwords per user and source to 1,024", async () => {
     const { queue } = setUp();
-    quiet(queue.matches("first", "x"));
-    for (let n = 0; n < 1024; n++) quiet(queue.matches(`${n}`, "root", { source: "a" }));
+    ignoreErrors(queue.matches("first", "x"));
+    for (let n = 0; n < 1024; n++) ignoreErrors(queue.matches(`${n}`, "root", { source: "a" }));
     await assert.rejects(queue.matches("more", "root", { source: "a" }), tooMany);
-    quiet(queue.matches("mine", "alice", { source: "a" }));
-    quiet(queue.matches("more", "root", { source: "b" }));
+    ignoreErrors(queue.matches("mine", "alice", { source: "a" }));
+    ignoreErrors(queue.matches("more", "root", { source: "b" }));
     assert.equal(queue.waiting, 1026);
   });
 
   it("drops a job when all its callers have cancelled", async () => {
     const { queue, threads } = setUp();
-    quiet(queue.matches("first", "x"));
+    ignoreErrors(queue.matches("first", "x"));
     const [one, other] = [new AbortController(), new AbortController()];
-    const asked = [
+    const pending = [
       queue.matches("a", "h", { signal: one.signal }),
       queue.matches("a", "h", { signal: other.signal }),
     ];
     one.abort();
-    await assert.rejects(asked[0]!, { message: "context canceled" });
+    await assert.rejects(pending[0]!, { message: "context canceled" });
     assert.equal(queue.waiting, 1);
     other.abort();
-    await assert.rejects(asked[1]!, { message: "context canceled" });
+    await assert.rejects(pending[1]!, { message: "context canceled" });
     assert.equal(queue.waiting, 0);
     await assert.rejects(queue.matches("a", "h", { signal: one.signal }), { message: "context canceled" });
     await threads[0]!.finish();
@@ -162,16 +162,16 @@ describe("PasswordQueue", () => {
 
   it("uses at most `threadsMax` threads and stops them when idle", async () => {
     const { queue, threads, clock } = setUp({ threadsMax: 2 });
-    const asked = ["a", "b", "c"].map((password) => queue.matches(password, "b"));
+    const pending = ["a", "b", "c"].map((password) => queue.matches(password, "b"));
     assert.equal(threads.length, 2);
     assert.equal(queue.waiting, 1);
     for (const thread of [threads[0]!, threads[1]!, threads[0]!]) await thread.finish();
-    assert.deepEqual(await Promise.all(asked), [false, true, false]);
+    assert.deepEqual(await Promise.all(pending), [false, true, false]);
     await clock.advance(59_000);
     assert.deepEqual([threads[0]!.ended, threads[1]!.ended], [false, false]);
     await clock.advance(1_000);
     assert.deepEqual([threads[0]!.ended, threads[1]!.ended], [true, true]);
-    quiet(queue.matches("d", "b"));
+    ignoreErrors(queue.matches("d", "b"));
     assert.equal(threads.length, 3);
     assert.equal(clock.pendingTimers, 1);
   });
@@ -182,7 +182,7 @@ describe("PasswordQueue", () => {
     await threads[0]!.fail();
     await assert.rejects(first!, { message: "password check failed" });
     assert.equal(threads.length, 2);
-    quiet(second!);
+    ignoreErrors(second!);
     await clock.advance(60_000);
     assert.ok(threads[1]!.ended);
     await assert.rejects(second!, { message: "password check failed" });
@@ -192,9 +192,9 @@ describe("PasswordQueue", () => {
 
   it("rejects all callers when closed", async () => {
     const { queue, threads } = setUp();
-    const asked = ["a", "b"].map((password) => queue.matches(password, "c"));
+    const pending = ["a", "b"].map((password) => queue.matches(password, "c"));
     queue.close();
-    for (const one of asked) await assert.rejects(one, { message: "etcdserver: server stopped" });
+    for (const one of pending) await assert.rejects(one, { message: "etcdserver: server stopped" });
     await assert.rejects(queue.hash("x"), { message: "etcdserver: server stopped" });
     assert.ok(threads[0]!.ended);
   });

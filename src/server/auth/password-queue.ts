@@ -10,16 +10,16 @@ import { errors } from "../../errors/table.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { PasswordThread, PasswordWork } from "../../lib/password-work.ts";
-import { type PasswordPath, PasswordTurns } from "./password-turns.ts";
-import type { Asking, PasswordHasher } from "./token-provider.ts";
+import { type PasswordPath, PasswordScheduler } from "./password-scheduler.ts";
+import type { PasswordHasher, PasswordJobContext } from "./token-provider.ts";
 
 /**
  * Maximum number of waiting callers. Each uses 3.5 KiB including its call, or 30 KiB with its own connection,
  * for a total of 60 to 500 MiB.
  */
-const askersMax = 16_384;
+const callersMax = 16_384;
 /** Maximum number of waiting callers per source address, which leaves capacity for others. */
-const askersPerSourceMax = askersMax / 2;
+const callersPerSourceMax = callersMax / 2;
 /** Maximum number of distinct queued passwords per user and source. At most one of them is correct. */
 const passwordsPerUserMax = 1024;
 /** Threads are stopped after this idle time, because each uses several megabytes. */
@@ -40,15 +40,15 @@ export interface PasswordQueueOptions {
   readonly logger: Logger;
 }
 
-interface Asker {
+interface WaitingCaller {
   readonly source: string;
-  readonly answer: PromiseWithResolvers<string | boolean>;
+  readonly result: PromiseWithResolvers<string | boolean>;
 }
 
-interface Question {
+interface Job {
   readonly work: PasswordWork;
   readonly path: PasswordPath;
-  readonly askers: Set<Asker>;
+  readonly callers: Set<WaitingCaller>;
   /** The key for coalescing identical jobs; empty if the job cannot be shared. */
   readonly name: string;
 }
@@ -56,12 +56,12 @@ interface Question {
 export class PasswordQueue implements PasswordHasher {
   readonly #options: PasswordQueueOptions;
   readonly #cost: number;
-  readonly #waiting = new PasswordTurns<Question>();
-  readonly #shared = new Map<string, Question>();
+  readonly #waiting = new PasswordScheduler<Job>();
+  readonly #shared = new Map<string, Job>();
   readonly #idle: PasswordThread[] = [];
   readonly #busy = new Set<PasswordThread>();
-  #askers = 0;
-  readonly #askersOf = new Map<string, number>();
+  #callers = 0;
+  readonly #callersBySource = new Map<string, number>();
   #idleTimer: Timer | undefined;
   #closed = false;
 
@@ -76,19 +76,19 @@ export class PasswordQueue implements PasswordHasher {
   }
 
   /** Number of callers waiting for a result. */
-  get askers(): number {
-    return this.#askers;
+  get callers(): number {
+    return this.#callers;
   }
 
-  async hash(password: string, asking: Asking = {}): Promise<string> {
+  async hash(password: string, context: PasswordJobContext = {}): Promise<string> {
     if (Buffer.byteLength(password) > passwordBytesMax) throw passwordTooLong();
     const work = { kind: "hash", password, cost: this.#cost } as const;
-    return (await this.#ask(work, asking, "")) as string;
+    return (await this.#submit(work, context, "")) as string;
   }
 
-  async matches(password: string, hash: string, asking: Asking = {}): Promise<boolean> {
-    const work = { kind: "match", password: significant(password), hash } as const;
-    return (await this.#ask(work, asking, `${hash}\n${work.password}`)) as boolean;
+  async matches(password: string, hash: string, context: PasswordJobContext = {}): Promise<boolean> {
+    const work = { kind: "match", password: significantPrefix(password), hash } as const;
+    return (await this.#submit(work, context, `${hash}\n${work.password}`)) as boolean;
   }
 
   close(): void {
@@ -96,100 +96,104 @@ export class PasswordQueue implements PasswordHasher {
     this.#idleTimer?.cancel();
     for (const thread of this.#idle.splice(0)) thread.end();
     for (const thread of this.#busy) thread.end();
-    for (let question = this.#waiting.take(); question; question = this.#waiting.take()) {
-      this.#answer(question, errors.stopped());
+    for (let job = this.#waiting.take(); job; job = this.#waiting.take()) {
+      this.#complete(job, errors.stopped());
     }
   }
 
-  #ask(work: PasswordWork, { source = "", signal }: Asking, name: string): Promise<string | boolean> {
+  #submit(
+    work: PasswordWork,
+    { source = "", signal }: PasswordJobContext,
+    name: string,
+  ): Promise<string | boolean> {
     if (this.#closed) return Promise.reject(errors.stopped());
     if (signal?.aborted) return Promise.reject(errors.contextCanceled());
-    if (this.#askers >= askersMax || this.#countOf(source) >= askersPerSourceMax) {
+    if (this.#callers >= callersMax || this.#countOf(source) >= callersPerSourceMax) {
       return Promise.reject(errors.tooManyRequests());
     }
-    let question = this.#shared.get(name);
-    if (!question) {
+    let job = this.#shared.get(name);
+    if (!job) {
       const path = [source, work.kind === "match" ? work.hash : ""] as const;
       if (work.kind === "match" && this.#waiting.sizeUnder(path) >= passwordsPerUserMax) {
         return Promise.reject(errors.tooManyRequests());
       }
-      question = { work, path, askers: new Set(), name };
-      if (name !== "") this.#shared.set(name, question);
-      this.#waiting.put(path, question);
+      job = { work, path, callers: new Set(), name };
+      if (name !== "") this.#shared.set(name, job);
+      this.#waiting.put(path, job);
     }
-    const asker = { source, answer: Promise.withResolvers<string | boolean>() };
-    question.askers.add(asker);
+    const caller = { source, result: Promise.withResolvers<string | boolean>() };
+    job.callers.add(caller);
     this.#count(source, 1);
-    if (signal) this.#giveUpOn(signal, question, asker);
+    if (signal) this.#cancelOnAbort(signal, job, caller);
     this.#next();
-    return asker.answer.promise;
+    return caller.result.promise;
   }
 
   #countOf(source: string): number {
-    return this.#askersOf.get(source) ?? 0;
+    return this.#callersBySource.get(source) ?? 0;
   }
 
   #count(source: string, change: 1 | -1): void {
-    this.#askers += change;
+    this.#callers += change;
     const count = this.#countOf(source) + change;
-    if (count === 0) this.#askersOf.delete(source);
-    else this.#askersOf.set(source, count);
+    if (count === 0) this.#callersBySource.delete(source);
+    else this.#callersBySource.set(source, count);
   }
 
-  #giveUpOn(signal: AbortSignal, question: Question, asker: Asker): void {
-    const gone = () => {
-      if (!question.askers.delete(asker)) return;
-      this.#count(asker.source, -1);
-      asker.answer.reject(errors.contextCanceled());
-      if (question.askers.size > 0 || !this.#waiting.remove(question.path, question)) return;
-      this.#shared.delete(question.name);
+  #cancelOnAbort(signal: AbortSignal, job: Job, caller: WaitingCaller): void {
+    const onAbort = () => {
+      if (!job.callers.delete(caller)) return;
+      this.#count(caller.source, -1);
+      caller.result.reject(errors.contextCanceled());
+      if (job.callers.size > 0 || !this.#waiting.remove(job.path, job)) return;
+      this.#shared.delete(job.name);
     };
-    signal.addEventListener("abort", gone, { once: true });
-    const forget = () => signal.removeEventListener("abort", gone);
-    asker.answer.promise.then(forget, forget);
+    signal.addEventListener("abort", onAbort, { once: true });
+    const removeListener = () => signal.removeEventListener("abort", onAbort);
+    caller.result.promise.then(removeListener, removeListener);
   }
 
   #next(): void {
     while (this.#waiting.size > 0 && this.#busy.size < this.#options.threadsMax) {
       const thread = this.#idle.pop() ?? this.#options.startThread();
-      const question = this.#waiting.take()!;
+      const job = this.#waiting.take()!;
       this.#busy.add(thread);
-      void this.#work(thread, question);
+      void this.#work(thread, job);
     }
   }
 
-  async #work(thread: PasswordThread, question: Question): Promise<void> {
+  async #work(thread: PasswordThread, job: Job): Promise<void> {
     const { clock, logger } = this.#options;
-    const tooLong = clock.after(workMsMax, () => thread.end());
-    let answer: string | boolean | EtcdError;
+    const timeout = clock.after(workMsMax, () => thread.end());
+    let result: string | boolean | EtcdError;
     try {
-      answer = await thread.run(question.work);
-      if (typeof answer === "boolean") this.#waiting.found(question.path, answer);
+      result = await thread.run(job.work);
+      if (typeof result === "boolean") this.#waiting.recordResult(job.path, result);
       if (!this.#closed) this.#idle.push(thread);
     } catch (error) {
       thread.end();
       if (!this.#closed) logger.warn("failed to hash or verify password", { error: String(error) });
-      answer = this.#closed ? errors.stopped() : new EtcdError(GrpcCode.internal, "password check failed");
+      result = this.#closed ? errors.stopped() : new EtcdError(GrpcCode.internal, "password check failed");
     }
-    tooLong.cancel();
+    timeout.cancel();
     this.#busy.delete(thread);
-    this.#answer(question, answer);
+    this.#complete(job, result);
     this.#next();
-    this.#restLater();
+    this.#scheduleIdleStop();
   }
 
-  #answer(question: Question, answer: string | boolean | EtcdError): void {
-    if (question.name !== "") this.#shared.delete(question.name);
-    for (const { source, answer: asked } of question.askers) {
+  #complete(job: Job, result: string | boolean | EtcdError): void {
+    if (job.name !== "") this.#shared.delete(job.name);
+    for (const { source, result: deferred } of job.callers) {
       this.#count(source, -1);
-      if (answer instanceof EtcdError) asked.reject(answer);
-      else asked.resolve(answer);
+      if (result instanceof EtcdError) deferred.reject(result);
+      else deferred.resolve(result);
     }
-    question.askers.clear();
+    job.callers.clear();
   }
 
   /** Stops the threads after `idleMs` without work. */
-  #restLater(): void {
+  #scheduleIdleStop(): void {
     this.#idleTimer?.cancel();
     if (this.#closed || this.#busy.size > 0) return;
     this.#idleTimer = this.#options.clock.after(idleMs, () => {
@@ -202,7 +206,7 @@ export class PasswordQueue implements PasswordHasher {
  * Copies the prefix that bcrypt uses, so that the rest can be garbage-collected. One extra code unit avoids
  * splitting a surrogate pair.
  */
-function significant(password: string): string {
+function significantPrefix(password: string): string {
   if (password.length <= passwordBytesMax) return password;
   return Buffer.from(password.slice(0, passwordBytesMax + 1), "utf16le").toString("utf16le");
 }

@@ -8,9 +8,9 @@ import { MemoryFiles } from "./testing/memory-files.ts";
 
 const secret = "some-secret-token";
 
-async function make(authToken: string, files = new MemoryFiles(), environment = {}) {
+async function openProvider(authToken: string, files = new MemoryFiles(), environment = {}) {
   const logger = recordingLogger();
-  const makeProvider = await openTokens({
+  const createProvider = await openTokens({
     authToken,
     files,
     environment,
@@ -19,7 +19,7 @@ async function make(authToken: string, files = new MemoryFiles(), environment = 
     randomU32: () => 1,
     ttlSeconds: 300,
   });
-  const provider = makeProvider({ appliedIndex: () => 100, linearizable: assert.fail }, new AuthState());
+  const provider = createProvider({ appliedIndex: () => 100, linearizable: assert.fail }, new AuthState());
   provider.enable();
   return { provider, logger };
 }
@@ -29,14 +29,14 @@ const alice = { username: "alice", authRevision: 4, prefix: "abc", index: 7 };
 
 describe("openTokens", () => {
   it("provides simple tokens and logs etcd's warning", async () => {
-    const { provider, logger } = await make("simple");
+    const { provider, logger } = await openProvider("simple");
     assert.equal(logger.lines[0]?.message, "simple token is not cryptographically signed");
     provider.assign(alice);
     assert.deepEqual(provider.identify("abc.6", 4), { username: "alice", authRevision: 4 });
   });
 
   it("issues no tokens when --auth-token is empty", async () => {
-    const { provider } = await make("");
+    const { provider } = await openProvider("");
     provider.assign(alice);
     assert.throws(() => provider.issue(alice), {
       message: "etcdserver: authentication failed, invalid user ID or password",
@@ -46,12 +46,15 @@ describe("openTokens", () => {
 
   it("rejects malformed and duplicate options", async () => {
     for (const text of ["jwt,sign-method", "jwt,ttl=1s,ttl=2s", "jwt,ttl=a=b", "simple,x", "jwt"]) {
-      await assert.rejects(make(text), { message: "auth: invalid auth options" }, text);
+      await assert.rejects(openProvider(text), { message: "auth: invalid auth options" }, text);
     }
   });
 
   it("signs with a key", async () => {
-    const { provider } = await make("jwt,priv-key=k,sign-method=HS256", new MemoryFiles({ k: "shared" }));
+    const { provider } = await openProvider(
+      "jwt,priv-key=k,sign-method=HS256",
+      new MemoryFiles({ k: "shared" }),
+    );
     const token = await provider.issue(alice);
     assert.deepEqual(await provider.identify(token, 4), { username: "alice", authRevision: 4 });
   });
@@ -59,7 +62,7 @@ describe("openTokens", () => {
 
 describe("a pre-shared token", () => {
   it("authenticates as root with or without the Bearer prefix, and warns about plain text", async () => {
-    const { provider, logger } = await make(secret);
+    const { provider, logger } = await openProvider(secret);
     assert.deepEqual(provider.identify(secret, 4), root);
     assert.deepEqual(provider.identify(`Bearer ${secret}`, 4), root);
     assert.deepEqual(provider.identify(`bearer ${secret}`, 4), root);
@@ -71,7 +74,7 @@ describe("a pre-shared token", () => {
   });
 
   it("still issues simple tokens to users", async () => {
-    const { provider } = await make(secret);
+    const { provider } = await openProvider(secret);
     provider.assign(alice);
     assert.equal(provider.issue(alice), "abc.6");
     assert.deepEqual(provider.identify("abc.6", 4), { username: "alice", authRevision: 4 });
@@ -81,15 +84,17 @@ describe("a pre-shared token", () => {
 
   it("can be read from an environment variable", async () => {
     const reference = "$" + "{TOKEN_1}";
-    const { provider, logger } = await make(reference, undefined, { TOKEN_1: secret });
+    const { provider, logger } = await openProvider(reference, undefined, { TOKEN_1: secret });
     assert.deepEqual(provider.identify(secret, 4), root);
     assert.deepEqual(logger.lines, []);
-    await assert.rejects(make(reference), { message: "--auth-token: the variable TOKEN_1 is not set" });
+    await assert.rejects(openProvider(reference), {
+      message: "--auth-token: the variable TOKEN_1 is not set",
+    });
   });
 
   it("can be read from a file, and is reloaded when the file changes", async () => {
     const files = new MemoryFiles({ "/run/token": `${secret}\n` });
-    const { provider, logger } = await make("file:/run/token", files);
+    const { provider, logger } = await openProvider("file:/run/token", files);
     assert.deepEqual(provider.identify(secret, 4), root);
     files.write("/run/token", "short");
     await settle();
@@ -101,7 +106,7 @@ describe("a pre-shared token", () => {
     assert.deepEqual(provider.identify("another-secret-token", 4), root);
     provider.close?.();
     assert.equal(files.watched, 0);
-    await assert.rejects(make("file:/missing"), { message: "--auth-token: ENOENT: /missing" });
+    await assert.rejects(openProvider("file:/missing"), { message: "--auth-token: ENOENT: /missing" });
   });
 
   it("rejects values that look like a misspelled token type", async () => {
@@ -119,7 +124,11 @@ describe("a pre-shared token", () => {
       "sixteen letters and spaces",
       "sixteen-letters-é",
     ]) {
-      await assert.rejects(make(text), /^TokenOptionsError: auth: invalid auth options: --auth-token /, text);
+      await assert.rejects(
+        openProvider(text),
+        /^TokenOptionsError: auth: invalid auth options: --auth-token /,
+        text,
+      );
     }
   });
 });

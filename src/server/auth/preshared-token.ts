@@ -6,7 +6,7 @@ import { createHash, timingSafeEqual } from "node:crypto";
 import type { Logger } from "../../lib/logger.ts";
 import type { TokenGrant, TokenIdentity } from "../../requests/auth/authenticate.ts";
 import type { KeyFiles } from "./key-files.ts";
-import { TokenOptionsError, tokenFaults } from "./token-options.ts";
+import { TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
 import type { TokenProvider } from "./token-provider.ts";
 
 /** The minimum also prevents a misspelled token type from becoming a guessable secret. */
@@ -25,7 +25,7 @@ export interface PresharedSecretOptions {
 /** Holds the token's digest, and reloads it when the token comes from a file. */
 export class PresharedSecret {
   #digest: Buffer;
-  #watching: { close(): void } | undefined;
+  #watcher: { close(): void } | undefined;
 
   private constructor(secret: string) {
     this.#digest = digest(secret);
@@ -53,31 +53,31 @@ export class PresharedSecret {
 
   static async #fromFile(options: PresharedSecretOptions, path: string): Promise<PresharedSecret> {
     const { files } = options;
-    let made: PresharedSecret | undefined;
-    const watching = files.watch([path], () => {
-      if (made) void made.#reread(options, path);
+    let instance: PresharedSecret | undefined;
+    const watcher = files.watch([path], () => {
+      if (instance) void instance.#reload(options, path);
     });
     try {
-      made = new PresharedSecret(await readSecret(files, path));
-      made.#watching = watching;
-      return made;
+      instance = new PresharedSecret(await readSecret(files, path));
+      instance.#watcher = watcher;
+      return instance;
     } catch (error) {
-      watching.close();
+      watcher.close();
       if (error instanceof TokenOptionsError) throw error;
       throw new TokenOptionsError(`--auth-token: ${(error as Error).message}`);
     }
   }
 
   /** Compares fixed-length digests in constant time, so that timing reveals nothing about the secret. */
-  is(token: string): boolean {
+  matches(token: string): boolean {
     return timingSafeEqual(digest(token.replace(scheme, "")), this.#digest);
   }
 
   close(): void {
-    this.#watching?.close();
+    this.#watcher?.close();
   }
 
-  async #reread({ files, logger }: PresharedSecretOptions, path: string): Promise<void> {
+  async #reload({ files, logger }: PresharedSecretOptions, path: string): Promise<void> {
     try {
       this.#digest = digest(await readSecret(files, path));
       logger.info("reloaded pre-shared token", { path });
@@ -93,43 +93,43 @@ export class PresharedSecret {
 export class PresharedToken implements TokenProvider {
   readonly #secret: PresharedSecret;
   /** Handles all other tokens. */
-  readonly #others: TokenProvider;
+  readonly #fallback: TokenProvider;
 
-  constructor(secret: PresharedSecret, others: TokenProvider) {
+  constructor(secret: PresharedSecret, fallback: TokenProvider) {
     this.#secret = secret;
-    this.#others = others;
+    this.#fallback = fallback;
   }
 
   enable(): void {
-    this.#others.enable();
+    this.#fallback.enable();
   }
   disable(): void {
-    this.#others.disable();
+    this.#fallback.disable();
   }
   newPrefix(): string {
-    return this.#others.newPrefix();
+    return this.#fallback.newPrefix();
   }
   assign(grant: TokenGrant): void {
-    this.#others.assign(grant);
+    this.#fallback.assign(grant);
   }
   issue(grant: TokenGrant): string | Promise<string> {
-    return this.#others.issue(grant);
+    return this.#fallback.issue(grant);
   }
   invalidateUser(username: string): void {
-    this.#others.invalidateUser(username);
+    this.#fallback.invalidateUser(username);
   }
 
   identify(
     token: string,
     authRevision: number,
   ): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
-    if (this.#secret.is(token)) return { username: rootUser, authRevision };
-    return this.#others.identify(token, authRevision);
+    if (this.#secret.matches(token)) return { username: rootUser, authRevision };
+    return this.#fallback.identify(token, authRevision);
   }
 
   close(): void {
     this.#secret.close();
-    this.#others.close?.();
+    this.#fallback.close?.();
   }
 }
 
@@ -141,16 +141,17 @@ async function readSecret(files: KeyFiles, path: string): Promise<string> {
 }
 
 /** @throws TokenOptionsError if the secret is invalid. The message never includes it. */
-function checkSecret(secret: string, where: string): string {
-  const refuse = (why: string) => new TokenOptionsError(`${tokenFaults.invalidOptions}: ${where} ${why}`);
-  if (/^(simple|jwt)/i.test(secret)) throw refuse("is neither a valid token type nor a pre-shared token");
+function checkSecret(secret: string, source: string): string {
+  const invalid = (reason: string) =>
+    new TokenOptionsError(`${tokenErrorMessages.invalidOptions}: ${source} ${reason}`);
+  if (/^(simple|jwt)/i.test(secret)) throw invalid("is neither a valid token type nor a pre-shared token");
   if (secret.length < charactersMin) {
-    throw refuse(
+    throw invalid(
       `is not a token type, and a pre-shared token must have at least ${charactersMin} characters`,
     );
   }
   if (!/^[\x21-\x2b\x2d-\x7e]+$/.test(secret)) {
-    throw refuse(
+    throw invalid(
       "contains invalid characters: a pre-shared token must be printable ASCII without spaces or commas",
     );
   }

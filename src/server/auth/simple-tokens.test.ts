@@ -20,10 +20,10 @@ function setUp(ttlSeconds = 10) {
   });
   tokens.enable();
   const grant = (username: string, index: number) => {
-    const made = { username, authRevision: 1, prefix: tokens.newPrefix(), index };
-    tokens.assign(made);
+    const tokenGrant = { username, authRevision: 1, prefix: tokens.newPrefix(), index };
+    tokens.assign(tokenGrant);
     state.applied = index;
-    return tokens.issue(made);
+    return tokens.issue(tokenGrant);
   };
   return { clock, tokens, grant, state };
 }
@@ -125,7 +125,7 @@ describe("SimpleTokens", () => {
   it("limits the number of waiters", async () => {
     const { tokens } = setUp();
     const waiting = Array.from({ length: 8_192 }, (_, at) => tokens.identify(`x.${at + 1}`, 1));
-    assert.ok(waiting.every((answer) => answer instanceof Promise));
+    assert.ok(waiting.every((result) => result instanceof Promise));
     assert.equal(tokens.identify("x.8193", 1), undefined);
     tokens.close();
     assert.deepEqual(new Set(await Promise.all(waiting)), new Set([undefined]));

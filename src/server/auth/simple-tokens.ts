@@ -23,7 +23,7 @@ const sweepMs = 1_000;
  */
 const waitersMax = 8_192;
 const waitMs = 5_000;
-const waitLookMs = 100;
+const pollIntervalMs = 100;
 
 export interface SimpleTokensOptions {
   readonly clock: Clock;
@@ -60,7 +60,7 @@ export class SimpleTokens implements TokenProvider {
   #waiterCount = 0;
   #enabled = false;
   #sweep: Timer | undefined;
-  #look: Timer | undefined;
+  #pollTimer: Timer | undefined;
 
   constructor(options: SimpleTokensOptions) {
     this.#options = options;
@@ -91,10 +91,10 @@ export class SimpleTokens implements TokenProvider {
 
   /** Uses rejection sampling, so that all letters are equally likely. */
   #letter(): string {
-    const fair = 2 ** 32 - (2 ** 32 % letters.length);
+    const limit = 2 ** 32 - (2 ** 32 % letters.length);
     for (;;) {
       const random = this.#options.randomU32();
-      if (random < fair) return letters[random % letters.length]!;
+      if (random < limit) return letters[random % letters.length]!;
     }
   }
 
@@ -103,14 +103,14 @@ export class SimpleTokens implements TokenProvider {
     const name = tokenOf(grant);
     const nowMs = this.#options.clock.monotonicMs();
     const token = { username: grant.username, expiresMs: nowMs + this.#ttlMs, movedMs: nowMs };
-    this.#forget(name);
-    if (this.#tokens.size >= tokensMax) this.#makeRoom();
+    this.#delete(name);
+    if (this.#tokens.size >= tokensMax) this.#evictOne();
     this.#tokens.set(name, token);
-    const own = this.#byUser.get(grant.username) ?? new Map<string, Token>();
-    this.#byUser.set(grant.username, own);
-    own.set(name, token);
-    this.#settle(name);
-    this.#sweep ??= this.#options.clock.after(sweepMs, () => this.#forgetExpired());
+    const userTokens = this.#byUser.get(grant.username) ?? new Map<string, Token>();
+    this.#byUser.set(grant.username, userTokens);
+    userTokens.set(name, token);
+    this.#resolveWaiters(name);
+    this.#sweep ??= this.#options.clock.after(sweepMs, () => this.#deleteExpired());
   }
 
   issue(grant: TokenGrant): string {
@@ -121,7 +121,7 @@ export class SimpleTokens implements TokenProvider {
     name: string,
     authRevision: number,
   ): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
-    return this.#known(name, authRevision) ?? this.#whenApplied(name, authRevision);
+    return this.#lookUp(name, authRevision) ?? this.#whenApplied(name, authRevision);
   }
 
   invalidateUser(username: string): void {
@@ -131,21 +131,21 @@ export class SimpleTokens implements TokenProvider {
 
   close(): void {
     this.#sweep?.cancel();
-    this.#look?.cancel();
+    this.#pollTimer?.cancel();
     this.#sweep = undefined;
-    this.#look = undefined;
+    this.#pollTimer = undefined;
     for (const waiters of this.#waiters.values()) for (const waiter of waiters) waiter.resolve(undefined);
     this.#waiters.clear();
     this.#waiterCount = 0;
   }
 
   /** Looks up a token and extends its lifetime. */
-  #known(name: string, authRevision: number): TokenIdentity | undefined {
+  #lookUp(name: string, authRevision: number): TokenIdentity | undefined {
     const token = this.#tokens.get(name);
     if (!token) return undefined;
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs > token.expiresMs) {
-      this.#forget(name);
+      this.#delete(name);
       return undefined;
     }
     token.expiresMs = nowMs + this.#ttlMs;
@@ -155,44 +155,45 @@ export class SimpleTokens implements TokenProvider {
   }
 
   #moveToEnd(name: string, token: Token, nowMs: number): void {
-    const own = this.#byUser.get(token.username)!;
-    own.delete(name);
-    own.set(name, token);
+    const userTokens = this.#byUser.get(token.username)!;
+    userTokens.delete(name);
+    userTokens.set(name, token);
     token.movedMs = nowMs;
   }
 
-  #forget(name: string): void {
+  #delete(name: string): void {
     const token = this.#tokens.get(name);
     if (!token) return;
     this.#tokens.delete(name);
-    const own = this.#byUser.get(token.username)!;
-    own.delete(name);
-    if (own.size === 0) this.#byUser.delete(token.username);
+    const userTokens = this.#byUser.get(token.username)!;
+    userTokens.delete(name);
+    if (userTokens.size === 0) this.#byUser.delete(token.username);
   }
 
-  #forgetExpired(): void {
+  #deleteExpired(): void {
     this.#sweep = undefined;
     const nowMs = this.#options.clock.monotonicMs();
-    for (const own of this.#byUser.values()) {
-      for (const [name, token] of own) {
+    for (const userTokens of this.#byUser.values()) {
+      for (const [name, token] of userTokens) {
         if (token.movedMs + this.#ttlMs >= nowMs) break;
         if (token.expiresMs >= nowMs) {
           this.#moveToEnd(name, token, token.expiresMs - this.#ttlMs);
           continue;
         }
-        this.#forget(name);
+        this.#delete(name);
         this.#options.logger.debug("deleted a simple token", { "user-name": token.username });
       }
     }
     if (this.#tokens.size === 0) return;
-    this.#sweep = this.#options.clock.after(sweepMs, () => this.#forgetExpired());
+    this.#sweep = this.#options.clock.after(sweepMs, () => this.#deleteExpired());
   }
 
-  #makeRoom(): void {
-    let most: Map<string, Token> | undefined;
-    for (const own of this.#byUser.values()) if (own.size > (most?.size ?? 0)) most = own;
-    const [name, { username }] = most!.entries().next().value!;
-    this.#forget(name);
+  #evictOne(): void {
+    let largest: Map<string, Token> | undefined;
+    for (const userTokens of this.#byUser.values())
+      if (userTokens.size > (largest?.size ?? 0)) largest = userTokens;
+    const [name, { username }] = largest!.entries().next().value!;
+    this.#delete(name);
     this.#options.logger.debug("evicted a simple token because the limit was reached", {
       "user-name": username,
     });
@@ -205,7 +206,7 @@ export class SimpleTokens implements TokenProvider {
     const index = Number(digits) + 1;
     if (index <= this.#options.appliedIndex() || this.#waiterCount >= waitersMax) return undefined;
     const { clock } = this.#options;
-    this.#look ??= clock.after(waitLookMs, () => this.#lookAgain());
+    this.#pollTimer ??= clock.after(pollIntervalMs, () => this.#poll());
     return new Promise((resolve) => {
       const untilMs = clock.monotonicMs() + waitMs;
       const waiters = this.#waiters.get(name) ?? [];
@@ -215,29 +216,29 @@ export class SimpleTokens implements TokenProvider {
     });
   }
 
-  #lookAgain(): void {
-    this.#look = undefined;
-    for (const name of this.#waiters.keys()) this.#settle(name);
+  #poll(): void {
+    this.#pollTimer = undefined;
+    for (const name of this.#waiters.keys()) this.#resolveWaiters(name);
     if (this.#waiterCount === 0) return;
-    this.#look = this.#options.clock.after(waitLookMs, () => this.#lookAgain());
+    this.#pollTimer = this.#options.clock.after(pollIntervalMs, () => this.#poll());
   }
 
   /**
    * Resolves the waiters of a token once it is assigned, its entry is applied without it, or they time out.
    */
-  #settle(name: string): void {
+  #resolveWaiters(name: string): void {
     const waiters = this.#waiters.get(name);
     if (!waiters) return;
     const nowMs = this.#options.clock.monotonicMs();
     const applied = this.#options.appliedIndex();
-    const left = waiters.filter(({ index, authRevision, untilMs, resolve }) => {
-      const identity = this.#known(name, authRevision);
-      const isOver = identity !== undefined || index <= applied || nowMs >= untilMs;
-      if (isOver) resolve(identity);
-      return !isOver;
+    const remaining = waiters.filter(({ index, authRevision, untilMs, resolve }) => {
+      const identity = this.#lookUp(name, authRevision);
+      const isDone = identity !== undefined || index <= applied || nowMs >= untilMs;
+      if (isDone) resolve(identity);
+      return !isDone;
     });
-    this.#waiterCount -= waiters.length - left.length;
-    if (left.length > 0) this.#waiters.set(name, left);
+    this.#waiterCount -= waiters.length - remaining.length;
+    if (remaining.length > 0) this.#waiters.set(name, remaining);
     else this.#waiters.delete(name);
   }
 }

@@ -9,7 +9,7 @@ export class TokenOptionsError extends Error {
   }
 }
 
-export const tokenFaults = {
+export const tokenErrorMessages = {
   invalidOptions: "auth: invalid auth options",
   invalidMethod: "auth: invalid auth signature method",
   missingKey: "auth: missing key data",
@@ -29,11 +29,11 @@ export function parseTokenOptions(text: string, logger: Logger): TokenOptions {
     const [name, value, ...more] = option.split("=");
     if (name === undefined || value === undefined || more.length > 0) {
       logger.error("invalid token option", { option: redactedOptions(kind) });
-      throw new TokenOptionsError(tokenFaults.invalidOptions);
+      throw new TokenOptionsError(tokenErrorMessages.invalidOptions);
     }
     if (settings.has(name)) {
       logger.error("invalid token option", { option: redactedOptions(kind), "duplicate-parameter": name });
-      throw new TokenOptionsError(tokenFaults.invalidOptions);
+      throw new TokenOptionsError(tokenErrorMessages.invalidOptions);
     }
     settings.set(name, value);
   }
@@ -43,9 +43,9 @@ export function parseTokenOptions(text: string, logger: Logger): TokenOptions {
 /** `--auth-token` is a secret option: a malformed one may hold key material instead of a path. */
 const redactedOptions = (kind: string): string => `${kind},...`;
 
-const known = new Set(["sign-method", "pub-key", "priv-key", "ttl"]);
+const knownOptions = new Set(["sign-method", "pub-key", "priv-key", "ttl"]);
 
-export function warnOfUnknown({ settings }: TokenOptions, logger: Logger): void {
-  const keys = [...settings.keys()].filter((name) => !known.has(name));
-  if (keys.length > 0) logger.warn("unknown JWT options", { keys: keys });
+export function warnAboutUnknownOptions({ settings }: TokenOptions, logger: Logger): void {
+  const keys = [...settings.keys()].filter((name) => !knownOptions.has(name));
+  if (keys.length > 0) logger.warn("unknown JWT options", { keys });
 }

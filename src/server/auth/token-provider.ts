@@ -33,7 +33,7 @@ export interface TokenProvider {
   identify(
     token: string,
     authRevision: number,
-    beganMs?: number,
+    startedMs?: number,
   ): TokenIdentity | undefined | Promise<TokenIdentity | undefined>;
   /** Discards the stored tokens of a user who was deleted or whose password changed. */
   invalidateUser(username: string): void;
@@ -56,10 +56,10 @@ export interface TokenHost {
 }
 
 /** Called once, while the server is constructed. */
-export type MakeTokenProvider = (host: TokenHost, users: AuthState) => TokenProvider;
+export type TokenProviderFactory = (host: TokenHost, users: AuthState) => TokenProvider;
 
 /** Identifies the caller of a password job. */
-export interface Asking {
+export interface PasswordJobContext {
   /** The client host. Jobs are scheduled fairly between hosts. */
   readonly source?: string | undefined;
   /** Aborts when the result is no longer needed. */
@@ -69,7 +69,7 @@ export interface Asking {
 /** Hashes passwords as etcd stores them (bcrypt), outside the event loop and with a bounded queue. */
 export interface PasswordHasher {
   /** Rejects with an etcd error if the password cannot be hashed or the queue is full. */
-  hash(password: string, asking?: Asking): Promise<string>;
+  hash(password: string, context?: PasswordJobContext): Promise<string>;
   /** Resolves to whether the password matches the hash. Rejects if the queue is full. */
-  matches(password: string, hash: string, asking?: Asking): Promise<boolean>;
+  matches(password: string, hash: string, context?: PasswordJobContext): Promise<boolean>;
 }

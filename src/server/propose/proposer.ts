@@ -51,7 +51,7 @@ export function createProposals(
     parts.random64(),
     ({ request, startMs, isApplied }, error, result) => {
       if (request === undefined) return;
-      audit?.ended(request, error, result, revision(), isPermitted);
+      audit?.recordProposal(request, error, result, revision(), isPermitted);
       const nowMs = turnClock.now();
       // As in etcd, `success` means that the request passed through Raft, even if applying it returned an error.
       metrics.requestSeconds.of(request.kind, isApplied).observe(Math.max(0, nowMs - startMs) / 1000);

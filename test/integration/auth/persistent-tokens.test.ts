@@ -43,7 +43,7 @@ describe("a persistent token", () => {
       randomU32: () => 1,
       ttlSeconds: 300,
     });
-    server = await SecuredServer.start({ makeTokens });
+    server = await SecuredServer.start({ createTokenProvider: makeTokens });
     protocols = [grpcCaller(server), jsonCaller(server), grpcWebCaller(server), connectCaller(server)];
     await server.addUser("alice");
     await server.addRole("r");

@@ -32,7 +32,7 @@ describe("after an auth change, a signed token", () => {
       randomU32: () => 1,
       ttlSeconds: 300,
     });
-    server = await SecuredServer.start({ makeTokens });
+    server = await SecuredServer.start({ createTokenProvider: makeTokens });
     await server.addUser("alice");
     await server.addRole("r");
     await server.grant("r", Permission_Type.READWRITE, "a");

@@ -54,7 +54,7 @@ export function fakeAuthentication(
   more: Partial<AuthenticationOptions> = {},
 ): AuthenticationOptions {
   return {
-    makeTokens: () => tokens,
+    createTokenProvider: () => tokens,
     hasher: {
       hash: (password) =>
         password.length > 72

@@ -90,7 +90,7 @@ export class Admission {
     else if (request.tokenDigest !== tokenDigest("join", token)) reason = "--initial-cluster-token mismatch";
     else if (request.clusterId !== cluster.id) reason = "cluster ID mismatch";
     else return undefined;
-    audit?.refused(callOf(origin), undefined, new EtcdError(GrpcCode.permissionDenied, reason));
+    audit?.recordDenial(callOf(origin), undefined, new EtcdError(GrpcCode.permissionDenied, reason));
     return rejected(reason);
   }
 

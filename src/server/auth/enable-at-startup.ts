@@ -33,7 +33,7 @@ export class RootWithoutPasswordError extends Error {
  * @throws EtcdError, after which the call can be retried.
  * @throws RootWithoutPasswordError
  */
-export async function beginEnabled(
+export async function enableAuthAtStartup(
   server: EnablingServer,
   newPassword: () => string | Promise<string>,
   onPassword: (password: string) => void,
@@ -43,7 +43,7 @@ export async function beginEnabled(
   if (auth.enabled) return;
   const root = auth.state.user(rootName);
   if (!root) await addRoot(server, await newPassword(), onPassword);
-  else if (root.password.length === 0 && auth.takesOnlyPasswords) throw new RootWithoutPasswordError();
+  else if (root.password.length === 0 && auth.isPasswordOnly) throw new RootWithoutPasswordError();
   await propose(server, authUserGrantRole, {
     user: rootName,
     role: rootName,

@@ -7,7 +7,7 @@ import { keyJson, textJson } from "./json-text.ts";
  * Allowlist of fields, by their names in etcd's .proto files. Other fields may contain values, passwords or
  * tokens.
  */
-const shown: ReadonlySet<string> = new Set([
+const loggableFields: ReadonlySet<string> = new Set([
   // Keys and transactions.
   "key",
   "range_end",
@@ -70,23 +70,25 @@ function messageJson(table: MessageTable, message: Fields, budget: Budget): stri
   for (const { name, message: inner, isRepeated, enum: names } of layoutOf(table).fields) {
     const value = message[name];
     // Enum values are logged even when zero, such as READ for a permission.
-    if (!shown.has(name) || (names === undefined && isEmpty(value))) continue;
-    const one = (item: unknown): string => {
+    if (!loggableFields.has(name) || (names === undefined && isEmpty(value))) continue;
+    const formatItem = (item: unknown): string => {
       if (inner !== undefined) return messageJson(inner, item as Fields, budget);
       if (names !== undefined) return textJson(nameOf(names.numbers, item as number));
       return scalarJson(name, item);
     };
-    members.push(`"${name}":${isRepeated ? listJson(value as readonly unknown[], one, budget) : one(value)}`);
+    members.push(
+      `"${name}":${isRepeated ? listJson(value as readonly unknown[], formatItem, budget) : formatItem(value)}`,
+    );
   }
   return `{${members.join(",")}}`;
 }
 
-function listJson(items: readonly unknown[], one: (item: unknown) => string, budget: Budget): string {
+function listJson(items: readonly unknown[], formatItem: (item: unknown) => string, budget: Budget): string {
   const texts: string[] = [];
   for (const item of items) {
     if (budget.left === 0) break;
     budget.left--;
-    texts.push(one(item));
+    texts.push(formatItem(item));
   }
   if (texts.length < items.length) texts.push(`{"more":${items.length - texts.length}}`);
   return `[${texts.join(",")}]`;

@@ -28,7 +28,7 @@ async function member(options: MemberOptions = {}) {
   const { authToken = signed, authTokenPersistent = true, users = new AuthState() } = options;
   const { apply = assert.fail } = options;
   const { files = new MemoryFiles({ key }), clock = new FakeClock() } = options;
-  const makeProvider = await openTokens({
+  const createProvider = await openTokens({
     authToken,
     authTokenPersistent,
     files,
@@ -38,7 +38,7 @@ async function member(options: MemberOptions = {}) {
     randomU32: () => 1,
     ttlSeconds: 60,
   });
-  const tokens = makeProvider(
+  const tokens = createProvider(
     {
       appliedIndex: () => 100,
       linearizable(ready: () => void) {
@@ -136,15 +136,15 @@ describe("--auth-token-persistent", () => {
       [`${signed},ttl=10s`, 10_000],
     ] as const) {
       const { tokens, users, token, clock } = await loggedIn({ authToken });
-      const beganMs = clock.wallMs() + ttlMs - 1000;
+      const startedMs = clock.wallMs() + ttlMs - 1000;
       await clock.advance(ttlMs - 1000);
       assert.ok(await tokens.identify(token, users.revision));
       await clock.advance(1000);
       assert.equal(await tokens.identify(token, users.revision), undefined);
-      assert.deepEqual(await tokens.identify(token, users.revision, beganMs), alice(users));
-      assert.equal(await tokens.identify(token, users.revision, beganMs + 1000), undefined);
+      assert.deepEqual(await tokens.identify(token, users.revision, startedMs), alice(users));
+      assert.equal(await tokens.identify(token, users.revision, startedMs + 1000), undefined);
       changePassword(users, "alice", btoa("salt3 hash"));
-      assert.equal(await tokens.identify(token, users.revision, beganMs), undefined);
+      assert.equal(await tokens.identify(token, users.revision, startedMs), undefined);
     }
   });
 

@@ -11,12 +11,12 @@ import type { TokenHost, TokenProvider } from "./token-provider.ts";
 
 export type Users = Pick<AuthState, "user" | "revision">;
 
-export class KeptLogins implements TokenProvider {
+export class PersistentTokens implements TokenProvider {
   readonly #tokens: JwtTokens;
   readonly #users: Users;
   readonly #host: Pick<TokenHost, "linearizable">;
   /** Keyed weakly by password hash, so entries are collected with their users. */
-  readonly #logins = new WeakMap<Uint8Array, string>();
+  readonly #fingerprints = new WeakMap<Uint8Array, string>();
 
   constructor(tokens: JwtTokens, users: Users, host: Pick<TokenHost, "linearizable">) {
     this.#tokens = tokens;
@@ -34,25 +34,27 @@ export class KeptLogins implements TokenProvider {
   }
 
   issue(grant: TokenGrant): Promise<string> {
-    return this.#tokens.issue(grant, this.#loginOf(grant.username));
+    return this.#tokens.issue(grant, this.#passwordFingerprint(grant.username));
   }
 
   identify(
     token: string,
     _authRevision: number,
-    beganMs?: number,
+    startedMs?: number,
   ): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
-    const found = this.#tokens.identifyAt(token, beganMs);
+    const found = this.#tokens.identifyAt(token, startedMs);
     return found instanceof Promise
-      ? found.then((identity) => this.#asOfNow(identity))
-      : this.#asOfNow(found);
+      ? found.then((identity) => this.#atCurrentRevision(identity))
+      : this.#atCurrentRevision(found);
   }
 
   close(): void {
     this.#tokens.close();
   }
 
-  #asOfNow(found: JwtIdentity | undefined): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
+  #atCurrentRevision(
+    found: JwtIdentity | undefined,
+  ): TokenIdentity | undefined | Promise<TokenIdentity | undefined> {
     // Issued by etcd or by a member without the flag, so it keeps its original auth revision.
     if (found?.login === undefined) return found;
     if (this.#isCurrent(found)) return this.#current(found);
@@ -67,7 +69,7 @@ export class KeptLogins implements TokenProvider {
   }
 
   #isCurrent({ username, login }: JwtIdentity): boolean {
-    return login === this.#loginOf(username);
+    return login === this.#passwordFingerprint(username);
   }
 
   #current({ username }: JwtIdentity): TokenIdentity {
@@ -79,13 +81,13 @@ export class KeptLogins implements TokenProvider {
    * password. It changes whenever a password is set, even the same one, because each hash has a random salt.
    * A token holder can read it but cannot use it to guess passwords, because the salt stays secret.
    */
-  #loginOf(username: string): string | undefined {
+  #passwordFingerprint(username: string): string | undefined {
     const hash = this.#users.user(username)?.password;
     if (hash === undefined || hash.length === 0) return undefined;
-    let login = this.#logins.get(hash);
+    let login = this.#fingerprints.get(hash);
     if (login === undefined) {
       login = createHash("sha256").update(hash).digest("base64url");
-      this.#logins.set(hash, login);
+      this.#fingerprints.set(hash, login);
     }
     return login;
   }

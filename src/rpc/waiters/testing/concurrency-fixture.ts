@@ -34,41 +34,41 @@ import { createRoutes } from "../../services.ts";
 export const bytes = (text: string) => new TextEncoder().encode(text);
 export const text = (data: Uint8Array) => new TextDecoder().decode(data);
 
-const nobody = {
+const anonymous = {
   metadata: { get: () => undefined, entries: () => [] },
   peer: { address: "127.0.0.1:1", secure: false },
 };
 
 /** A call that may still be in flight. */
-export interface Asked<Answer> {
-  readonly answer: Promise<Answer>;
+export interface PendingCall<Response> {
+  readonly response: Promise<Response>;
   /** The response or error message; undefined while the call is pending. */
-  readonly outcome: () => Answer | string | undefined;
+  readonly outcome: () => Response | string | undefined;
   cancel(): void;
 }
 
 /** A server-streaming call that collects its responses. */
 export class StreamCall extends LocalCall {
   readonly messages: Uint8Array[] = [];
-  room = Number.POSITIVE_INFINITY;
+  capacity = Number.POSITIVE_INFINITY;
   #drain = () => {};
 
   override write(message: Uint8Array): boolean {
     this.messages.push(message);
-    return --this.room > 0;
+    return --this.capacity > 0;
   }
 
   override onDrain(callback: () => void): void {
     this.#drain = callback;
   }
 
-  drain(room: number): void {
-    this.room = room;
+  drain(capacity: number): void {
+    this.capacity = capacity;
     this.#drain();
   }
 }
 
-export class PlaceWorld {
+export class ConcurrencyFixture {
   readonly server: TestServer;
   readonly routes: Map<string, GrpcHandler>;
   /** Auth token for subsequent calls. */
@@ -79,21 +79,21 @@ export class PlaceWorld {
     this.routes = createRoutes(server.server, new HealthStatus());
   }
 
-  static async start(options: TestServerOptions = {}): Promise<PlaceWorld> {
-    return new PlaceWorld(await startTestServer(options));
+  static async start(options: TestServerOptions = {}): Promise<ConcurrencyFixture> {
+    return new ConcurrencyFixture(await startTestServer(options));
   }
 
   #caller() {
     const { token } = this;
     const metadata = { get: (name: string) => (name === "token" ? token : undefined), entries: () => [] };
-    return { ...nobody, metadata };
+    return { ...anonymous, metadata };
   }
 
-  ask<Input extends DescMessage, Output extends DescMessage>(
+  startCall<Input extends DescMessage, Output extends DescMessage>(
     path: string,
     [input, output]: readonly [Input, Output],
     request: MessageInitShape<Input>,
-  ): Asked<MessageShape<Output>> {
+  ): PendingCall<MessageShape<Output>> {
     const call = new LocalCall(this.routes, { path, ...this.#caller() });
     void call.send(toBinary(input, create(input, request)));
     let outcome: MessageShape<Output> | string | undefined;
@@ -106,44 +106,44 @@ export class PlaceWorld {
         outcome = error.message;
       },
     );
-    return { answer: response, outcome: () => outcome, cancel: () => call.cancel() };
+    return { response, outcome: () => outcome, cancel: () => call.cancel() };
   }
 
   /** Like `startCall`, then runs the server until it is idle. */
-  async asked<Input extends DescMessage, Output extends DescMessage>(
+  async call<Input extends DescMessage, Output extends DescMessage>(
     path: string,
     schemas: readonly [Input, Output],
     request: MessageInitShape<Input>,
-  ): Promise<Asked<MessageShape<Output>>> {
-    const asked = this.ask(path, schemas, request);
+  ): Promise<PendingCall<MessageShape<Output>>> {
+    const pending = this.startCall(path, schemas, request);
     await this.run();
-    return asked;
+    return pending;
   }
 
   lock(name: string, lease: bigint) {
     const request = { name: bytes(name), lease };
-    return this.asked(`/${Lock.typeName}/Lock`, [LockRequestSchema, LockResponseSchema], request);
+    return this.call(`/${Lock.typeName}/Lock`, [LockRequestSchema, LockResponseSchema], request);
   }
 
   unlock(key: string) {
     const request = { key: bytes(key) };
-    return this.asked(`/${Lock.typeName}/Unlock`, [UnlockRequestSchema, UnlockResponseSchema], request);
+    return this.call(`/${Lock.typeName}/Unlock`, [UnlockRequestSchema, UnlockResponseSchema], request);
   }
 
   campaign(name: string, lease: bigint, value: string) {
     const request = { name: bytes(name), lease, value: bytes(value) };
     const schemas = [CampaignRequestSchema, CampaignResponseSchema] as const;
-    return this.asked(`/${Election.typeName}/Campaign`, schemas, request);
+    return this.call(`/${Election.typeName}/Campaign`, schemas, request);
   }
 
   leader(name: string) {
     const schemas = [LeaderRequestSchema, LeaderResponseSchema] as const;
-    return this.asked(`/${Election.typeName}/Leader`, schemas, { name: bytes(name) });
+    return this.call(`/${Election.typeName}/Leader`, schemas, { name: bytes(name) });
   }
 
   async observe(name: string): Promise<StreamCall> {
     const path = `/${Election.typeName}/Observe`;
-    const call = new StreamCall(this.routes, { path, ...nobody });
+    const call = new StreamCall(this.routes, { path, ...anonymous });
     void call.send(toBinary(LeaderRequestSchema, create(LeaderRequestSchema, { name: bytes(name) })));
     await this.run();
     return call;
@@ -166,7 +166,7 @@ export class PlaceWorld {
 /**
  * Returns the lock's key once it is held, the error message on failure, or undefined while the call waits.
  */
-export function held(asked: Asked<MessageShape<typeof LockResponseSchema>>): string | undefined {
-  const outcome = asked.outcome();
+export function held(pending: PendingCall<MessageShape<typeof LockResponseSchema>>): string | undefined {
+  const outcome = pending.outcome();
   return typeof outcome === "object" ? text(outcome.key) : outcome;
 }
