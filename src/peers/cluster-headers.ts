@@ -1,4 +1,4 @@
-/** The headers by which members recognize each other, and their check. */
+/** The headers that identify a member and its cluster, and their validation. */
 import type { ClusterId, MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import { isBefore, type MinorVersion, parseVersion } from "../lib/minor-version.ts";
@@ -8,23 +8,23 @@ import type { Exchange } from "./http1/exchange.ts";
 
 export const incompatibleVersion = "incompatible version";
 export const clusterIdMismatch = "cluster ID mismatch";
-/** What a member reports that found out it is no longer one. */
+/** The error that a member reports when it learns that it was removed. */
 export const memberRemoved = "the member has been permanently removed from the cluster";
 
 /** etcd 2.0 sent no version. */
 const silentVersion = "2.0.0";
 
-/** The version in a header; undefined if it is none. */
+/** Parses a version header; undefined if it is malformed. */
 export const versionIn = (header: string): MinorVersion | undefined => parseVersion(header || silentVersion);
 
-/** Who this member is, to others. */
+/** The identity that this member presents to its peers. */
 export interface LocalIdentity {
   readonly id: MemberId;
   readonly clusterId: ClusterId;
   readonly urls: readonly string[];
 }
 
-/** What goes with every request to another member. */
+/** The headers that identify this member in Raft requests. */
 export function identityHeaders(local: LocalIdentity): Record<string, string> {
   const headers: Record<string, string> = {
     "X-Server-From": formatId(local.id),
@@ -36,7 +36,7 @@ export function identityHeaders(local: LocalIdentity): Record<string, string> {
   return headers;
 }
 
-/** An id as members write it; undefined if it is none. */
+/** Parses a hexadecimal ID; undefined if it is malformed. */
 export function parseId(text: string): bigint | undefined {
   return /^[0-9a-fA-F]{1,16}$/.test(text) ? BigInt(`0x${text}`) : undefined;
 }
@@ -47,7 +47,7 @@ export function isForOtherCluster(exchange: Exchange, local: LocalIdentity): boo
   return clusterId !== "" && clusterId !== formatId(local.clusterId);
 }
 
-/** False, and answered with 412, if whoever asks cannot be of this cluster. */
+/** Responds with 412 and returns false if the caller's version or cluster ID is incompatible. */
 export function checkCompatible(exchange: Exchange, local: LocalIdentity, logger: Logger): boolean {
   const serverText = exchange.header("x-server-version");
   const minText = exchange.header("x-min-cluster-version");

@@ -1,54 +1,59 @@
-/** Every limit of the traffic between members, with etcd's number where etcd has one. */
+/** All limits on peer traffic. The values are etcd's where etcd has an equivalent. */
 import { defaultHttp1Limits, type Http1Limits } from "./http1/limits.ts";
 
 export interface PeerLimits {
-  /** Messages, and their bytes, that wait for one stream. Beyond that messages are dropped, and Raft is told. */
+  /** Maximum messages and bytes queued per stream. Further messages are dropped and reported to Raft. */
   readonly streamMessages: number;
   readonly streamBytes: number;
-  /** Messages other than proposals that wait for one member's pipeline, and posts of them at a time. */
+  /** Maximum messages (other than proposals) queued in a peer's pipeline, and maximum concurrent POSTs. */
   readonly pipelineMessages: number;
   readonly pipelinePosts: number;
-  /** Messages that are encoded together, in bytes; one larger than this goes alone. */
+  /** Target size of a batch of messages encoded together; a larger message is not split. */
   readonly batchBytes: number;
-  /** What is handed to a socket at once: a heartbeat on the same connection waits for no more than this. */
+  /**
+   * Maximum size of one socket write. A heartbeat on the same connection waits for at most this much data.
+   */
   readonly writeBytes: number;
-  /** A message from another member, and entries in it. */
+  /** Maximum size of an incoming message, and maximum entries in it. */
   readonly messageBytes: number;
   readonly messageEntries: number;
-  /** The head of a snapshot post: metadata and etcd's old description of the members. */
+  /** Maximum size of the MsgSnap that starts a snapshot upload: metadata and etcd's v2 membership. */
   readonly snapshotMessageBytes: number;
-  /** Snapshots on their way out, to all members together; and on their way in. */
+  /** Maximum concurrent outgoing snapshots (to all peers together) and incoming snapshots. */
   readonly snapshotsSending: number;
   readonly snapshotsReceiving: number;
-  /** Members that we know from their requests only. */
+  /** Maximum number of members that are known only from their requests. */
   readonly remotes: number;
-  /** How long a stream may bring nothing before it is given up (`--raft-read-timeout`; etcd: 5 s). */
+  /** A stream is closed if nothing is received for this long (`--raft-read-timeout`; etcd: 5 s). */
   readonly streamTimeoutMs: number;
-  /** How long a stream may take nothing before it is given up (`--raft-write-timeout`; etcd: 5 s). */
+  /** A stream is closed if writes are blocked for this long (`--raft-write-timeout`; etcd: 5 s). */
   readonly streamStallTimeoutMs: number;
-  /** The time between two signs of life on a stream. */
+  /** Interval between link heartbeats on a stream. */
   readonly linkHeartbeatMs: number;
-  /** Waits before a stream is dialled again: the first, and the longest; each is twice the one before. */
+  /** Initial and maximum backoff before a stream is redialed. The delay doubles on each attempt. */
   readonly redialMinMs: number;
   readonly redialMaxMs: number;
   readonly postTimeoutMs: number;
-  /** How long a member may take no bytes of a snapshot, and how long it may take to store the snapshot after the last byte. */
+  /**
+   * How long a peer may accept no snapshot data, and how long it may take to store the snapshot after the
+   * last byte.
+   */
   readonly snapshotStallTimeoutMs: number;
   readonly snapshotResponseTimeoutMs: number;
-  /** How often the round trip to a member is measured. */
+  /** Interval between round-trip probes. */
   readonly probeIntervalMs: number;
-  /** The time before the first log line about the round trip, and between two while something is wrong. */
+  /** Delay before the first probe report, and interval between reports while probes fail. */
   readonly probeReportMs: number;
-  /** How long a question about a lease waits until this member has caught up (etcd: 1 s). */
+  /** How long a forwarded lease request waits for this member to catch up (etcd: 1 s). */
   readonly leaseWaitMs: number;
   /** Concurrent renewal requests to one member, and requests that wait for a slot. TimeToLive has the same limits separately. */
   readonly leaseRequests: number;
   readonly leaseRequestsQueued: number;
-  /** Bodies of small requests. */
+  /** Maximum body size of small requests. */
   readonly smallBodyBytes: number;
-  /** How long a member may take to say its version, or to answer what only a leader can. */
+  /** Timeout of version requests and of requests forwarded to the leader. */
   readonly askTimeoutMs: number;
-  /** How long a member may take to hash all its data: millions of keys take a while. */
+  /** Timeout of hash requests. Hashing millions of keys is slow. */
   readonly hashTimeoutMs: number;
   readonly http: Http1Limits;
 }

@@ -1,6 +1,6 @@
 /**
- * This member, as the others know it: what they send is for it, and what they ask only it can answer. `EtcdServer` is one.
- * None of these methods is called from within `PeerTransport.send`.
+ * The local member as seen by the transport: it receives Raft messages and serves peer requests. Implemented
+ * by `EtcdServer`. None of these methods is called from within `PeerTransport.send`.
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { LeaseId, MemberId } from "../lib/ids.ts";
@@ -17,34 +17,43 @@ export interface LocalMember {
   readonly cluster: Pick<Cluster, "members" | "downgrade">;
   readonly versions: MemberVersions;
   readonly members: {
-    /** Promotes a learner. Gives the members there are then; rejects with etcd's errors. */
+    /** Promotes a learner and returns the resulting members. Rejects with etcd's errors. */
     promoteHere(id: MemberId): Promise<Member[]>;
   };
 
-  /** A message of Raft, never a MsgSnap. Those of one member come in the order in which it sent them on a connection. */
+  /**
+   * Receives a Raft message other than MsgSnap. Messages on one connection arrive in the order they were
+   * sent.
+   */
   receive(message: Message): void;
-  /** Resolves when Raft has the snapshot and its file is no longer needed. The sender is told of a rejection. */
+  /**
+   * Resolves when Raft has the snapshot and its file is no longer needed. A rejection is reported to the
+   * sender.
+   */
   receiveSnapshot(snapshot: IncomingSnapshot): Promise<void>;
-  /** While true, snapshots are refused before they come. */
+  /** While true, snapshots are rejected before their body is read. */
   readonly isDiskFull?: boolean;
-  /** A message for the member `id` was lost. */
+  /** Called when a message to the member `id` was lost. */
   reportUnreachable(id: MemberId): void;
   isRemoved(id: MemberId): boolean;
-  /** Another member says that this one is removed from the cluster: it has to stop. */
+  /** Called when a peer reports that this member was removed from the cluster. The member must stop. */
   wasRemoved(): void;
 
-  /** How this member is. */
+  /** This member's status report. */
   report(): MemberReport;
-  /** What this member's audit log says of revisions. Rejects with the system's error. */
+  /** This member's audit records for `revisions`. Rejects with the file system's error. */
   auditLines(revisions: readonly number[]): Promise<readonly string[]>;
-  /** For a member that starts: see `EtcdServer`. */
+  /** Requests from a starting member; see `EtcdServer`. */
   bootstrapStatus(caller: MemberId): Joined | undefined;
   join(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined;
   joinHere(request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> | undefined;
 
-  /** Calls `ready` once everything is applied that is committed now. */
+  /** Calls `ready` once everything committed so far is applied. */
   linearizable(ready: () => void, failed: (error: EtcdError) => void): void;
-  /** The hash of the data at a revision; 0 is the newest. Rejects with ErrCompacted and ErrFutureRev. */
+  /**
+   * The hash of the data at `revision`; 0 means the current revision. Rejects with ErrCompacted or
+   * ErrFutureRev.
+   */
   peerHash(revision: number): Promise<PeerHash>;
   /** Returns the TTLs in seconds, in the order of `ids`; 0 for a lease that does not exist. Rejects unless this member is the leader. */
   renewLeasesHere(ids: readonly LeaseId[]): Promise<number[]>;

@@ -1,6 +1,6 @@
 /**
- * Tells Raft for which members messages were lost. Later than it happens, because it happens within `send`, which the core's
- * own loop calls; and once for all that was lost in a turn.
+ * Reports to Raft the peers for which messages were lost. Reports are deferred, because losses occur inside
+ * `send`, which the Raft loop calls, and are coalesced into one per peer.
  */
 import type { MemberId } from "../lib/ids.ts";
 

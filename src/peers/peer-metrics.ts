@@ -1,4 +1,4 @@
-/** etcd's metrics of the traffic between members. */
+/** etcd's peer network metrics. */
 import type { MemberId } from "../lib/ids.ts";
 import {
   type Counter,
@@ -10,7 +10,7 @@ import {
 } from "../lib/metrics.ts";
 import { formatId } from "../membership/member.ts";
 
-/** The series about one member. */
+/** The series for one peer. */
 export interface PeerSeries {
   readonly active: Gauge;
   readonly disconnected: Counter;
@@ -33,13 +33,13 @@ export interface SnapshotSeries {
 
 const snapshotSecondsBounds = exponentialBounds(0.1, 2, 10);
 const roundTripSecondsBounds = exponentialBounds(0.0001, 2, 16);
-/** etcd's label for a sender that is no member, or does not say who it is. */
+/** etcd's label for a sender that is not a member or does not identify itself. */
 const unknownSender = "UNKNOWN_SNAPSHOT_SENDER";
 
 export class PeerMetrics {
   readonly #metrics: Metrics;
   readonly #local: string;
-  /** The series of a removed member are kept: if the member comes back, they go on. */
+  /** The series of a removed peer are kept, and continue if it returns. */
   readonly #byId = new Map<string, PeerSeries>();
 
   constructor(metrics: Metrics, local: MemberId) {
@@ -51,7 +51,7 @@ export class PeerMetrics {
     return this.#named(formatId(id));
   }
 
-  /** The series of all senders that are no members. */
+  /** The series shared by all unknown senders. */
   get ofStrangers(): PeerSeries {
     return this.#named(unknownSender);
   }

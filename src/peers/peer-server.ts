@@ -1,4 +1,4 @@
-/** The members' port. */
+/** The HTTP server on the peer port. */
 import type { Socket } from "node:net";
 import type { TlsOptions } from "node:tls";
 import type { Clock } from "../lib/clock.ts";
@@ -35,7 +35,7 @@ export class PeerServer {
   readonly #logger: Logger;
   readonly #timers = new CoarseTimers();
   readonly #listeners = new Set<Listener>();
-  /** With the time of their arrival, oldest first. */
+  /** Open connections with their accept times, oldest first. */
   readonly #connections = new Map<ServerConnection, number>();
   readonly #connectionsMax: number;
   #isClosing = false;
@@ -52,7 +52,7 @@ export class PeerServer {
     return this.#connections.size;
   }
 
-  /** Listens on etcd's URLs; if one cannot be had, none is. Rejects with the system's error. */
+  /** Listens on all `urls`. If one fails, closes the others and rejects with the system error. */
   async listenAll(
     urls: readonly string[],
     tls?: TlsOptions | TlsGate,
@@ -69,7 +69,7 @@ export class PeerServer {
             alpnProtocols: ["http/1.1"],
             reusePort,
             sink: {
-              // Members speak HTTP/1.1, as etcd's do.
+              // Peers use HTTP/1.1, as in etcd.
               onHttp2: (socket) => socket.destroy(),
               onHttp1: (socket, peer, first) => this.accept(socket, peer, first),
               onTlsError: (cause, remoteAddress) => {
@@ -119,7 +119,7 @@ export class PeerServer {
     return [...this.#listeners].some(({ undecided }) => undecided.endLongest(ageMs));
   }
 
-  /** Serves a socket that somebody else accepted. `first` is what was read from it. */
+  /** Serves an already accepted socket. `first` holds the bytes read from it so far. */
   accept(socket: Socket, peer: Peer, first: Uint8Array): void {
     if (this.#isClosing) {
       socket.destroy();
@@ -145,8 +145,8 @@ export class PeerServer {
   }
 
   /**
-   * Takes no more connections, and closes those there are: at once, or after the answer under way, within `graceMs`.
-   * Streams end when the transport is stopped: do that first.
+   * Stops accepting connections, closes idle ones, and gives requests in progress `graceMs` to complete. Stop
+   * the transport first, which closes the streams.
    */
   async close(graceMs: number): Promise<void> {
     this.#isClosing = true;

@@ -1,11 +1,14 @@
-/** Whether a member is reached: the last thing that worked or failed, on any connection to it, decides. */
+/**
+ * Tracks whether a peer is reachable. The latest success or failure on any connection to it determines the
+ * status.
+ */
 import type { Clock } from "../lib/clock.ts";
 import type { MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import { formatId } from "../membership/member.ts";
 import type { PeerSeries } from "./peer-metrics.ts";
 
-/** What failed: on which of the ways to a member, doing what. */
+/** Identifies a failure: the channel (a stream, the pipeline or a snapshot) and the operation. */
 export interface Failure {
   readonly source: string;
   readonly action: string;
@@ -29,7 +32,7 @@ export class PeerStatus {
     return this.#sinceMs !== undefined;
   }
 
-  /** When it became active, on the clock's monotonic scale; undefined while it is not. */
+  /** Monotonic time at which the peer became active; undefined while it is inactive. */
   get activeSinceMs(): number | undefined {
     return this.#sinceMs;
   }

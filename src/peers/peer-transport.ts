@@ -1,6 +1,6 @@
 /**
- * Messages to and from the other members of the cluster, by etcd's own protocol. `send` carries them out; requests of
- * the others come in through `routes.ts`. DESIGN.md shows who connects to whom.
+ * Exchanges messages with the other members over etcd's peer protocol. `send` is the outgoing path; incoming
+ * requests arrive through `routes.ts`. DESIGN.md shows the connections.
  */
 import { assert } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
@@ -34,23 +34,23 @@ import { PeerMetrics, type PeerSeries } from "./peer-metrics.ts";
 import { Remote } from "./remote.ts";
 import type { SnapshotDir } from "./snapshot/snapshot-folder.ts";
 
-/** A leader listens for a while before it takes a member in. */
+/** The leader may wait two election timeouts before it admits a member. */
 const joinTimeoutMs = 30_000;
 
 export interface PeerTransportOptions {
   readonly localId: MemberId;
   readonly clusterId: ClusterId;
-  /** This member's `--initial-advertise-peer-urls`: how members that do not know it yet reach it. */
+  /** `--initial-advertise-peer-urls`, sent so that members that do not know this one yet can reach it. */
   readonly localUrls: readonly string[];
-  /** Where snapshots of other members are kept while they come in. */
+  /** Where incoming snapshots are stored. */
   readonly snapshots: SnapshotDir;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** etcd: a second and an election timeout. */
+  /** etcd uses one second plus the election timeout. */
   readonly dialTimeoutMs: number;
   readonly tls?: TlsSource | undefined;
-  /** To connect from; the system chooses without it. */
+  /** Source address for outgoing connections; chosen by the OS if unset. */
   readonly localAddress?: string | undefined;
   readonly limits?: Partial<PeerLimits>;
 }
@@ -107,16 +107,17 @@ export class PeerTransport implements Peers {
     };
   }
 
-  /** From now on `member` gets what others send to this one. Until then nothing of it is heard. */
+  /** Starts delivering incoming messages to `member`. Earlier messages are dropped. */
   serve(member: LocalMember): void {
     this.#member = member;
   }
 
-  // What the server asks for: see `Peers`.
+  // Implementation of `Peers`.
 
   /**
-   * Never waits, and calls nobody back before it returns. What cannot be sent is dropped, and `reportUnreachable` comes
-   * afterwards, as it does for whatever is lost later on. Messages to strangers and to nobody are ignored.
+   * Never blocks, and invokes no callback before it returns. A message that cannot be sent, now or later, is
+   * dropped and reported asynchronously through `reportUnreachable`. Messages to unknown members or to ID 0
+   * are ignored.
    */
   send(messages: readonly Message[]): void {
     if (this.#isStopped) return;
@@ -146,7 +147,7 @@ export class PeerTransport implements Peers {
     });
   }
 
-  /** Throws if the member's peer URLs are none. */
+  /** @throws Error if the member's peer URLs are missing or invalid. */
   add({ id, peerUrls }: Pick<Member, "id" | "peerUrls">): void {
     assert(id !== this.local.id, "peer: a member is not its own peer");
     if (this.#isStopped) return;
@@ -243,7 +244,7 @@ export class PeerTransport implements Peers {
     return { ...this.#asking, client: { request } };
   }
 
-  /** How many members are reached. */
+  /** The number of active peers. */
   get activePeers(): number {
     return [...this.#peers.values()].filter((peer) => peer.status.isActive).length;
   }
@@ -258,7 +259,7 @@ export class PeerTransport implements Peers {
     for (const peer of this.#peers.values()) peer.resumeAppends();
   }
 
-  /** Ends all connections. */
+  /** Closes all connections. */
   stop(): void {
     if (this.#isStopped) return;
     this.#isStopped = true;
@@ -269,7 +270,7 @@ export class PeerTransport implements Peers {
     this.#client.close();
   }
 
-  // For what comes in: see handlers/.
+  // The following members are used by handlers/.
 
   peer(id: MemberId): Peer | undefined {
     return this.#peers.get(id);
@@ -283,7 +284,7 @@ export class PeerTransport implements Peers {
     return this.#member?.isDiskFull ?? false;
   }
 
-  /** Resolves when Raft has the snapshot; rejects if it cannot. */
+  /** Resolves when Raft has accepted the snapshot; rejects otherwise. */
   async deliverSnapshot(snapshot: IncomingSnapshot): Promise<void> {
     if (this.#isStopped || this.#member === undefined) throw new Error("stopped");
     await this.#member.receiveSnapshot(snapshot);
@@ -293,13 +294,16 @@ export class PeerTransport implements Peers {
     return this.#isStopped;
   }
 
-  /** The series about whoever sent something: of members only, so that strangers cannot fill the memory with series. */
+  /**
+   * The metric series for a sender. Unknown senders share one set, so that they cannot exhaust memory with
+   * series.
+   */
   seriesOf(id: MemberId | undefined): PeerSeries {
     const isKnown = id !== undefined && (this.#peers.has(id) || this.#remotes.has(id));
     return isKnown ? this.#metrics.of(id) : this.#metrics.ofStrangers;
   }
 
-  /** Someone of this cluster that is not known yet says how to reach it. */
+  /** Records the URLs of a member of this cluster that is not known yet. */
   addRemote(id: MemberId, urls: readonly string[]): void {
     if (this.#isStopped || id === this.local.id || this.#peers.has(id) || this.#remotes.has(id)) return;
     if (this.isRemoved(id) || this.#remotes.size >= this.limits.remotes) return;
@@ -315,7 +319,7 @@ export class PeerTransport implements Peers {
     this.#log("added new remote peer", { "remote-peer-id": formatId(id), "remote-peer-urls": urls });
   }
 
-  /** A message that came in by a post, checked. */
+  /** Delivers a validated message that arrived in a POST. */
   deliver(message: Message): void {
     if (!this.#isStopped) this.#member?.receive(message);
   }
@@ -340,7 +344,7 @@ export class PeerTransport implements Peers {
       });
       return false;
     }
-    // A snapshot comes by a post of its own: without its file it is of no use.
+    // Snapshots have their own endpoint; a MsgSnap is useless without its file.
     return message.type !== MessageType.snap;
   }
 

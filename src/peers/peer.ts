@@ -1,6 +1,6 @@
 /**
- * Another member of the cluster: two streams that it reads from us, two that we read from it, and posts for what has no
- * stream or is too large for one.
+ * The connections to one peer: two outgoing streams, two incoming streams, and POST requests for messages
+ * that have no stream or are too large for one.
  */
 import type { Clock } from "../lib/clock.ts";
 import type { MemberId } from "../lib/ids.ts";
@@ -24,7 +24,7 @@ import { type StreamType, streamTypes } from "./streams/stream-type.ts";
 import { StreamWriter } from "./streams/stream-writer.ts";
 import { UrlPicker } from "./url-picker.ts";
 
-/** What all members' connections share. */
+/** Dependencies shared by all peers. */
 export interface PeerEnvironment {
   readonly local: LocalIdentity;
   readonly client: HttpClient;
@@ -32,7 +32,7 @@ export interface PeerEnvironment {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly dialTimeoutMs: number;
-  /** How many snapshots are on their way. */
+  /** The number of snapshots being sent. */
   readonly snapshots: { sending: number };
   readonly onMessages: (messages: readonly Message[]) => void;
   readonly onUnreachable: (id: MemberId) => void;
@@ -92,7 +92,7 @@ export class Peer {
     this.#logger.info("started remote peer", { "remote-peer-id": formatId(id) });
   }
 
-  /** Never waits. What finds no room is dropped, and Raft is told. */
+  /** Never blocks. If the queue is full, the message is dropped and reported to Raft. */
   send(message: Message): void {
     const { append, message: general } = this.#writers;
     if (message.type === MessageType.app && append.isWorking) {
@@ -102,10 +102,10 @@ export class Peer {
     } else if (!this.#pipeline.send(message)) this.#dropped(message, "pipeline");
   }
 
-  /** `done` is told once, and perhaps at once. */
+  /** `done` is called once, possibly synchronously. */
   sendSnapshot(snapshot: OutgoingSnapshot, done: (ok: boolean) => void): void {
     const { snapshots, limits } = this.#environment;
-    // Raft sends one at a time; a second one would come from a core that gave the first one up.
+    // Raft sends one snapshot at a time. A second one means that it has abandoned the first.
     if (this.#sendsSnapshot || snapshots.sending >= limits.snapshotsSending) {
       this.#dropped(snapshot.message, "sendMsgSnap");
       done(false);
@@ -120,15 +120,15 @@ export class Peer {
     });
   }
 
-  /** The member asked for a stream. */
+  /** Attaches a stream that the peer has opened. */
   attach(type: StreamType, stream: OutgoingStream): void {
     this.#writers[type].attach(stream);
-    // It is up, so it can be dialled.
+    // The peer is up, so redial it without further backoff.
     this.#readers.append.wake();
     this.#readers.message.wake();
   }
 
-  /** Throws if `urls` are none. */
+  /** @throws Error if `urls` is empty or invalid. */
   update(urls: readonly string[]): void {
     for (const url of this.#picker.urls) this.#environment.client.forget(url);
     this.#picker.update(urls);

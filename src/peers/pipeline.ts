@@ -1,6 +1,6 @@
 /**
- * Messages as posts of their own, a few at a time: for a member that has not asked for a stream, or does not know this
- * one yet.
+ * Sends each message in its own POST, with limited concurrency. Used for a peer that has not opened a stream
+ * or does not know this member yet.
  */
 import { encodeMessage } from "../codec/raft-message.ts";
 import type { Clock } from "../lib/clock.ts";
@@ -49,7 +49,7 @@ export class Pipeline {
     this.#log("started HTTP pipelining with remote peer");
   }
 
-  /** False: there is no room, and the message is not taken. */
+  /** Returns false if the queue is full. */
   send(message: Message): boolean {
     if (message.type === MessageType.prop) {
       if (!this.#proposals.push(message)) return false;
@@ -88,7 +88,7 @@ export class Pipeline {
     try {
       const response = await client.request(
         url,
-        // A proposal that arrives twice would be applied twice. Raft recognizes every other message.
+        // A duplicate proposal would be applied twice. Raft tolerates duplicates of all other messages.
         { method: "POST", path: pipelinePath, headers, body, isOnce: message.type === MessageType.prop },
         {
           timeoutMs: limits.postTimeoutMs,
@@ -103,7 +103,7 @@ export class Pipeline {
     } catch (error) {
       if (this.#stopping.signal.aborted) return;
       picker.unreachable(url);
-      // Behind posts that time out, proposals would arrive long after their clients have retried.
+      // Proposals queued behind requests that time out would arrive long after their clients have retried.
       if (clock.monotonicMs() - startMs > limits.postTimeoutMs / 2) this.#proposals.clear();
       status.deactivate({ source: "pipeline", action: "write" }, (error as Error).message);
       series.sentFailures.inc();

@@ -1,4 +1,4 @@
-/** What another member answers to a post of messages. */
+/** Interprets a peer's response to a POST of Raft messages. */
 import type { MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
 import { formatId } from "../membership/member.ts";
@@ -10,18 +10,18 @@ import {
 } from "./cluster-headers.ts";
 import type { HttpResponse } from "./http1/messages.ts";
 
-/** What a member says to messages from one that was removed. */
+/** The error text for a message from a removed member. */
 export const fromRemovedMember = "cannot process message from removed member";
 export const toMismatchMember = "cannot process message to mismatch member";
 
-/** This member is no longer one. */
+/** The local member was removed from the cluster. */
 export class LocalRemovedError extends Error {
   constructor() {
     super(memberRemoved);
   }
 }
 
-/** Throws unless the post was taken. `where` is the URL it went to, for the text. */
+/** Throws unless the peer accepted the POST. `where` is the request URL, for the error message. */
 export function checkPostAnswer(
   response: HttpResponse,
   about: {

@@ -1,4 +1,4 @@
-/** Measures the round trip to one member, and how far its clock is from ours. */
+/** Measures the round-trip time and the clock offset to one peer. */
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { MemberId } from "../lib/ids.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -9,12 +9,12 @@ import type { PeerSeries } from "./peer-metrics.ts";
 import type { UrlPicker } from "./url-picker.ts";
 
 export const probingPath = "/raft/probing";
-/** What etcd calls the connections for messages in its log lines. */
+/** etcd's name for the Raft message connections in its log. */
 const roundTripper = "ROUND_TRIPPER_RAFT_MESSAGE";
-/** The time between two log lines about the round trip while all is well. */
+/** Interval between probe reports while the peer is healthy. */
 const reportIntervalMs = 30_000;
 const driftMaxMs = 1_000;
-/** The newest measurement's part in the average. */
+/** Weight of the latest sample in the moving average. */
 const newestPart = 0.125;
 
 export interface ProberOptions {
@@ -48,7 +48,7 @@ export class Prober {
   stop(): void {
     this.#stopping.abort();
     this.#timer?.cancel();
-    // Else the alert for a wrong clock goes on after its member was replaced.
+    // Otherwise the clock drift alert would keep firing after the member is replaced.
     this.#options.series.clockDifferenceSeconds.set(0);
   }
 
@@ -64,7 +64,7 @@ export class Prober {
 
   async #probe(): Promise<void> {
     const { client, picker, clock, limits, series } = this.#options;
-    // A failed probe says nothing about the streams, so it does not move the picker.
+    // A failed probe says nothing about the streams, so it does not advance the URL picker.
     const startedMs = clock.monotonicMs();
     try {
       const response = await client.request(
@@ -110,7 +110,7 @@ export class Prober {
   }
 }
 
-/** The other member's time, in milliseconds since 1970. */
+/** Parses a probe response and returns the peer's time in Unix milliseconds. */
 function readHealth(text: string): number {
   const health: unknown = JSON.parse(text);
   if (typeof health !== "object" || health === null) throw new Error("malformed answer to a probe");

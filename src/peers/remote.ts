@@ -1,6 +1,6 @@
 /**
- * A member that this one only knows from its requests: it joined after what has been applied here. It gets answers by
- * posts until the log says who it is.
+ * A member known only from its requests, because the entry that added it is not applied here yet. Messages to
+ * it use the pipeline until then.
  */
 import type { MemberId } from "../lib/ids.ts";
 import type { Message } from "../lib/raft-message.ts";
@@ -15,7 +15,7 @@ export class Remote {
   readonly #series: PeerSeries;
   readonly #pipeline: Pipeline;
 
-  /** Throws if `urls` are none. */
+  /** @throws Error if `urls` is empty or invalid. */
   constructor(id: MemberId, urls: readonly string[], series: PeerSeries, environment: PeerEnvironment) {
     const { clock, logger, local, client, limits, onUnreachable, onLocalRemoved } = environment;
     this.#series = series;

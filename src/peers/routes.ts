@@ -1,4 +1,4 @@
-/** Which request on the members' port goes where. */
+/** Routes requests on the peer port. */
 import type { Clock } from "../lib/clock.ts";
 import type { Logger } from "../lib/logger.ts";
 import { backupCheckpointPath, handleBackupCheckpoint } from "./backup-checkpoint.ts";
@@ -35,7 +35,9 @@ export interface PeerRoutesOptions {
 
 export type PeerRoutes = (exchange: Exchange) => void;
 
-/** Answers every exchange, in the end. A handler that fails is a bug of ours: 500, and the log says why. */
+/**
+ * Every request eventually gets a response. A handler error is a bug: it is logged, and the response is 500.
+ */
 export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
   const { transport, member, clock, logger, backupCheckpoint } = options;
   const { local, limits } = transport;

@@ -1,11 +1,11 @@
-/** Which of a member's URLs to use: the one that worked last. */
+/** Picks one of a peer's URLs, staying with it until it fails. */
 import { type EtcdUrl, parseEtcdUrl } from "../lib/etcd-url.ts";
 
 export class UrlPicker {
   #urls: EtcdUrl[];
   #picked = 0;
 
-  /** Throws if one of `urls` is none, or there is none at all. */
+  /** @throws Error if `urls` is empty or contains an invalid URL. */
   constructor(urls: readonly string[]) {
     this.#urls = parse(urls);
   }
@@ -31,7 +31,7 @@ export class UrlPicker {
     return urls.toSorted((a, b) => rank(a) - rank(b));
   }
 
-  /** `url` did not work: on to the next one, unless somebody has moved on already. */
+  /** Advances to the next URL, unless another caller has already moved past `url`. */
   unreachable(url: EtcdUrl): void {
     if (url === this.pick()) this.#picked = (this.#picked + 1) % this.#urls.length;
   }

@@ -1,10 +1,11 @@
 /**
- * Compares the naive etcd with a real one: the same random requests to both, through etcd's JSON gateway. Run by hand
- * when the model changes; see README.md.
+ * Compares the reference model with a real etcd by sending the same random requests to both, through etcd's
+ * JSON gateway. Run it manually when the model changes; see README.md.
  *
- *     bun test/model/against-etcd.ts http://127.0.0.1:2379 [seed] [requests]
+ * bun test/model/against-etcd.ts http://127.0.0.1:2379 [seed] [requests]
  *
- * The server must be empty. It is not run as a test because a model that agreed once goes on agreeing.
+ * The server must be empty. This is not part of the test suite, because the result changes only when the
+ * model does.
  */
 import assert from "node:assert/strict";
 import type { Compare, KeyValue, RangeRequest, RequestOp, TxnRequest } from "../../src/codec/kv.ts";
@@ -109,7 +110,9 @@ const paths = {
   revoke: "/v3/lease/revoke",
 };
 
-/** Both sides in one form: header revisions as numbers, pairs as plain text, what is zero left out. */
+/**
+ * Both sides are normalized: header revisions as numbers, key-value pairs as text, and zero values omitted.
+ */
 function kvForm(kv: Json): string {
   const field = (name: string) => String(kv[name] ?? "0");
   return [
@@ -245,7 +248,8 @@ for (let i = 0; i < Number(countText ?? 2000); i++) {
   if (i % 7 === 0) {
     const revision = random.between(Math.max(model.compactRevision, 1), model.revision);
     const { answer: hash } = await ask("/v3/maintenance/hashkv", { revision });
-    // For the revision of a compaction etcd may answer what it hashed while it compacted, from the one before on.
+    // For a compaction revision, etcd may return the hash computed during that compaction, which is relative
+    // to the previous one.
     const compacted = Number(hash["compact_revision"]);
     if (compacted !== model.compactRevision) tally["hash of a compaction"] ??= 0;
     if (compacted !== model.compactRevision) tally["hash of a compaction"]!++;

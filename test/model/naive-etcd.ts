@@ -1,7 +1,7 @@
 /**
- * etcd's key space, as plainly as it can be said: one list of everything that ever happened, read from its beginning for
- * every question. Slow on purpose. What is right here is meant to be seen by reading; the real store is compared with
- * it (and it was itself compared with etcd 3.7.4: see README.md).
+ * A reference model of etcd's key space: one list of all changes, replayed from the start for every query. It
+ * is deliberately slow, so that it can be verified by reading. The real store is compared with it, and it was
+ * itself compared with etcd 3.7.4 (see README.md).
  */
 import type {
   Compare,
@@ -22,12 +22,12 @@ import { errors } from "../../src/errors/table.ts";
 import { fromBinaryKey, toBinaryKey } from "../../src/lib/binary-key.ts";
 import type { LeaseId } from "../../src/lib/ids.ts";
 
-/** Something that happened to a key. */
+/** A put or delete of one key. */
 export interface Change {
   readonly kind: "put" | "delete";
   readonly key: string;
   readonly revision: number;
-  /** The place in its revision. */
+  /** The sub-revision. */
   readonly sub: number;
   /** For a put. */
   readonly kv: KeyValue;
@@ -43,11 +43,13 @@ export class NaiveEtcd {
   readonly leases = new Set<LeaseId>();
   revision = 1;
   compactRevision = -1;
-  /** How many requests were refused that end an etcd. */
+  /** The number of rejected requests that would make etcd panic. */
   panicsAvoided = 0;
 
-  /** The living keys right after `revision`, in key order. Changes of the transaction in progress have the revision
-   * after the current one. */
+  /**
+   * The live keys at `revision`, in key order. Changes of the transaction in progress have the current
+   * revision plus one.
+   */
   stateAt(revision: number): State {
     const state: State = new Map();
     for (const change of this.changes) {
@@ -58,12 +60,12 @@ export class NaiveEtcd {
     return new Map([...state].sort(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  /** Everything since `revision`, that one included, that concerns a key or range. */
+  /** All changes to a key or range at or after `revision`. */
   eventsSince(revision: number, key: Uint8Array, rangeEnd: Uint8Array): Change[] {
     return this.changes.filter((change) => change.revision >= revision && isIn(change.key, key, rangeEnd));
   }
 
-  /** What a watcher with prev_kv gets beside an event: the key as it was at the revision before. */
+  /** The `prev_kv` of an event: the key as of the previous revision. */
   previous(change: Change): KeyValue | undefined {
     if (change.kind === "put" && change.kv.createRevision === change.revision) return undefined;
     return this.stateAt(change.revision - 1).get(change.key);
@@ -119,11 +121,11 @@ export class NaiveEtcd {
     return [...this.stateAt(this.revision)].filter(([, kv]) => kv.lease === lease).map(([key]) => key);
   }
 
-  /** The changes that count for HashKV at a revision. */
+  /** The changes that HashKV covers at `revision`. */
   hashed(revision: number, compacted = this.compactRevision): Change[] {
     const lives = this.stateAt(revision);
-    // With nothing alive, etcd hashes what is there: what lived when it compacted. But a compaction keeps the tombstones
-    // of its own revision while it hashes.
+    // If no key is live, etcd hashes the versions that were live at the compaction. A compaction's own hash
+    // still includes the tombstones of its revision.
     const isOfCompaction = compacted !== this.compactRevision;
     const hasTombstone = this.changes.some(
       (change) => change.revision === revision && change.kind === "delete",
@@ -139,7 +141,10 @@ export class NaiveEtcd {
 
   // Reading.
 
-  /** `now` is the newest revision that can be read: inside a transaction with writes, the one it is making. */
+  /**
+   * `now` is the latest readable revision: inside a transaction that has written, the revision it is
+   * creating.
+   */
   #rangeAsOf(request: RangeRequest, now: number): RangeResponse {
     if (request.revision > now) throw errors.futureRev();
     const revision = request.revision <= 0 ? now : request.revision;
@@ -177,7 +182,7 @@ export class NaiveEtcd {
 
   // Writing.
 
-  /** Runs `write`; what it changed becomes one revision. */
+  /** Runs `write`; its changes become one revision. */
   #commit<T>(write: () => T): T {
     const before = this.changes.length;
     const result = write();
@@ -185,7 +190,7 @@ export class NaiveEtcd {
     return result;
   }
 
-  /** What reads inside the transaction in progress see. */
+  /** The revision that reads inside the current transaction see. */
   get #now(): number {
     return this.changes.at(-1)?.revision === this.revision + 1 ? this.revision + 1 : this.revision;
   }
@@ -235,8 +240,10 @@ export class NaiveEtcd {
     this.changes.push({ kind: "delete", key, revision, sub: this.#nextSub, kv });
   }
 
-  /** `gone` collects what was deleted up to the end of all keys: a later put that keeps a value from there has none to
-   * keep. (etcd panics.) */
+  /**
+   * `gone` collects the start keys of open-ended deletes. A later put that reuses the value or lease of such
+   * a key has nothing to reuse. (etcd panics.)
+   */
   #checkTxn(request: TxnRequest, branches: boolean[], gone: Uint8Array[] = []): void {
     for (const op of branches.shift() ? request.success : request.failure) {
       if (op.kind === "put") {

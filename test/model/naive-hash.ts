@@ -1,4 +1,4 @@
-/** HashKV of the model: CRC-32C over the rows as they are in etcd's database file. */
+/** The model's HashKV: CRC-32C over the rows as etcd stores them. */
 import { encodeKeyValue } from "../../src/codec/key-value.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import type { NaiveEtcd } from "./naive-etcd.ts";

@@ -1,4 +1,4 @@
-/** Random requests over few keys, so that they meet. */
+/** Generates random requests over a few keys, so that they interact. */
 import type {
   Compare,
   DeleteRangeRequest,
@@ -20,7 +20,7 @@ export type Op =
   | { readonly kind: "grant"; readonly lease: LeaseId }
   | { readonly kind: "revoke"; readonly lease: LeaseId };
 
-/** What the generator wants to know about where the history stands. */
+/** The store state that the generator depends on. */
 export interface Standing {
   readonly revision: number;
   readonly compactRevision: number;
@@ -59,7 +59,7 @@ export class RandomOps {
     return bytes(this.#random.pick(names));
   }
 
-  /** One key, a proper range, an empty one, or one to the end. */
+  /** Picks a range end: a single key, a bounded range, an empty range or an open-ended one. */
   rangeEnd(key: Uint8Array, single = 0.4): Uint8Array {
     const random = this.#random;
     if (random.chance(single)) return noBytes;
@@ -147,7 +147,7 @@ export class RandomOps {
     return known.length === 0 || this.#random.chance(0.1) ? (99n as LeaseId) : this.#random.pick(known);
   }
 
-  /** Mostly one that can be read. */
+  /** Picks a revision that is usually readable. */
   #revision(standing: Standing): number {
     if (this.#random.chance(0.1)) return this.#random.between(-2, standing.revision + 2);
     return this.#random.between(Math.max(1, standing.compactRevision), standing.revision);

@@ -1,7 +1,7 @@
 /**
- * What happens to members that look after themselves (`--initial-cluster-state auto`), beside all that goes wrong anyway: disks
- * are lost, set back, or not there for a while, addresses change, and the cluster grows and shrinks. Never are more disks lost
- * at once than a cluster survives: one of three, two of five.
+ * Additional faults for clusters with `--initial-cluster-state auto`: disks are lost, rolled back or
+ * temporarily unmounted, addresses change, and the cluster grows and shrinks. No more disks are lost at once
+ * than the cluster tolerates: one of three, two of five.
  */
 import type { MemberId } from "../../src/lib/ids.ts";
 import type { Prng } from "../../src/lib/prng.ts";
@@ -25,7 +25,7 @@ const membersMin = 3;
 
 export interface AutoFaultPlan {
   readonly kinds?: readonly AutoFaultKind[] | undefined;
-  /** Simulated time between two, on average. */
+  /** Mean simulated time between faults. */
   readonly everyMs?: number;
 }
 
@@ -36,11 +36,11 @@ export class AutoFaults {
   readonly #kinds: readonly AutoFaultKind[];
   readonly #everyMs: number;
   readonly counts = new Map<AutoFaultKind, number>();
-  /** Members that somebody takes out, or has. */
+  /** Members that are being removed or have been removed. */
   readonly #leaving = new Set<SimMember>();
   #left: { readonly member: SimMember; readonly id: MemberId } | undefined;
   #moves = 0;
-  /** There is a second machine of this name. */
+  /** The member whose name a second host also uses. */
   #doubled: SimMember | undefined;
   #grown = 0;
 
@@ -71,7 +71,7 @@ export class AutoFaults {
     return this.#cluster.members.filter((member) => !this.#leaving.has(member));
   }
 
-  /** Members that vote and have their data. */
+  /** Voters that have their data. */
   get #whole(): readonly SimMember[] {
     const voters =
       this.#cluster.leader?.server?.cluster.members().filter(({ isLearner }) => !isLearner) ?? [];
@@ -80,12 +80,12 @@ export class AutoFaults {
     );
   }
 
-  /** Whether nobody is on its way, so that a member can be spared. */
+  /** Whether no member is being replaced or added, so that the cluster can lose one. */
   get #canSpareOne(): boolean {
     return this.#whole.length === this.#members.length;
   }
 
-  /** False if it cannot be done now. */
+  /** Returns false if the fault cannot be injected now. */
   #inject(kind: AutoFaultKind): boolean {
     switch (kind) {
       case "lost disk":
@@ -116,8 +116,9 @@ export class AutoFaults {
   }
 
   /**
-   * The leader and this member alone commit for a while, and then the member forgets it. Only the leader can tell, so it is there
-   * until the member has heard of it, and then perhaps away.
+   * The leader commits with a bare quorum that includes the victim, whose disk is then rolled back. Only the
+   * leader can detect this, so it stays reachable until the victim has polled it, and may be partitioned
+   * afterwards.
    */
   #setBack(): boolean {
     const { leader, network, events } = this.#cluster;
@@ -132,7 +133,7 @@ export class AutoFaults {
     for (const member of others.slice(0, Math.floor((this.#members.length - 1) / 2))) this.#cutOff(member);
     events.after(500 + this.#random.below(5_000), () => {
       network.heal();
-      // Somebody may have taken the place of another member meanwhile.
+      // Another member may have been replaced meanwhile.
       if (!this.#faults.isStopped && leader === this.#cluster.leader && this.#canSpareOne) {
         victim.crash("kill");
         victim.setBack();
@@ -162,13 +163,16 @@ export class AutoFaults {
     }
   }
 
-  /** After a power cut some members find empty folders, and some are not there; then all have their disks again. */
+  /**
+   * After a power failure, some members start with empty directories and some stay down. Later all get their
+   * disks back.
+   */
   #unmount(): boolean {
     if (!this.#canSpareOne) return false;
     const members = this.#members;
     for (const member of members) member.crash("power");
-    // One has its data: if all folders are empty, nothing can tell them from those of a new cluster. While it is down, nobody with an
-    // empty folder may have its name.
+    // One member keeps its data, because a cluster with only empty directories is indistinguishable from a
+    // new one. While that member is down, no host with an empty directory may have its name.
     const witness = this.#random.pick(members.filter((member) => member !== this.#doubled));
     const without = members.filter((member) => member !== witness && this.#random.chance(0.7));
     for (const member of without) {
@@ -203,7 +207,9 @@ export class AutoFaults {
     return true;
   }
 
-  /** As `etclite ctl member leave`, asked until it is done, and then nobody starts the member any more. */
+  /**
+   * Like `etclite ctl member leave`: retries the removal until it succeeds, and never restarts the member.
+   */
   #leave(): boolean {
     if (this.#members.length <= membersMin || !this.#canSpareOne) return false;
     const victim = this.#random.pick(this.#members);
@@ -214,7 +220,7 @@ export class AutoFaults {
     const attempt = () => {
       const server = this.#cluster.leader?.server;
       const isRemoved = server?.cluster.isRemoved(id) === true;
-      // It ends by itself when the others know.
+      // The member exits once its peers have applied the removal.
       victim.isGone = isRemoved && !victim.isRunning;
       if (victim.isGone) return;
       if (!isRemoved) server?.members.remove(id).catch(() => {});
@@ -224,14 +230,20 @@ export class AutoFaults {
     return true;
   }
 
-  /** Whether the last one that left is down, and some still count its vote: then that is one loss already. */
+  /**
+   * Whether the last removed member is down while some peers still count its vote. That already counts as one
+   * failure.
+   */
   get #isMissed(): boolean {
     if (this.#left === undefined || this.#left.member.isRunning) return false;
     const { id } = this.#left;
     return this.#members.some(({ server }) => server?.cluster.isRemoved(id) !== true);
   }
 
-  /** A second machine was made from the image of one. Only one of the two may be a member, and neither drives out the other. */
+  /**
+   * Starts a second host cloned from a member's image. Only one of the two may be a member, and neither may
+   * evict the other.
+   */
   #double(): boolean {
     if (this.#doubled !== undefined || !this.#canSpareOne) return false;
     const member = this.#random.pick(this.#members);

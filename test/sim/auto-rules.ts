@@ -1,6 +1,6 @@
 /**
- * The rules that keep clusters with `--initial-cluster-state auto` safe. Here each is taken out, to see that it is missed: see
- * src/server/members/auto/DESIGN.md.
+ * Disables each safety rule of `--initial-cluster-state auto` in turn, to check that a simulation then fails.
+ * See src/server/members/auto/DESIGN.md.
  */
 
 import type { EtcdServer } from "../../src/server/etcd-server.ts";
@@ -10,7 +10,7 @@ import { foreignCluster, type StartSimulation, simultaneousStarts, unmountedDisk
 import type { PlantedBug } from "./planted-bug.ts";
 import type { AutoParts } from "./world/sim-auto-host.ts";
 
-/** What a server keeps to itself. */
+/** Accesses the server's private dependencies. */
 const partsOf = (server: EtcdServer): { readonly peers: Peers } =>
   (server as unknown as { parts: { peers: Peers } }).parts;
 

@@ -1,4 +1,4 @@
-/** The bugs that are put in on purpose, one at a time, to see that each is found. */
+/** Bugs that are injected one at a time, to check that the simulation detects each. */
 
 import { decodeTxnRequest } from "../../src/codec/txn-request.ts";
 import { type LeaseId, noMember, type RaftIndex, type Revision } from "../../src/lib/ids.ts";
@@ -14,7 +14,7 @@ import type { EtcdServer } from "../../src/server/etcd-server.ts";
 import type { SingleRequestHandler } from "../../src/transport/grpc.ts";
 import type { PlantedBug } from "./planted-bug.ts";
 
-/** Votes for everybody who asks, as often as they ask. */
+/** Grants its vote to every candidate, even several times in one term. */
 class VotesTwice extends RawNode {
   override step(message: Message): void {
     if (message.type === MessageType.vote && message.term === this.raft.term && this.role === "follower") {
@@ -25,7 +25,7 @@ class VotesTwice extends RawNode {
   }
 }
 
-/** Answers reads without asking anybody whether it still leads. */
+/** Serves reads without confirming its leadership with a quorum. */
 class SkipsReadIndex extends RawNode {
   override readIndex(context: Uint8Array) {
     if (this.role !== "leader") return super.readIndex(context);
@@ -34,7 +34,7 @@ class SkipsReadIndex extends RawNode {
   }
 }
 
-/** Answers reads on followers from whatever they have. */
+/** Serves reads from its local state, even on a follower. */
 class ReadsOwnState extends RawNode {
   override readIndex(context: Uint8Array) {
     this.raft.readStates.push({ index: this.appliedIndex, context });
@@ -42,7 +42,7 @@ class ReadsOwnState extends RawNode {
   }
 }
 
-/** Hands one entry in fifty to the state machine twice. */
+/** Applies every 50th entry twice. */
 class AppliesTwice extends RawNode {
   override ready(): Ready {
     const ready = super.ready();
@@ -53,7 +53,7 @@ class AppliesTwice extends RawNode {
   }
 }
 
-/** Forgets what is in one entry in fifty. */
+/** Drops the data of every 50th entry. */
 class LosesAnEntry extends RawNode {
   override ready(): Ready {
     const ready = super.ready();
@@ -65,7 +65,7 @@ class LosesAnEntry extends RawNode {
   }
 }
 
-/** Takes all that it has for committed as soon as it hears of a leader. */
+/** Treats its entire log as committed on any heartbeat. */
 class BelievesItsLog extends RawNode {
   override step(message: Message): void {
     if (message.type === MessageType.heartbeat) super.step({ ...message, commit: this.lastIndex });
@@ -73,7 +73,7 @@ class BelievesItsLog extends RawNode {
   }
 }
 
-/** Says that everything is on disk when it is not even on its way. */
+/** Acknowledges WAL writes before they are durable. */
 const answersBeforeSync: PlantedBug = {
   name: "answer before sync",
   found: /safety|durable|linearizable|corrupted or lost|liveness/,
@@ -94,7 +94,7 @@ const answersBeforeSync: PlantedBug = {
   }),
 };
 
-/** Ends leases five seconds before their time. */
+/** Expires leases five seconds early. */
 const endsLeasesEarly: PlantedBug = {
   name: "lease early",
   found: /leases never end early/,
@@ -106,7 +106,7 @@ const endsLeasesEarly: PlantedBug = {
   },
 };
 
-/** A new leader does not give leases any more time than the log says, nor what a renewal gave them. */
+/** A new leader neither extends leases nor accounts for earlier renewals. */
 const forgetsRenewals: PlantedBug = {
   name: "new leader forgets renewals",
   found: /leases never end early/,
@@ -117,7 +117,7 @@ const forgetsRenewals: PlantedBug = {
   },
 };
 
-/** Leaves out one change in forty when it tells watchers. */
+/** Omits every 40th revision from watch events. */
 const skipsEvents: PlantedBug = {
   name: "watch gap",
   found: /watches are/,
@@ -132,7 +132,7 @@ const skipsEvents: PlantedBug = {
   },
 };
 
-/** Watchers do not hear that another store has taken the place of the first. */
+/** Watchers are not notified when a snapshot replaces the store. */
 const keepsWatchingOldStore: PlantedBug = {
   name: "watchers of a replaced store",
   found: /watcher \d+ to get everything|watches are/,
@@ -143,7 +143,7 @@ const keepsWatchingOldStore: PlantedBug = {
   },
 };
 
-/** Followers put the end of a lease through the log themselves, by their own clock. */
+/** Followers propose lease revocations themselves, based on their own clocks. */
 const followersEndLeases: PlantedBug = {
   name: "stale leader ends leases",
   found: /leases never end early/,
@@ -189,7 +189,7 @@ function leaseBytes(id: LeaseId): Uint8Array {
   }
 }
 
-/** Answers proposals when they are made, not when they are applied. */
+/** Commits entries once they are on the leader's disk, without a quorum. */
 class AppliesBeforeCommit extends RawNode {
   override ready(): Ready {
     const { log } = this.raft;

@@ -1,4 +1,4 @@
-/** POST /etclite/audit at another member: what its audit log says of revisions. */
+/** POST /etclite/audit: fetches a peer's audit records for given revisions. */
 import { create, fromBinary, toBinary } from "../../codec/messages.ts";
 import { AuditLinesRequestSchema, AuditLinesResponseSchema } from "../../gen/tables/etclitepb/explore.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
@@ -9,10 +9,10 @@ import { atFirstUrl, bodyOf } from "./first-url.ts";
 
 const answerBytesMax = 16 * 1024 * 1024;
 
-/** People wait for it. */
+/** Short, because a user is waiting. */
 const timeoutMs = 2_000;
 
-/** An etcd has no such log. Rejects if the member does not answer. */
+/** Returns no records for an etcd member, which has no audit log. Rejects if the member does not respond. */
 export async function fetchAuditLines(
   member: Member,
   revisions: readonly number[],

@@ -18,7 +18,7 @@ export interface ClusterFinderOptions {
   readonly names: HostNames;
   readonly dialTimeoutMs: number;
   readonly tls?: TlsSource | undefined;
-  /** To connect from; the system chooses without it. */
+  /** Source address for outgoing connections; chosen by the OS if unset. */
   readonly localAddress?: string | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** GET /members at another member: who is in its cluster. */
+/** GET /members: fetches a peer's cluster ID and member list. */
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -10,13 +10,13 @@ import type { HttpResponse } from "../http1/messages.ts";
 export interface AskOptions {
   readonly client: Pick<HttpClient, "request">;
   readonly logger: Logger;
-  /** For each URL that is asked. */
+  /** Timeout per URL. */
   readonly timeoutMs: number;
 }
 
 const pageBytesMax = 4 * 1024 * 1024;
 
-/** The cluster as the first of `urls` that answers sees it. Rejects with etcd's words if none does. */
+/** Fetches the cluster from the first of `urls` that responds. Rejects with etcd's message if none does. */
 export async function fetchCluster(
   urls: readonly string[],
   options: AskOptions,
@@ -49,7 +49,7 @@ class NoMembers extends Error {
   }
 }
 
-/** A GET of one of a member's small pages. Rejects unless it is answered with 200. */
+/** GETs a small resource from a peer. Rejects unless the status is 200. */
 export async function fetchPage(
   url: string,
   path: string,
@@ -68,9 +68,10 @@ export function textOf(response: HttpResponse): string {
   return new TextDecoder().decode(response.body);
 }
 
-/** etcd's list of members. Throws if it is none. */
+/** Parses etcd's JSON member list. Throws if it is malformed. */
 export function parseMembers(text: string): Member[] {
-  // Ids are numbers of 64 bits: as text they keep all of them. A quote within a string is escaped, so only keys match.
+  // Quote the 64-bit IDs to keep their precision. Quotes inside strings are escaped, so the pattern matches
+  // only keys.
   const parsed: unknown = JSON.parse(text.replace(/"id":\s*(\d+)/g, '"id":"$1"'));
   if (!Array.isArray(parsed)) throw new Error("not a list of members");
   return parsed.map((item: unknown) => {

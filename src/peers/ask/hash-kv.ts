@@ -1,4 +1,4 @@
-/** GET /members/hashkv at another member: the hash of its data. */
+/** GET /members/hashkv: fetches the hash of a peer's data. */
 import { errors } from "../../errors/table.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { ClusterId } from "../../lib/ids.ts";
@@ -11,8 +11,9 @@ import type { AskOptions } from "./cluster.ts";
 const answerBytesMax = 64 * 1024;
 
 /**
- * `url` is one of the member's peer URLs; `revision` 0 is its newest. Rejects with ErrCompacted, ErrFutureRev or
- * ErrClusterIDMismatch when the member says so, with anything else when it cannot be asked.
+ * `url` is one of the member's peer URLs; `revision` 0 means its current revision.
+ * @throws EtcdError `compacted`, `futureRev` or `clusterIdMismatch` if the member reports it; another error
+ *   if the request fails.
  */
 export async function fetchHash(
   url: string,
@@ -38,7 +39,7 @@ export async function fetchHash(
   return parseAnswer(text);
 }
 
-/** Go leaves zeros out. */
+/** Go omits fields that are zero. */
 function parseAnswer(text: string): PeerHash {
   const parsed = JSON.parse(text) as Record<string, unknown>;
   const header = (parsed["header"] ?? {}) as Record<string, unknown>;

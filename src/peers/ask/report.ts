@@ -1,4 +1,4 @@
-/** GET /etclite/report at another member: how it is. */
+/** GET /etclite/report: fetches a peer's status report. */
 import { fromBinary } from "../../codec/messages.ts";
 import { MemberStateSchema } from "../../gen/tables/etclitepb/explore.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
@@ -11,10 +11,10 @@ import { fetchVersions } from "./versions.ts";
 
 const answerBytesMax = 64 * 1024;
 
-/** People wait for it. */
+/** Short, because a user is waiting. */
 const timeoutMs = 2_000;
 
-/** An etcd does not know the question, and is asked for its version. Rejects if the member does not answer. */
+/** etcd lacks this endpoint, so only its version is fetched. Rejects if the member does not respond. */
 export async function fetchReport(member: Member, options: AskOptions): Promise<MemberReport> {
   const request = { method: "GET", path: reportPath, headers: {} };
   const wait = { timeoutMs, maxBodyBytes: answerBytesMax };

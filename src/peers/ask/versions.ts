@@ -1,9 +1,9 @@
-/** GET /version at another member. */
+/** GET /version: fetches a peer's versions. */
 import type { MemberVersions } from "../../lib/versions.ts";
 import { formatId, type Member } from "../../membership/member.ts";
 import { type AskOptions, fetchPage, textOf } from "./cluster.ts";
 
-/** Rejects if the member answers at none of its URLs. */
+/** Rejects if the member responds at none of its URLs. */
 export async function fetchVersions(member: Member, options: AskOptions): Promise<MemberVersions> {
   const logger = options.logger.at("peers/ask/versions.ts");
   const remote = { "remote-member-id": formatId(member.id) };

@@ -1,12 +1,12 @@
 /**
- * The stream "msgappv2", for appends only. After a message in full (2), those that continue where it ended need neither
- * index nor term (1), and a byte keeps the stream alive (0):
+ * The "msgappv2" stream format, which carries only MsgApp. After a full message (type 2), messages that
+ * continue where it ended omit index and term (type 1). A single byte (type 0) keeps the stream alive:
  *
- *   00
+ * 00
  *   01 | count: 8 | { size: 8 | raftpb.Entry } x count | commit: 8
  *   02 | size: 8 | raftpb.Message
  *
- * Both sides keep the term and the index that the last message ended with.
+ * Both sides track the term and last index of the previous message.
  */
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeEntry, entrySize, writeEntry } from "../../codec/raft-log.ts";
@@ -69,7 +69,7 @@ export class AppendEncoder implements FrameEncoder {
 function writeEntries(buffer: Uint8Array, at: number, message: Message): number {
   at = writeUint64(buffer, at, message.entries.length);
   for (const entry of message.entries) {
-    // The size stands before the entry; writing first and looking afterwards saves working it out again.
+    // The size precedes the entry. Filling it in afterwards avoids computing it twice.
     const end = writeEntry(buffer, at + 8, entry);
     writeUint64(buffer, at, end - at - 8);
     at = end;
@@ -85,11 +85,11 @@ export class AppendDecoder implements FrameDecoder {
   readonly #limits: FrameLimits;
   readonly #queue = new ByteQueue();
   #step: Step = "kind";
-  /** Bytes that the step needs. */
+  /** Bytes required by the current step. */
   #need = 1;
   #term = 0;
   #index = 0;
-  /** Of the message that is being read: entries so far, how many come, and their bytes. */
+  /** The message being decoded: entries so far, expected entry count, and total entry bytes. */
   #entries: Entry[] = [];
   #count = 0;
   #bytes = 0;
@@ -142,7 +142,7 @@ export class AppendDecoder implements FrameDecoder {
     }
   }
 
-  /** Of `#bytes`, those of entries that are read. */
+  /** The part of `#bytes` that belongs to fully decoded entries. */
   #entryBytes = 0;
 
   #await(step: Step, need: number): void {
@@ -188,7 +188,7 @@ export class AppendDecoder implements FrameDecoder {
   #finishMessage(message: Message): Message {
     if (message.type !== MessageType.app)
       throw new FrameError("a message that is no MsgApp in msgappv2 stream");
-    // Every leader has a term, and term 0 says here that no message has come yet.
+    // Every leader has a nonzero term, and the decoder uses term 0 to mean "no message yet".
     if (message.term === 0) throw new FrameError("a MsgApp without a term in msgappv2 stream");
     this.#term = message.term;
     this.#index = message.index + message.entries.length;

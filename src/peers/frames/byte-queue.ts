@@ -1,23 +1,26 @@
 /**
- * Bytes that have come and are not read yet. Never more than what really came: a length that a peer announces costs
- * nothing until its bytes are there.
+ * A queue of received, unread bytes. It holds only what has arrived, so a length announced by a peer
+ * allocates nothing.
  */
 
-/** Pieces smaller than this are copied together, so that a peer that dribbles does not fill memory with small objects. */
+/**
+ * Smaller chunks are coalesced, so that a peer sending a few bytes at a time cannot fill memory with tiny
+ * objects.
+ */
 const smallBytes = 4 * 1024;
 const blockBytes = 64 * 1024;
 const two32 = 0x1_0000_0000;
 
 export class ByteQueue {
   readonly #chunks: Uint8Array[] = [];
-  /** Read so far of the first chunk. */
+  /** Read offset in the first chunk. */
   #at = 0;
-  /** The block that small pieces are copied into, and how full it is; its filled part is the last chunk. */
+  /** The block that small chunks are copied into, and its fill level. Its filled part is the last chunk. */
   #block: Uint8Array | undefined;
   #blockUsed = 0;
   #length = 0;
 
-  /** Bytes that can be taken. */
+  /** Number of unread bytes. */
   get length(): number {
     return this.#length;
   }
@@ -47,14 +50,14 @@ export class ByteQueue {
     this.#chunks[last] = this.#block.subarray(start, this.#blockUsed);
   }
 
-  /** The next byte; there must be one. */
+  /** Takes one byte. The queue must not be empty. */
   takeByte(): number {
     const byte = this.#chunks[0]![this.#at]!;
     this.#skip(1);
     return byte;
   }
 
-  /** A big-endian unsigned number of 8 bytes, which must be there. Infinity if it is no safe integer. */
+  /** Takes a big-endian uint64; 8 bytes must be available. Returns Infinity if it is not a safe integer. */
   takeUint64(): number {
     let high = 0;
     let low = 0;
@@ -72,7 +75,9 @@ export class ByteQueue {
     return value <= Number.MAX_SAFE_INTEGER ? value : Number.POSITIVE_INFINITY;
   }
 
-  /** The next `count` bytes, which must be there: a view if they came in one piece, else a copy. */
+  /**
+   * Takes `count` bytes, which must be available. Returns a view if they are in one chunk, otherwise a copy.
+   */
   take(count: number): Uint8Array {
     const first = this.#chunks[0];
     if (first === undefined || count === 0) return new Uint8Array(0);
@@ -92,7 +97,7 @@ export class ByteQueue {
     return copy;
   }
 
-  /** Passes over bytes of the first chunk. */
+  /** Skips bytes of the first chunk. */
   #skip(count: number): void {
     this.#at += count;
     this.#length -= count;

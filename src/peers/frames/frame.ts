@@ -1,10 +1,13 @@
-/** What the two kinds of stream have in common. */
+/** Types and checks shared by both stream formats. */
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { ConfState } from "../../lib/raft-entry.ts";
 import { type Message, MessageType, makeMessage } from "../../lib/raft-message.ts";
 import { ConfChangeError, checkConfig } from "../../raft/confchange/changer.ts";
 
-/** A peer sends what is no frame, or one beyond the limits. The connection has to end: nothing after it can be read. */
+/**
+ * A peer sent a malformed or oversized frame. The connection must be closed, because nothing after it can be
+ * decoded.
+ */
 export class FrameError extends Error {
   constructor(message: string) {
     super(message);
@@ -13,28 +16,31 @@ export class FrameError extends Error {
 }
 
 export interface FrameLimits {
-  /** Bytes of one message. */
+  /** Maximum size of one message. */
   readonly messageBytes: number;
-  /** Entries of one message: each costs memory beyond its bytes. */
+  /** Maximum entries per message; each entry costs memory beyond its encoded size. */
   readonly messageEntries: number;
 }
 
-/** Messages out of a stream's bytes. */
+/** Decodes messages from a byte stream. */
 export interface FrameDecoder {
-  /** Adds the messages that `bytes` completes to `into`. Throws FrameError. Views into `bytes` may be kept. */
+  /**
+   * Appends the messages that `bytes` completes to `into`. May retain views into `bytes`.
+   * @throws FrameError
+   */
   push(bytes: Uint8Array, into: Message[]): void;
 }
 
 /**
- * Messages into a stream's bytes, several to a buffer: each `add` gives the size of its frame, and `write` writes the
- * frames added since the last one. What the frames look like may depend on all that were added before.
+ * Encodes several messages into one buffer. `add` returns the frame's size, and `write` writes all frames
+ * added since the previous `write`. A frame's encoding may depend on all earlier frames.
  */
 export interface FrameEncoder {
   add(message: Message): number;
   write(buffer: Uint8Array, at: number): number;
 }
 
-/** Keeps a stream alive. No message of Raft looks like it, because those have a sender. */
+/** Keeps a stream alive. It cannot be confused with a Raft message, which always has a sender. */
 export const linkHeartbeat: Message = makeMessage({ type: MessageType.heartbeat });
 
 export function isLinkHeartbeat(message: Message): boolean {
@@ -56,8 +62,9 @@ export function writeUint64(buffer: Uint8Array, at: number, value: number): numb
 }
 
 /**
- * Throws FrameError for a message that no correct member sends and that the core would take for a broken invariant of
- * its own: entries that do not follow each other, a snapshot of nothing or of a configuration that cannot be.
+ * Rejects messages that no correct member sends and that the Raft core would treat as a violated invariant:
+ * non-consecutive entries, an empty snapshot, or a snapshot with an invalid configuration.
+ * @throws FrameError
  */
 export function checkMessage(message: Message): void {
   const { entries, snapshot } = message;

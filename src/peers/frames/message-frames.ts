@@ -1,6 +1,6 @@
 /**
- * The stream "message" and the head of a snapshot post: 8 bytes with the length of a raftpb.Message, big-endian, and the
- * message.
+ * The format of the "message" stream and of the start of a snapshot upload: an 8-byte big-endian length,
+ * followed by a raftpb.Message.
  */
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeMessage, messageSize, writeMessage } from "../../codec/raft-message.ts";
@@ -39,7 +39,7 @@ export class MessageEncoder implements FrameEncoder {
 export class MessageDecoder implements FrameDecoder {
   readonly #limits: FrameLimits;
   readonly #queue = new ByteQueue();
-  /** Bytes of the message that is awaited, -1 while its length is. */
+  /** Size of the message being read; -1 while waiting for its length prefix. */
   #size = -1;
 
   constructor(limits: FrameLimits) {
@@ -53,12 +53,12 @@ export class MessageDecoder implements FrameDecoder {
     }
   }
 
-  /** For a stream that has something else after a message: adds bytes without reading them. */
+  /** Buffers bytes without decoding them, for a stream in which other data follows a message. */
   feed(bytes: Uint8Array): void {
     this.#queue.push(bytes);
   }
 
-  /** The next message, link heartbeats too, or undefined if it is not all there. */
+  /** Returns the next message, including link heartbeats; undefined if it is incomplete. */
   next(): Message | undefined {
     const queue = this.#queue;
     if (this.#size < 0) {
@@ -72,13 +72,16 @@ export class MessageDecoder implements FrameDecoder {
     return readMessage(bytes, this.#limits);
   }
 
-  /** What came after the last message. */
+  /** Takes the bytes that follow the last message. */
   takeRest(): Uint8Array {
     return this.#queue.take(this.#queue.length);
   }
 }
 
-/** A checked message, or FrameError. */
+/**
+ * Decodes and validates a message.
+ * @throws FrameError
+ */
 export function readMessage(bytes: Uint8Array, limits: FrameLimits): Message {
   try {
     const message = decodeMessage(bytes, limits.messageEntries);

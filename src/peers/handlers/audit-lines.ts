@@ -1,4 +1,4 @@
-/** POST /etclite/audit: what this member's audit log says of revisions. Real etcd does not have it. */
+/** POST /etclite/audit: this member's audit records for given revisions. An etclite extension. */
 import { create, fromBinary, toBinary } from "../../codec/messages.ts";
 import { AuditLinesRequestSchema, AuditLinesResponseSchema } from "../../gen/tables/etclitepb/explore.ts";
 import type { Exchange } from "../http1/exchange.ts";

@@ -1,4 +1,4 @@
-/** GET /downgrade/enabled: whether the cluster is on its way to an older version. */
+/** GET /downgrade/enabled: whether a cluster downgrade is in progress. */
 import { formatId } from "../../membership/member.ts";
 import type { LocalIdentity } from "../cluster-headers.ts";
 import type { Exchange } from "../http1/exchange.ts";

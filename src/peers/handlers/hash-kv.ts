@@ -1,4 +1,4 @@
-/** GET /members/hashkv: the hash of this member's data at a revision, which the body names. */
+/** GET /members/hashkv: the hash of this member's data at the revision in the request body. */
 import { errors } from "../../errors/table.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatId } from "../../membership/member.ts";
@@ -9,7 +9,7 @@ import type { LocalMember } from "../local-member.ts";
 
 export const hashKvPath = "/members/hashkv";
 
-/** Without the prefix that only clients see. */
+/** Error texts for peers, which omit the prefix that clients see. */
 export const hashRefusals = {
   compacted: errors.compacted.text.replace("etcdserver: ", ""),
   futureRev: errors.futureRev.text.replace("etcdserver: ", ""),
@@ -60,7 +60,7 @@ export async function handleHashKv(exchange: Exchange, context: HashKvContext): 
   }
 }
 
-/** Undefined if the body is no such request. Go leaves a zero out. */
+/** Undefined if the body is malformed. Go omits a zero revision. */
 function revisionIn(body: Uint8Array): number | undefined {
   try {
     const { revision = 0 } = JSON.parse(new TextDecoder().decode(body)) as { revision?: unknown };

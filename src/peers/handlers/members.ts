@@ -1,4 +1,4 @@
-/** GET /members: who is in the cluster, for a member that joins. */
+/** GET /members: the member list, for a joining member. */
 import { formatId, type Member, memberToJson } from "../../membership/member.ts";
 import type { LocalIdentity } from "../cluster-headers.ts";
 import type { Exchange } from "../http1/exchange.ts";

@@ -1,4 +1,4 @@
-/** POST /raft: one message. */
+/** POST /raft: receives one Raft message. */
 import type { Logger } from "../../lib/logger.ts";
 import { MessageType } from "../../lib/raft-message.ts";
 import { formatId } from "../../membership/member.ts";

@@ -1,4 +1,4 @@
-/** GET /raft/probing: is anybody there, and what time is it? */
+/** GET /raft/probing: a liveness probe that also returns this member's wall clock time. */
 import type { Clock } from "../../lib/clock.ts";
 import type { Exchange } from "../http1/exchange.ts";
 

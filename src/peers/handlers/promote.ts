@@ -1,4 +1,4 @@
-/** POST /members/promote/<id>: a member that does not lead has this one promote a learner. */
+/** POST /members/promote/<id>: a learner promotion that a follower forwards to the leader. */
 import { EtcdError } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";
 import type { MemberId } from "../../lib/ids.ts";
@@ -11,7 +11,7 @@ import { respondWithMembers } from "./members.ts";
 export const promotePath = "/members/promote/";
 export const memberNotFoundText = "membership: ID not found";
 
-/** Where etcd's members use other words among themselves than for clients. They recognize an answer by these words. */
+/** Errors that etcd words differently for peers than for clients. etcd members match on these texts. */
 const memberTexts: Readonly<Record<string, string>> = {
   [errors.memberNotFound.text]: memberNotFoundText,
   [errors.memberNotLearner.text]: "membership: can only promote a learner member",

@@ -1,4 +1,7 @@
-/** GET /etclite/report: how this member is, for another one whose clients want to know. Real etcd does not have it. */
+/**
+ * GET /etclite/report: this member's status report, for a peer that collects the cluster's status. An etclite
+ * extension.
+ */
 import { create, toBinary } from "../../codec/messages.ts";
 import { MemberStateSchema } from "../../gen/tables/etclitepb/explore.ts";
 import type { Exchange } from "../http1/exchange.ts";

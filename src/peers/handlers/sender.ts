@@ -1,4 +1,4 @@
-/** What requests with messages have in common: who sent them, and whether it may. */
+/** Identifies and validates the sender of a request that carries Raft messages. */
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Message } from "../../lib/raft-message.ts";
@@ -8,22 +8,24 @@ import type { Exchange } from "../http1/exchange.ts";
 import type { PeerTransport } from "../peer-transport.ts";
 import { fromRemovedMember, toMismatchMember } from "../post-answer.ts";
 
-/** A member may have as many URLs as this. */
+/** Maximum peer URLs accepted per member. */
 const urlsMax = 16;
 
-/** The id in a request's header; undefined without a sound one. */
+/** The sender's ID from the request header; undefined if it is missing or malformed. */
 export function senderOf(exchange: Exchange): MemberId | undefined {
   return parseId(exchange.header("x-server-from")) as MemberId | undefined;
 }
 
-/** Remembers how to answer a member that is not known yet. */
+/** Records the peer URLs of a sender that is not a known member yet, so that replies can reach it. */
 export function rememberSender(transport: PeerTransport, exchange: Exchange, id = senderOf(exchange)): void {
   const urls = exchange.header("x-peerurls");
   if (id === undefined || urls === "") return;
   transport.addRemote(id, urls.split(",").slice(0, urlsMax));
 }
 
-/** False, and answered with 403, if a message is from a member that is gone, or for another one. */
+/**
+ * Responds with 403 and returns false if the message is from a removed member or addressed to another member.
+ */
 export function checkParties(
   transport: PeerTransport,
   exchange: Exchange,

@@ -1,4 +1,4 @@
-/** POST /raft/snapshot: a MsgSnap, and behind it the database file, which goes straight to the disk. */
+/** POST /raft/snapshot: a MsgSnap followed by the database file, which is streamed to disk. */
 
 import type { Clock } from "../../lib/clock.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
@@ -13,7 +13,7 @@ import { SnapshotBody } from "../snapshot/snapshot-body.ts";
 import type { SnapshotFile } from "../snapshot/snapshot-folder.ts";
 import { checkParties, rememberSender, senderOf } from "./sender.ts";
 
-/** Takes snapshots, a few at a time. */
+/** Receives snapshots, with limited concurrency. */
 export class SnapshotHandler {
   readonly #transport: PeerTransport;
   readonly #clock: Clock;
@@ -33,7 +33,7 @@ export class SnapshotHandler {
       failures.inc();
       return;
     }
-    // A file that does not fit would only take what the log needs.
+    // A file that does not fit would only use up space that the WAL needs.
     if (this.#transport.isDiskFull) {
       failures.inc();
       exchange.refuse(503, "no space left on device");
@@ -113,7 +113,7 @@ export class SnapshotHandler {
     } finally {
       await file.remove();
     }
-    // Only now: the sender takes the answer as "Raft has it".
+    // Respond only now: the sender takes 204 to mean that Raft has accepted the snapshot.
     exchange.respond(204, headers);
     series.snapshotReceive.success.inc();
     series.snapshotReceive.seconds.observe((this.#clock.monotonicMs() - startedMs) / 1000);

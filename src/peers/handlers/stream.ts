@@ -1,4 +1,4 @@
-/** GET /raft/stream/<kind>/<id>: a member asks for what this one has to say to it. */
+/** GET /raft/stream/<kind>/<id>: a peer opens a stream on which this member sends messages to it. */
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { etcdVersion } from "../../lib/versions.ts";
@@ -46,7 +46,7 @@ export function handleStream(transport: PeerTransport, exchange: Exchange, logge
   const clusterField = { "cluster-id": formatId(local.clusterId) };
   const peer = transport.peer(from);
   if (peer === undefined) {
-    // It may have joined by an entry that is not applied here yet.
+    // The entry that added the peer may not be applied here yet.
     rememberSender(transport, exchange, from);
     logger.warn("failed to find remote peer in cluster", { ...peerFields, ...clusterField });
     exchange.refuse(404, "error sender not found", headers);

@@ -1,4 +1,4 @@
-/** GET /version: which versions this member and its cluster have. */
+/** GET /version: the server, cluster and storage versions. */
 import { versionPage } from "../../lib/versions.ts";
 import type { Exchange } from "../http1/exchange.ts";
 import type { LocalMember } from "../local-member.ts";

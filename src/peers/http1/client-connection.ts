@@ -1,4 +1,4 @@
-/** The asking side of an HTTP/1.1 connection: one request at a time. */
+/** The client side of an HTTP/1.1 connection. Carries one request at a time. */
 import type { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import { HttpError, parseResponseHead, type ResponseHead } from "./head.ts";
@@ -6,7 +6,7 @@ import type { Http1Limits } from "./limits.ts";
 import { HttpParser } from "./parser.ts";
 import { plain } from "./plain.ts";
 
-/** Who gets a response. Exactly one of `end` and `fail` comes, and nothing after it. */
+/** Receives a response. Exactly one of `end` and `fail` is called, and nothing after it. */
 export interface ResponseReceiver {
   head(head: ResponseHead): void;
   body(bytes: Uint8Array): void;
@@ -22,10 +22,10 @@ export class ClientConnection {
   #head: ResponseHead | undefined;
   #onDrain: (() => void) | undefined;
   #reusable = true;
-  /** Anything of the current response has come. */
+  /** Whether any byte of the current response has arrived. */
   heardAnything = false;
 
-  /** `onClosed` is told once, also if the connection was not in use. */
+  /** `onClosed` is called once, even if the connection was idle. */
   constructor(socket: Socket, limits: Http1Limits, onClosed: () => void) {
     this.#socket = socket;
     this.#onClosed = onClosed;
@@ -48,17 +48,20 @@ export class ClientConnection {
     });
   }
 
-  /** May carry another request: the last one was answered in full, and nobody closed. */
+  /**
+   * Whether the connection can carry another request: the last response is complete and neither side has
+   * closed it.
+   */
   get isReusable(): boolean {
     return this.#reusable && this.#receiver === undefined && !this.#socket.destroyed;
   }
 
-  /** Bytes handed over but not taken by the system. */
+  /** Bytes written but not yet accepted by the kernel. */
   get waitingBytes(): number {
     return this.#socket.writableLength;
   }
 
-  /** Begins a request, of which `bytes` is the head and perhaps all. */
+  /** Starts a request. `bytes` holds the head and possibly the body. */
   begin(bytes: Uint8Array, receiver: ResponseReceiver): void {
     this.#receiver = receiver;
     this.#head = undefined;
@@ -67,7 +70,7 @@ export class ClientConnection {
     this.write(bytes);
   }
 
-  /** False: more than enough waits, and `callback` is told when it is gone. */
+  /** Returns false if the socket's buffer is full; `callback` is then called when it drains. */
   write(bytes: Uint8Array, callback?: () => void): boolean {
     if (this.#socket.destroyed) return true;
     const roomy = this.#socket.write(bytes);
@@ -93,7 +96,7 @@ export class ClientConnection {
 
   #onData(bytes: Buffer): void {
     if (this.#receiver === undefined) {
-      // Nobody asked for anything: an answer to nothing, or one after its request was given up.
+      // Unsolicited data, or a response to a request that was abandoned.
       this.destroy();
       return;
     }
@@ -124,7 +127,7 @@ export class ClientConnection {
   }
 
   #onEnd(): void {
-    // An interim response: the real one follows.
+    // An interim (1xx) response; the final one follows.
     if (this.#head !== undefined && this.#head.status < 200) return;
     if (this.#head?.keepAlive !== true) this.#reusable = false;
     const receiver = this.#receiver;

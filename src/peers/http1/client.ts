@@ -1,4 +1,6 @@
-/** Requests to other members. Every method rejects with what went wrong; a status is never an error here. */
+/**
+ * The HTTP client for requests to peers. Methods reject on transport errors, never because of an HTTP status.
+ */
 import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
@@ -12,7 +14,7 @@ import { openResponse, type ResponseStream } from "./response-stream.ts";
 import { type UploadBody, upload } from "./upload.ts";
 
 export interface WaitOptions {
-  /** For all of it, from dialling to the last byte. */
+  /** Covers the entire request, from dialing to the last byte. */
   readonly timeoutMs: number;
   /** A longer body is an error. */
   readonly maxBodyBytes: number;
@@ -24,7 +26,7 @@ export interface HttpClientOptions {
   readonly limits: Http1Limits;
   readonly dialTimeoutMs: number;
   readonly tls?: TlsSource | undefined;
-  /** To connect from; the system chooses without it. */
+  /** Source address for outgoing connections; chosen by the OS if unset. */
   readonly localAddress?: string | undefined;
 }
 
@@ -35,7 +37,7 @@ interface Idle {
 
 export class HttpClient {
   readonly #options: HttpClientOptions;
-  /** Unused connections, by the URL they lead to. */
+  /** Idle connections by URL. */
   readonly #idle = new Map<string, Idle[]>();
   readonly #all = new Set<ClientConnection>();
   #isClosed = false;
@@ -44,7 +46,7 @@ export class HttpClient {
     this.#options = options;
   }
 
-  /** A small request and all of its answer. */
+  /** Sends a small request and buffers the complete response. */
   async request(url: EtcdUrl, request: HttpRequest, options: WaitOptions): Promise<HttpResponse> {
     const deadlineMs = this.#options.clock.monotonicMs() + options.timeoutMs;
     for (;;) {
@@ -56,7 +58,8 @@ export class HttpClient {
         return response;
       } catch (error) {
         connection.destroy();
-        // The server may have closed a kept connection just when we used it; or it has the request and not answered yet.
+        // The server may have closed a pooled connection just as it was reused, or it may have received the
+        // request without responding yet.
         if (kept === undefined || request.isOnce || connection.heardAnything) throw error;
         if (this.#isClosed || options.signal?.aborted) throw error;
         if (this.#options.clock.monotonicMs() >= deadlineMs) throw error;
@@ -64,7 +67,7 @@ export class HttpClient {
     }
   }
 
-  /** A request whose answer has no end. The time to its head is limited by `timeoutMs`. */
+  /** Sends a request with a streamed response. `timeoutMs` limits the wait for the response head. */
   async open(
     url: EtcdUrl,
     request: HttpRequest,
@@ -75,7 +78,7 @@ export class HttpClient {
     return await this.#within(opening, connection, options.timeoutMs, options.signal);
   }
 
-  /** A request whose body has no known length. */
+  /** Sends a request with a body of unknown length. */
   async upload(url: EtcdUrl, request: HttpRequest, body: UploadBody): Promise<HttpResponse> {
     const connection = await this.#connect(url, body.signal);
     try {
@@ -87,7 +90,7 @@ export class HttpClient {
     }
   }
 
-  /** Drops the unused connections to this address. */
+  /** Closes the idle connections to `url`. */
   forget(url: EtcdUrl): void {
     for (const { connection, timer } of this.#idle.get(url.href) ?? []) {
       timer.cancel();
@@ -96,7 +99,7 @@ export class HttpClient {
     this.#idle.delete(url.href);
   }
 
-  /** Ends everything under way. */
+  /** Closes all connections and aborts their requests. */
   close(): void {
     this.#isClosed = true;
     for (const list of this.#idle.values()) for (const { timer } of list) timer.cancel();
@@ -146,7 +149,7 @@ export class HttpClient {
     return this.#within(answer, connection, Math.max(1, leftMs), options.signal);
   }
 
-  /** `work`, unless it takes too long or is called off; then the connection ends and with it the work. */
+  /** Awaits `work`. On timeout or abort, destroys the connection, which makes `work` reject. */
   async #within<T>(
     work: Promise<T>,
     connection: ClientConnection,

@@ -1,4 +1,4 @@
-/** Connections to other members. */
+/** Dials TCP, Unix socket and TLS connections to peers. */
 import { connect, isIP, type Socket } from "node:net";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import type { Clock } from "../../lib/clock.ts";
@@ -9,9 +9,9 @@ import { certificateFaultOf } from "../../transport/tls/client-error.ts";
 import { connectVerified, verified } from "../../transport/tls/connect-verified.ts";
 
 export interface TlsSource {
-  /** Certificates and the like; asked for at each dial, because they change. */
+  /** Called on each dial, because certificates can be reloaded. */
   clientOptions(): ConnectionOptions | Promise<ConnectionOptions>;
-  /** Why a server that has shown a good certificate is not the right one all the same; undefined if it is. */
+  /** Extra check after chain verification: returns why the server is rejected, or undefined to accept it. */
   whyNotServer?(socket: TLSSocket): string | undefined;
 }
 
@@ -19,15 +19,15 @@ export interface DialOptions {
   readonly clock: Clock;
   readonly timeoutMs: number;
   readonly tls?: TlsSource | undefined;
-  /** Of this machine, to connect from; the system chooses without it. */
+  /** Source address for the connection; chosen by the OS if unset. */
   readonly localAddress?: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** TCP's own probes, for a peer that vanished while nobody waits for it to speak. */
+/** TCP keepalive detects a peer that has vanished while the connection is idle. */
 const keepAliveDelayMs = 30_000;
 
-/** A connection to `url`, with TLS if it says so. Rejects with an error worded as Go does. */
+/** Connects to `url`, with TLS if its scheme requires it. Error messages follow Go's. */
 export async function dial(url: EtcdUrl, options: DialOptions): Promise<Socket> {
   const tlsOptions = isPlain(url) ? undefined : await options.tls?.clientOptions();
   if (options.signal?.aborted) throw aborted();
@@ -52,7 +52,7 @@ function connected(
     };
     const fail = (error: Error): void => {
       settle();
-      // A socket may fail again while it is torn down.
+      // A socket may emit further errors while it is destroyed.
       socket.on("error", () => {});
       socket.destroy();
       reject(error);
@@ -101,7 +101,7 @@ function placeOf(url: EtcdUrl): string {
   return `tcp ${joined(url.hostname, url.port)}`;
 }
 
-/** `host:port` as it goes into a Host header. */
+/** Formats `host:port` for a Host header. */
 export function hostPort(url: EtcdUrl): string {
   if (url.socketPath !== "") return "localhost";
   return joined(sentHost(url.hostname), url.port);

@@ -1,19 +1,19 @@
-/** One request and its answer, as a handler sees them. */
+/** One request and its response, as seen by a handler. */
 import { Buffer } from "node:buffer";
 import { joined } from "../../lib/joined.ts";
 import { HttpError, type HttpHeaders, type RequestHead } from "./head.ts";
 
-/** Who gets a request's body. Exactly one of `end` and `fail` comes, and nothing after it. */
+/** Receives a request body. Exactly one of `end` and `fail` is called, and nothing after it. */
 export interface BodyConsumer {
   data(bytes: Uint8Array): void;
   end(trailers: HttpHeaders): void;
   fail(error: Error): void;
 }
 
-/** What an exchange needs of its connection. */
+/** The connection operations that an exchange uses. */
 export interface ExchangeConnection {
   readonly remoteAddress: string;
-  /** Lets the body come. */
+  /** Starts or resumes reading the request body. */
   resumeBody(): void;
   pauseBody(): void;
   respond(status: number, headers: Readonly<Record<string, string>>, body: Uint8Array): void;
@@ -21,23 +21,29 @@ export interface ExchangeConnection {
   destroy(): void;
 }
 
-/** A response body without an end in sight. */
+/** A response body of unbounded length. */
 export interface OutgoingStream {
-  /** Bytes of the body, already in chunks (`beginChunk`). False: wait for `onDrain` before writing more. */
+  /**
+   * Writes body bytes that are already chunk-encoded (see `sealChunk`). If it returns false, wait for
+   * `onDrain` before writing more.
+   */
   write(bytes: Uint8Array): boolean;
   onDrain(callback: () => void): void;
-  /** The connection is gone, for whatever reason. Called once, later if it is so already. */
+  /** Calls `callback` once when the connection closes, asynchronously if it is already closed. */
   onClose(callback: () => void): void;
-  /** Ends the response properly, and the connection. */
+  /** Completes the response and closes the connection. */
   end(): void;
   destroy(): void;
 }
 
-/** Bytes before a chunk whose size was not known when writing began: see `beginChunk`. */
+/** Bytes reserved before a chunk's data for its size line; see `sealChunk`. */
 export const chunkHeadBytes = 10;
 export const chunkTailBytes = 2;
 
-/** Makes `buffer` one chunk: its data is all but the first `chunkHeadBytes` and the last `chunkTailBytes`. */
+/**
+ * Encodes `buffer` in place as one HTTP chunk. The data lies between the first `chunkHeadBytes` and the last
+ * `chunkTailBytes`.
+ */
 export function sealChunk(buffer: Buffer): void {
   const size = buffer.length - chunkHeadBytes - chunkTailBytes;
   buffer.write(`${size.toString(16).padStart(8, "0")}\r\n`, 0, "latin1");
@@ -62,7 +68,7 @@ export class Exchange {
   get path(): string {
     return this.head.path;
   }
-  /** `ip:port` of who asks. */
+  /** The client's `ip:port`. */
   get remoteAddress(): string {
     return this.#connection.remoteAddress;
   }
@@ -70,12 +76,12 @@ export class Exchange {
     return this.#answered;
   }
 
-  /** A header, by its lower-case name; empty if it is not there. */
+  /** Returns a header by its lower-case name; empty if it is missing. */
   header(name: string): string {
     return this.head.headers.get(name) ?? "";
   }
 
-  /** Begins to read the body. */
+  /** Starts reading the body. */
   consume(consumer: BodyConsumer): void {
     this.#consumer = consumer;
     if (this.#outcome !== undefined) this.#tell(consumer);
@@ -90,7 +96,10 @@ export class Exchange {
     this.#connection.resumeBody();
   }
 
-  /** The whole body. Rejects with HttpError "request body too large", or with what ended the connection. */
+  /**
+   * Reads the complete body. Rejects with HttpError "request body too large", or with the error that closed
+   * the connection.
+   */
   readBody(maxBytes: number): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       const parts: Uint8Array[] = [];
@@ -109,7 +118,7 @@ export class Exchange {
     });
   }
 
-  /** Answers. A second answer, or one after the connection went away, is ignored. */
+  /** Sends the response. Ignored if a response was already sent or the connection is closed. */
   respond(
     status: number,
     headers: Readonly<Record<string, string>> = {},
@@ -121,20 +130,20 @@ export class Exchange {
     this.#connection.respond(status, headers, typeof body === "string" ? Buffer.from(body) : body);
   }
 
-  /** A refusal, as Go's http.Error words it. */
+  /** Sends an error response in the format of Go's http.Error. */
   refuse(status: number, text: string, headers: Readonly<Record<string, string>> = {}): void {
     const plain = { "Content-Type": "text/plain; charset=utf-8", "X-Content-Type-Options": "nosniff" };
     this.respond(status, { ...headers, ...plain }, `${text}\n`);
   }
 
-  /** False, and answered with 405, unless the method is `method`. */
+  /** Responds with 405 and returns false unless the request uses `method`. */
   allows(method: string): boolean {
     if (this.method === method) return true;
     this.refuse(405, "Method Not Allowed", { Allow: method });
     return false;
   }
 
-  /** Answers with a stream. */
+  /** Starts a streamed response. */
   stream(status: number, headers: Readonly<Record<string, string>>): OutgoingStream {
     this.#answered = true;
     this.#consumer = undefined;
@@ -146,7 +155,7 @@ export class Exchange {
     this.#connection.destroy();
   }
 
-  // What the connection reports.
+  // The following methods are called by the connection.
 
   bodyData(bytes: Uint8Array): void {
     this.#consumer?.data(bytes);

@@ -1,11 +1,11 @@
 /**
- * Heads of HTTP/1.1 messages: strict reading (RFC 9112), because every leniency is a way to be misunderstood, and
- * writing.
+ * Parses and writes HTTP/1.1 message heads. Parsing is strict (RFC 9112), because any leniency lets two
+ * parties interpret a message differently.
  */
 import { Buffer } from "node:buffer";
 import type { Http1Limits } from "./limits.ts";
 
-/** The other side does not speak HTTP/1.1 as it should, or too much of it. */
+/** The other side violated HTTP/1.1 or exceeded a limit. */
 export class HttpError extends Error {
   constructor(message: string) {
     super(message);
@@ -13,7 +13,7 @@ export class HttpError extends Error {
   }
 }
 
-/** Names are lower case; what came several times is joined by ", ". */
+/** Names are lower case; repeated headers are joined with ", ". */
 export type HttpHeaders = ReadonlyMap<string, string>;
 
 export interface RequestHead {
@@ -33,7 +33,7 @@ export interface ResponseHead {
   readonly body: BodyKind;
 }
 
-/** How long a body is: so many bytes (0 for none), or until the last chunk (-1), or until the connection ends (-2). */
+/** The body length in bytes (0 for none), `chunked` (-1), or `untilClose` (-2). */
 export type BodyKind = number;
 export const chunked = -1;
 export const untilClose = -2;
@@ -42,12 +42,12 @@ const requestLine = /^([A-Z]{1,16}) (\S+) HTTP\/1\.([01])$/;
 const statusLine = /^HTTP\/1\.([01]) ([1-5]\d\d)(?: [^\r\n]*)?$/;
 const fieldLine = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+):(.*)$/;
 
-/** `lines` are those of a head, without line ends. */
+/** `lines` are the lines of the head, without line terminators. */
 export function parseRequestHead(lines: readonly string[], limits: Http1Limits): RequestHead {
   const match = requestLine.exec(lines[0] ?? "");
   if (match === null) throw new HttpError("malformed request line");
   const target = match[2]!;
-  // A proxy's form, "http://host/path", names the same thing.
+  // The absolute form, "http://host/path", is equivalent.
   const origin = /^https?:\/\/[^/]*(\/.*)?$/.exec(target);
   const path = (origin ? (origin[1] ?? "/") : target).replace(/[?#].*$/s, "");
   const headers = parseHeaders(lines, 1, limits);
@@ -86,7 +86,7 @@ export function parseHeaders(lines: readonly string[], first: number, limits: Ht
   return headers;
 }
 
-/** By hand: a pattern that ends in any number of spaces begins anew at each of them, and a head may be full of them. */
+/** Not a regular expression: matching trailing whitespace takes quadratic time on a head full of spaces. */
 function withoutSpaceAround(text: string): string {
   let start = 0;
   let end = text.length;
@@ -97,7 +97,7 @@ function withoutSpaceAround(text: string): string {
 
 const isSpace = (code: number): boolean => code === 0x20 || code === 0x09;
 
-/** What the headers say about the body's length; undefined if they say nothing. */
+/** The body length that the headers declare; undefined if they declare none. */
 function framing(headers: HttpHeaders): BodyKind | undefined {
   const encoding = headers.get("transfer-encoding");
   const length = headers.get("content-length");
@@ -117,18 +117,21 @@ function keepsAlive(minor: string, headers: HttpHeaders): boolean {
   return !/(?:^|,)\s*close\s*(?:,|$)/.test(options);
 }
 
-/** Splits the bytes of a head (without the empty line at its end) into lines. */
+/** Splits a head (without its terminating empty line) into lines. */
 export function headLines(bytes: Uint8Array): string[] {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
   const lines = text.split("\r\n");
   for (const line of lines) {
-    // A lone CR or LF, or a NUL, is read differently by others.
+    // Other parsers interpret a bare CR, LF or NUL differently.
     if (/[\r\n\0]/.test(line)) throw new HttpError("stray control character in a head");
   }
   return lines;
 }
 
-/** A head as bytes. Values must not hold line ends: ours are ids, versions and URLs, checked when they came in. */
+/**
+ * Serializes a head. Values must not contain line breaks; etclite sends only IDs, versions and URLs, which
+ * were validated on input.
+ */
 export function writeHead(startLine: string, headers: Readonly<Record<string, string>>): Buffer {
   let text = `${startLine}\r\n`;
   for (const [name, value] of Object.entries(headers)) {

@@ -1,17 +1,23 @@
 /** Limits of HTTP/1.1 between members. */
 export interface Http1Limits {
-  /** Start line and headers of a message; trailers together, too. */
+  /** Maximum size of the start line plus headers, and of all trailers together. */
   readonly headBytes: number;
   readonly headers: number;
-  /** The line with a chunk's size, with whatever extensions it has. */
+  /** Maximum length of a chunk size line, including extensions. */
   readonly chunkLineBytes: number;
-  /** How long a server waits for the head of a request, also between two requests of a connection. */
+  /** How long the server waits for a request head, including between requests on one connection. */
   readonly headTimeoutMs: number;
-  /** How long a body may bring nothing before its connection ends. Time in which the reader paused the body does not count. */
+  /** Idle timeout while reading a body. Time during which the reader has paused the body does not count. */
   readonly bodyTimeoutMs: number;
-  /** How long the body of a refused request is read and thrown away: a reset at once could lose the answer. */
+  /**
+   * How long the body of a rejected request is read and discarded. An immediate reset could lose the
+   * response.
+   */
   readonly lingerMs: number;
-  /** How long a client keeps an unused connection. Less than the 5 s of an etcd, which would close it under a new request. */
+  /**
+   * How long the client keeps an idle connection. Shorter than etcd's 5 s, so that etcd does not close it
+   * during a new request.
+   */
   readonly idleTimeoutMs: number;
   /** Idle connections that a client keeps per address: enough for a burst of forwarded lease requests to reuse them. */
   readonly idleConnections: number;

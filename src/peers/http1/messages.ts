@@ -1,4 +1,4 @@
-/** A request that a member sends, and the answer when it is small. */
+/** Client request and buffered response types. */
 import type { HttpHeaders } from "./head.ts";
 
 export interface HttpRequest {
@@ -6,7 +6,7 @@ export interface HttpRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: Uint8Array | undefined;
-  /** The request must not arrive twice. If it is unclear whether it arrived, it is not sent again. */
+  /** Send at most once: the request is not retried if it may already have arrived. */
   readonly isOnce?: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * HTTP/1.1 messages out of a socket's chunks, for either side. Nothing is copied but heads, and nothing is kept but an
- * unfinished head, so a body of any size passes in constant memory.
+ * An incremental HTTP/1.1 parser for requests and responses. It copies only heads and buffers only an
+ * incomplete head, so a body of any size passes in constant memory.
  */
 import { Buffer } from "node:buffer";
 import {
@@ -14,7 +14,7 @@ import {
 } from "./head.ts";
 import type { Http1Limits } from "./limits.ts";
 
-/** Who is told. `onBody` gets views into the chunks. Any of them may call `stop`. */
+/** Parser callbacks. `onBody` receives views into the input. Any callback may call `stop`. */
 export interface HttpSink<Head> {
   onHead(head: Head): void;
   onBody(bytes: Uint8Array): void;
@@ -33,17 +33,17 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
   readonly #limits: Http1Limits;
   readonly #sink: HttpSink<Head>;
   #state: State = "head";
-  /** An unfinished head or trailers. */
+  /** An incomplete head or trailer section. */
   #text: Uint8Array[] = [];
   #textBytes = 0;
-  /** The last bytes of `#text`, to see an end that two chunks share. */
+  /** The last bytes of `#text`, to detect a terminator that spans two inputs. */
   #tail = "";
-  /** Bytes left of the body or the chunk; Infinity until the connection ends. */
+  /** Bytes remaining in the body or chunk; Infinity if the body ends with the connection. */
   #left = 0;
   #line = "";
   #stopped = false;
   #busy = false;
-  /** What came while stopped. */
+  /** Input that has not been parsed yet. */
   #held: Uint8Array[] = [];
 
   constructor(
@@ -56,29 +56,32 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
     this.#sink = sink;
   }
 
-  /** Whether the last message is complete and nothing of a next one has come. */
+  /** Whether the last message is complete and no byte of the next has arrived. */
   get isIdle(): boolean {
     return this.#state === "head" && this.#textBytes === 0 && this.#held.length === 0;
   }
 
-  /** Keeps what is not yet read, and what comes, until `resume`. Whoever stops should pause the socket as well. */
+  /** Buffers all unparsed and new input until `resume`. The caller should also pause the socket. */
   stop(): void {
     this.#stopped = true;
   }
 
-  /** Throws like `push`. */
+  /** @throws HttpError as `push` does. */
   resume(): void {
     this.#stopped = false;
     if (!this.#busy) this.#run();
   }
 
-  /** Throws HttpError if the bytes are no HTTP/1.1. */
+  /** @throws HttpError if the bytes are not valid HTTP/1.1. */
   push(bytes: Uint8Array): void {
     if (bytes.length > 0) this.#held.push(bytes);
     if (!this.#busy) this.#run();
   }
 
-  /** The connection ended. Throws if that cuts a message. */
+  /**
+   * Signals the end of the connection.
+   * @throws HttpError if that truncates a message.
+   */
   end(): void {
     if (this.#state === "data" && this.#left === Number.POSITIVE_INFINITY) this.#complete(noTrailers);
     else if (!this.isIdle) throw new HttpError("unexpected EOF");
@@ -98,7 +101,7 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
     }
   }
 
-  /** Reads until the bytes end or somebody says stop; returns how far. */
+  /** Parses until the input is exhausted or `stop` is called. Returns the number of bytes consumed. */
   #read(bytes: Uint8Array): number {
     let at = 0;
     while (at < bytes.length && !this.#stopped) {
@@ -120,7 +123,7 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
     return at;
   }
 
-  /** A head or trailers: lines up to an empty one. */
+  /** Reads a head or trailer section, up to the empty line. */
   #readText(bytes: Uint8Array, from: number): number {
     const end = this.#findEnd(bytes, from);
     const to = end < 0 ? bytes.length : end;
@@ -128,7 +131,7 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
     this.#textBytes += to - from;
     if (this.#textBytes > this.#limits.headBytes) throw new HttpError("head too large");
     if (end < 0) {
-      // A peer that sends octet by octet must not make a list of octets.
+      // A peer that sends one byte at a time must not create one array element per byte.
       if (this.#text.length > 64) this.#text = [Buffer.concat(this.#text)];
       this.#tail = (this.#tail + latin1(bytes.subarray(Math.max(from, to - 3), to))).slice(-3);
       return to;
@@ -145,7 +148,10 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
     return to;
   }
 
-  /** Where the empty line ends that is looked for, or -1. Trailers may consist of it alone. */
+  /**
+   * Returns the offset after the terminating empty line, or -1. A trailer section may consist of that line
+   * only.
+   */
   #findEnd(bytes: Uint8Array, from: number): number {
     if (this.#state === "trailers") {
       const start = this.#tail + latin1(bytes.subarray(from, from + 2));
@@ -185,7 +191,7 @@ export class HttpParser<Head extends { readonly body: BodyKind }> {
     return to;
   }
 
-  /** The line before a chunk, or the empty one after it. */
+  /** Reads the size line before a chunk, or the empty line after it. */
   #readLine(bytes: Uint8Array, from: number): number {
     let at = from;
     while (at < bytes.length) {

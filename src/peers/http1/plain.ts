@@ -1,4 +1,6 @@
-/** Bytes as what they are outside of node: parts of them become entries, which have no business with Buffer. */
+/**
+ * Returns a plain Uint8Array view. Slices of it become Raft entries, which must not depend on Node's Buffer.
+ */
 
 export function plain(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes.buffer as ArrayBuffer, bytes.byteOffset, bytes.length);

@@ -1,11 +1,11 @@
-/** A response whose body has no end: a stream of messages. */
+/** A response with an unbounded body: a stream of messages. */
 import type { ClientConnection } from "./client-connection.ts";
 import type { HttpHeaders, ResponseHead } from "./head.ts";
 
-/** Exactly one of `end` and `fail` comes, and nothing after it. */
+/** Exactly one of `end` and `fail` is called, and nothing after it. */
 export interface StreamConsumer {
   data(bytes: Uint8Array): void;
-  /** The other side ended the body properly. */
+  /** The server completed the body normally. */
   end(): void;
   fail(error: Error): void;
 }
@@ -23,14 +23,14 @@ export class ResponseStream {
     this.#connection = connection;
   }
 
-  /** Begins to read. */
+  /** Starts reading the body. */
   consume(consumer: StreamConsumer): void {
     this.#consumer = consumer;
     if (this.#outcome !== undefined) this.#tell();
     else this.#connection.resume();
   }
 
-  /** All that is left, as text, of at most `maxBytes`. */
+  /** Reads the rest of the body as text, up to `maxBytes`. */
   readText(maxBytes: number): Promise<string> {
     return new Promise((resolve, reject) => {
       let text = "";
@@ -58,7 +58,7 @@ export class ResponseStream {
     this.#connection.destroy(error);
   }
 
-  // What the connection reports.
+  // The following methods are called by the connection.
 
   received(bytes: Uint8Array): void {
     this.#consumer?.data(bytes);
@@ -77,7 +77,9 @@ export class ResponseStream {
   }
 }
 
-/** Sends a request and waits for the head of its answer. The body waits until it is consumed. */
+/**
+ * Sends a request and resolves when the response head arrives. The body stays paused until it is consumed.
+ */
 export function openResponse(connection: ClientConnection, request: Uint8Array): Promise<ResponseStream> {
   return new Promise((resolve, reject) => {
     let stream: ResponseStream | undefined;

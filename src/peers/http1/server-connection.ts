@@ -1,6 +1,6 @@
 /**
- * The serving side of an HTTP/1.1 connection: one request at a time, each answered before the next is read. By hand and
- * not with node:http because a body must be able to wait for the disk without filling the memory, on every runtime.
+ * The server side of an HTTP/1.1 connection. Each request gets its response before the next is read.
+ * node:http is not used because a paused body must not be buffered in memory, on any runtime.
  */
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
@@ -34,13 +34,13 @@ export class ServerConnection implements ExchangeConnection {
   readonly #options: ServerConnectionOptions;
   readonly #parser: HttpParser<RequestHead>;
   #exchange: Exchange | undefined;
-  /** All of the current request has been read. */
+  /** Whether the current request has been read completely. */
   #bodyEnded = false;
-  /** What comes next has to wait. */
+  /** Whether reading is paused. */
   #isHeld = false;
   #stream: StreamResponse | undefined;
   #timer: Timer | undefined;
-  /** Runs while a body is read. */
+  /** Idle timeout, active while a body is being read. */
   readonly #silence: SilenceTimer;
   #lingers = false;
   #closing = false;
@@ -63,14 +63,14 @@ export class ServerConnection implements ExchangeConnection {
     socket.on("close", () => this.#onClose());
   }
 
-  /** Takes over; `first` is what was read from the socket before. */
+  /** Starts serving. `first` holds the bytes already read from the socket. */
   start(first: Uint8Array): void {
     this.#awaitHead();
     this.#onData(plain(first));
     this.#socket.resume();
   }
 
-  /** No request is being read or answered. */
+  /** Whether no request is in progress. */
   get isIdle(): boolean {
     return this.#exchange === undefined && this.#parser.isIdle;
   }
@@ -85,7 +85,7 @@ export class ServerConnection implements ExchangeConnection {
     return this.#stream !== undefined && this.#socket.writable;
   }
 
-  /** Closes after the answer under way, or now. */
+  /** Closes after the current response, or immediately if idle. */
   close(): void {
     this.#closing = true;
     if (this.isIdle) this.destroy();
@@ -141,7 +141,7 @@ export class ServerConnection implements ExchangeConnection {
     this.#socket.pause();
   }
 
-  /** Reads on: what is here already, and then from the socket unless that led to another halt. */
+  /** Resumes parsing buffered input, then resumes the socket unless parsing paused again. */
   #release(): void {
     this.#isHeld = false;
     this.#guard(() => this.#parser.resume());
@@ -177,7 +177,7 @@ export class ServerConnection implements ExchangeConnection {
     this.#timer?.cancel();
     this.#exchange = new Exchange(head, this);
     if (head.body === 0) return;
-    // The body waits until a handler wants it.
+    // The body stays paused until a handler consumes it.
     this.#hold();
     if (head.headers.get("expect")?.toLowerCase() === "100-continue") {
       this.#socket.write("HTTP/1.1 100 Continue\r\n\r\n");
@@ -207,17 +207,17 @@ export class ServerConnection implements ExchangeConnection {
     this.#linger();
   }
 
-  /** The answer is out and the request is read: on to the next one. */
+  /** Moves on to the next request once the current one is read and its response is sent. */
   #next(): void {
     this.#bodyEnded = false;
     this.#awaitHead();
-    // In a turn of its own: a client that sends many requests at once must not keep us in one.
+    // Yield first, so that a client that pipelines many requests cannot monopolize the event loop.
     this.#options.clock.nextTurn(() => {
       if (!this.#socket.destroyed) this.#release();
     });
   }
 
-  /** Ends the connection so that the answer arrives: what still comes is thrown away for a while. */
+  /** Lingering close: discards further input for a while, so that the client receives the response. */
   #linger(): void {
     this.#lingers = true;
     this.#timer?.cancel();

@@ -1,4 +1,4 @@
-/** Notices when nothing has come for too long. */
+/** An idle timeout: fires when there has been no activity for `timeoutMs`. */
 import type { Clock, Timer } from "../../lib/clock.ts";
 
 export class SilenceTimer {
@@ -14,7 +14,7 @@ export class SilenceTimer {
     this.#onSilence = onSilence;
   }
 
-  /** Begins to wait, or begins again. */
+  /** Starts or restarts the timer. */
   start(): void {
     this.stop();
     this.heard();
@@ -41,7 +41,8 @@ export class SilenceTimer {
         this.#arm(leftMs);
         return;
       }
-      // If it is this process that was halted, what came meanwhile waits to be read: that is first in the next turn.
+      // If this process was paused, data may be waiting to be read. It is delivered first in the next
+      // event-loop iteration.
       this.#clock.nextTurn(() => {
         if (this.#timer !== timer) return;
         if (this.#leftMs > 0) this.#arm(this.#leftMs);

@@ -1,4 +1,4 @@
-/** A request with a long body, sent as fast as the other side takes it and no faster. */
+/** Sends a request with a large body, with backpressure. */
 import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { joined } from "../../lib/joined.ts";
@@ -8,19 +8,19 @@ import type { HttpHeaders } from "./head.ts";
 import type { HttpResponse } from "./messages.ts";
 
 export interface UploadBody {
-  /** The body's pieces, of any size. */
+  /** The body, in chunks of any size. */
   readonly chunks: AsyncIterable<Uint8Array>;
-  /** Headers after the body, asked for when all of it is sent. Their names must be in a `Trailer` header. */
+  /** Called after the last chunk is sent. The names must be declared in a `Trailer` header. */
   readonly trailers?: () => Readonly<Record<string, string>>;
-  /** How long the other side may take no bytes. */
+  /** How long the server may accept no data. */
   readonly stallTimeoutMs: number;
-  /** The longest time from the last byte to the answer. */
+  /** Timeout from the last byte sent to the response. */
   readonly responseTimeoutMs: number;
   readonly maxResponseBytes: number;
   readonly signal: AbortSignal;
 }
 
-/** Sends; an answer that comes early ends the sending. */
+/** Uploads `body`. An early response stops the upload. */
 export async function upload(
   connection: ClientConnection,
   head: Uint8Array,
@@ -57,7 +57,7 @@ export async function upload(
     }
     return await answer;
   } catch (error) {
-    // A source that fails must not look like one that ended.
+    // Abort the connection, so that a failed source does not look like a complete body.
     connection.destroy(error instanceof Error ? error : new Error(String(error)));
     await settled;
     throw error;
@@ -88,7 +88,7 @@ function receive(connection: ClientConnection, head: Uint8Array, maxBytes: numbe
   });
 }
 
-/** Resolves when the next chunk is welcome. */
+/** Resolves when the connection can accept the next chunk. */
 function sendChunk(connection: ClientConnection, chunk: Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     const framed = Buffer.concat([Buffer.from(`${chunk.length.toString(16)}\r\n`), chunk, crlf]);

@@ -1,4 +1,7 @@
-/** The body of a snapshot post: a message with its length, and a file of any size. Holds no more than a few chunks. */
+/**
+ * Reads the body of a snapshot upload: a length-prefixed message, then a file of any size. Buffers only a few
+ * chunks.
+ */
 import { createHash, type Hash } from "node:crypto";
 import { joined } from "../../lib/joined.ts";
 import type { Message } from "../../lib/raft-message.ts";
@@ -9,7 +12,7 @@ import type { PeerLimits } from "../limits.ts";
 import type { SnapshotFile } from "./snapshot-folder.ts";
 import { snapshotDigestTrailer } from "./snapshot-uploader.ts";
 
-/** Chunks are gathered up to this size before they are written: a disk likes few large writes. */
+/** Chunks are buffered up to this size, because few large writes are faster. */
 const writeBytes = 1024 * 1024;
 
 export class SnapshotBody {
@@ -32,7 +35,7 @@ export class SnapshotBody {
     });
   }
 
-  /** The message at the beginning. Rejects if it is none, or too large, or does not come. */
+  /** Reads the leading message. Rejects if it is malformed, too large or missing. */
   async message(): Promise<Message> {
     for (;;) {
       const message = this.#decoder.next();
@@ -47,7 +50,10 @@ export class SnapshotBody {
     }
   }
 
-  /** Writes the rest into `file` and commits it, or removes it and rejects. Resolves to the bytes written. */
+  /**
+   * Writes the rest of the body to `file`, commits it and returns the bytes written. On failure, removes the
+   * file and rejects.
+   */
   async saveTo(file: SnapshotFile): Promise<number> {
     let total = 0;
     try {
@@ -101,7 +107,7 @@ export class SnapshotBody {
     this.#wakeUp();
   }
 
-  /** Waits for more to come. */
+  /** Waits for more data. */
   #more(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;

@@ -1,9 +1,9 @@
 /**
- * Snapshots from other members as files: `<index>.snap.db`, as etcd names them. A file has that name only when all of it
- * is there and checked; until then it is `<index>.<n>.part`.
+ * Stores incoming snapshots as `<index>.snap.db`, etcd's file name. A file is named `<index>.<n>.part` until
+ * it is complete and verified.
  *
- * Nothing here is synced. A file lives for the seconds in which a store is filled from it, and after a crash the leader
- * sends another; while on a disk that others share, bringing it there would hold up the log's syncs for nothing.
+ * Nothing is fsynced. A file exists only for the seconds it takes to load a store from it, and after a crash
+ * the leader sends another. On a shared disk, syncing it would needlessly delay WAL syncs.
  */
 import { DatabaseFile } from "../../bbolt/database-file.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -16,7 +16,7 @@ export interface SnapshotDirOptions {
   readonly dir: string;
   readonly clock: Clock;
   readonly metrics: Metrics;
-  /** Rejects if a file cannot be a database. The file does not have its name yet. */
+  /** Rejects if the file is not a valid database. Called before the file is renamed. */
   readonly verify?: (path: string) => Promise<void>;
 }
 
@@ -41,7 +41,7 @@ export class SnapshotDir {
     );
   }
 
-  /** Makes the folder if it is not there, and removes what a crash left in it: nobody makes anything of it any more. */
+  /** Creates the directory if needed, and removes files left by a crash, which are never used again. */
   static async open(options: SnapshotDirOptions): Promise<SnapshotDir> {
     const { disk, dir } = options;
     await disk.makeDir(dir);
@@ -50,12 +50,12 @@ export class SnapshotDir {
     return new SnapshotDir(options);
   }
 
-  /** Where the snapshot of this index is, once it has come. */
+  /** The path of the complete snapshot at `index`. */
   pathOf(index: RaftIndex): string {
     return `${this.#options.dir}/${index.toString(16).padStart(16, "0")}.snap.db`;
   }
 
-  /** An empty file for the snapshot of this index. */
+  /** Creates an empty file for the snapshot at `index`. */
   async create(index: RaftIndex): Promise<SnapshotFile> {
     const { disk, clock, verify = (path) => isDatabase(disk, path) } = this.#options;
     const startMs = clock.monotonicMs();
@@ -74,7 +74,7 @@ async function isDatabase(disk: Disk, path: string): Promise<void> {
   await (await DatabaseFile.open(disk, path)).close();
 }
 
-/** A snapshot that is coming in, or has come. */
+/** A partially or completely received snapshot. */
 export class SnapshotFile {
   readonly #disk: Disk;
   readonly #file: DiskFile;
@@ -90,28 +90,28 @@ export class SnapshotFile {
     this.#finish = finish;
   }
 
-  /** Resolves when the next chunk is welcome. */
+  /** Resolves when the next chunk may be written. */
   async write(chunk: Uint8Array): Promise<void> {
     const at = this.#size;
     this.#size += chunk.length;
     await this.#file.write(chunk, at);
   }
 
-  /** All of it is there: checks it and gives it its name. */
+  /** Verifies the complete file and renames it to its final name. */
   async commit(): Promise<void> {
     await this.#close();
     this.#path = await this.#finish();
   }
 
-  /** What came, once it is committed. */
+  /** Opens the committed file. */
   openDatabase(): Promise<DatabaseFile> {
     return DatabaseFile.open(this.#disk, this.#path);
   }
 
-  /** Nobody needs it any more, whether it is whole or not. */
+  /** Removes the file, complete or not. */
   async remove(): Promise<void> {
     await this.#close();
-    // Another snapshot of the same index may have had this name, and be gone with it.
+    // Another snapshot with the same index may already have removed this path.
     await this.#disk.remove(this.#path).catch(() => {});
   }
 

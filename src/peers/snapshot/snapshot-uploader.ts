@@ -1,6 +1,6 @@
 /**
- * Sends snapshots to one member: a post whose body is the MsgSnap and, behind it, the database file. A trailer has the
- * file's SHA-256, which our own members check; etcd ignores it.
+ * Sends snapshots to one peer in a POST whose body is the MsgSnap followed by the database file. A trailer
+ * carries the file's SHA-256, which etclite verifies and etcd ignores.
  */
 import { createHash } from "node:crypto";
 import type { Clock } from "../../lib/clock.ts";
@@ -52,7 +52,7 @@ export class SnapshotUploader {
     this.#stopping.abort();
   }
 
-  /** Resolves to whether the member has it. */
+  /** Resolves to true if the peer accepted the snapshot. */
   async send(snapshot: OutgoingSnapshot): Promise<boolean> {
     const { picker, status, series, clock, peerId, onLost, onLocalRemoved } = this.#options;
     const { inflight, success, failures, seconds } = series.snapshotSend;

@@ -1,6 +1,6 @@
 /**
- * Messages that wait for a connection. Those with entries wait in a line of their own, behind all others: a heartbeat is
- * small, and late it costs an election. Raft allows any order.
+ * Messages waiting for a connection. Messages with entries have their own, lower-priority queue: a heartbeat
+ * is small, and a late one causes an election. Raft tolerates reordering.
  */
 import { type Message, MessageType } from "../../lib/raft-message.ts";
 
@@ -9,7 +9,7 @@ export interface SendQueueLimits {
   readonly streamBytes: number;
 }
 
-/** What a message takes besides its entries' data, roughly. */
+/** Approximate overhead per message and per entry, excluding entry data. */
 const messageBytes = 64;
 const entryBytes = 16;
 
@@ -27,7 +27,7 @@ export class SendQueue {
     return this.#urgent.length + this.#bulk.length;
   }
 
-  /** False if it is full. A message of any size finds room in an empty queue. */
+  /** Returns false if the queue is full. An empty queue accepts a message of any size. */
   push(message: Message): boolean {
     const bytes = weightOf(message);
     const { streamMessages, streamBytes } = this.#limits;
@@ -61,7 +61,6 @@ function weightOf(message: Message): number {
   return bytes;
 }
 
-/** First in, first out. */
 class Line {
   #items: (Message | undefined)[] = [];
   #first = 0;

@@ -1,4 +1,4 @@
-/** Asks one member for a stream, reads messages from it, and asks again when it ends. */
+/** Opens a stream from one peer, reads messages from it, and reconnects when it closes. */
 import type { Clock } from "../../lib/clock.ts";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -41,11 +41,11 @@ export interface StreamReaderOptions {
   readonly onLocalRemoved: () => void;
 }
 
-/** Servers before this version have other streams. */
+/** Older servers use a different stream protocol. */
 const oldestWithStreams = { major: 2, minor: 1 };
 const refusalTextBytes = 4 * 1024;
 
-/** The other side cannot serve this stream: no reason to call it dead. */
+/** The peer does not support this stream, which does not make it inactive. */
 class UnsupportedStream extends Error {}
 
 export class StreamReader {
@@ -53,15 +53,15 @@ export class StreamReader {
   readonly #logger: Logger;
   readonly #stopping = new AbortController();
   #stream: ResponseStream | undefined;
-  /** Between two attempts. */
+  /** Current backoff between dials. */
   #waitMs: number;
   #dialledMs = 0;
-  /** Calls off the dial that is under way. */
+  /** Aborts the dial in progress. */
   #dialling: AbortController | undefined;
-  /** Cuts the wait before the next dial short. */
+  /** Interrupts the backoff. */
   #wakeUp: (() => void) | undefined;
   #isPaused = false;
-  /** A healthy member sends something every now and then, if only a sign of life. */
+  /** A healthy peer sends at least link heartbeats. */
   readonly #silence: SilenceTimer;
 
   constructor(options: StreamReaderOptions) {
@@ -86,11 +86,12 @@ export class StreamReader {
     this.#wakeUp?.();
   }
 
-  /** The member has just been heard from: worth dialling soon. */
+  /** Signals that the peer is up, so that it is redialed soon. */
   wake(): void {
     const dialling = this.#dialling;
     if (dialling !== undefined) {
-      // Begun when the member was not up yet, the dial may hang until its timeout: whoever was in between has forgotten it.
+      // A dial that started before the peer was up may hang until its timeout, because a middlebox has
+      // dropped it.
       this.#options.clock.after(this.#options.limits.redialMinMs, () => dialling.abort());
       return;
     }
@@ -99,7 +100,7 @@ export class StreamReader {
     this.#wakeUp?.();
   }
 
-  /** Reads no more until `resume`; the sender will have to wait. */
+  /** Stops reading until `resume`, which applies backpressure to the sender. */
   pause(): void {
     if (this.#isPaused) return;
     this.#isPaused = true;
@@ -127,7 +128,7 @@ export class StreamReader {
     this.#log("info", "stopped stream reader with remote peer");
   }
 
-  /** Dials, and reads until the stream ends. */
+  /** Dials once and reads until the stream closes. */
   async #once(): Promise<void> {
     const { status, type } = this.#options;
     const { name } = streamTypes[type];
@@ -152,11 +153,11 @@ export class StreamReader {
     const error = await this.#read(stream);
     if (this.#isStopped) return;
     this.#log("warn", "lost TCP streaming connection with remote peer", { error: error?.message ?? "EOF" });
-    // A stream that ends in good order says that the member replaced it, or stops.
+    // A cleanly closed stream means that the peer has replaced it or is stopping.
     if (error !== undefined) status.deactivate({ source: name, action: "read" }, error.message);
   }
 
-  /** Resolves to a stream of messages; rejects with why there is none. */
+  /** Opens the stream. Rejects if the dial fails or the peer rejects the request. */
   async #dial(signal: AbortSignal): Promise<ResponseStream> {
     const { type, local, peerId, picker, client, limits, dialTimeoutMs, clock } = this.#options;
     this.#dialledMs = clock.monotonicMs();
@@ -212,7 +213,7 @@ export class StreamReader {
     }
   }
 
-  /** Resolves when the stream ends: with an error, or with nothing if it ended in good order. */
+  /** Resolves when the stream closes: with the error, or with undefined after a clean close. */
   #read(stream: ResponseStream): Promise<Error | undefined> {
     const { type, local, peerId, limits, series, status, onMessages } = this.#options;
     const decoder: FrameDecoder =
@@ -228,7 +229,8 @@ export class StreamReader {
       stream.consume({
         data: (bytes) => {
           this.#silence.heard();
-          // Something else may have failed since the stream began, such as a message to an address that the member has left.
+          // Another channel may have failed since the stream opened, such as a POST to an address that the
+          // peer no longer has.
           status.activate();
           this.#waitMs = limits.redialMinMs;
           series.receivedBytes.inc(bytes.length);
@@ -248,7 +250,7 @@ export class StreamReader {
     });
   }
 
-  /** Until the last attempt is long enough ago: a stream that stood for a while is dialled again at once. */
+  /** Backs off, measured from the last dial, so that a long-lived stream is redialed immediately. */
   async #wait(): Promise<void> {
     const { clock, limits } = this.#options;
     const waitMs = Math.max(0, this.#dialledMs + this.#waitMs - clock.monotonicMs());
@@ -257,7 +259,7 @@ export class StreamReader {
       const timer = clock.after(waitMs, resolve);
       this.#wakeUp = () => {
         timer.cancel();
-        // Not at once: whoever just came up may still be busy coming up.
+        // Wait briefly, because the peer may still be starting.
         if (this.#isStopped) resolve();
         else clock.after(Math.min(waitMs, limits.redialMinMs), resolve);
       };

@@ -1,4 +1,4 @@
-/** Sends messages to one member on a stream that the member has asked for. */
+/** Sends messages to one peer on a stream that the peer has opened. */
 import { Buffer } from "node:buffer";
 import { assert } from "../../lib/assert.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
@@ -26,7 +26,7 @@ export interface StreamWriterOptions {
   readonly limits: PeerLimits;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Called when messages that were taken did not go out. */
+  /** Called when queued messages were lost. */
   readonly onLost: () => void;
 }
 
@@ -36,13 +36,13 @@ export class StreamWriter {
   readonly #queue: SendQueue;
   #stream: OutgoingStream | undefined;
   #encoder: FrameEncoder = new MessageEncoder();
-  /** Encoded, and how much of it the socket has. */
+  /** The encoded batch being written, and the offset written so far. */
   #batch: Buffer | undefined;
   #batchAt = 0;
   #isBlocked = false;
   #isFlushScheduled = false;
   #heartbeatTimer: Timer | undefined;
-  /** Runs while the socket takes nothing. */
+  /** Write timeout, active while the socket is blocked. */
   readonly #stall: SilenceTimer;
 
   constructor(options: StreamWriterOptions) {
@@ -61,13 +61,13 @@ export class StreamWriter {
     return this.#stream !== undefined;
   }
 
-  /** From now on messages go there; an older stream is ended. */
+  /** Switches to `stream` and closes the previous one. */
   attach(stream: OutgoingStream): void {
     const { type, status } = this.#options;
     const hadOne = this.#detach((old) => old.end());
     if (hadOne) this.#log("warn", "closed TCP streaming connection with remote peer");
     this.#stream = stream;
-    // The decoder at the other end begins anew with each stream, so the encoder does too.
+    // The peer's decoder is reset for each stream, so the encoder must be too.
     this.#encoder = type === "append" ? new AppendEncoder() : new MessageEncoder();
     stream.onDrain(() => {
       if (stream === this.#stream) this.#onDrain();
@@ -80,11 +80,11 @@ export class StreamWriter {
     this.#beatLater();
   }
 
-  /** Only while `isWorking`. False: there is no room, and the message is not taken. */
+  /** Call only while `isWorking`. Returns false if the queue is full. */
   send(message: Message): boolean {
     if (!this.#queue.push(message)) return false;
     if (!this.#isBlocked && !this.#isFlushScheduled) {
-      // One write for all that is sent in this turn.
+      // Coalesce all messages sent synchronously into one write.
       this.#isFlushScheduled = true;
       queueMicrotask(() => {
         this.#isFlushScheduled = false;
@@ -113,7 +113,7 @@ export class StreamWriter {
     }
   }
 
-  /** The next messages as one chunk. */
+  /** Encodes the next batch of messages as one HTTP chunk. */
   #nextBatch(): Buffer | undefined {
     this.#batchAt = 0;
     let bytes = 0;
@@ -148,7 +148,7 @@ export class StreamWriter {
   #beatLater(): void {
     const { clock, limits } = this.#options;
     this.#heartbeatTimer = clock.after(limits.linkHeartbeatMs, () => {
-      // Any message is a sign of life too.
+      // Pending messages already keep the stream alive.
       if (!this.#isBlocked && this.#batch === undefined && this.#queue.length === 0) {
         this.#batchAt = 0;
         this.#batch = this.#encode(this.#encoder.add(linkHeartbeat));
@@ -166,7 +166,7 @@ export class StreamWriter {
     this.#log("warn", "lost TCP streaming connection with remote peer");
   }
 
-  /** Forgets the stream, if there is one, and what waited for it. */
+  /** Detaches the current stream and discards its queue. Returns false if there was none. */
   #detach(end: (stream: OutgoingStream) => void): boolean {
     const stream = this.#stream;
     if (stream === undefined) return false;

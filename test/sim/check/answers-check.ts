@@ -1,6 +1,6 @@
 /**
- * Holds what clients are told against the truth: every write that was acknowledged is in the log, every read shows the
- * key space as it was at the revision in its header, and revisions never go back for those who ask one after the other.
+ * Checks client responses against the committed history: every acknowledged write is in the log, every read
+ * matches the key space at its header revision, and revisions never decrease across sequential calls.
  */
 
 import type { KeyValue } from "../../../src/gen/mvccpb/kv_pb.ts";
@@ -10,7 +10,7 @@ import { Violation } from "./violation.ts";
 
 export class AnswersCheck {
   readonly #truth: Truth;
-  /** The newest revision that any client was told of. */
+  /** The highest revision returned to any client. */
   #newest = 1;
   checked = 0;
 
@@ -18,12 +18,12 @@ export class AnswersCheck {
     this.#truth = truth;
   }
 
-  /** To be asked for when a call begins. */
+  /** Must be read when a call starts. */
   get floor(): number {
     return this.#newest;
   }
 
-  /** A linearizable call has ended: `floor` is from when it began. */
+  /** Checks a completed linearizable call. `floor` was read when it started. */
   ended(what: string, revision: number, floor: number): void {
     this.checked++;
     if (revision < floor) {
@@ -42,7 +42,7 @@ export class AnswersCheck {
     }
   }
 
-  /** A write was acknowledged: it has to be in the log, at the revision it was given. */
+  /** Checks that an acknowledged write is in the log at its revision. */
   acknowledged(what: string, revision: number, changes: readonly { key: string; value?: string }[]): void {
     this.#known(what, revision);
     const events = this.#truth.events[revision] ?? [];
@@ -53,7 +53,7 @@ export class AnswersCheck {
     }
   }
 
-  /** A read of one key. */
+  /** Checks a read of one key. */
   read(what: string, key: string, revision: number, kv: KeyValue | undefined): void {
     this.checked++;
     this.#known(what, revision);
@@ -62,7 +62,7 @@ export class AnswersCheck {
     }
   }
 
-  /** A read of a range. */
+  /** Checks a range read. */
   readRange(what: string, from: string, to: string, revision: number, kvs: readonly KeyValue[]): void {
     this.checked++;
     this.#known(what, revision);
