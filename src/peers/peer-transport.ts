@@ -149,7 +149,7 @@ export class PeerTransport implements Peers {
 
   /** @throws Error if the member's peer URLs are missing or invalid. */
   add({ id, peerUrls }: Pick<Member, "id" | "peerUrls">): void {
-    assert(id !== this.local.id, "peer: a member is not its own peer");
+    assert(id !== this.local.id, "peer: cannot add the local member as a peer");
     if (this.#isStopped) return;
     const known = this.#peers.get(id);
     if (known !== undefined) {

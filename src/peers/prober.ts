@@ -113,11 +113,11 @@ export class Prober {
 /** Parses a probe response and returns the peer's time in Unix milliseconds. */
 function readHealth(text: string): number {
   const health: unknown = JSON.parse(text);
-  if (typeof health !== "object" || health === null) throw new Error("malformed answer to a probe");
+  if (typeof health !== "object" || health === null) throw new Error("malformed probe response");
   const { OK, Now } = health as { OK?: unknown; Now?: unknown };
-  if (OK !== true || typeof Now !== "string") throw new Error("malformed answer to a probe");
+  if (OK !== true || typeof Now !== "string") throw new Error("malformed probe response");
   // Go writes nanoseconds; JavaScript reads milliseconds.
   const wallMs = Date.parse(Now.replace(/(\.\d{3})\d+/, "$1"));
-  if (Number.isNaN(wallMs)) throw new Error("malformed answer to a probe");
+  if (Number.isNaN(wallMs)) throw new Error("malformed probe response");
   return wallMs;
 }

@@ -71,7 +71,7 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
   return (exchange) => {
     const answered = route(exchange);
     answered?.catch((error: unknown) => {
-      logger.error("a handler failed", {
+      logger.error("peer request handler failed", {
         path: exchange.path,
         error: error instanceof Error ? (error.stack ?? error.message) : String(error),
       });

@@ -38,6 +38,6 @@ export class UrlPicker {
 }
 
 function parse(urls: readonly string[]): EtcdUrl[] {
-  if (urls.length === 0) throw new Error("a member without peer URLs");
+  if (urls.length === 0) throw new Error("member has no peer URLs");
   return urls.map(parseEtcdUrl);
 }

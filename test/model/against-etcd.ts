@@ -213,7 +213,7 @@ function askModel(model: NaiveEtcd, op: Op): unknown {
 }
 
 const [endpoint, seedText, countText] = process.argv.slice(2);
-if (endpoint === undefined) throw new Error("which server?");
+if (endpoint === undefined) throw new Error("missing argument: the server's URL");
 const random = new Random(seedFrom(seedText));
 const model = new NaiveEtcd();
 const generator = new RandomOps(random);

@@ -29,14 +29,14 @@ export const rulesTakenOut: readonly PlantedBug[] = [
     },
   },
   {
-    name: "a member whose disk was set back goes on",
+    name: "a member continues after its disk was rolled back",
     faults: [],
     autoFaults: ["disk set back"],
     found: /safety|linearizable|revision|durable/,
     bendAuto: (parts) => ({ ...parts, bendStart: (start) => ({ ...start, validate: async () => {} }) }),
   },
   {
-    name: "a member is taken out while it is there",
+    name: "an active member is replaced",
     firstSeed: 3,
     faults: [],
     autoFaults: ["two of one name"],
@@ -46,7 +46,7 @@ export const rulesTakenOut: readonly PlantedBug[] = [
     },
   },
   {
-    name: "members look for each other only where they were",
+    name: "members are dialed only at their recorded addresses",
     faults: [],
     autoFaults: ["other addresses"],
     found: /waited in vain/,

@@ -76,7 +76,7 @@ export function parseMembers(text: string): Member[] {
   if (!Array.isArray(parsed)) throw new Error("not a list of members");
   return parsed.map((item: unknown) => {
     const id = (item as { id?: unknown } | null)?.id;
-    if (typeof id !== "string" || BigInt(id) >= 1n << 64n) throw new Error("a member without an id");
+    if (typeof id !== "string" || BigInt(id) >= 1n << 64n) throw new Error("member has no valid ID");
     const { isPromote: _, ...member } = memberFromJson(BigInt(id) as MemberId, JSON.stringify(item));
     return member;
   });

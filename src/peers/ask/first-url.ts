@@ -8,7 +8,7 @@ import { textOf } from "./cluster.ts";
  * @throws An EtcdError from `send` at once, because it is the member's own response; otherwise the last failure.
  */
 export async function atFirstUrl<T>(urls: readonly string[], send: (url: string) => Promise<T>): Promise<T> {
-  let failure: unknown = new Error("it has no peer URL");
+  let failure: unknown = new Error("member has no peer URL");
   for (const url of urls) {
     try {
       return await send(url);

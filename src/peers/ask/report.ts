@@ -25,7 +25,7 @@ export async function fetchReport(member: Member, options: AskOptions): Promise<
       return { status: { version }, problem: "" };
     }
     const { status, problem, metrics } = fromBinary(MemberStateSchema, bodyOf(response));
-    if (status?.header?.memberId !== member.id) throw new Error(`another member answers at ${url}`);
+    if (status?.header?.memberId !== member.id) throw new Error(`a different member responded at ${url}`);
     return { status, problem, metrics };
   });
 }

@@ -16,7 +16,7 @@ export async function fetchVersions(member: Member, options: AskOptions): Promis
     }
   }
   logger.warn("failed to get version", remote);
-  throw new Error(`member ${member.name} does not tell its version`);
+  throw new Error(`failed to get the version of member ${member.name}`);
 }
 
 function parseVersionPage(text: string): MemberVersions {

@@ -187,7 +187,7 @@ export class AppendDecoder implements FrameDecoder {
 
   #finishMessage(message: Message): Message {
     if (message.type !== MessageType.app)
-      throw new FrameError("a message that is no MsgApp in msgappv2 stream");
+      throw new FrameError("unexpected message type in msgappv2 stream; expected MsgApp");
     // Every leader has a nonzero term, and the decoder uses term 0 to mean "no message yet".
     if (message.term === 0) throw new FrameError("a MsgApp without a term in msgappv2 stream");
     this.#term = message.term;

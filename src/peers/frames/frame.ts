@@ -78,9 +78,9 @@ export function checkMessage(message: Message): void {
     let index = message.index;
     for (const entry of entries) {
       index = (index + 1) as RaftIndex;
-      if (entry.index !== index) throw new FrameError(`entry ${entry.index} in the place of ${index}`);
+      if (entry.index !== index) throw new FrameError(`got entry ${entry.index}, expected ${index}`);
       if (entry.term < term || entry.term > message.term)
-        throw new FrameError(`entry ${index} of a wrong term`);
+        throw new FrameError(`entry ${index} has an invalid term`);
       term = entry.term;
     }
   }

@@ -79,7 +79,7 @@ export function parseHeaders(lines: readonly string[], first: number, limits: Ht
       before !== undefined &&
       (name === "content-length" || name === "transfer-encoding" || name === "host")
     ) {
-      throw new HttpError(`${name} comes twice`);
+      throw new HttpError(`duplicate ${name} header`);
     }
     headers.set(name, before === undefined ? value : `${before}, ${value}`);
   }
@@ -102,8 +102,8 @@ function framing(headers: HttpHeaders): BodyKind | undefined {
   const encoding = headers.get("transfer-encoding");
   const length = headers.get("content-length");
   if (encoding !== undefined) {
-    if (length !== undefined) throw new HttpError("a body with two lengths");
-    if (encoding.toLowerCase() !== "chunked") throw new HttpError(`transfer coding ${encoding}`);
+    if (length !== undefined) throw new HttpError("both Transfer-Encoding and Content-Length are set");
+    if (encoding.toLowerCase() !== "chunked") throw new HttpError(`unsupported transfer coding ${encoding}`);
     return chunked;
   }
   if (length === undefined) return undefined;
@@ -135,7 +135,7 @@ export function headLines(bytes: Uint8Array): string[] {
 export function writeHead(startLine: string, headers: Readonly<Record<string, string>>): Buffer {
   let text = `${startLine}\r\n`;
   for (const [name, value] of Object.entries(headers)) {
-    if (/[\r\n]/.test(value)) throw new HttpError(`line end in header ${name}`);
+    if (/[\r\n]/.test(value)) throw new HttpError(`line break in header ${name}`);
     text += `${name}: ${value}\r\n`;
   }
   return Buffer.from(`${text}\r\n`, "latin1");

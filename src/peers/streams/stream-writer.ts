@@ -128,7 +128,7 @@ export class StreamWriter {
   #encode(bytes: number): Buffer {
     const buffer = Buffer.allocUnsafe(chunkHeadBytes + bytes + chunkTailBytes);
     const end = this.#encoder.write(buffer, chunkHeadBytes);
-    assert(end === chunkHeadBytes + bytes, "peer: a frame's size was worked out wrong");
+    assert(end === chunkHeadBytes + bytes, "peer: encoded frame size differs from the computed size");
     sealChunk(buffer);
     this.#options.series.sentBytes.inc(bytes);
     return buffer;

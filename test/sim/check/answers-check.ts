@@ -27,10 +27,7 @@ export class AnswersCheck {
   ended(what: string, revision: number, floor: number): void {
     this.checked++;
     if (revision < floor) {
-      throw new Violation(
-        "linearizable",
-        `${what} was answered at revision ${revision} after ${floor} was seen`,
-      );
+      throw new Violation("linearizable", `${what} returned revision ${revision} after ${floor} was seen`);
     }
     this.#known(what, revision);
     this.#newest = Math.max(this.#newest, revision);
@@ -38,7 +35,7 @@ export class AnswersCheck {
 
   #known(what: string, revision: number): void {
     if (revision > this.#truth.revision) {
-      throw new Violation("durable", `${what} was answered at revision ${revision}, which nobody committed`);
+      throw new Violation("durable", `${what} returned revision ${revision}, which was never committed`);
     }
   }
 
@@ -58,7 +55,7 @@ export class AnswersCheck {
     this.checked++;
     this.#known(what, revision);
     if (!isSame(this.#truth.keyAt(key, revision), kv)) {
-      throw new Violation("reads", `${what} is not as it was at revision ${revision}`);
+      throw new Violation("reads", `${what} does not match the state at revision ${revision}`);
     }
   }
 
@@ -69,7 +66,7 @@ export class AnswersCheck {
     const state = [...this.#truth.stateAt(revision)].filter(([key]) => key >= from && key < to);
     const found = new Map(kvs.map((kv) => [toBinaryKey(kv.key), kv]));
     if (found.size === state.length && state.every(([key, known]) => isSame(known, found.get(key)))) return;
-    throw new Violation("reads", `${what} is not as it was at revision ${revision}`);
+    throw new Violation("reads", `${what} does not match the state at revision ${revision}`);
   }
 }
 
