@@ -14,7 +14,7 @@ import { silentLogger } from "../src/lib/testing/silent-logger.ts";
 import { PeerServer } from "../src/peers/peer-server.ts";
 import { PeerTransport } from "../src/peers/peer-transport.ts";
 import { createPeerRoutes } from "../src/peers/routes.ts";
-import { SnapshotDir } from "../src/peers/snapshot/snapshot-folder.ts";
+import { SnapshotDir } from "../src/peers/snapshot/snapshot-dir.ts";
 import { quietMember } from "../src/peers/testing/quiet-member.ts";
 import { systemClock } from "../src/runtime/system-clock.ts";
 

@@ -2,10 +2,10 @@
 import { parseEtcdUrl } from "../lib/etcd-url.ts";
 import type { Member } from "../membership/member.ts";
 import { formatId } from "../membership/member.ts";
-import { type AskOptions, textOf } from "./ask/cluster.ts";
-import { atFirstUrl } from "./ask/first-url.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
 import type { Exchange } from "./http1/exchange.ts";
+import { type RequestOptions, textOf } from "./requests/cluster.ts";
+import { atFirstUrl } from "./requests/first-url.ts";
 
 export const backupCheckpointPath = "/etclite/backup";
 
@@ -20,7 +20,7 @@ export function handleBackupCheckpoint(exchange: Exchange, checkpoint: string): 
 export function fetchBackupCheckpoint(
   member: Member,
   { clusterId }: LocalIdentity,
-  { client }: AskOptions,
+  { client }: RequestOptions,
 ): Promise<string> {
   const headers = { "X-Etcd-Cluster-ID": formatId(clusterId) };
   return atFirstUrl(member.peerUrls, async (url) => {

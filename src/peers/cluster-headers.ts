@@ -12,10 +12,10 @@ export const clusterIdMismatch = "cluster ID mismatch";
 export const memberRemoved = "the member has been permanently removed from the cluster";
 
 /** etcd 2.0 sent no version. */
-const silentVersion = "2.0.0";
+const defaultVersion = "2.0.0";
 
 /** Parses a version header; undefined if it is malformed. */
-export const versionIn = (header: string): MinorVersion | undefined => parseVersion(header || silentVersion);
+export const versionIn = (header: string): MinorVersion | undefined => parseVersion(header || defaultVersion);
 
 /** The identity that this member presents to its peers. */
 export interface LocalIdentity {
@@ -63,7 +63,7 @@ export function checkCompatible(exchange: Exchange, local: LocalIdentity, logger
     "remote-peer-server-version": serverText,
     "remote-peer-server-minimum-cluster-version": minText,
   };
-  const why =
+  const reason =
     remote === undefined || remoteMin === undefined
       ? "malformed version"
       : isBefore(remote, versionIn(minClusterVersion)!)
@@ -71,15 +71,15 @@ export function checkCompatible(exchange: Exchange, local: LocalIdentity, logger
         : isBefore(versionIn(etcdVersion)!, remoteMin)
           ? `local version is too low: remote[${fields["remote-peer-server-name"]}]=${serverText}, local=${etcdVersion}`
           : undefined;
-  if (why !== undefined) {
-    logger.warn("failed version compatibility check", { ...fields, error: why });
-    exchange.refuse(412, incompatibleVersion, headers);
+  if (reason !== undefined) {
+    logger.warn("failed version compatibility check", { ...fields, error: reason });
+    exchange.sendError(412, incompatibleVersion, headers);
     return false;
   }
   const clusterId = exchange.header("x-etcd-cluster-id");
   if (clusterId !== formatId(local.clusterId)) {
     logger.warn("request cluster ID mismatch", { ...fields, "remote-peer-cluster-id": clusterId });
-    exchange.refuse(412, clusterIdMismatch, headers);
+    exchange.sendError(412, clusterIdMismatch, headers);
     return false;
   }
   return true;

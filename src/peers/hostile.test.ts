@@ -215,11 +215,11 @@ describe("hostile streams", () => {
     ["send no chunks", Buffer.from("hello\r\n\r\n"), /malformed chunk size/],
     ["say nothing", new Uint8Array(0), /i\/o timeout/],
   ];
-  for (const [name, bytes, why] of bad) {
+  for (const [name, bytes, reason] of bad) {
     it(`that ${name} are given up`, async () => {
       const a = await reading(bytes);
       assert.deepEqual(a.received, []);
-      assert.ok(a.logged(why), JSON.stringify(a.log.at(-1)));
+      assert.ok(a.logged(reason), JSON.stringify(a.log.at(-1)));
       await a.stop();
     });
   }

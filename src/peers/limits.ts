@@ -52,7 +52,7 @@ export interface PeerLimits {
   /** Maximum body size of small requests. */
   readonly smallBodyBytes: number;
   /** Timeout of version requests and of requests forwarded to the leader. */
-  readonly askTimeoutMs: number;
+  readonly requestTimeoutMs: number;
   /** Timeout of hash requests. Hashing millions of keys is slow. */
   readonly hashTimeoutMs: number;
   readonly http: Http1Limits;
@@ -87,7 +87,7 @@ export const defaultPeerLimits: PeerLimits = {
   leaseRequests: 512,
   leaseRequestsQueued: 65_536,
   smallBodyBytes: 64 * 1024,
-  askTimeoutMs: 5_000,
+  requestTimeoutMs: 5_000,
   hashTimeoutMs: 60_000,
   http: defaultHttp1Limits,
 };

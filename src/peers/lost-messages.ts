@@ -13,11 +13,11 @@ export class LostMessages {
   }
 
   add(id: MemberId): void {
-    if (this.#members.size === 0) queueMicrotask(() => this.#tell());
+    if (this.#members.size === 0) queueMicrotask(() => this.#notify());
     this.#members.add(id);
   }
 
-  #tell(): void {
+  #notify(): void {
     const members = [...this.#members];
     this.#members.clear();
     for (const id of members) this.#report(id);

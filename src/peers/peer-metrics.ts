@@ -52,20 +52,20 @@ export class PeerMetrics {
   }
 
   /** The series shared by all unknown senders. */
-  get ofStrangers(): PeerSeries {
+  get ofUnknownSenders(): PeerSeries {
     return this.#named(unknownSender);
   }
 
   #named(id: string): PeerSeries {
     let series = this.#byId.get(id);
     if (series === undefined) {
-      series = this.#make(id);
+      series = this.#create(id);
       this.#byId.set(id, series);
     }
     return series;
   }
 
-  #make(id: string): PeerSeries {
+  #create(id: string): PeerSeries {
     const both = { Local: this.#local, Remote: id };
     const to = { To: id };
     const from = { From: id };

@@ -132,7 +132,7 @@ export class PeerServer {
       clock: this.#options.clock,
       onRequest: (exchange) => {
         if (isFromBrowser(exchange))
-          exchange.refuse(403, "the peer port does not accept requests from browsers");
+          exchange.sendError(403, "the peer port does not accept requests from browsers");
         else this.#options.routes(exchange);
       },
       onClosed: (closed) => {

@@ -15,13 +15,6 @@ import type { JoinOrigin, JoinRequest, JoinResponse } from "../server/members/au
 import type { MemberReport } from "../server/members/member-report.ts";
 import type { LeaseTimes, OutgoingSnapshot, PeerHash, Peers } from "../server/peers.ts";
 import type { IncomingSnapshot } from "../server/snapshot/receive-snapshot.ts";
-import { fetchAuditLines } from "./ask/audit-lines.ts";
-import type { AskOptions } from "./ask/cluster.ts";
-import { fetchHash } from "./ask/hash-kv.ts";
-import { requestJoin } from "./ask/join.ts";
-import { fetchLeaseTimes, promote, renewLeases } from "./ask/leader.ts";
-import { fetchReport } from "./ask/report.ts";
-import { fetchVersions } from "./ask/versions.ts";
 import { fetchBackupCheckpoint } from "./backup-checkpoint.ts";
 import type { LocalIdentity } from "./cluster-headers.ts";
 import { HttpClient } from "./http1/client.ts";
@@ -32,7 +25,14 @@ import { LostMessages } from "./lost-messages.ts";
 import { Peer, type PeerEnvironment } from "./peer.ts";
 import { PeerMetrics, type PeerSeries } from "./peer-metrics.ts";
 import { Remote } from "./remote.ts";
-import type { SnapshotDir } from "./snapshot/snapshot-folder.ts";
+import { fetchAuditLines } from "./requests/audit-lines.ts";
+import type { RequestOptions } from "./requests/cluster.ts";
+import { fetchHash } from "./requests/hash-kv.ts";
+import { requestJoin } from "./requests/join.ts";
+import { fetchLeaseTimes, promote, renewLeases } from "./requests/leader.ts";
+import { fetchReport } from "./requests/report.ts";
+import { fetchVersions } from "./requests/versions.ts";
+import type { SnapshotDir } from "./snapshot/snapshot-dir.ts";
 
 /** The leader may wait two election timeouts before it admits a member. */
 const joinTimeoutMs = 30_000;
@@ -60,7 +60,7 @@ export class PeerTransport implements Peers {
   readonly limits: PeerLimits;
   readonly snapshots: SnapshotDir;
   readonly #client: HttpClient;
-  readonly #asking: AskOptions;
+  readonly #requestOptions: RequestOptions;
   readonly #logger: Logger;
   readonly #metrics: PeerMetrics;
   readonly #lost: LostMessages;
@@ -70,7 +70,7 @@ export class PeerTransport implements Peers {
   #member: LocalMember | undefined;
   #appendsPaused = false;
   #isStopped = false;
-  #toldRemoved = false;
+  #hasReportedRemoval = false;
 
   constructor(options: PeerTransportOptions) {
     const { clock, dialTimeoutMs, logger, tls, localAddress } = options;
@@ -88,7 +88,7 @@ export class PeerTransport implements Peers {
     const clusterHeader = { "X-Etcd-Cluster-ID": formatId(options.clusterId) };
     const request: HttpClient["request"] = (url, message, limits) =>
       client.request(url, { ...message, headers: { ...message.headers, ...clusterHeader } }, limits);
-    this.#asking = { client: { request }, logger, timeoutMs: this.limits.askTimeoutMs };
+    this.#requestOptions = { client: { request }, logger, timeoutMs: this.limits.requestTimeoutMs };
     this.#metrics = new PeerMetrics(options.metrics, options.localId);
     this.#lost = new LostMessages((id) => {
       if (!this.#isStopped) this.#member?.reportUnreachable(id);
@@ -124,7 +124,7 @@ export class PeerTransport implements Peers {
     for (const message of messages) {
       const peer = this.#peers.get(message.to);
       if (peer !== undefined) peer.send(message);
-      else this.#sendToStranger(message);
+      else this.#sendToRemote(message);
     }
   }
 
@@ -134,7 +134,7 @@ export class PeerTransport implements Peers {
     else peer.sendSnapshot(snapshot, done);
   }
 
-  #sendToStranger(message: Message): void {
+  #sendToRemote(message: Message): void {
     const remote = this.#remotes.get(message.to);
     if (remote !== undefined) {
       remote.send(message);
@@ -188,24 +188,24 @@ export class PeerTransport implements Peers {
   }
 
   versions(member: Member): Promise<MemberVersions> {
-    return fetchVersions(this.#routed(member), this.#asking);
+    return fetchVersions(this.#routed(member), this.#requestOptions);
   }
 
   report(member: Member): Promise<MemberReport> {
-    return fetchReport(this.#routed(member), this.#asking);
+    return fetchReport(this.#routed(member), this.#requestOptions);
   }
 
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]> {
-    return fetchAuditLines(this.#routed(member), revisions, this.#asking);
+    return fetchAuditLines(this.#routed(member), revisions, this.#requestOptions);
   }
 
   backupCheckpoint(member: Member): Promise<string> {
-    return fetchBackupCheckpoint(member, this.local, this.#asking);
+    return fetchBackupCheckpoint(member, this.local, this.#requestOptions);
   }
 
   hashKv(_member: Member, url: string, revision: number): Promise<PeerHash> {
     const { hashTimeoutMs: timeoutMs } = this.limits;
-    return fetchHash(url, revision, this.local.clusterId, { ...this.#asking, timeoutMs });
+    return fetchHash(url, revision, this.local.clusterId, { ...this.#requestOptions, timeoutMs });
   }
 
   renewLeases(leader: Member, ids: readonly LeaseId[], signal: AbortSignal): Promise<number[]> {
@@ -217,12 +217,12 @@ export class PeerTransport implements Peers {
   }
 
   promote(leader: Member, id: MemberId, token: string | undefined): Promise<Member[]> {
-    return promote(this.#routed(leader), id, token, this.#asking);
+    return promote(this.#routed(leader), id, token, this.#requestOptions);
   }
 
   join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> {
     const { peerUrls } = this.#routed(leader);
-    return requestJoin(peerUrls, request, { ...this.#asking, timeoutMs: joinTimeoutMs }, origin);
+    return requestJoin(peerUrls, request, { ...this.#requestOptions, timeoutMs: joinTimeoutMs }, origin);
   }
 
   /** Orders the member's peer URLs so that a request does not first wait for the timeout of one that is known to be dead. */
@@ -232,16 +232,16 @@ export class PeerTransport implements Peers {
   }
 
   /** Options whose requests wait for one of the member's slots, and are not sent if `signal` is aborted by then. */
-  #limited(member: Member, kind: keyof Peer["leaseSlots"], signal: AbortSignal): AskOptions {
+  #limited(member: Member, kind: keyof Peer["leaseSlots"], signal: AbortSignal): RequestOptions {
     const request: HttpClient["request"] = async (...args) => {
       const peer = this.#peers.get(member.id);
       if (peer === undefined) throw new Error(`member ${formatId(member.id)} is not a peer`);
       return peer.leaseSlots[kind].run(() => {
         signal.throwIfAborted();
-        return this.#asking.client.request(...args);
+        return this.#requestOptions.client.request(...args);
       });
     };
-    return { ...this.#asking, client: { request } };
+    return { ...this.#requestOptions, client: { request } };
   }
 
   /** The number of active peers. */
@@ -300,7 +300,7 @@ export class PeerTransport implements Peers {
    */
   seriesOf(id: MemberId | undefined): PeerSeries {
     const isKnown = id !== undefined && (this.#peers.has(id) || this.#remotes.has(id));
-    return isKnown ? this.#metrics.of(id) : this.#metrics.ofStrangers;
+    return isKnown ? this.#metrics.of(id) : this.#metrics.ofUnknownSenders;
   }
 
   /** Records the URLs of a member of this cluster that is not known yet. */
@@ -349,8 +349,8 @@ export class PeerTransport implements Peers {
   }
 
   #onLocalRemoved(): void {
-    if (this.#toldRemoved || this.#isStopped) return;
-    this.#toldRemoved = true;
+    if (this.#hasReportedRemoval || this.#isStopped) return;
+    this.#hasReportedRemoval = true;
     this.#member?.wasRemoved();
   }
 

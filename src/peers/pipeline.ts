@@ -13,7 +13,7 @@ import type { HttpClient } from "./http1/client.ts";
 import type { PeerLimits } from "./limits.ts";
 import type { PeerSeries } from "./peer-metrics.ts";
 import type { PeerStatus } from "./peer-status.ts";
-import { checkPostAnswer, LocalRemovedError } from "./post-answer.ts";
+import { checkPostResponse, LocalRemovedError } from "./post-response.ts";
 import { SendQueue } from "./streams/send-queue.ts";
 import type { UrlPicker } from "./url-picker.ts";
 
@@ -97,7 +97,7 @@ export class Pipeline {
         },
       );
       const where = `${url.href}${pipelinePath}`;
-      checkPostAnswer(response, { local, to: peerId, where, logger: this.#logger });
+      checkPostResponse(response, { local, to: peerId, where, logger: this.#logger });
       status.activate();
       series.sentBytes.inc(body.length);
     } catch (error) {

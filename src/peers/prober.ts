@@ -15,7 +15,7 @@ const roundTripper = "ROUND_TRIPPER_RAFT_MESSAGE";
 const reportIntervalMs = 30_000;
 const driftMaxMs = 1_000;
 /** Weight of the latest sample in the moving average. */
-const newestPart = 0.125;
+const sampleWeight = 0.125;
 
 export interface ProberOptions {
   readonly peerId: MemberId;
@@ -42,7 +42,7 @@ export class Prober {
     this.#options = options;
     this.#logger = options.logger.at("peers/prober.ts");
     this.#nextReportMs = options.clock.monotonicMs() + options.limits.probeReportMs;
-    this.#probeLater();
+    this.#scheduleProbe();
   }
 
   stop(): void {
@@ -52,12 +52,12 @@ export class Prober {
     this.#options.series.clockDifferenceSeconds.set(0);
   }
 
-  #probeLater(): void {
+  #scheduleProbe(): void {
     if (this.#stopping.signal.aborted) return;
     this.#timer = this.#options.clock.after(this.#options.limits.probeIntervalMs, () => {
       void this.#probe().then(() => {
         this.#report();
-        this.#probeLater();
+        this.#scheduleProbe();
       });
     });
   }
@@ -80,7 +80,7 @@ export class Prober {
       const remoteWallMs = readHealth(new TextDecoder().decode(response.body));
       const tripMs = clock.monotonicMs() - startedMs;
       const lastMs = this.#averageMs === 0 ? tripMs : this.#averageMs;
-      this.#averageMs = (1 - newestPart) * lastMs + newestPart * tripMs;
+      this.#averageMs = (1 - sampleWeight) * lastMs + sampleWeight * tripMs;
       this.#driftMs = clock.wallMs() - remoteWallMs - this.#averageMs / 2;
       series.clockDifferenceSeconds.set(this.#driftMs / 1000);
       this.#error = undefined;

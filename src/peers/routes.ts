@@ -53,7 +53,7 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
     if (path === snapshotPath) return snapshots.handle(exchange);
     if (path === probingPath) return handleProbing(exchange, clock);
     if (path === hashKvPath) return handleHashKv(exchange, { member, local, limits, logger: hashLogger });
-    if (isForOtherCluster(exchange, local)) return exchange.refuse(412, clusterIdMismatch);
+    if (isForOtherCluster(exchange, local)) return exchange.sendError(412, clusterIdMismatch);
     if (path === "/members") return handleMembers(exchange, local, member);
     if (path === "/version") return handleVersion(exchange, member);
     if (path === leasesPath || path === leasesInternalPath || path === leaseBatchPath) {
@@ -66,16 +66,16 @@ export function createPeerRoutes(options: PeerRoutesOptions): PeerRoutes {
     if (path.startsWith(statusPath)) return handleStatus(exchange, member);
     if (path === joinPath || path === joinHerePath) return handleJoin(exchange, member);
     if (path === downgradeEnabledPath) return handleDowngradeEnabled(exchange, local, member);
-    return exchange.refuse(404, "404 page not found");
+    return exchange.sendError(404, "404 page not found");
   };
   return (exchange) => {
-    const answered = route(exchange);
-    answered?.catch((error: unknown) => {
+    const handled = route(exchange);
+    handled?.catch((error: unknown) => {
       logger.error("peer request handler failed", {
         path: exchange.path,
         error: error instanceof Error ? (error.stack ?? error.message) : String(error),
       });
-      exchange.refuse(500, "Internal Server Error");
+      exchange.sendError(500, "Internal Server Error");
     });
   };
 }

@@ -125,7 +125,7 @@ function kvForm(kv: Json): string {
   ].join(" ");
 }
 
-function ours(kv: KeyValue): string {
+function modelKvForm(kv: KeyValue): string {
   return kvForm({
     key: base64(kv.key),
     create_revision: kv.createRevision,
@@ -137,29 +137,29 @@ function ours(kv: KeyValue): string {
 }
 
 const listOf = (value: unknown) => (value ?? []) as Json[];
-const revisionOf = (answer: Json) => Number((answer["header"] as Json | undefined)?.["revision"] ?? 0);
+const revisionOf = (result: Json) => Number((result["header"] as Json | undefined)?.["revision"] ?? 0);
 
-function answerForm(answer: Json, isTxn: boolean, nested: boolean): unknown {
-  const header = nested ? { revision: revisionOf(answer) } : {};
+function responseForm(result: Json, isTxn: boolean, nested: boolean): unknown {
+  const header = nested ? { revision: revisionOf(result) } : {};
   if (isTxn) {
-    const responses = listOf(answer["responses"]).map((response) => {
+    const responses = listOf(result["responses"]).map((response) => {
       const [[name, inner]] = Object.entries(response) as [[string, Json]];
-      return answerForm(inner, name === "response_txn", true);
+      return responseForm(inner, name === "response_txn", true);
     });
-    return { ...header, succeeded: answer["succeeded"] ?? false, responses };
+    return { ...header, succeeded: result["succeeded"] ?? false, responses };
   }
   return {
     ...header,
-    kvs: listOf(answer["kvs"]).map(kvForm),
-    prevKvs: listOf(answer["prev_kvs"]).map(kvForm),
-    prevKv: answer["prev_kv"] === undefined ? "" : kvForm(answer["prev_kv"] as Json),
-    more: answer["more"] ?? false,
-    count: Number(answer["count"] ?? 0),
-    deleted: Number(answer["deleted"] ?? 0),
+    kvs: listOf(result["kvs"]).map(kvForm),
+    prevKvs: listOf(result["prev_kvs"]).map(kvForm),
+    prevKv: result["prev_kv"] === undefined ? "" : kvForm(result["prev_kv"] as Json),
+    more: result["more"] ?? false,
+    count: Number(result["count"] ?? 0),
+    deleted: Number(result["deleted"] ?? 0),
   };
 }
 
-type OpAnswer = {
+type OpResult = {
   kvs?: readonly KeyValue[];
   prevKvs?: readonly KeyValue[];
   prevKv?: KeyValue | undefined;
@@ -168,47 +168,47 @@ type OpAnswer = {
   deleted?: number;
 };
 
-function oursForm(answer: OpAnswer, header: Json): unknown {
+function modelForm(result: OpResult, header: Json): unknown {
   return {
     ...header,
-    kvs: (answer.kvs ?? []).map(ours),
-    prevKvs: (answer.prevKvs ?? []).map(ours),
-    prevKv: answer.prevKv === undefined ? "" : ours(answer.prevKv),
-    more: answer.more ?? false,
-    count: answer.count ?? 0,
-    deleted: answer.deleted ?? 0,
+    kvs: (result.kvs ?? []).map(modelKvForm),
+    prevKvs: (result.prevKvs ?? []).map(modelKvForm),
+    prevKv: result.prevKv === undefined ? "" : modelKvForm(result.prevKv),
+    more: result.more ?? false,
+    count: result.count ?? 0,
+    deleted: result.deleted ?? 0,
   };
 }
 
-function oursTxnForm(answer: ReturnType<NaiveEtcd["txn"]>, nested: boolean): unknown {
-  const responses = answer.responses.map((op) => {
-    if (op.kind === "txn") return oursTxnForm(op.txn, true);
+function modelTxnForm(result: ReturnType<NaiveEtcd["txn"]>, nested: boolean): unknown {
+  const responses = result.responses.map((op) => {
+    if (op.kind === "txn") return modelTxnForm(op.txn, true);
     const inner = op.kind === "range" ? op.range : op.kind === "put" ? op.put : op.deleteRange;
-    return oursForm(inner, { revision: op.revision });
+    return modelForm(inner, { revision: op.revision });
   });
-  return { ...(nested ? { revision: 0 } : {}), succeeded: answer.succeeded, responses };
+  return { ...(nested ? { revision: 0 } : {}), succeeded: result.succeeded, responses };
 }
 
-function askModel(model: NaiveEtcd, op: Op): unknown {
+function runOnModel(model: NaiveEtcd, op: Op): unknown {
   switch (op.kind) {
     case "range":
-      return oursForm(model.range(op.request), {});
+      return modelForm(model.range(op.request), {});
     case "put":
-      return oursForm(model.put(op.request), {});
+      return modelForm(model.put(op.request), {});
     case "deleteRange":
-      return oursForm(model.deleteRange(op.request), {});
+      return modelForm(model.deleteRange(op.request), {});
     case "txn":
       checkTxn(op.request, 128);
-      return oursTxnForm(model.txn(op.request), false);
+      return modelTxnForm(model.txn(op.request), false);
     case "compact":
       model.compact(op.revision);
-      return oursForm({}, {});
+      return modelForm({}, {});
     case "grant":
       model.grant(op.lease);
-      return oursForm({}, {});
+      return modelForm({}, {});
     case "revoke":
       model.revoke(op.lease);
-      return oursForm({}, {});
+      return modelForm({}, {});
   }
 }
 
@@ -220,16 +220,16 @@ const generator = new RandomOps(random);
 let skipped = 0;
 const tally: Record<string, number> = {};
 
-async function ask(path: string, body: Json): Promise<{ ok: boolean; answer: Json }> {
+async function post(path: string, body: Json): Promise<{ ok: boolean; result: Json }> {
   const response = await fetch(endpoint + path, { method: "POST", body: JSON.stringify(body) });
-  return { ok: response.ok, answer: (await response.json()) as Json };
+  return { ok: response.ok, result: (await response.json()) as Json };
 }
 
 for (let i = 0; i < Number(countText ?? 2000); i++) {
   const op = generator.next(model);
   let expected: unknown;
   try {
-    expected = askModel(model, op);
+    expected = runOnModel(model, op);
   } catch (error) {
     if (!(error instanceof EtcdError)) throw error;
     expected = { error: error.message };
@@ -238,16 +238,16 @@ for (let i = 0; i < Number(countText ?? 2000); i++) {
     skipped = model.panicsAvoided;
     continue;
   }
-  const { ok, answer } = await ask(paths[op.kind], requestJson(op));
-  const got = ok ? answerForm(answer, op.kind === "txn", false) : { error: answer["message"] };
+  const { ok, result } = await post(paths[op.kind], requestJson(op));
+  const got = ok ? responseForm(result, op.kind === "txn", false) : { error: result["message"] };
   const context = () => `seed ${random.seed}, request ${i}: ${JSON.stringify(requestJson(op))}`;
   assert.deepEqual(got, expected, context());
-  const outcome = ok ? op.kind : `${op.kind}: ${String(answer["message"])}`;
+  const outcome = ok ? op.kind : `${op.kind}: ${String(result["message"])}`;
   tally[outcome] = (tally[outcome] ?? 0) + 1;
-  if (ok) assert.equal(revisionOf(answer), model.revision, context());
+  if (ok) assert.equal(revisionOf(result), model.revision, context());
   if (i % 7 === 0) {
     const revision = random.between(Math.max(model.compactRevision, 1), model.revision);
-    const { answer: hash } = await ask("/v3/maintenance/hashkv", { revision });
+    const { result: hash } = await post("/v3/maintenance/hashkv", { revision });
     // For a compaction revision, etcd may return the hash computed during that compaction, which is relative
     // to the previous one.
     const compacted = Number(hash["compact_revision"]);
@@ -257,7 +257,7 @@ for (let i = 0; i < Number(countText ?? 2000); i++) {
   }
   if (i % 20 === 0 && model.leases.size > 0) {
     const lease = random.pick([...model.leases]);
-    const { answer: times } = await ask("/v3/lease/timetolive", { ID: String(lease), keys: true });
+    const { result: times } = await post("/v3/lease/timetolive", { ID: String(lease), keys: true });
     const keys = ((times["keys"] ?? []) as string[]).sort();
     const known = model
       .keysOfLease(lease as LeaseId)

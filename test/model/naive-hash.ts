@@ -6,10 +6,10 @@ import type { NaiveEtcd } from "./naive-etcd.ts";
 export function naiveHash(model: NaiveEtcd, revision: number, compacted = model.compactRevision): number {
   const parts: Uint8Array[] = [Buffer.from("key")];
   for (const change of model.hashed(revision, compacted)) {
-    const place = Buffer.alloc(17, "_");
-    place.writeBigUInt64BE(BigInt(change.revision), 0);
-    place.writeBigUInt64BE(BigInt(change.sub), 9);
-    parts.push(place);
+    const revisionKey = Buffer.alloc(17, "_");
+    revisionKey.writeBigUInt64BE(BigInt(change.revision), 0);
+    revisionKey.writeBigUInt64BE(BigInt(change.sub), 9);
+    parts.push(revisionKey);
     if (change.kind === "delete") parts.push(Buffer.from("t"));
     parts.push(encodeKeyValue(change.kind === "put" ? change.kv : { ...change.kv, modRevision: 0 }));
   }

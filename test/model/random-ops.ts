@@ -21,7 +21,7 @@ export type Op =
   | { readonly kind: "revoke"; readonly lease: LeaseId };
 
 /** The store state that the generator depends on. */
-export interface Standing {
+export interface StoreState {
   readonly revision: number;
   readonly compactRevision: number;
   readonly leases: ReadonlySet<LeaseId>;
@@ -38,21 +38,21 @@ export class RandomOps {
     this.#random = random;
   }
 
-  next(standing: Standing): Op {
+  next(state: StoreState): Op {
     const random = this.#random;
     const dice = random.below(100);
-    if (dice < 34) return { kind: "put", request: this.put(standing) };
+    if (dice < 34) return { kind: "put", request: this.put(state) };
     if (dice < 44) return { kind: "deleteRange", request: this.delete() };
-    if (dice < 64) return { kind: "txn", request: this.txn(standing) };
-    if (dice < 93) return { kind: "range", request: this.range(standing) };
-    if (dice < 95) return { kind: "compact", revision: this.#revision(standing) };
-    if (dice < 98 || standing.leases.size === 0) {
+    if (dice < 64) return { kind: "txn", request: this.txn(state) };
+    if (dice < 93) return { kind: "range", request: this.range(state) };
+    if (dice < 95) return { kind: "compact", revision: this.#revision(state) };
+    if (dice < 98 || state.leases.size === 0) {
       const lease = random.chance(0.1)
         ? 0x7fff_ffff_ffff_0000n + BigInt(random.below(1000))
         : this.#nextLease++;
       return { kind: "grant", lease: BigInt(lease) as LeaseId };
     }
-    return { kind: "revoke", lease: random.pick([...standing.leases]) };
+    return { kind: "revoke", lease: random.pick([...state.leases]) };
   }
 
   key(): Uint8Array {
@@ -72,14 +72,14 @@ export class RandomOps {
     return this.key();
   }
 
-  put(standing: Standing): PutRequest {
+  put(state: StoreState): PutRequest {
     const random = this.#random;
     const ignoreValue = random.chance(0.1);
     const ignoreLease = random.chance(0.1);
     return {
       key: this.key(),
       value: ignoreValue ? noBytes : bytes(random.pick(["", "v", "w", "x".repeat(random.below(300))])),
-      lease: ignoreLease || random.chance(0.6) ? noLease : this.#lease(standing),
+      lease: ignoreLease || random.chance(0.6) ? noLease : this.#lease(state),
       prevKv: random.chance(0.3),
       ignoreValue,
       ignoreLease,
@@ -91,15 +91,15 @@ export class RandomOps {
     return { key, rangeEnd: this.rangeEnd(key, 0.7), prevKv: this.#random.chance(0.4) };
   }
 
-  range(standing: Standing): RangeRequest {
+  range(state: StoreState): RangeRequest {
     const random = this.#random;
     const key = this.key();
-    const filter = () => (random.chance(0.12) ? random.between(-1, standing.revision + 2) : 0);
+    const filter = () => (random.chance(0.12) ? random.between(-1, state.revision + 2) : 0);
     return {
       key,
       rangeEnd: this.rangeEnd(key, 0.15),
       limit: random.chance(0.5) ? 0 : random.between(-1, 6),
-      revision: random.chance(0.5) ? 0 : this.#revision(standing),
+      revision: random.chance(0.5) ? 0 : this.#revision(state),
       sortOrder: random.chance(0.4) ? 0 : random.below(3),
       sortTarget: random.chance(0.4) ? 0 : random.below(5),
       serializable: random.chance(0.3),
@@ -112,45 +112,45 @@ export class RandomOps {
     };
   }
 
-  txn(standing: Standing, depth = 0): TxnRequest {
+  txn(state: StoreState, depth = 0): TxnRequest {
     const random = this.#random;
     const list = <T>(most: number, make: () => T): T[] =>
       Array.from({ length: random.below(most + 1) }, make);
     return {
-      compare: list(2, () => this.compare(standing)),
-      success: list(4, () => this.#op(standing, depth)),
-      failure: list(4, () => this.#op(standing, depth)),
+      compare: list(2, () => this.compare(state)),
+      success: list(4, () => this.#op(state, depth)),
+      failure: list(4, () => this.#op(state, depth)),
     };
   }
 
-  compare(standing: Standing): Compare {
+  compare(state: StoreState): Compare {
     const random = this.#random;
     const key = this.key();
     const target = random.below(5);
     let operand: Compare["operand"] = random.below(4);
-    if (target === 1 || target === 2) operand = random.chance(0.3) ? 0 : this.#revision(standing);
+    if (target === 1 || target === 2) operand = random.chance(0.3) ? 0 : this.#revision(state);
     if (target === 3) operand = bytes(random.pick(["", "v", "w", "x"]));
-    if (target === 4) operand = this.#lease(standing);
+    if (target === 4) operand = this.#lease(state);
     return { key, rangeEnd: this.rangeEnd(key, 0.6), result: random.below(4), target, operand };
   }
 
-  #op(standing: Standing, depth: number): RequestOp {
+  #op(state: StoreState, depth: number): RequestOp {
     const dice = this.#random.below(10);
-    if (dice < 4) return { kind: "put", put: this.put(standing) };
+    if (dice < 4) return { kind: "put", put: this.put(state) };
     if (dice < 6) return { kind: "deleteRange", deleteRange: this.delete() };
-    if (dice < 9 || depth === 2) return { kind: "range", range: this.range(standing) };
-    return { kind: "txn", txn: this.txn(standing, depth + 1) };
+    if (dice < 9 || depth === 2) return { kind: "range", range: this.range(state) };
+    return { kind: "txn", txn: this.txn(state, depth + 1) };
   }
 
-  #lease(standing: Standing): LeaseId {
-    const known = [...standing.leases];
+  #lease(state: StoreState): LeaseId {
+    const known = [...state.leases];
     return known.length === 0 || this.#random.chance(0.1) ? (99n as LeaseId) : this.#random.pick(known);
   }
 
   /** Picks a revision that is usually readable. */
-  #revision(standing: Standing): number {
-    if (this.#random.chance(0.1)) return this.#random.between(-2, standing.revision + 2);
-    return this.#random.between(Math.max(1, standing.compactRevision), standing.revision);
+  #revision(state: StoreState): number {
+    if (this.#random.chance(0.1)) return this.#random.between(-2, state.revision + 2);
+    return this.#random.between(Math.max(1, state.compactRevision), state.revision);
   }
 }
 

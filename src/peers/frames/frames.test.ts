@@ -191,13 +191,13 @@ describe("msgappv2 frames", () => {
       /no MsgApp/,
     ],
   ];
-  for (const [name, make, why] of bad) {
+  for (const [name, make, reason] of bad) {
     it(`refuse ${name}`, () => {
       assert.throws(
         () => decode(decoderOf(), make()),
         (error: Error) => {
           assert.ok(error instanceof FrameError, error.stack);
-          assert.match(error.message, why);
+          assert.match(error.message, reason);
           return true;
         },
       );

@@ -19,6 +19,6 @@ export async function handleAuditLines(
     const body = toBinary(AuditLinesResponseSchema, create(AuditLinesResponseSchema, { lines: [...lines] }));
     exchange.respond(200, { "Content-Type": "application/protobuf" }, body);
   } catch (error) {
-    exchange.refuse(400, (error as Error).message);
+    exchange.sendError(400, (error as Error).message);
   }
 }

@@ -14,6 +14,6 @@ export function handleDowngradeEnabled(exchange: Exchange, local: LocalIdentity,
       const { enabled } = member.cluster.downgrade;
       exchange.respond(200, { ...headers, "Content-Type": "text/plain" }, String(enabled));
     },
-    (error) => exchange.refuse(500, `failed linearized read: ${error.message}`, headers),
+    (error) => exchange.sendError(500, `failed linearized read: ${error.message}`, headers),
   );
 }

@@ -9,7 +9,7 @@ import { LeaseKeepAliveRequestSchema, LeaseKeepAliveResponseSchema } from "../..
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import { type Message, MessageType, makeMessage } from "../../lib/raft-message.ts";
 import type { Member } from "../../membership/member.ts";
-import { fetchLeaseTimes, promote, renewLeases } from "../ask/leader.ts";
+import { fetchLeaseTimes, promote, renewLeases } from "../requests/leader.ts";
 import { askOptions, heartbeat, peerOf, snapshotMessage, TestMember, until } from "../testing/test-member.ts";
 
 const identity = {

@@ -3,7 +3,7 @@ import { after, before, describe, it } from "node:test";
 import { errors } from "../../errors/table.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { ClusterId } from "../../lib/ids.ts";
-import { fetchHash } from "../ask/hash-kv.ts";
+import { fetchHash } from "../requests/hash-kv.ts";
 import { askOptions, TestMember } from "../testing/test-member.ts";
 
 const found = { hash: 0xffff_fffe, compactRevision: -1, hashRevision: 7, revision: 9 };

@@ -10,7 +10,7 @@ import type { LocalMember } from "../local-member.ts";
 export const hashKvPath = "/members/hashkv";
 
 /** Error texts for peers, which omit the prefix that clients see. */
-export const hashRefusals = {
+export const hashErrorTexts = {
   compacted: errors.compacted.text.replace("etcdserver: ", ""),
   futureRev: errors.futureRev.text.replace("etcdserver: ", ""),
 } as const;
@@ -27,36 +27,36 @@ export async function handleHashKv(exchange: Exchange, context: HashKvContext): 
   const { member, local, limits, logger } = context;
   const clusterId = exchange.header("x-etcd-cluster-id");
   if (clusterId !== "" && clusterId !== formatId(local.clusterId)) {
-    exchange.refuse(412, clusterIdMismatch);
+    exchange.sendError(412, clusterIdMismatch);
     return;
   }
   let body: Uint8Array;
   try {
     body = await exchange.readBody(limits.smallBodyBytes);
   } catch {
-    exchange.refuse(400, "error reading body");
+    exchange.sendError(400, "error reading body");
     return;
   }
   const revision = revisionIn(body);
   if (revision === undefined) {
     logger.warn("failed to unmarshal request");
-    exchange.refuse(400, "error unmarshalling request");
+    exchange.sendError(400, "error unmarshalling request");
     return;
   }
   try {
     const found = await member.peerHash(revision);
-    const answer = {
+    const response = {
       header: { revision: found.revision },
       hash: found.hash,
       compact_revision: found.compactRevision,
       hash_revision: found.hashRevision,
     };
     const headers = { "X-Etcd-Cluster-ID": formatId(local.clusterId), "Content-Type": "application/json" };
-    exchange.respond(200, headers, JSON.stringify(answer));
+    exchange.respond(200, headers, JSON.stringify(response));
   } catch (error) {
     const message = (error as Error).message.replace("etcdserver: ", "");
     logger.warn("failed to get hashKV", { "requested-revision": revision, error: message });
-    exchange.refuse(400, message);
+    exchange.sendError(400, message);
   }
 }
 

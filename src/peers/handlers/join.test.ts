@@ -10,8 +10,8 @@ import {
   type JoinRequest,
   type JoinResponse,
 } from "../../server/members/auto/protocol.ts";
-import { fetchStatus, requestJoin } from "../ask/join.ts";
 import { joinPath, statusPath } from "../join-messages.ts";
+import { fetchStatus, requestJoin } from "../requests/join.ts";
 import { askOptions, TestMember } from "../testing/test-member.ts";
 
 const big = 0xfedc_ba98_7654_3210n;

@@ -24,11 +24,11 @@ export function handleStatus(
   if (!exchange.allows("GET")) return;
   const caller = parseId(exchange.path.slice(statusPath.length));
   if (caller === undefined) {
-    exchange.refuse(400, "expected the id of a member, in hexadecimal");
+    exchange.sendError(400, "expected the id of a member, in hexadecimal");
     return;
   }
   const status = member.bootstrapStatus(caller as MemberId);
-  if (status === undefined) exchange.refuse(404, "404 page not found");
+  if (status === undefined) exchange.sendError(404, "404 page not found");
   else exchange.respond(200, protobuf, encodeStatus(status));
 }
 
@@ -38,7 +38,7 @@ export async function handleJoin(
 ): Promise<void> {
   if (!exchange.allows("POST")) return;
   if (exchange.header("content-type") !== protobufType) {
-    exchange.refuse(415, `expected Content-Type: ${protobufType}`);
+    exchange.sendError(415, `expected Content-Type: ${protobufType}`);
     return;
   }
   const origin = {
@@ -49,9 +49,9 @@ export async function handleJoin(
     const request = decodeJoinRequest(await exchange.readBody(requestBytesMax));
     const response =
       exchange.path === joinHerePath ? member.joinHere(request, origin) : member.join(request, origin);
-    if (response === undefined) exchange.refuse(404, "404 page not found");
+    if (response === undefined) exchange.sendError(404, "404 page not found");
     else exchange.respond(200, protobuf, encodeJoinResponse(await response));
   } catch (error) {
-    exchange.refuse(error instanceof EtcdError ? 412 : 400, (error as Error).message);
+    exchange.sendError(error instanceof EtcdError ? 412 : 400, (error as Error).message);
   }
 }

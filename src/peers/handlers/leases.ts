@@ -49,7 +49,7 @@ interface LeaseContext {
 
 export async function handleLeases(exchange: Exchange, context: LeaseContext): Promise<void> {
   if (exchange.method !== "POST") {
-    exchange.refuse(405, "Method Not Allowed");
+    exchange.sendError(405, "Method Not Allowed");
     return;
   }
   const isBatch = exchange.path === leaseBatchPath;
@@ -57,8 +57,9 @@ export async function handleLeases(exchange: Exchange, context: LeaseContext): P
   try {
     body = await exchange.readBody(isBatch ? 8 * renewalBatchMax : context.limits.smallBodyBytes);
   } catch (error) {
-    if ((error as Error).message === "request body too large") exchange.refuse(413, "request body too large");
-    else exchange.refuse(400, "error reading body");
+    if ((error as Error).message === "request body too large")
+      exchange.sendError(413, "request body too large");
+    else exchange.sendError(400, "error reading body");
     return;
   }
   if (isBatch) await renewBatch(exchange, context, body);
@@ -116,7 +117,7 @@ function decoded<T>(exchange: Exchange, decode: () => T): T | undefined {
   try {
     return decode();
   } catch {
-    exchange.refuse(400, "error unmarshalling request");
+    exchange.sendError(400, "error unmarshalling request");
     return undefined;
   }
 }
@@ -140,9 +141,9 @@ function whenCaughtUp<T>({ member, clock, limits }: LeaseContext, work: Promise<
 
 function reject(exchange: Exchange, error: unknown, notPrimaryStatus: number): void {
   const { message } = EtcdError.from(error);
-  if (message === errors.leaseNotFound.text) exchange.refuse(404, leaseTexts.notFound);
-  else if (message === errors.timeoutWaitAppliedIndex.text) exchange.refuse(408, leaseTexts.behind);
-  else exchange.refuse(notPrimaryStatus, leaseTexts.notPrimary);
+  if (message === errors.leaseNotFound.text) exchange.sendError(404, leaseTexts.notFound);
+  else if (message === errors.timeoutWaitAppliedIndex.text) exchange.sendError(408, leaseTexts.behind);
+  else exchange.sendError(notPrimaryStatus, leaseTexts.notPrimary);
 }
 
 function respond(exchange: Exchange, body: Uint8Array): void {

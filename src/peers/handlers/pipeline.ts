@@ -20,10 +20,10 @@ export async function handlePipeline(
   rememberSender(transport, exchange);
   const series = transport.seriesOf(senderOf(exchange));
   const headers = { "X-Etcd-Cluster-ID": formatId(local.clusterId) };
-  const fail = (text: string, answer: string, error: Error): void => {
+  const fail = (text: string, responseText: string, error: Error): void => {
     logger.warn(text, { "local-member-id": formatId(local.id), error: error.message });
     series.receivedFailures.inc();
-    exchange.refuse(400, answer, headers);
+    exchange.sendError(400, responseText, headers);
   };
   let body: Uint8Array;
   try {

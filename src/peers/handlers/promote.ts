@@ -26,7 +26,7 @@ export async function handlePromote(
   const headers = { "X-Etcd-Cluster-ID": formatId(local.clusterId) };
   const id = exchange.path.slice(promotePath.length);
   if (!/^\d{1,20}$/.test(id)) {
-    exchange.refuse(404, `member ${id} not found in cluster`, headers);
+    exchange.sendError(404, `member ${id} not found in cluster`, headers);
     return;
   }
   try {
@@ -34,6 +34,6 @@ export async function handlePromote(
   } catch (error) {
     const { message } = EtcdError.from(error);
     const status = message === errors.memberNotFound.text ? 404 : 412;
-    exchange.refuse(status, memberTexts[message] ?? message, headers);
+    exchange.sendError(status, memberTexts[message] ?? message, headers);
   }
 }

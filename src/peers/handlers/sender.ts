@@ -6,7 +6,7 @@ import { formatId } from "../../membership/member.ts";
 import { parseId } from "../cluster-headers.ts";
 import type { Exchange } from "../http1/exchange.ts";
 import type { PeerTransport } from "../peer-transport.ts";
-import { fromRemovedMember, toMismatchMember } from "../post-answer.ts";
+import { fromRemovedMember, toMismatchMember } from "../post-response.ts";
 
 /** Maximum peer URLs accepted per member. */
 const urlsMax = 16;
@@ -36,18 +36,18 @@ export function checkParties(
   if (transport.isRemoved(message.from)) {
     const removed = { "removed-member-id": formatId(message.from) };
     logger.warn("rejected Raft message from removed member", { ...local, ...removed });
-    refuseMessage(exchange, fromRemovedMember);
+    rejectMessage(exchange, fromRemovedMember);
     return false;
   }
   if (message.to !== transport.local.id) {
     const mismatch = { "mismatch-member-id": formatId(message.to) };
     logger.warn("rejected Raft message to mismatch member", { ...local, ...mismatch });
-    refuseMessage(exchange, toMismatchMember);
+    rejectMessage(exchange, toMismatchMember);
     return false;
   }
   return true;
 }
 
-function refuseMessage(exchange: Exchange, text: string): void {
+function rejectMessage(exchange: Exchange, text: string): void {
   exchange.respond(403, { "Content-Type": "application/json" }, JSON.stringify({ message: text }));
 }

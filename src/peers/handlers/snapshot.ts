@@ -10,7 +10,7 @@ import { FrameError } from "../frames/frame.ts";
 import type { Exchange } from "../http1/exchange.ts";
 import type { PeerTransport } from "../peer-transport.ts";
 import { SnapshotBody } from "../snapshot/snapshot-body.ts";
-import type { SnapshotFile } from "../snapshot/snapshot-folder.ts";
+import type { SnapshotFile } from "../snapshot/snapshot-dir.ts";
 import { checkParties, rememberSender, senderOf } from "./sender.ts";
 
 /** Receives snapshots, with limited concurrency. */
@@ -36,12 +36,12 @@ export class SnapshotHandler {
     // A file that does not fit would only use up space that the WAL needs.
     if (this.#transport.isDiskFull) {
       failures.inc();
-      exchange.refuse(503, "no space left on device");
+      exchange.sendError(503, "no space left on device");
       return;
     }
     if (this.#receiving >= limits.snapshotsReceiving) {
       failures.inc();
-      exchange.refuse(503, "too many snapshots at once");
+      exchange.sendError(503, "too many snapshots at once");
       return;
     }
     rememberSender(this.#transport, exchange);
@@ -64,10 +64,10 @@ export class SnapshotHandler {
       "local-member-id": formatId(local.id),
       "remote-snapshot-sender-id": sender === undefined ? "" : formatId(sender),
     };
-    const fail = (status: number, text: string, answer: string, error: Error): void => {
+    const fail = (status: number, text: string, responseText: string, error: Error): void => {
       this.#logger.warn(text, { ...fields, error: error.message });
       series.snapshotReceive.failures.inc();
-      exchange.refuse(status, answer, headers);
+      exchange.sendError(status, responseText, headers);
     };
     const body = new SnapshotBody(exchange, limits);
     let message: Awaited<ReturnType<SnapshotBody["message"]>>;
@@ -97,8 +97,8 @@ export class SnapshotHandler {
       fields["incoming-snapshot-size-bytes"] = bytes;
       fields["incoming-snapshot-size"] = humanBytes(bytes);
     } catch (error) {
-      const answer = `failed to save KV snapshot (${(error as Error).message})`;
-      fail(500, "failed to save incoming database snapshot", answer, error as Error);
+      const responseText = `failed to save KV snapshot (${(error as Error).message})`;
+      fail(500, "failed to save incoming database snapshot", responseText, error as Error);
       return;
     } finally {
       series.snapshotReceive.inflight.inc(-1);
@@ -107,8 +107,8 @@ export class SnapshotHandler {
     try {
       await transport.deliverSnapshot({ message, open: () => file.openDatabase() });
     } catch (error) {
-      const answer = `failed to process raft message (${(error as Error).message})`;
-      fail(500, "failed to process Raft message", answer, error as Error);
+      const responseText = `failed to process raft message (${(error as Error).message})`;
+      fail(500, "failed to process Raft message", responseText, error as Error);
       return;
     } finally {
       await file.remove();

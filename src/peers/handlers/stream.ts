@@ -24,13 +24,13 @@ export function handleStream(transport: PeerTransport, exchange: Exchange, logge
   const fields = { "local-member-id": formatId(local.id), path: exchange.path };
   if (type === undefined) {
     logger.debug("ignored unexpected streaming request path", fields);
-    exchange.refuse(404, "invalid path", headers);
+    exchange.sendError(404, "invalid path", headers);
     return;
   }
   const from = parseId(exchange.path.slice(slash + 1)) as MemberId | undefined;
   if (from === undefined) {
     logger.warn("failed to parse path into ID", fields);
-    exchange.refuse(404, "invalid from", headers);
+    exchange.sendError(404, "invalid from", headers);
     return;
   }
   const peerFields = {
@@ -40,7 +40,7 @@ export function handleStream(transport: PeerTransport, exchange: Exchange, logge
   };
   if (transport.isRemoved(from)) {
     logger.warn("rejected stream from remote peer because it was removed", peerFields);
-    exchange.refuse(410, "removed member", headers);
+    exchange.sendError(410, "removed member", headers);
     return;
   }
   const clusterField = { "cluster-id": formatId(local.clusterId) };
@@ -49,14 +49,14 @@ export function handleStream(transport: PeerTransport, exchange: Exchange, logge
     // The entry that added the peer may not be applied here yet.
     rememberSender(transport, exchange, from);
     logger.warn("failed to find remote peer in cluster", { ...peerFields, ...clusterField });
-    exchange.refuse(404, "error sender not found", headers);
+    exchange.sendError(404, "error sender not found", headers);
     return;
   }
   const to = exchange.header("x-raft-to");
   if (to !== formatId(local.id)) {
     const toField = { "remote-peer-id-header": to };
     logger.warn("ignored streaming request; ID mismatch", { ...peerFields, ...clusterField, ...toField });
-    exchange.refuse(412, "to field mismatch", headers);
+    exchange.sendError(412, "to field mismatch", headers);
     return;
   }
   peer.attach(type, exchange.stream(200, headers));

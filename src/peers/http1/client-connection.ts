@@ -23,7 +23,7 @@ export class ClientConnection {
   #onDrain: (() => void) | undefined;
   #reusable = true;
   /** Whether any byte of the current response has arrived. */
-  heardAnything = false;
+  hasResponseData = false;
 
   /** `onClosed` is called once, even if the connection was idle. */
   constructor(socket: Socket, limits: Http1Limits, onClosed: () => void) {
@@ -65,7 +65,7 @@ export class ClientConnection {
   begin(bytes: Uint8Array, receiver: ResponseReceiver): void {
     this.#receiver = receiver;
     this.#head = undefined;
-    this.heardAnything = false;
+    this.hasResponseData = false;
     this.#socket.resume();
     this.write(bytes);
   }
@@ -73,9 +73,9 @@ export class ClientConnection {
   /** Returns false if the socket's buffer is full; `callback` is then called when it drains. */
   write(bytes: Uint8Array, callback?: () => void): boolean {
     if (this.#socket.destroyed) return true;
-    const roomy = this.#socket.write(bytes);
-    if (!roomy) this.#onDrain = callback;
-    return roomy;
+    const hasCapacity = this.#socket.write(bytes);
+    if (!hasCapacity) this.#onDrain = callback;
+    return hasCapacity;
   }
 
   pause(): void {
@@ -100,7 +100,7 @@ export class ClientConnection {
       this.destroy();
       return;
     }
-    this.heardAnything = true;
+    this.hasResponseData = true;
     this.#guard(() => this.#parser.push(plain(bytes)));
   }
 

@@ -54,13 +54,13 @@ export class HttpClient {
       const connection = kept ?? (await this.#connect(url, options.signal));
       try {
         const response = await this.#exchange(connection, url, request, options, deadlineMs);
-        this.#giveBack(url, connection);
+        this.#release(url, connection);
         return response;
       } catch (error) {
         connection.destroy();
         // The server may have closed a pooled connection just as it was reused, or it may have received the
         // request without responding yet.
-        if (kept === undefined || request.isOnce || connection.heardAnything) throw error;
+        if (kept === undefined || request.isOnce || connection.hasResponseData) throw error;
         if (this.#isClosed || options.signal?.aborted) throw error;
         if (this.#options.clock.monotonicMs() >= deadlineMs) throw error;
       }
@@ -127,7 +127,7 @@ export class HttpClient {
     options: WaitOptions,
     deadlineMs: number,
   ): Promise<HttpResponse> {
-    const answer = new Promise<HttpResponse>((resolve, reject) => {
+    const response = new Promise<HttpResponse>((resolve, reject) => {
       let status = 0;
       let headers: HttpHeaders = new Map();
       const parts: Uint8Array[] = [];
@@ -146,7 +146,7 @@ export class HttpClient {
       });
     });
     const leftMs = deadlineMs - this.#options.clock.monotonicMs();
-    return this.#within(answer, connection, Math.max(1, leftMs), options.signal);
+    return this.#within(response, connection, Math.max(1, leftMs), options.signal);
   }
 
   /** Awaits `work`. On timeout or abort, destroys the connection, which makes `work` reject. */
@@ -186,7 +186,7 @@ export class HttpClient {
     return undefined;
   }
 
-  #giveBack(url: EtcdUrl, connection: ClientConnection): void {
+  #release(url: EtcdUrl, connection: ClientConnection): void {
     const list = this.#idle.get(url.href) ?? [];
     const { limits, clock } = this.#options;
     if (!connection.isReusable || this.#isClosed || list.length >= limits.idleConnections) {

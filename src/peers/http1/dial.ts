@@ -12,7 +12,7 @@ export interface TlsSource {
   /** Called on each dial, because certificates can be reloaded. */
   clientOptions(): ConnectionOptions | Promise<ConnectionOptions>;
   /** Extra check after chain verification: returns why the server is rejected, or undefined to accept it. */
-  whyNotServer?(socket: TLSSocket): string | undefined;
+  serverIdentityError?(socket: TLSSocket): string | undefined;
 }
 
 export interface DialOptions {
@@ -42,8 +42,8 @@ function connected(
   tlsOptions: ConnectionOptions | undefined,
 ): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const { socket, ready } = begin(url, tlsOptions, localAddress);
-    const settle = (): void => {
+    const { socket, ready } = openSocket(url, tlsOptions, localAddress);
+    const cleanUp = (): void => {
       timer.cancel();
       signal?.removeEventListener("abort", onAbort);
       socket.removeListener("error", onError);
@@ -51,28 +51,28 @@ function connected(
       socket.removeListener(ready, onReady);
     };
     const fail = (error: Error): void => {
-      settle();
+      cleanUp();
       // A socket may emit further errors while it is destroyed.
       socket.on("error", () => {});
       socket.destroy();
       reject(error);
     };
     const onError = (cause: Error): void => fail(dialError(url, cause));
-    const onClose = (): void => fail(new Error(`dial ${placeOf(url)}: EOF`));
+    const onClose = (): void => fail(new Error(`dial ${describeAddress(url)}: EOF`));
     const onAbort = (): void => fail(aborted());
     const onReady = (): void => {
-      const refusal = isPlain(url) ? undefined : tls?.whyNotServer?.(socket as TLSSocket);
-      if (refusal !== undefined) {
-        fail(new Error(`dial ${placeOf(url)}: ${refusal}`));
+      const rejection = isPlain(url) ? undefined : tls?.serverIdentityError?.(socket as TLSSocket);
+      if (rejection !== undefined) {
+        fail(new Error(`dial ${describeAddress(url)}: ${rejection}`));
         return;
       }
-      settle();
+      cleanUp();
       socket.setNoDelay(true);
       socket.setKeepAlive(true, keepAliveDelayMs);
       socket.pause();
       resolve(socket);
     };
-    const timer = clock.after(timeoutMs, () => fail(new Error(`dial ${placeOf(url)}: i/o timeout`)));
+    const timer = clock.after(timeoutMs, () => fail(new Error(`dial ${describeAddress(url)}: i/o timeout`)));
     socket.once("error", onError);
     socket.once("close", onClose);
     socket.once(ready, onReady);
@@ -80,7 +80,7 @@ function connected(
   });
 }
 
-function begin(
+function openSocket(
   url: EtcdUrl,
   tlsOptions: ConnectionOptions | undefined,
   localAddress: string | undefined,
@@ -96,7 +96,7 @@ function begin(
   return { socket, ready: verified };
 }
 
-function placeOf(url: EtcdUrl): string {
+function describeAddress(url: EtcdUrl): string {
   if (url.socketPath !== "") return `unix ${url.socketPath}`;
   return `tcp ${joined(url.hostname, url.port)}`;
 }
@@ -109,7 +109,7 @@ export function hostPort(url: EtcdUrl): string {
 
 const joined = (host: string, port: number): string => `${host.includes(":") ? `[${host}]` : host}:${port}`;
 
-const words: Readonly<Record<string, string>> = {
+const errorTexts: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connect: connection refused",
   ECONNRESET: "connect: connection reset by peer",
   EHOSTUNREACH: "connect: no route to host",
@@ -120,8 +120,8 @@ const words: Readonly<Record<string, string>> = {
 
 function dialError(url: EtcdUrl, cause: Error): Error {
   if (cause instanceof LookupError) return new Error(`dial tcp: ${cause.message}`, { cause });
-  const word = words[(cause as { code?: string }).code ?? ""] ?? certificateFaultOf(cause);
-  return new Error(`dial ${placeOf(url)}: ${word ?? cause.message}`, { cause });
+  const text = errorTexts[(cause as { code?: string }).code ?? ""] ?? certificateFaultOf(cause);
+  return new Error(`dial ${describeAddress(url)}: ${text ?? cause.message}`, { cause });
 }
 
 export function aborted(): Error {

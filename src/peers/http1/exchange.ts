@@ -55,7 +55,7 @@ export class Exchange {
   readonly #connection: ExchangeConnection;
   #consumer: BodyConsumer | undefined;
   #outcome: { trailers: HttpHeaders } | { error: Error } | undefined;
-  #answered = false;
+  #hasResponded = false;
 
   constructor(head: RequestHead, connection: ExchangeConnection) {
     this.head = head;
@@ -72,8 +72,8 @@ export class Exchange {
   get remoteAddress(): string {
     return this.#connection.remoteAddress;
   }
-  get isAnswered(): boolean {
-    return this.#answered;
+  get hasResponded(): boolean {
+    return this.#hasResponded;
   }
 
   /** Returns a header by its lower-case name; empty if it is missing. */
@@ -84,7 +84,7 @@ export class Exchange {
   /** Starts reading the body. */
   consume(consumer: BodyConsumer): void {
     this.#consumer = consumer;
-    if (this.#outcome !== undefined) this.#tell(consumer);
+    if (this.#outcome !== undefined) this.#notify(consumer);
     else this.#connection.resumeBody();
   }
 
@@ -124,14 +124,14 @@ export class Exchange {
     headers: Readonly<Record<string, string>> = {},
     body: Uint8Array | string = "",
   ): void {
-    if (this.#answered) return;
-    this.#answered = true;
+    if (this.#hasResponded) return;
+    this.#hasResponded = true;
     this.#consumer = undefined;
     this.#connection.respond(status, headers, typeof body === "string" ? Buffer.from(body) : body);
   }
 
   /** Sends an error response in the format of Go's http.Error. */
-  refuse(status: number, text: string, headers: Readonly<Record<string, string>> = {}): void {
+  sendError(status: number, text: string, headers: Readonly<Record<string, string>> = {}): void {
     const plain = { "Content-Type": "text/plain; charset=utf-8", "X-Content-Type-Options": "nosniff" };
     this.respond(status, { ...headers, ...plain }, `${text}\n`);
   }
@@ -139,19 +139,19 @@ export class Exchange {
   /** Responds with 405 and returns false unless the request uses `method`. */
   allows(method: string): boolean {
     if (this.method === method) return true;
-    this.refuse(405, "Method Not Allowed", { Allow: method });
+    this.sendError(405, "Method Not Allowed", { Allow: method });
     return false;
   }
 
   /** Starts a streamed response. */
   stream(status: number, headers: Readonly<Record<string, string>>): OutgoingStream {
-    this.#answered = true;
+    this.#hasResponded = true;
     this.#consumer = undefined;
     return this.#connection.respondWithStream(status, headers);
   }
 
   destroy(): void {
-    this.#answered = true;
+    this.#hasResponded = true;
     this.#connection.destroy();
   }
 
@@ -166,17 +166,17 @@ export class Exchange {
   }
 
   bodyFailed(error: Error): void {
-    this.#answered = true;
+    this.#hasResponded = true;
     this.#finish({ error });
   }
 
   #finish(outcome: { trailers: HttpHeaders } | { error: Error }): void {
     if (this.#outcome !== undefined) return;
     this.#outcome = outcome;
-    if (this.#consumer !== undefined) this.#tell(this.#consumer);
+    if (this.#consumer !== undefined) this.#notify(this.#consumer);
   }
 
-  #tell(consumer: BodyConsumer): void {
+  #notify(consumer: BodyConsumer): void {
     const outcome = this.#outcome!;
     this.#consumer = undefined;
     if ("error" in outcome) consumer.fail(outcome.error);

@@ -73,7 +73,7 @@ export function parseHeaders(lines: readonly string[], first: number, limits: Ht
     const match = fieldLine.exec(lines[i]!);
     if (match === null) throw new HttpError("malformed header");
     const name = match[1]!.toLowerCase();
-    const value = withoutSpaceAround(match[2]!);
+    const value = trimWhitespace(match[2]!);
     const before = headers.get(name);
     if (
       before !== undefined &&
@@ -87,7 +87,7 @@ export function parseHeaders(lines: readonly string[], first: number, limits: Ht
 }
 
 /** Not a regular expression: matching trailing whitespace takes quadratic time on a head full of spaces. */
-function withoutSpaceAround(text: string): string {
+function trimWhitespace(text: string): string {
   let start = 0;
   let end = text.length;
   while (start < end && isSpace(text.charCodeAt(start))) start++;

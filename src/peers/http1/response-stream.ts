@@ -26,7 +26,7 @@ export class ResponseStream {
   /** Starts reading the body. */
   consume(consumer: StreamConsumer): void {
     this.#consumer = consumer;
-    if (this.#outcome !== undefined) this.#tell();
+    if (this.#outcome !== undefined) this.#notify();
     else this.#connection.resume();
   }
 
@@ -66,10 +66,10 @@ export class ResponseStream {
 
   finished(outcome: Error | "end"): void {
     this.#outcome ??= outcome;
-    this.#tell();
+    this.#notify();
   }
 
-  #tell(): void {
+  #notify(): void {
     const consumer = this.#consumer;
     this.#consumer = undefined;
     if (this.#outcome === "end") consumer?.end();

@@ -14,10 +14,10 @@ import {
   reasonOf,
   writeHead,
 } from "./head.ts";
+import { IdleTimer } from "./idle-timer.ts";
 import type { Http1Limits } from "./limits.ts";
 import { HttpParser } from "./parser.ts";
 import { plain } from "./plain.ts";
-import { SilenceTimer } from "./silence-timer.ts";
 
 export interface ServerConnectionOptions {
   readonly socket: Socket;
@@ -41,7 +41,7 @@ export class ServerConnection implements ExchangeConnection {
   #stream: StreamResponse | undefined;
   #timer: Timer | undefined;
   /** Idle timeout, active while a body is being read. */
-  readonly #silence: SilenceTimer;
+  readonly #idleTimer: IdleTimer;
   #lingers = false;
   #closing = false;
 
@@ -54,7 +54,7 @@ export class ServerConnection implements ExchangeConnection {
       onBody: (bytes) => this.#exchange?.bodyData(bytes),
       onEnd: (trailers) => this.#onBodyEnd(trailers),
     });
-    this.#silence = new SilenceTimer(options.clock, options.limits.bodyTimeoutMs, () => this.destroy());
+    this.#idleTimer = new IdleTimer(options.clock, options.limits.bodyTimeoutMs, () => this.destroy());
     const { socket } = options;
     socket.on("data", (bytes: Buffer) => this.#onData(plain(bytes)));
     socket.on("end", () => this.#onEnd());
@@ -102,7 +102,7 @@ export class ServerConnection implements ExchangeConnection {
   }
 
   pauseBody(): void {
-    this.#silence.stop();
+    this.#idleTimer.stop();
     this.#hold();
   }
 
@@ -149,7 +149,7 @@ export class ServerConnection implements ExchangeConnection {
   }
 
   #onData(bytes: Uint8Array): void {
-    this.#silence.heard();
+    this.#idleTimer.touch();
     if (this.#lingers) return;
     if (this.#stream !== undefined) {
       this.destroy();
@@ -190,7 +190,7 @@ export class ServerConnection implements ExchangeConnection {
     this.#bodyEnded = true;
     this.#hold();
     this.#timer?.cancel();
-    this.#silence.stop();
+    this.#idleTimer.stop();
     if (exchange === undefined) return;
     exchange.bodyEnd(trailers);
     if (exchange.head.body === 0) this.#options.onRequest(exchange);
@@ -221,7 +221,7 @@ export class ServerConnection implements ExchangeConnection {
   #linger(): void {
     this.#lingers = true;
     this.#timer?.cancel();
-    this.#silence.stop();
+    this.#idleTimer.stop();
     this.#socket.end();
     this.#socket.resume();
     this.#timer = this.#options.clock.after(this.#options.limits.lingerMs, () => this.destroy());
@@ -234,12 +234,12 @@ export class ServerConnection implements ExchangeConnection {
 
   #awaitBody(): void {
     this.#timer?.cancel();
-    this.#silence.start();
+    this.#idleTimer.start();
   }
 
   #onClose(): void {
     this.#timer?.cancel();
-    this.#silence.stop();
+    this.#idleTimer.stop();
     this.#exchange?.bodyFailed(new HttpError("the connection was closed"));
     this.#exchange = undefined;
     this.#stream?.closed();

@@ -28,14 +28,14 @@ export async function upload(
   clock: Clock,
 ): Promise<HttpResponse> {
   const { signal } = body;
-  let answered = false;
-  const answer = receive(connection, head, body.maxResponseBytes);
-  const settled = answer.then(
+  let hasResponded = false;
+  const response = receive(connection, head, body.maxResponseBytes);
+  const settled = response.then(
     () => {
-      answered = true;
+      hasResponded = true;
     },
     () => {
-      answered = true;
+      hasResponded = true;
     },
   );
   const onAbort = (): void => connection.destroy(aborted());
@@ -45,17 +45,17 @@ export async function upload(
   const expire = (): void => connection.destroy(new Error("i/o timeout"));
   try {
     for await (const chunk of body.chunks) {
-      if (answered) break;
+      if (hasResponded) break;
       if (chunk.length === 0) continue;
       timer = clock.after(body.stallTimeoutMs, expire);
       await Promise.race([sendChunk(connection, chunk), settled]);
       timer.cancel();
     }
-    if (!answered) {
+    if (!hasResponded) {
       connection.write(lastChunk(body.trailers?.() ?? {}));
       timer = clock.after(body.responseTimeoutMs, expire);
     }
-    return await answer;
+    return await response;
   } catch (error) {
     // Abort the connection, so that a failed source does not look like a complete body.
     connection.destroy(error instanceof Error ? error : new Error(String(error)));

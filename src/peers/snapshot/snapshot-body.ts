@@ -9,7 +9,7 @@ import { MessageDecoder } from "../frames/message-frames.ts";
 import type { Exchange } from "../http1/exchange.ts";
 import type { HttpHeaders } from "../http1/head.ts";
 import type { PeerLimits } from "../limits.ts";
-import type { SnapshotFile } from "./snapshot-folder.ts";
+import type { SnapshotFile } from "./snapshot-dir.ts";
 import { snapshotDigestTrailer } from "./snapshot-uploader.ts";
 
 /** Chunks are buffered up to this size, because few large writes are faster. */

@@ -17,7 +17,7 @@ import type { HttpClient } from "../http1/client.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { PeerSeries } from "../peer-metrics.ts";
 import type { PeerStatus } from "../peer-status.ts";
-import { checkPostAnswer, LocalRemovedError } from "../post-answer.ts";
+import { checkPostResponse, LocalRemovedError } from "../post-response.ts";
 import type { UrlPicker } from "../url-picker.ts";
 
 export const snapshotPath = "/raft/snapshot";
@@ -122,6 +122,6 @@ export class SnapshotUploader {
       },
     );
     const where = `${url.href}${snapshotPath}`;
-    checkPostAnswer(response, { local, to: peerId, where, logger: this.#logger });
+    checkPostResponse(response, { local, to: peerId, where, logger: this.#logger });
   }
 }

@@ -15,8 +15,8 @@ const entryBytes = 16;
 
 export class SendQueue {
   readonly #limits: SendQueueLimits;
-  readonly #urgent = new Line();
-  readonly #bulk = new Line();
+  readonly #urgent = new Fifo();
+  readonly #bulk = new Fifo();
   #bytes = 0;
 
   constructor(limits: SendQueueLimits) {
@@ -61,7 +61,7 @@ function weightOf(message: Message): number {
   return bytes;
 }
 
-class Line {
+class Fifo {
   #items: (Message | undefined)[] = [];
   #first = 0;
 

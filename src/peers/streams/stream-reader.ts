@@ -17,8 +17,8 @@ import { AppendDecoder } from "../frames/append-frames.ts";
 import { type FrameDecoder, FrameError } from "../frames/frame.ts";
 import { MessageDecoder } from "../frames/message-frames.ts";
 import type { HttpClient } from "../http1/client.ts";
+import { IdleTimer } from "../http1/idle-timer.ts";
 import type { ResponseStream } from "../http1/response-stream.ts";
-import { SilenceTimer } from "../http1/silence-timer.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { PeerSeries } from "../peer-metrics.ts";
 import type { PeerStatus } from "../peer-status.ts";
@@ -43,7 +43,7 @@ export interface StreamReaderOptions {
 
 /** Older servers use a different stream protocol. */
 const oldestWithStreams = { major: 2, minor: 1 };
-const refusalTextBytes = 4 * 1024;
+const errorTextBytes = 4 * 1024;
 
 /** The peer does not support this stream, which does not make it inactive. */
 class UnsupportedStream extends Error {}
@@ -62,13 +62,13 @@ export class StreamReader {
   #wakeUp: (() => void) | undefined;
   #isPaused = false;
   /** A healthy peer sends at least link heartbeats. */
-  readonly #silence: SilenceTimer;
+  readonly #idleTimer: IdleTimer;
 
   constructor(options: StreamReaderOptions) {
     this.#options = options;
     this.#logger = options.logger.at("peers/streams/stream-reader.ts");
     this.#waitMs = options.limits.redialMinMs;
-    this.#silence = new SilenceTimer(options.clock, options.limits.streamTimeoutMs, () => {
+    this.#idleTimer = new IdleTimer(options.clock, options.limits.streamTimeoutMs, () => {
       this.#stream?.destroy(new Error("i/o timeout"));
     });
   }
@@ -81,7 +81,7 @@ export class StreamReader {
   stop(): void {
     this.#stopping.abort();
     this.#dialling?.abort();
-    this.#silence.stop();
+    this.#idleTimer.stop();
     this.#stream?.destroy();
     this.#wakeUp?.();
   }
@@ -104,7 +104,7 @@ export class StreamReader {
   pause(): void {
     if (this.#isPaused) return;
     this.#isPaused = true;
-    this.#silence.stop();
+    this.#idleTimer.stop();
     this.#stream?.pause();
   }
 
@@ -112,7 +112,7 @@ export class StreamReader {
     if (!this.#isPaused) return;
     this.#isPaused = false;
     if (this.#stream === undefined) return;
-    this.#silence.start();
+    this.#idleTimer.start();
     this.#stream.resume();
   }
 
@@ -167,7 +167,7 @@ export class StreamReader {
     try {
       const options = { timeoutMs: dialTimeoutMs + limits.streamTimeoutMs, signal };
       const stream = await client.open(url, { method: "GET", path, headers }, options);
-      await this.#checkAnswer(stream);
+      await this.#checkResponse(stream);
       return stream;
     } catch (error) {
       picker.unreachable(url);
@@ -175,7 +175,7 @@ export class StreamReader {
     }
   }
 
-  async #checkAnswer(stream: ResponseStream): Promise<void> {
+  async #checkResponse(stream: ResponseStream): Promise<void> {
     const { local, peerId, onLocalRemoved } = this.#options;
     const version = versionIn(stream.headers.get("x-server-version") ?? "");
     if (version === undefined || isBefore(version, oldestWithStreams)) {
@@ -183,7 +183,7 @@ export class StreamReader {
       throw new UnsupportedStream("unsupported stream type");
     }
     if (stream.status === 200) return;
-    const text = await stream.readText(refusalTextBytes).catch(() => "");
+    const text = await stream.readText(errorTextBytes).catch(() => "");
     stream.destroy();
     switch (stream.status) {
       case 410:
@@ -202,8 +202,8 @@ export class StreamReader {
   #explainMismatch(stream: ResponseStream, text: string): void {
     const { local } = this.#options;
     if (text === incompatibleVersion) {
-      const why = "request sent was ignored by remote peer due to server version incompatibility";
-      this.#log("warn", why, { error: text });
+      const reason = "request sent was ignored by remote peer due to server version incompatibility";
+      this.#log("warn", reason, { error: text });
     } else if (text === clusterIdMismatch) {
       this.#log("warn", "request sent was ignored by remote peer due to cluster ID mismatch", {
         "remote-peer-cluster-id": stream.headers.get("x-etcd-cluster-id") ?? "",
@@ -220,15 +220,15 @@ export class StreamReader {
       type === "append" ? new AppendDecoder(local.id, peerId, limits) : new MessageDecoder(limits);
     return new Promise((resolve) => {
       const finish = (error: Error | undefined): void => {
-        this.#silence.stop();
+        this.#idleTimer.stop();
         this.#stream = undefined;
         resolve(error);
       };
       this.#stream = stream;
-      if (!this.#isPaused) this.#silence.start();
+      if (!this.#isPaused) this.#idleTimer.start();
       stream.consume({
         data: (bytes) => {
-          this.#silence.heard();
+          this.#idleTimer.touch();
           // Another channel may have failed since the stream opened, such as a POST to an address that the
           // peer no longer has.
           status.activate();

@@ -10,7 +10,7 @@ import { AppendEncoder } from "../frames/append-frames.ts";
 import { type FrameEncoder, linkHeartbeat } from "../frames/frame.ts";
 import { MessageEncoder } from "../frames/message-frames.ts";
 import { chunkHeadBytes, chunkTailBytes, type OutgoingStream, sealChunk } from "../http1/exchange.ts";
-import { SilenceTimer } from "../http1/silence-timer.ts";
+import { IdleTimer } from "../http1/idle-timer.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { PeerSeries } from "../peer-metrics.ts";
 import type { PeerStatus } from "../peer-status.ts";
@@ -43,13 +43,13 @@ export class StreamWriter {
   #isFlushScheduled = false;
   #heartbeatTimer: Timer | undefined;
   /** Write timeout, active while the socket is blocked. */
-  readonly #stall: SilenceTimer;
+  readonly #stall: IdleTimer;
 
   constructor(options: StreamWriterOptions) {
     this.#options = options;
     this.#logger = options.logger.at("peers/streams/stream-writer.ts");
     this.#queue = new SendQueue(options.limits);
-    this.#stall = new SilenceTimer(options.clock, options.limits.streamStallTimeoutMs, () => {
+    this.#stall = new IdleTimer(options.clock, options.limits.streamStallTimeoutMs, () => {
       const stream = this.#stream;
       this.#lose("write", "i/o timeout");
       stream?.destroy();
@@ -77,7 +77,7 @@ export class StreamWriter {
     });
     status.activate();
     this.#log("info", "established TCP streaming connection with remote peer");
-    this.#beatLater();
+    this.#scheduleHeartbeat();
   }
 
   /** Call only while `isWorking`. Returns false if the queue is full. */
@@ -145,7 +145,7 @@ export class StreamWriter {
     this.#flush();
   }
 
-  #beatLater(): void {
+  #scheduleHeartbeat(): void {
     const { clock, limits } = this.#options;
     this.#heartbeatTimer = clock.after(limits.linkHeartbeatMs, () => {
       // Pending messages already keep the stream alive.
@@ -154,7 +154,7 @@ export class StreamWriter {
         this.#batch = this.#encode(this.#encoder.add(linkHeartbeat));
         this.#flush();
       }
-      if (this.#stream !== undefined) this.#beatLater();
+      if (this.#stream !== undefined) this.#scheduleHeartbeat();
     });
   }
 

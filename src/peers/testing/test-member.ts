@@ -9,15 +9,15 @@ import { FaultDisk } from "../../lib/testing/fault-disk.ts";
 import { type RecordedLine, recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import type { AskOptions } from "../ask/cluster.ts";
 import { HttpClient } from "../http1/client.ts";
 import { defaultHttp1Limits } from "../http1/limits.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { LocalMember } from "../local-member.ts";
 import { PeerServer } from "../peer-server.ts";
 import { PeerTransport, type PeerTransportOptions } from "../peer-transport.ts";
+import type { RequestOptions } from "../requests/cluster.ts";
 import { createPeerRoutes } from "../routes.ts";
-import { SnapshotDir } from "../snapshot/snapshot-folder.ts";
+import { SnapshotDir } from "../snapshot/snapshot-dir.ts";
 import { quietMember } from "./quiet-member.ts";
 
 export const testCluster = 0xc1n as ClusterId;
@@ -46,7 +46,7 @@ export interface TestMemberOptions extends Partial<PeerTransportOptions> {
 }
 
 /** For questions to test members from outside the cluster. */
-export const askOptions: AskOptions = {
+export const askOptions: RequestOptions = {
   client: new HttpClient({ clock: systemClock, limits: defaultHttp1Limits, dialTimeoutMs: 1_000 }),
   logger: silentLogger,
   timeoutMs: 5_000,

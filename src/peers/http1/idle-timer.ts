@@ -1,28 +1,28 @@
 /** An idle timeout: fires when there has been no activity for `timeoutMs`. */
 import type { Clock, Timer } from "../../lib/clock.ts";
 
-export class SilenceTimer {
+export class IdleTimer {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  readonly #onSilence: () => void;
-  #heardMs = 0;
+  readonly #onTimeout: () => void;
+  #lastActivityMs = 0;
   #timer: Timer | undefined;
 
-  constructor(clock: Clock, timeoutMs: number, onSilence: () => void) {
+  constructor(clock: Clock, timeoutMs: number, onTimeout: () => void) {
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
-    this.#onSilence = onSilence;
+    this.#onTimeout = onTimeout;
   }
 
   /** Starts or restarts the timer. */
   start(): void {
     this.stop();
-    this.heard();
+    this.touch();
     this.#arm(this.#timeoutMs);
   }
 
-  heard(): void {
-    this.#heardMs = this.#clock.monotonicMs();
+  touch(): void {
+    this.#lastActivityMs = this.#clock.monotonicMs();
   }
 
   stop(): void {
@@ -31,7 +31,7 @@ export class SilenceTimer {
   }
 
   get #leftMs(): number {
-    return this.#heardMs + this.#timeoutMs - this.#clock.monotonicMs();
+    return this.#lastActivityMs + this.#timeoutMs - this.#clock.monotonicMs();
   }
 
   #arm(delayMs: number): void {
@@ -48,7 +48,7 @@ export class SilenceTimer {
         if (this.#leftMs > 0) this.#arm(this.#leftMs);
         else {
           this.#timer = undefined;
-          this.#onSilence();
+          this.#onTimeout();
         }
       });
     });

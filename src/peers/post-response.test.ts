@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { ClusterId, LeaseId, MemberId } from "../lib/ids.ts";
 import { silentLogger as logger } from "../lib/logger.ts";
-import { renewLeases } from "./ask/leader.ts";
-import { checkPostAnswer, fromRemovedMember, LocalRemovedError } from "./post-answer.ts";
+import { checkPostResponse, fromRemovedMember, LocalRemovedError } from "./post-response.ts";
+import { renewLeases } from "./requests/leader.ts";
 
 const response = (status: number, text: string) => ({
   status,
@@ -14,7 +14,7 @@ const response = (status: number, text: string) => ({
 it("a 403 from an unrelated server does not mean that this member was removed", () => {
   const local = { id: 1n as MemberId, clusterId: 1n as ClusterId, urls: [] };
   const check = (text: string) => () =>
-    checkPostAnswer(response(403, text), { local, to: 2n as MemberId, where: "", logger });
+    checkPostResponse(response(403, text), { local, to: 2n as MemberId, where: "", logger });
   assert.throws(check(fromRemovedMember), LocalRemovedError);
   assert.throws(check("<h1>Forbidden</h1>"), /unexpected http status 403/);
 });

@@ -59,13 +59,13 @@ export class SnapshotDir {
   async create(index: RaftIndex): Promise<SnapshotFile> {
     const { disk, clock, verify = (path) => isDatabase(disk, path) } = this.#options;
     const startMs = clock.monotonicMs();
-    const whole = this.pathOf(index);
-    const part = whole.replace(/snap\.db$/, `${this.#count++}.part`);
+    const finalPath = this.pathOf(index);
+    const part = finalPath.replace(/snap\.db$/, `${this.#count++}.part`);
     return new SnapshotFile(disk, await disk.open(part, "create"), part, async () => {
       await verify(part);
-      await disk.rename(part, whole);
+      await disk.rename(part, finalPath);
       this.#savedSeconds.observe((clock.monotonicMs() - startMs) / 1000);
-      return whole;
+      return finalPath;
     });
   }
 }

@@ -4,7 +4,7 @@ import type { RaftIndex } from "../../lib/ids.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { FaultDisk } from "../../lib/testing/fault-disk.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { SnapshotDir } from "./snapshot-folder.ts";
+import { SnapshotDir } from "./snapshot-dir.ts";
 
 const dir = "/snap";
 const index = 0x2a as RaftIndex;

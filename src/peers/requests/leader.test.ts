@@ -8,7 +8,7 @@ import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import { silentLogger as logger } from "../../lib/logger.ts";
 import type { HttpRequest } from "../http1/messages.ts";
 import { UrlPicker } from "../url-picker.ts";
-import type { AskOptions } from "./cluster.ts";
+import type { RequestOptions } from "./cluster.ts";
 import { fetchLeaseTimes, promote, renewLeases } from "./leader.ts";
 
 const peerUrls = ["http://dead:1", "http://unrelated:1", "http://etcd:1", "http://unused:1"];
@@ -33,7 +33,7 @@ function etcd({ path, headers, body }: HttpRequest) {
 
 function network() {
   const seen = { hosts: new Set<string>(), inFlight: 0, inFlightMax: 0 };
-  const request: AskOptions["client"]["request"] = async ({ hostname }, message) => {
+  const request: RequestOptions["client"]["request"] = async ({ hostname }, message) => {
     seen.hosts.add(hostname);
     if (hostname === "dead") throw new Error("connection refused");
     if (hostname !== "etcd") return { headers: new Map(), ...text(404, "<h1>Not Found</h1>") };

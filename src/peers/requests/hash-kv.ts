@@ -5,10 +5,10 @@ import type { ClusterId } from "../../lib/ids.ts";
 import { formatId } from "../../membership/member.ts";
 import type { PeerHash } from "../../server/peers.ts";
 import { clusterIdMismatch } from "../cluster-headers.ts";
-import { hashKvPath, hashRefusals } from "../handlers/hash-kv.ts";
-import type { AskOptions } from "./cluster.ts";
+import { hashErrorTexts, hashKvPath } from "../handlers/hash-kv.ts";
+import type { RequestOptions } from "./cluster.ts";
 
-const answerBytesMax = 64 * 1024;
+const responseBytesMax = 64 * 1024;
 
 /**
  * `url` is one of the member's peer URLs; `revision` 0 means its current revision.
@@ -19,7 +19,7 @@ export async function fetchHash(
   url: string,
   revision: number,
   clusterId: ClusterId,
-  { client, timeoutMs }: AskOptions,
+  { client, timeoutMs }: RequestOptions,
 ): Promise<PeerHash> {
   const response = await client.request(
     parseEtcdUrl(url),
@@ -29,18 +29,18 @@ export async function fetchHash(
       headers: { "Content-Type": "application/json", "X-Etcd-Cluster-ID": formatId(clusterId) },
       body: new TextEncoder().encode(JSON.stringify(revision === 0 ? {} : { revision })),
     },
-    { timeoutMs, maxBodyBytes: answerBytesMax },
+    { timeoutMs, maxBodyBytes: responseBytesMax },
   );
   const text = new TextDecoder().decode(response.body);
-  if (response.status === 400 && text.includes(hashRefusals.compacted)) throw errors.compacted();
-  if (response.status === 400 && text.includes(hashRefusals.futureRev)) throw errors.futureRev();
+  if (response.status === 400 && text.includes(hashErrorTexts.compacted)) throw errors.compacted();
+  if (response.status === 400 && text.includes(hashErrorTexts.futureRev)) throw errors.futureRev();
   if (response.status === 412 && text.includes(clusterIdMismatch)) throw errors.clusterIdMismatch();
   if (response.status !== 200) throw new Error(`unknown error: ${text.slice(0, 200).trim()}`);
-  return parseAnswer(text);
+  return parseResponse(text);
 }
 
 /** Go omits fields that are zero. */
-function parseAnswer(text: string): PeerHash {
+function parseResponse(text: string): PeerHash {
   const parsed = JSON.parse(text) as Record<string, unknown>;
   const header = (parsed["header"] ?? {}) as Record<string, unknown>;
   return {

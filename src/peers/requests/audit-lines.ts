@@ -4,10 +4,10 @@ import { AuditLinesRequestSchema, AuditLinesResponseSchema } from "../../gen/tab
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { Member } from "../../membership/member.ts";
 import { auditLinesPath } from "../handlers/audit-lines.ts";
-import type { AskOptions } from "./cluster.ts";
+import type { RequestOptions } from "./cluster.ts";
 import { atFirstUrl, bodyOf } from "./first-url.ts";
 
-const answerBytesMax = 16 * 1024 * 1024;
+const responseBytesMax = 16 * 1024 * 1024;
 
 /** Short, because a user is waiting. */
 const timeoutMs = 2_000;
@@ -16,13 +16,13 @@ const timeoutMs = 2_000;
 export async function fetchAuditLines(
   member: Member,
   revisions: readonly number[],
-  { client }: AskOptions,
+  { client }: RequestOptions,
 ): Promise<readonly string[]> {
   const message = create(AuditLinesRequestSchema, { revisions: revisions.map(BigInt) });
   const body = toBinary(AuditLinesRequestSchema, message);
   const headers = { "Content-Type": "application/protobuf" };
   const request = { method: "POST", path: auditLinesPath, headers, body };
-  const wait = { timeoutMs, maxBodyBytes: answerBytesMax };
+  const wait = { timeoutMs, maxBodyBytes: responseBytesMax };
   return atFirstUrl(member.peerUrls, async (url) => {
     const response = await client.request(parseEtcdUrl(url), request, wait);
     return response.status === 404 ? [] : fromBinary(AuditLinesResponseSchema, bodyOf(response)).lines;

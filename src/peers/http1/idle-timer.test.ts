@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
-import { SilenceTimer } from "./silence-timer.ts";
+import { IdleTimer } from "./idle-timer.ts";
 
-function timerOn(clock: FakeClock): { timer: SilenceTimer; told: number[] } {
+function timerOn(clock: FakeClock): { timer: IdleTimer; told: number[] } {
   const told: number[] = [];
-  const timer = new SilenceTimer(clock, 100, () => told.push(clock.monotonicMs()));
+  const timer = new IdleTimer(clock, 100, () => told.push(clock.monotonicMs()));
   return { timer, told };
 }
 
@@ -32,7 +32,7 @@ describe("a timer of silence", () => {
     timer.start();
     for (let i = 0; i < 10; i++) {
       await pass(clock, 90);
-      timer.heard();
+      timer.touch();
     }
     assert.deepEqual(told, []);
     await pass(clock, 200);
@@ -59,7 +59,7 @@ describe("a timer of silence", () => {
     timer.start();
     // Halted: the time is over before anything could be read.
     await clock.advance(5_000);
-    timer.heard();
+    timer.touch();
     clock.turn();
     await pass(clock, 99);
     assert.deepEqual(told, []);

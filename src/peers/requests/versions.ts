@@ -1,11 +1,11 @@
 /** GET /version: fetches a peer's versions. */
 import type { MemberVersions } from "../../lib/versions.ts";
 import { formatId, type Member } from "../../membership/member.ts";
-import { type AskOptions, fetchPage, textOf } from "./cluster.ts";
+import { fetchPage, type RequestOptions, textOf } from "./cluster.ts";
 
 /** Rejects if the member responds at none of its URLs. */
-export async function fetchVersions(member: Member, options: AskOptions): Promise<MemberVersions> {
-  const logger = options.logger.at("peers/ask/versions.ts");
+export async function fetchVersions(member: Member, options: RequestOptions): Promise<MemberVersions> {
+  const logger = options.logger.at("peers/requests/versions.ts");
   const remote = { "remote-member-id": formatId(member.id) };
   for (const url of member.peerUrls) {
     try {

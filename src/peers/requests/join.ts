@@ -19,7 +19,7 @@ import {
   protobufType,
   statusPath,
 } from "../join-messages.ts";
-import type { AskOptions } from "./cluster.ts";
+import type { RequestOptions } from "./cluster.ts";
 import { atFirstUrl, bodyOf } from "./first-url.ts";
 
 const responseBytesMax = 4 * 1024 * 1024;
@@ -28,7 +28,7 @@ const responseBytesMax = 4 * 1024 * 1024;
 export async function fetchStatus(
   urls: readonly string[],
   caller: MemberId,
-  options: AskOptions,
+  options: RequestOptions,
 ): Promise<BootstrapStatus> {
   return decodeStatus(
     await send(urls, { method: "GET", path: statusPath + formatId(caller), headers: {} }, options),
@@ -42,7 +42,7 @@ export async function fetchStatus(
 export async function requestJoin(
   urls: readonly string[],
   request: JoinRequest,
-  options: AskOptions,
+  options: RequestOptions,
   forwarded?: JoinOrigin,
 ): Promise<JoinResponse> {
   const headers = {
@@ -58,7 +58,7 @@ export async function requestJoin(
 async function send(
   urls: readonly string[],
   request: HttpRequest,
-  { client, timeoutMs }: AskOptions,
+  { client, timeoutMs }: RequestOptions,
 ): Promise<Uint8Array> {
   const limits = { timeoutMs, maxBodyBytes: responseBytesMax };
   const response = await atFirstUrl(urls, (url) => client.request(parseEtcdUrl(url), request, limits));

@@ -8,7 +8,7 @@ import type { ClusterFinder } from "../../server/members/join-cluster.ts";
 import { HttpClient } from "../http1/client.ts";
 import type { TlsSource } from "../http1/dial.ts";
 import { defaultHttp1Limits } from "../http1/limits.ts";
-import { type AskOptions, fetchCluster } from "./cluster.ts";
+import { fetchCluster, type RequestOptions } from "./cluster.ts";
 import { fetchStatus, requestJoin } from "./join.ts";
 import { fetchVersions } from "./versions.ts";
 
@@ -24,7 +24,7 @@ export interface ClusterFinderOptions {
 
 export function clusterFinder(options: ClusterFinderOptions): ClusterFinder & AutoClient {
   const { logger, names } = options;
-  const call = async <T>(timeoutMs: number, send: (context: AskOptions) => Promise<T>): Promise<T> => {
+  const call = async <T>(timeoutMs: number, send: (context: RequestOptions) => Promise<T>): Promise<T> => {
     const client = new HttpClient({ ...options, limits: defaultHttp1Limits });
     try {
       return await send({ client, logger, timeoutMs });

@@ -5,19 +5,19 @@ import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { Member } from "../../membership/member.ts";
 import type { MemberReport } from "../../server/members/member-report.ts";
 import { reportPath } from "../handlers/report.ts";
-import type { AskOptions } from "./cluster.ts";
+import type { RequestOptions } from "./cluster.ts";
 import { atFirstUrl, bodyOf } from "./first-url.ts";
 import { fetchVersions } from "./versions.ts";
 
-const answerBytesMax = 64 * 1024;
+const responseBytesMax = 64 * 1024;
 
 /** Short, because a user is waiting. */
 const timeoutMs = 2_000;
 
 /** etcd lacks this endpoint, so only its version is fetched. Rejects if the member does not respond. */
-export async function fetchReport(member: Member, options: AskOptions): Promise<MemberReport> {
+export async function fetchReport(member: Member, options: RequestOptions): Promise<MemberReport> {
   const request = { method: "GET", path: reportPath, headers: {} };
-  const wait = { timeoutMs, maxBodyBytes: answerBytesMax };
+  const wait = { timeoutMs, maxBodyBytes: responseBytesMax };
   return atFirstUrl(member.peerUrls, async (url) => {
     const response = await options.client.request(parseEtcdUrl(url), request, wait);
     if (response.status === 404) {

@@ -22,7 +22,7 @@ export class LocalRemovedError extends Error {
 }
 
 /** Throws unless the peer accepted the POST. `where` is the request URL, for the error message. */
-export function checkPostAnswer(
+export function checkPostResponse(
   response: HttpResponse,
   about: {
     readonly local: LocalIdentity;

@@ -20,7 +20,7 @@ import {
 } from "../handlers/leases.ts";
 import { memberNotFoundText, promotePath } from "../handlers/promote.ts";
 import type { HttpRequest, HttpResponse } from "../http1/messages.ts";
-import { type AskOptions, parseMembers, textOf } from "./cluster.ts";
+import { parseMembers, type RequestOptions, textOf } from "./cluster.ts";
 import { atFirstUrl } from "./first-url.ts";
 
 /** etcd's limit. A lease may have many keys. */
@@ -33,7 +33,11 @@ const protobuf = { "Content-Type": "application/protobuf" };
  * Renews leases and returns their TTLs in seconds, in the order of `ids`; 0 for a lease that does not exist. A leader without
  * the batch endpoint, such as etcd, receives one request per lease.
  */
-export function renewLeases(leader: Member, ids: readonly LeaseId[], options: AskOptions): Promise<number[]> {
+export function renewLeases(
+  leader: Member,
+  ids: readonly LeaseId[],
+  options: RequestOptions,
+): Promise<number[]> {
   return atFirstUrl(leader.peerUrls, async (url) => {
     if (ids.length === 1) return renewSingly(url, ids, options);
     const headers = { "Content-Type": "application/octet-stream" };
@@ -45,7 +49,7 @@ export function renewLeases(leader: Member, ids: readonly LeaseId[], options: As
   });
 }
 
-async function renewSingly(url: string, ids: readonly LeaseId[], options: AskOptions): Promise<number[]> {
+async function renewSingly(url: string, ids: readonly LeaseId[], options: RequestOptions): Promise<number[]> {
   const ttls = ids.map(() => 0);
   let next = 0;
   const worker = async () => {
@@ -63,7 +67,7 @@ async function renewSingly(url: string, ids: readonly LeaseId[], options: AskOpt
   }
 }
 
-async function renewOne(url: string, ID: LeaseId, options: AskOptions): Promise<number> {
+async function renewOne(url: string, ID: LeaseId, options: RequestOptions): Promise<number> {
   const body = toBinary(LeaseKeepAliveRequestSchema, create(LeaseKeepAliveRequestSchema, { ID }));
   const response = await post(url, { path: leasesPath, headers: protobuf, body }, options);
   if (isLeaseNotFound(response)) return 0;
@@ -77,7 +81,7 @@ export function fetchLeaseTimes(
   leader: Member,
   id: LeaseId,
   withKeys: boolean,
-  options: AskOptions,
+  options: RequestOptions,
 ): Promise<LeaseTimes> {
   const request = create(LeaseInternalRequestSchema, { LeaseTimeToLiveRequest: { ID: id, keys: withKeys } });
   const body = toBinary(LeaseInternalRequestSchema, request);
@@ -113,7 +117,7 @@ export function promote(
   leader: Member,
   id: MemberId,
   token: string | undefined,
-  options: AskOptions,
+  options: RequestOptions,
 ): Promise<Member[]> {
   const headers = token === undefined ? {} : { Authorization: token };
   return atFirstUrl(leader.peerUrls, async (url) => {
@@ -131,7 +135,11 @@ const withoutPrefix = (text: string): string => text.slice(text.indexOf(": ") + 
 
 const errorText = ({ body }: HttpResponse): string => new TextDecoder().decode(body.subarray(0, 200)).trim();
 
-function post(url: string, request: Omit<HttpRequest, "method">, options: AskOptions): Promise<HttpResponse> {
+function post(
+  url: string,
+  request: Omit<HttpRequest, "method">,
+  options: RequestOptions,
+): Promise<HttpResponse> {
   const limits = { timeoutMs: options.timeoutMs, maxBodyBytes: responseBytesMax };
   return options.client.request(parseEtcdUrl(url), { method: "POST", ...request }, limits);
 }

@@ -7,7 +7,7 @@ import { parseId } from "../cluster-headers.ts";
 import type { HttpClient } from "../http1/client.ts";
 import type { HttpResponse } from "../http1/messages.ts";
 
-export interface AskOptions {
+export interface RequestOptions {
   readonly client: Pick<HttpClient, "request">;
   readonly logger: Logger;
   /** Timeout per URL. */
@@ -19,9 +19,9 @@ const pageBytesMax = 4 * 1024 * 1024;
 /** Fetches the cluster from the first of `urls` that responds. Rejects with etcd's message if none does. */
 export async function fetchCluster(
   urls: readonly string[],
-  options: AskOptions,
+  options: RequestOptions,
 ): Promise<{ readonly id: ClusterId; readonly members: readonly Member[] }> {
-  const logger = options.logger.at("peers/ask/cluster.ts");
+  const logger = options.logger.at("peers/requests/cluster.ts");
   for (const url of urls) {
     const address = `${url}/members`;
     try {
@@ -53,7 +53,7 @@ class NoMembers extends Error {
 export async function fetchPage(
   url: string,
   path: string,
-  { client, timeoutMs }: AskOptions,
+  { client, timeoutMs }: RequestOptions,
 ): Promise<HttpResponse> {
   const request = { method: "GET", path, headers: {} };
   const response = await client.request(parseEtcdUrl(url), request, {
