@@ -1,4 +1,6 @@
-/** What a target holds: its timelines, grouped into histories by their parent links and their entries. See DESIGN.md. */
+/**
+ * The contents of a target: its timelines, grouped into histories by parent links and entries. See DESIGN.md.
+ */
 import type { RaftIndex } from "../lib/ids.ts";
 import { fingerprintOf, isSameEntry } from "./fingerprint.ts";
 import { type History, historyOf, sourcesAfter } from "./histories.ts";
@@ -18,7 +20,10 @@ export interface Catalog {
   readonly timelines: ReadonlyMap<string, Timeline>;
   /** Ordered by the ID of the tip, which is for display only. */
   readonly histories: readonly History[];
-  /** Tips whose entries another history holds as well, such as the last upload of a deposed leader; with that history. */
+  /**
+   * Maps each tip that is contained in another history, such as the last upload of a deposed leader, to that
+   * history.
+   */
   readonly duplicates: ReadonlyMap<Timeline, History>;
 }
 

@@ -1,13 +1,14 @@
 /**
- * A file of committed entries:
+ * The format of an entries file:
  *
- *     "etclbak\n", version (1 byte)
+ * "etclbak\n", version (1 byte)
  *     records: kind (1 byte), length (varint), body
- *        2  raftpb.Entry: the same record as in the log's own files (wal/records.ts)
- *        7  moment: milliseconds since 1970, index, revision (varints): by then the member had applied up to there
- *     CRC-32 of all before (4 bytes, little endian), the one of zip files: processors have it built in
+ *        2  raftpb.Entry, encoded as in the WAL (wal/records.ts)
+ *        7  recovery point: Unix milliseconds, index, revision (varints)
+ *     CRC-32 of all preceding bytes (4 bytes, little-endian; the zip polynomial, which is
+ *     hardware-accelerated)
  *
- * Entries follow each other without a gap. Behind the last one is a moment of its index.
+ * Entries are consecutive. The last entry is followed by a recovery point with its index.
  */
 import { crc32 } from "node:zlib";
 import { DecodeError, Reader } from "../codec/protowire-read.ts";
@@ -27,11 +28,11 @@ export const checksumBytes = 4;
 const momentKind = 7;
 /** Kind, length and three numbers of at most 8 bytes. */
 const momentBytesMax = 26;
-/** Each piece is twice as long as the one before, up to the longest. */
+/** Chunk sizes double from the minimum to the maximum. */
 const pieceBytesMin = 64 * 1024;
 const pieceBytesMax = 4 * 1024 * 1024;
 
-/** A whole file, ready to be sent, as often as it takes. */
+/** A complete file in memory. Its upload can be retried. */
 export interface EntriesFile extends RecoveryPoint {
   readonly firstIndex: RaftIndex;
   readonly pieces: readonly Uint8Array[];
@@ -39,16 +40,16 @@ export interface EntriesFile extends RecoveryPoint {
 }
 
 /**
- * Makes files in memory, one after the other. A restore reads a file as a whole too, so whoever fills it ends it at some 16 MiB
- * and begins the next one.
+ * Builds entries files in memory, one at a time. A restore also reads each file into memory, so callers
+ * should finish a file at about 16 MiB.
  */
 export class EntriesWriter {
-  /** Memory for pieces; what comes behind `#piece` is left from the file before. */
+  /** Chunk buffers. Those after `#chunk` are left over from the previous file. */
   readonly #memory: Uint8Array[] = [new Uint8Array(pieceBytesMin)];
   readonly #pieces: Uint8Array[] = [];
   #piece: Uint8Array = this.#memory[0]!;
   #at = 0;
-  /** Of the pieces that are full. */
+  /** Total size of the completed chunks. */
   #fullBytes = 0;
   #checksum = 0;
   #firstIndex: RaftIndex | undefined;
@@ -59,7 +60,7 @@ export class EntriesWriter {
     this.begin();
   }
 
-  /** Begins the next file in the memory of the last one, which must not be needed any more. */
+  /** Starts the next file. This reuses the buffers of the previous file and invalidates it. */
   begin(): void {
     this.#memory.length = this.#pieces.length || 1;
     this.#pieces.length = 0;
@@ -74,12 +75,12 @@ export class EntriesWriter {
     this.#moment = undefined;
   }
 
-  /** How long the file is if it ends here. */
+  /** The size of the file if it were finished now. */
   get bytes(): number {
     return this.#fullBytes + this.#at + checksumBytes;
   }
 
-  /** Of the last entry; 0 if there is none yet. */
+  /** The index of the last entry, or 0 if there is none. */
   get lastIndex(): RaftIndex {
     return this.#lastIndex;
   }
@@ -105,7 +106,7 @@ export class EntriesWriter {
     this.#lastIndex = lastIndex;
   }
 
-  /** When the member had applied up to the last entry that was added. About one a second is enough. */
+  /** Records when the member had applied the last entry added. About one per second is enough. */
   addMoment(moment: RecoveryPoint): void {
     if (moment.index !== this.#lastIndex) {
       throw new Error(`a moment of index ${moment.index} behind an entry of index ${this.#lastIndex}`);
@@ -119,7 +120,10 @@ export class EntriesWriter {
     this.#add(record.subarray(0, at));
   }
 
-  /** Ends the file behind the last moment that was added, which must be of the last entry. It is valid until `begin`. */
+  /**
+   * Completes the file, which must end with a recovery point for its last entry. The result is valid until
+   * the next `begin`.
+   */
   finish(): EntriesFile {
     const moment = this.#moment;
     if (this.#firstIndex === undefined || moment?.index !== this.#lastIndex) {
@@ -132,12 +136,12 @@ export class EntriesWriter {
     return { ...moment, firstIndex: this.#firstIndex, pieces: [...this.#pieces, checksum], totalBytes };
   }
 
-  /** Fills each piece to its end: whole pages can be written from where they are (runtime/new-file.ts). */
+  /** Fills each chunk completely, so that full pages can be written without copying (runtime/new-file.ts). */
   #add(bytes: Uint8Array): void {
     for (let taken = 0; taken < bytes.length; ) {
       if (this.#at === this.#piece.length) this.#beginPiece();
       const part = bytes.subarray(taken, taken + this.#piece.length - this.#at);
-      // Here, where the processor has just had them.
+      // Checksum the bytes now, while they are in the CPU cache.
       this.#checksum = crc32(part, this.#checksum);
       this.#piece.set(part, this.#at);
       this.#at += part.length;
@@ -160,7 +164,7 @@ export class EntriesWriter {
   }
 }
 
-/** A file that is damaged or none of ours. The message has the file's name. */
+/** The file is corrupt or is not an entries file. The message includes its name. */
 export class EntriesFileError extends Error {
   constructor(name: string, problem: string) {
     super(`${name}: ${problem}`);
@@ -168,11 +172,11 @@ export class EntriesFileError extends Error {
   }
 }
 
-/** An entry, or the moment at which all entries before it had been applied. */
+/** An entry, or a recovery point at which all preceding entries had been applied. */
 export type EntriesRecord = { readonly entry: Entry } | { readonly moment: RecoveryPoint };
 
 /**
- * What a whole file holds, in order. Its checksum is compared before anything is given. Entries' data are views into `bytes`.
+ * Verifies the file's checksum, then yields its records in order. Entry data is a view into `bytes`.
  * @param checksum the CRC-32 of all but the last `checksumBytes`, if the caller has computed it.
  * @throws EntriesFileError
  */
@@ -189,7 +193,7 @@ export function* readEntriesFile(
   if ((checksum ?? crc32(bytes.subarray(0, end))) !== view.getUint32(end, true)) {
     throw new EntriesFileError(name, "the file is corrupt: its checksum does not match");
   }
-  // Only after the checksum: a damaged byte is no other version.
+  // Checked after the checksum, so that a corrupt byte is not reported as another version.
   if (bytes[magic.length] !== version) {
     const problem = `the file has format version ${bytes[magic.length]}, and this program knows version ${version}`;
     throw new EntriesFileError(name, problem);

@@ -1,10 +1,10 @@
-/** The target that a user named. What S3 needs is loaded when a bucket is asked for. */
+/** Opens the configured backup target. The S3 code is loaded on demand. */
 import { DirectoryTarget } from "./directory-target.ts";
 import type { BackupTarget } from "./target.ts";
 
 /**
- * `place` is a folder, or `s3://bucket/prefix`. Nothing is read or written yet. Rejects with an Error that says what is wrong
- * with `place` or, for S3, with the settings in the environment and in ~/.aws.
+ * Opens a directory or `s3://bucket/prefix`, without accessing it yet.
+ * @throws Error if `location`, or the S3 settings in the environment or ~/.aws, are invalid.
  */
 export async function openTarget(place: string): Promise<BackupTarget> {
   // The target's name appears in logs and error messages.
@@ -14,7 +14,7 @@ export async function openTarget(place: string): Promise<BackupTarget> {
     );
   }
   const scheme = /^([a-z][a-z0-9+.-]+):\/\//i.exec(place)?.[1]?.toLowerCase();
-  // "s3:/bucket" is a slip, and would be a folder on the disk that is to be backed up.
+  // "s3:/bucket" is a typo. Treating it as a directory would put the backup on the disk being backed up.
   const isDir = scheme === undefined && place !== "" && !/^s3:/i.test(place);
   if (isDir) return new DirectoryTarget(place);
   if (scheme === "s3") {

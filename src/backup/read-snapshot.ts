@@ -1,11 +1,11 @@
-/** Reads a snapshot, and compares it with the SHA-256 at its end. */
+/** Reads a snapshot and verifies its trailing SHA-256. */
 import { createHash } from "node:crypto";
 import { joined } from "../lib/joined.ts";
 import type { BackupTarget } from "./target.ts";
 
 const hashBytes = 32;
 
-/** The file was changed or cut off since it was written. */
+/** The file was modified or truncated after it was written. */
 export class CorruptSnapshotError extends Error {
   constructor(name: string) {
     super(`${name}: the snapshot is corrupt: its SHA-256 does not match`);
@@ -13,13 +13,16 @@ export class CorruptSnapshotError extends Error {
   }
 }
 
-/** The whole file, with the hash. Throws a `CorruptSnapshotError` at its end if it is corrupt. */
+/**
+ * Yields the entire file, including the hash.
+ * @throws CorruptSnapshotError after the last chunk if the hash does not match.
+ */
 export async function* readSnapshot(
   target: BackupTarget,
   name: string,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const hash = createHash("sha256");
-  /** The last bytes so far. They may be the hash, which does not count. */
+  /** The last bytes read, held back because they may be the hash itself. */
   let tail: Uint8Array = new Uint8Array(0);
   for await (const piece of target.read(name)) {
     const end = piece.length >= hashBytes ? piece : joined([tail, piece]);

@@ -1,26 +1,26 @@
 /**
- * Reading where most keys are dead: deleted, and not compacted yet. To fetch and verify the row of each of them would
- * cost more than all the rest, so SQLite leaves them out itself, ten times as quickly.
+ * Scans ranges in which most keys are uncompacted tombstones. SQLite filters these out ten times faster than
+ * they can be fetched and verified.
  *
- * What is left out is not verified by its checksum; that it has no part in the answer is said twice, by columns and by
- * structures that do not share a byte. That a key is dead: by `version` and by `create_rev`, and by the entries of
- * `cur_tombstone`, of which there have to be as many. That it was so at the revision asked for: by `main` and by `seq`,
- * which grow together. So an entry of which one of them is damaged is not left out, or the numbers do not agree; then
- * the caller goes from row to row as ever, and meets the one that fails its checksum.
+ * Skipped rows are not checksummed, so each reason for skipping is confirmed by redundant data. That a key is
+ * deleted: by `version`, `create_rev` and the number of entries in `cur_tombstone`. That it was deleted at
+ * the requested revision: by `main` and `seq`, which increase together. If one of these is corrupt, either
+ * the row is returned or the counts disagree. The caller then falls back to a row-by-row scan, which finds
+ * the bad checksum.
  */
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { lastSub, type PastReader } from "./past.ts";
 import { curColumns, joinedLiving } from "./points.ts";
 import type { LogRow } from "./schema.ts";
 
-/** Columns of a wrong type, which damage can make, give NULL: hence IS NOT TRUE. */
+/** Uses IS NOT TRUE because a column with a corrupt type makes the condition NULL. */
 const notDead = "(c.version = 0 AND c.create_rev = 0 AND c.main <= +? AND c.seq <= +?) IS NOT TRUE";
 
 export interface Stretch {
   readonly from: Uint8Array;
-  /** A key of the table: the stretch ends before it. */
+  /** The exclusive end of the segment; a key that exists in the table. */
   readonly end: Uint8Array;
-  /** How many entries the stretch has; undefined if that was not looked at. */
+  /** The number of entries, or undefined if not counted. */
   readonly entries: number | undefined;
 }
 
@@ -47,8 +47,8 @@ export class SparseReader {
   }
 
   /**
-   * The next entries from `from` on and before `to`, at most `entriesMax`. The span's last entry is never among them, because
-   * a walk that ends there has to verify that entry. Undefined if the span has no other entry.
+   * Returns the next segment of at most `entriesMax` entries in [from, to), or undefined if only the span's
+   * last entry remains. That entry is always excluded, because the walk that ends there must verify it.
    */
   stretch(from: Uint8Array, to: Uint8Array | undefined, entriesMax: number): Stretch | undefined {
     const bounds =
@@ -60,15 +60,18 @@ export class SparseReader {
     return { from, end: bounds.last, entries: undefined };
   }
 
-  /** The first `limit` entries of a stretch that are no tombstones at revision `at`. The caller verifies them. */
+  /**
+   * Returns the first `limit` entries that are not known to be deleted at revision `at`. The caller must
+   * verify them.
+   */
   rows({ from, end }: Stretch, at: number, keysOnly: boolean, limit: number): Iterable<LogRow> {
     const place = this.#past.seqOf(at, lastSub);
     return (keysOnly ? this.#heads : this.#rows).iterate(from, end, at, place, limit);
   }
 
   /**
-   * How many entries a stretch has, where `living` is how many of the entries that `rows` gave are no tombstones. Undefined if
-   * the entries that are left are not as many as the stretch has tombstones: then one was left out that is none.
+   * Returns the number of entries in a segment, given the number of non-tombstones that `rows` returned.
+   * Undefined if the remainder differs from the tombstone count, which means that a live row was skipped.
    */
   entriesOf({ from, end, entries }: Stretch, living: number): number | undefined {
     const all = entries ?? this.#entries.get(from, end)!.n;
@@ -77,7 +80,7 @@ export class SparseReader {
 }
 
 interface Bounds {
-  /** The entry behind as many as are asked for. */
+  /** The first entry after the requested number of entries. */
   readonly ahead: Uint8Array | null;
   readonly last: Uint8Array | null;
 }

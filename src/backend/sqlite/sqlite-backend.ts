@@ -1,6 +1,4 @@
-/**
- * The backend on SQLite: reads on this thread through a connection of its own, writes in a worker.
- */
+/** The SQLite backend. Reads use a read-only connection on the main thread; writes run in a worker. */
 
 import { statSync } from "node:fs";
 import { join } from "node:path";
@@ -44,31 +42,32 @@ import { toPosition } from "./state.ts";
 import { WorkerClient, type WriterClient } from "./worker-client.ts";
 
 export interface SqliteBackendOptions {
-  /** The folder of the database file; made if missing. Nobody else may have it open: the caller holds a lock. */
+  /** The database directory, created if missing. The caller must hold an exclusive lock on it. */
   readonly dir: string;
-  /** Which driver; default: the best of the runtime. */
+  /** Default: the best driver for the runtime. */
   readonly driver?: SqliteDriverName;
-  /** Bytes of a database page, fixed when the file is made. Default 4096. */
+  /** Page size in bytes, fixed when the file is created. Default 4096. */
   readonly pageSize?: number;
   /** Page cache of the reading connection. Default 16 MiB. */
   readonly cacheBytes?: number;
   /** Page cache of the writing connection. Default 4 MiB. */
   readonly writerCacheBytes?: number;
-  /** The -wal file is brought home when it is longer. Default 32 MiB. */
+  /** WAL size that triggers a checkpoint. Default 32 MiB. */
   readonly walBytesMax?: number;
-  /** False: never wait for the disk (`--unsafe-no-fsync`). Default true. */
+  /** False disables fsync (`--unsafe-no-fsync`). Default true. */
   readonly sync?: boolean;
-  /** The most bytes that the file may have. A write that needs more is refused as if the disk were full. Default: no
-   * limit. */
+  /** Maximum file size. A write that exceeds it fails as if the disk were full. Default: no limit. */
   readonly fileBytesMax?: number;
-  /** For a new store that an import fills, and that is removed if anything happens before it is whole: writes are not
-   * logged. Nothing may be read before the first `sync`, which ends this. */
+  /**
+   * Bulk-load mode, without a journal, for a new store that is discarded unless the import completes. The
+   * first `sync` ends it; reads are not allowed before that.
+   */
   readonly isFilling?: boolean;
-  /** Keys that are looked for in vain before a filter of all keys is made. Default 5,000. */
+  /** Number of lookup misses after which a Bloom filter of all keys is built. Default 5,000. */
   readonly searchesBeforeFilter?: number;
 }
 
-/** How long one slice of background work may hold up the generations behind it. */
+/** Maximum time for which one slice of background work delays queued writes. */
 const sliceMs = 10;
 
 export async function openSqliteBackend(options: SqliteBackendOptions): Promise<SqliteBackend> {
@@ -116,10 +115,10 @@ export class SqliteBackend implements Backend {
   #lastCorruption: BackendCorruptError | undefined;
   #position: BackendPosition;
   #durable: BackendPosition;
-  /** Without a journal a reader would wait for the writer, and the writer for it. */
+  /** Without a journal, the reader and the writer would block each other. */
   #isFilling: boolean;
   #closed = false;
-  /** Compaction and defragmentation follow each other. */
+  /** Serializes compaction and defragmentation. */
   #background: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -210,7 +209,7 @@ export class SqliteBackend implements Backend {
     if (!this.#closed && !this.#isFilling) this.#assertReadable();
     this.#catchUp();
     const { inUseBytes } = this.sizes();
-    // The keys of an import are not in their table before it ends.
+    // Imported keys are not in `cur` until the import completes.
     if (!generation.importGoesOn && this.#keys.isDue(inUseBytes)) this.#collectKeys(inUseBytes);
   }
 
@@ -230,8 +229,8 @@ export class SqliteBackend implements Backend {
   }
 
   /**
-   * The overlay drops a generation once its write has ended. If the reading connection still saw what was before (it
-   * does for as long as one of its statements is open), reads would be stale without anybody noticing.
+   * The overlay drops a generation once it is written. If the read connection still saw the old snapshot, as
+   * it does while a statement is open, reads would silently be stale.
    */
   #assertReadable(): void {
     const { state } = this.#client.standing;
@@ -277,7 +276,7 @@ export class SqliteBackend implements Backend {
       while (!this.#closed && !signal?.aborted) {
         if ((await this.#client.request({ kind: "vacuum", budgetMs: sliceMs })).done) break;
       }
-      // The file only gets shorter when the -wal file is brought home.
+      // The file only shrinks at a checkpoint.
       if (!this.#closed) await this.#client.request({ kind: "checkpoint" });
       this.#catchUp();
     });
@@ -297,8 +296,8 @@ export class SqliteBackend implements Backend {
       await this.#client.close();
       return;
     }
-    // The disk has no room for what the -wal file holds, but the last connection to close tries to bring it home all the
-    // same, and takes all that is left. This one only reads, so it cannot.
+    // The disk has no space for a checkpoint, but the last connection to close would attempt one and fill the
+    // disk. Close the read-only connection last, because it cannot checkpoint.
     await this.#client.close().finally(() => this.#db.close());
   }
 

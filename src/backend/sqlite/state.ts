@@ -1,4 +1,4 @@
-/** The row that says how far the data reaches. */
+/** The `state` row, which holds the backend's position. */
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import type { BackendPosition } from "../backend.ts";
@@ -28,7 +28,7 @@ export function prepareStateUpdate(db: SqliteDatabase): SqliteStatement {
     compacted_revision = ?, next_seq = ?, compact_seq = ?, row_check = ? WHERE id = 0`);
 }
 
-/** In the order of the columns, the checksum last. */
+/** Returns the column values in table order, followed by the checksum. */
 export function values(state: State): number[] {
   return [
     state.revision,

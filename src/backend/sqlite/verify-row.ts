@@ -1,10 +1,10 @@
-/** Every row passes through here before anybody acts on it. */
+/** Checksum verification, applied to every row before it is used. */
 import type { SqliteValue } from "../../runtime/sqlite.ts";
 import { BackendCorruptError } from "../errors.ts";
 import { curRow, headCheck, leasedCheck, metaCheck, valueCheck } from "./checks.ts";
 import type { CurRow, LeasedRow, LogHeadRow, LogRow, MetaRow } from "./schema.ts";
 
-/** For messages: a key as text. Damage can make it anything. */
+/** Formats a key for an error message. A corrupt key may have any type. */
 export function keyName(key: SqliteValue): string {
   const text = key instanceof Uint8Array ? Buffer.from(key).toString("latin1") : String(key);
   return JSON.stringify(text.length > 200 ? `${text.slice(0, 200)}...` : text);

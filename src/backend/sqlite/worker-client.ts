@@ -1,6 +1,6 @@
 /**
- * The main thread's end of the writer's thread: requests go out in order and are answered in order. Buffers of
- * generations come back with the answers and are used again, so that a burst of writes leaves no garbage behind.
+ * The main thread's client for the writer thread. Replies arrive in request order. Generation buffers are
+ * returned with the replies and reused, so that write bursts create no garbage.
  */
 import type { Worker } from "node:worker_threads";
 import { startWorker } from "../../runtime/start-worker.ts";
@@ -11,16 +11,16 @@ import { encodeGeneration } from "./generation-buffer.ts";
 import type { Reply, Request, WorkerStart, WriterStatus } from "./protocol.ts";
 
 const workerPath = "backend/sqlite/worker.ts";
-/** Buffers kept for later: one is being filled while another is being written. */
+/** Buffers kept for reuse: one can be filled while the other is being written. */
 const spareBuffersMax = 2;
 /** A buffer larger than this is not kept. */
 const spareBytesMax = 16 * 1024 * 1024;
 
 export type Answer = Extract<Reply, { ok: true }>;
 
-/** What the backend needs of the writer, wherever it runs. */
+/** The writer as seen by the backend, independent of the thread it runs on. */
 export interface WriterClient {
-  /** What the last answer said. */
+  /** The status from the last reply. */
   readonly standing: WriterStatus;
   write(generation: Generation): Promise<Answer>;
   request(request: Request): Promise<Answer>;
@@ -36,7 +36,7 @@ export class WorkerClient implements WriterClient {
   readonly #worker: Worker;
   readonly #waiters: Waiter[] = [];
   readonly #spares: ArrayBuffer[] = [];
-  /** What the last answer said. */
+  /** The status from the last reply. */
   standing: WriterStatus;
   #ended: Error | undefined;
 
@@ -45,7 +45,7 @@ export class WorkerClient implements WriterClient {
     this.standing = standing;
   }
 
-  /** Starts the thread and waits until it has the file open. */
+  /** Starts the worker and waits until it has opened the database. */
   static async start(start: WorkerStart): Promise<WorkerClient> {
     const worker = startWorker(workerPath, start);
     const { promise, resolve, reject } = Promise.withResolvers<Reply>();
@@ -68,7 +68,7 @@ export class WorkerClient implements WriterClient {
   }
 
   write(generation: Generation): Promise<Answer> {
-    // Largest first would waste the large one on a small generation; there are two of them.
+    // Take either spare: always choosing the larger would waste it on small generations.
     const buffer = encodeGeneration(generation, this.#spares.pop());
     return this.request({ kind: "write", buffer });
   }

@@ -1,4 +1,4 @@
-/** The writer's thread. */
+/** Entry point of the writer thread. */
 import { parentPort, workerData } from "node:worker_threads";
 import { collectNow } from "../../runtime/garbage.ts";
 import { sqliteDriver } from "../../runtime/sqlite.ts";
@@ -8,21 +8,23 @@ import { handleRequest, statusOf } from "./handle-request.ts";
 import type { Reply, Request, WorkerStart } from "./protocol.ts";
 import { SqliteWriter } from "./writer.ts";
 
-/** How long no request may come before the -wal file is brought home and memory is given back. Long enough that a member
- * that writes a little every few seconds does not sync its disk for each write. */
+/**
+ * Idle time before SQLite's WAL is checkpointed and caches are released. Long enough that a write every few
+ * seconds does not cause an fsync each time.
+ */
 const restAfterMs = 10_000;
 
-/** Bytes of generations between two collections of garbage. */
+/** Bytes written between garbage collections. */
 const collectBytes = 8 * 1024 * 1024;
 let uncollectedBytes = 0;
-/** Bytes of generations between two syncs of the -wal file. */
+/** Bytes written between fsyncs of the WAL. */
 const syncBytes = 1024 * 1024;
 let unsyncedBytes = 0;
 
 const port = parentPort!;
 const start = workerData as WorkerStart;
 
-/** Requests that came before the file was open. */
+/** Requests received before the database was open. */
 const early: Request[] = [];
 let writer: SqliteWriter | undefined;
 let restTimer: ReturnType<typeof setTimeout> | undefined;
@@ -39,23 +41,23 @@ function handle(request: Request): void {
     return;
   }
   clearTimeout(restTimer);
-  // Before the buffer goes back with the answer.
+  // Read the length before the reply transfers the buffer back.
   const writtenBytes = request.kind === "write" ? request.buffer.byteLength : 0;
   try {
     send(handleRequest(writer, request));
   } catch (error) {
     send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });
   }
-  // The main thread ends this one then.
+  // The main thread terminates the worker after this reply.
   if (request.kind === "close") return;
-  // After the answer: whoever waits for it need not wait for this.
+  // Maintenance runs after the reply, so that it does not delay the caller.
   atLeisure(() => writer?.needsCheckpoint && writer.checkpoint());
   syncAfter(writtenBytes);
   collectAfter(writtenBytes);
   restTimer = setTimeout(() => atLeisure(() => writer?.rest()), restAfterMs);
 }
 
-/** A sync of much at once holds up the log's: what is written often is brought to the disk in smaller portions. */
+/** Syncs in small increments, because one large fsync would delay the Raft WAL's. */
 function syncAfter(writtenBytes: number): void {
   unsyncedBytes += writtenBytes;
   if (unsyncedBytes < syncBytes) return;
@@ -63,7 +65,10 @@ function syncAfter(writtenBytes: number): void {
   atLeisure(() => writer?.syncSome());
 }
 
-/** Rows become garbage as they are written. Nobody waits for this thread's event loop, but everybody for its memory. */
+/**
+ * Collects the garbage left by written rows. Pauses are harmless in this thread, but its memory counts toward
+ * the process.
+ */
 function collectAfter(writtenBytes: number): void {
   uncollectedBytes += writtenBytes;
   if (uncollectedBytes < collectBytes) return;
@@ -71,7 +76,7 @@ function collectAfter(writtenBytes: number): void {
   collectNow();
 }
 
-/** For what nobody waits for. If it fails, the writer remembers, and the next request is told. */
+/** Runs a maintenance task. A failure is recorded in the writer and returned to the next request. */
 function atLeisure(action: () => void): void {
   try {
     action();

@@ -1,6 +1,4 @@
-/**
- * All that writes to the file, synchronously. It lives in a thread of its own (worker.ts).
- */
+/** All writes to the database. Synchronous; runs in the writer thread (worker.ts). */
 
 import { statSync } from "node:fs";
 import type { SqliteDatabase, SqliteDriver, SqliteStatement } from "../../runtime/sqlite.ts";
@@ -24,9 +22,9 @@ import { type SealOccasion, SealWriter } from "./seal.ts";
 import { prepareStateUpdate, readState, type State, values } from "./state.ts";
 
 export interface WriterOptions extends ConnectionOptions {
-  /** The -wal file is brought home when it is longer than this. */
+  /** WAL size that triggers a checkpoint. */
   readonly walBytesMax: number;
-  /** Keys of an import that are gathered before they are written. */
+  /** Number of keys that an import buffers before flushing. */
   readonly importKeysMax?: number;
 }
 
@@ -36,8 +34,8 @@ export interface Sizes {
 }
 
 /**
- * A -wal file shorter than this stays as it is: a start reads it in no time, while to bring it home writes all of its pages
- * again and syncs two files. Who writes a key now and then would pay that for each of them.
+ * A smaller WAL is not checkpointed when idle. Recovering it is fast, whereas a checkpoint rewrites its pages
+ * and syncs two files, a cost that every occasional write would incur.
  */
 const restWalBytesMin = 1024 * 1024;
 
@@ -60,9 +58,9 @@ export class SqliteWriter {
   #filling: BulkLoadSyncer | undefined;
   #state: State;
   #durable: State;
-  /** The generation that failed. Until it is written no other is, for they have to follow each other. */
+  /** The generation that failed. Others are rejected until it is written, to preserve their order. */
   #refused: { readonly appliedIndex: number; readonly error: unknown } | undefined;
-  /** Why nothing more is written, if so. */
+  /** The fatal error that stopped all writes, if any. */
   #broken: Error | undefined;
 
   constructor(driver: SqliteDriver, file: string, options: WriterOptions) {
@@ -97,7 +95,7 @@ export class SqliteWriter {
     return this.#state;
   }
 
-  /** What survives a loss of power. */
+  /** The state that survives a power failure. */
   get durable(): State {
     return this.#durable;
   }
@@ -117,7 +115,9 @@ export class SqliteWriter {
     }
   }
 
-  /** A slice of compaction. Returns how many versions it removed, and whether all is done. */
+  /**
+   * Runs one slice of compaction. Returns the number of versions removed and whether compaction is complete.
+   */
   compact(request: CompactRequest): { removed: number; done: boolean } {
     let result = { removed: 0, done: true };
     this.#transaction(() => {
@@ -129,24 +129,29 @@ export class SqliteWriter {
     return result;
   }
 
-  /** Begins to collect the keys of the file in a filter. */
+  /** Starts building the Bloom filter of keys. */
   beginKeys(memory: SharedArrayBuffer): void {
     this.#keys.begin(memory);
   }
 
-  /** Goes on with it for about `budgetMs`. Throws a BackendCorruptError, and writing can go on. */
+  /**
+   * Continues building the filter for about `budgetMs`.
+   * @throws BackendCorruptError, which does not stop later writes.
+   */
   collectKeys(budgetMs: number): { readonly looked: number; readonly done: boolean } {
     return this.#keys.slice(budgetMs);
   }
 
-  /** Has the rows of the log after `seq` read from the disk, some at a time. Undefined if there are no more after these. */
+  /** Prefetches a window of `log` after `seq`. Returns undefined on reaching the end. */
   touch(seq: number, withValues: boolean): PrefetchResult | undefined {
     return this.#toucher.touch(seq, withValues);
   }
 
   /**
-   * Moves pages from the end of the file into free ones for about `budgetMs`. True when no free page is left. Needs
-   * room in the -wal file for what it moves: if the disk is full it throws a BackendIoError, and nothing has changed.
+   * Moves pages from the end of the file into free pages for about `budgetMs`. Returns true when no free
+   * pages remain.
+   * @throws BackendIoError if the disk has no space for the moved pages in the WAL. The database is then
+   *   unchanged.
    */
   vacuum(budgetMs: number): boolean {
     const start = performance.now();
@@ -162,12 +167,12 @@ export class SqliteWriter {
     return this.#freePages() === 0;
   }
 
-  /** True when the -wal file is longer than it should be. */
+  /** Whether the WAL exceeds `walBytesMax`. */
   get needsCheckpoint(): boolean {
     return this.#walBytes() > this.#options.walBytesMax;
   }
 
-  /** Brings the -wal file home: into the database, with both synced, and cuts it to nothing. */
+  /** Copies the WAL into the database, syncs both, and truncates the WAL. */
   checkpoint(): void {
     if (this.#walBytes() > 0) this.#sealAndCheckpoint("checkpoint");
   }
@@ -178,16 +183,16 @@ export class SqliteWriter {
       this.#announceCheckpoint(occasion);
       try {
         const [row] = this.#checkpoint.all();
-        // Busy only if a reader of another process holds it up; the next checkpoint will do it.
+        // Busy only if a reader in another process blocks the checkpoint. The next one retries.
         if (row?.busy === 0) this.#durable = this.#state;
       } catch (error) {
-        // The database had no room to grow. The -wal file has everything still, for the next checkpoint.
+        // The database could not grow. The WAL is intact for the next checkpoint.
         if (!isDiskFull(error)) throw error;
       }
     });
   }
 
-  /** Brings to the disk what was written, so that it does not become much, unless nobody waits for the disk. */
+  /** Syncs recent writes to limit the amount of dirty data, unless fsync is disabled. */
   syncSome(): void {
     if (this.#filling === undefined) this.sync();
     else this.#guard(() => this.#filling?.syncAndPause());
@@ -212,7 +217,7 @@ export class SqliteWriter {
     };
   }
 
-  /** For when there is nothing to do: a -wal file of some length is brought home, and memory that is not needed given back. */
+  /** Idle maintenance: checkpoints a large WAL and releases SQLite's caches. */
   rest(): void {
     if (this.#walBytes() >= restWalBytesMin) this.checkpoint();
     this.#db.exec("PRAGMA shrink_memory");
@@ -229,12 +234,15 @@ export class SqliteWriter {
     }
   }
 
-  /** Nothing is written from now on; whoever tries gets `error`. */
+  /** Stops all writes; later attempts throw `error`. */
   giveUp(error: unknown): void {
     this.#broken ??= toBackendError(error, this.file);
   }
 
-  /** Without this, the start after a crash during the checkpoint would take the modified file for a copy and check all of it. */
+  /**
+   * Without this, a restart after a crash during the checkpoint would mistake the modified file for a copy
+   * and check all of it.
+   */
   #announceCheckpoint(occasion: SealOccasion): void {
     try {
       this.#seal.write(this.#state, occasion);
@@ -243,14 +251,14 @@ export class SqliteWriter {
     }
   }
 
-  /** The store is whole: from now on it is like any other. */
+  /** Ends bulk-load mode and enables the WAL. */
   #endFilling(): void {
     const filling = this.#filling;
     if (filling === undefined) return;
     this.#guard(() => {
       filling.sync();
       enableWal(this.#db, this.file, this.#options.sync);
-      // The header says now how the file is written to.
+      // Enabling the WAL changed the header.
       filling.sync();
       filling.close();
     });
@@ -263,7 +271,7 @@ export class SqliteWriter {
     try {
       this.#db.exec(`PRAGMA incremental_vacuum(${pages})`);
     } catch (error) {
-      // SQLite has rolled the statement back, and it held nothing of what was acknowledged: writing can go on.
+      // SQLite has rolled back the statement, which held no acknowledged data, so writes can continue.
       if (this.#canContinueAfter(error)) throw toBackendError(error, this.file);
       this.giveUp(error);
       throw this.#broken;
@@ -297,7 +305,7 @@ export class SqliteWriter {
         throw this.#broken;
       }
       this.#compactor.resetRound();
-      // Old versions of the same pages may be what takes the room.
+      // The WAL may be using the space for old versions of the same pages.
       if (isDiskFull(error)) this.checkpoint();
       throw toBackendError(error, this.file);
     }
@@ -308,8 +316,10 @@ export class SqliteWriter {
     return isDiskFull(error) || toBackendError(error, this.file) instanceof BackendCorruptError;
   }
 
-  /** Whether a transaction that was taken back can be done again: what is filled has no journal, and an import keeps in
-   * memory what it has written. */
+  /**
+   * Whether a rolled-back transaction can be retried. A bulk load has no journal, and an import's in-memory
+   * buffer cannot be rolled back.
+   */
   get #canRepeat(): boolean {
     return this.#filling === undefined && !this.#generations.isImporting;
   }
@@ -319,11 +329,11 @@ export class SqliteWriter {
     try {
       this.#db.exec("ROLLBACK");
     } catch {
-      // SQLite has rolled back by itself, as it may when the disk is full.
+      // SQLite has already rolled back, as it may when the disk is full.
     }
   }
 
-  /** Whatever fails here has lost the order of the generations, or the disk: nothing may be written after it. */
+  /** Runs an action whose failure is fatal, because write order or durability can no longer be guaranteed. */
   #guard(action: () => void): void {
     try {
       action();
