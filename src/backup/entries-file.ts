@@ -101,7 +101,7 @@ export class EntriesWriter {
   #goOn(firstIndex: RaftIndex, lastIndex: RaftIndex): void {
     this.#firstIndex ??= firstIndex;
     if (this.#lastIndex !== 0 && firstIndex !== this.#lastIndex + 1) {
-      throw new Error(`an entry of index ${firstIndex} behind one of index ${this.#lastIndex}`);
+      throw new Error(`expected entry ${this.#lastIndex + 1}, got entry ${firstIndex}`);
     }
     this.#lastIndex = lastIndex;
   }
@@ -109,7 +109,9 @@ export class EntriesWriter {
   /** Records when the member had applied the last entry added. About one per second is enough. */
   addMoment(moment: RecoveryPoint): void {
     if (moment.index !== this.#lastIndex) {
-      throw new Error(`a moment of index ${moment.index} behind an entry of index ${this.#lastIndex}`);
+      throw new Error(
+        `recovery point at index ${moment.index} does not match the last entry, ${this.#lastIndex}`,
+      );
     }
     this.#moment = moment;
     const { atMs, index, revision } = moment;
@@ -127,7 +129,7 @@ export class EntriesWriter {
   finish(): EntriesFile {
     const moment = this.#moment;
     if (this.#firstIndex === undefined || moment?.index !== this.#lastIndex) {
-      throw new Error("a file of entries has to end with an entry and its moment");
+      throw new Error("an entries file must end with an entry and its recovery point");
     }
     const totalBytes = this.bytes;
     this.#closePiece();
@@ -187,7 +189,7 @@ export function* readEntriesFile(
 ): Generator<EntriesRecord, void, undefined> {
   const end = bytes.length - checksumBytes;
   if (end < headerBytes || !magic.every((byte, at) => bytes[at] === byte)) {
-    throw new EntriesFileError(name, "this is no file of entries");
+    throw new EntriesFileError(name, "not an entries file");
   }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if ((checksum ?? crc32(bytes.subarray(0, end))) !== view.getUint32(end, true)) {

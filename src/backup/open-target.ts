@@ -21,5 +21,5 @@ export async function openTarget(place: string): Promise<BackupTarget> {
     const { openS3Target } = await import("./s3/open-s3-target.ts");
     return openS3Target(place);
   }
-  throw new Error(`"${place}" is no place for backups: a folder or s3://bucket/prefix was expected`);
+  throw new Error(`invalid backup target "${place}": expected a directory or s3://bucket/prefix`);
 }

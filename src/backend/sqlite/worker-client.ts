@@ -49,7 +49,8 @@ export class WorkerClient implements WriterClient {
   static async start(start: WorkerStart): Promise<WorkerClient> {
     const worker = startWorker(workerPath, start);
     const { promise, resolve, reject } = Promise.withResolvers<Reply>();
-    const ended = (code: number) => reject(new BackendClosedError(`the writer ended by itself (${code})`));
+    const ended = (code: number) =>
+      reject(new BackendClosedError(`writer thread exited unexpectedly with code ${code}`));
     worker.once("message", resolve);
     worker.once("error", reject);
     worker.once("exit", ended);
