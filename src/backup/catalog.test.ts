@@ -199,8 +199,8 @@ describe("the catalog", () => {
     const writer = new EntriesWriter();
     const index = 1 as RaftIndex;
     writer.addEntry({ type: EntryType.normal, term: 1 as Term, index, data: new Uint8Array(4 << 20) });
-    writer.addMoment({ index, revision: 1 as Revision, atMs: 0 });
-    const bytes = Buffer.concat(writer.finish().pieces);
+    writer.addRecoveryPoint({ index, revision: 1 as Revision, atMs: 0 });
+    const bytes = Buffer.concat(writer.finish().chunks);
     const { target } = new TestBackup();
     // The last boundary is inside the checksum.
     const ends = [1 << 20, 2 << 20, 3 << 20, bytes.length - 2, bytes.length];

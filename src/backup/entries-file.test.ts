@@ -22,14 +22,16 @@ function fileOf(records: readonly (Entry | RecoveryPoint)[]): EntriesFile {
   const writer = new EntriesWriter();
   for (const record of records) {
     if ("data" in record) writer.addEntry(record);
-    else writer.addMoment(record);
+    else writer.addRecoveryPoint(record);
   }
   return writer.finish();
 }
 
-const whole = (file: EntriesFile): Uint8Array => joined(file.pieces);
+const whole = (file: EntriesFile): Uint8Array => joined(file.chunks);
 const read = (bytes: Uint8Array): (Entry | RecoveryPoint)[] =>
-  [...readEntriesFile("a.log", bytes)].map((record) => ("entry" in record ? record.entry : record.moment));
+  [...readEntriesFile("a.log", bytes)].map((record) =>
+    "entry" in record ? record.entry : record.recoveryPoint,
+  );
 
 describe("a file of entries", () => {
   // Entries that fill a piece, that are longer than one, and without data.
@@ -53,7 +55,7 @@ describe("a file of entries", () => {
       assert.ok(writer.bytes >= before + one.data.length);
       assert.equal(writer.lastIndex, one.index);
     }
-    writer.addMoment(moment(107));
+    writer.addRecoveryPoint(moment(107));
     assert.equal(writer.finish().totalBytes, writer.bytes);
   });
 

@@ -25,17 +25,17 @@ const magic = new TextEncoder().encode("etclbak\n");
 const version = 1;
 const headerBytes = magic.length + 1;
 export const checksumBytes = 4;
-const momentKind = 7;
+const recoveryPointKind = 7;
 /** Kind, length and three numbers of at most 8 bytes. */
-const momentBytesMax = 26;
+const recoveryPointBytesMax = 26;
 /** Chunk sizes double from the minimum to the maximum. */
-const pieceBytesMin = 64 * 1024;
-const pieceBytesMax = 4 * 1024 * 1024;
+const chunkBytesMin = 64 * 1024;
+const chunkBytesMax = 4 * 1024 * 1024;
 
 /** A complete file in memory. Its upload can be retried. */
 export interface EntriesFile extends RecoveryPoint {
   readonly firstIndex: RaftIndex;
-  readonly pieces: readonly Uint8Array[];
+  readonly chunks: readonly Uint8Array[];
   readonly totalBytes: number;
 }
 
@@ -45,16 +45,16 @@ export interface EntriesFile extends RecoveryPoint {
  */
 export class EntriesWriter {
   /** Chunk buffers. Those after `#chunk` are left over from the previous file. */
-  readonly #memory: Uint8Array[] = [new Uint8Array(pieceBytesMin)];
-  readonly #pieces: Uint8Array[] = [];
-  #piece: Uint8Array = this.#memory[0]!;
+  readonly #memory: Uint8Array[] = [new Uint8Array(chunkBytesMin)];
+  readonly #chunks: Uint8Array[] = [];
+  #chunk: Uint8Array = this.#memory[0]!;
   #at = 0;
   /** Total size of the completed chunks. */
   #fullBytes = 0;
   #checksum = 0;
   #firstIndex: RaftIndex | undefined;
   #lastIndex = 0 as RaftIndex;
-  #moment: RecoveryPoint | undefined;
+  #recoveryPoint: RecoveryPoint | undefined;
 
   constructor() {
     this.begin();
@@ -62,17 +62,17 @@ export class EntriesWriter {
 
   /** Starts the next file. This reuses the buffers of the previous file and invalidates it. */
   begin(): void {
-    this.#memory.length = this.#pieces.length || 1;
-    this.#pieces.length = 0;
-    this.#piece = this.#memory[0]!;
-    this.#piece.set(magic);
-    this.#piece[magic.length] = version;
+    this.#memory.length = this.#chunks.length || 1;
+    this.#chunks.length = 0;
+    this.#chunk = this.#memory[0]!;
+    this.#chunk.set(magic);
+    this.#chunk[magic.length] = version;
     this.#at = headerBytes;
     this.#fullBytes = 0;
-    this.#checksum = crc32(this.#piece.subarray(0, headerBytes));
+    this.#checksum = crc32(this.#chunk.subarray(0, headerBytes));
     this.#firstIndex = undefined;
     this.#lastIndex = 0 as RaftIndex;
-    this.#moment = undefined;
+    this.#recoveryPoint = undefined;
   }
 
   /** The size of the file if it were finished now. */
@@ -86,7 +86,7 @@ export class EntriesWriter {
   }
 
   addEntry(entry: Entry): void {
-    this.#goOn(entry.index, entry.index);
+    this.#advance(entry.index, entry.index);
     const record = new Uint8Array(entryOverheadBytes + entry.data.length);
     this.#add(record.subarray(0, writeEntry(record, 0, entry)));
   }
@@ -94,11 +94,11 @@ export class EntriesWriter {
   /** Copies entries from the WAL, without their credentials. Every entry of a backup passes through here. */
   addRun(run: EntryRun, isRejected?: IsRejected): void {
     const { records, firstIndex, lastIndex } = redactEntries(run, isRejected);
-    this.#goOn(firstIndex, lastIndex);
+    this.#advance(firstIndex, lastIndex);
     this.#add(records);
   }
 
-  #goOn(firstIndex: RaftIndex, lastIndex: RaftIndex): void {
+  #advance(firstIndex: RaftIndex, lastIndex: RaftIndex): void {
     this.#firstIndex ??= firstIndex;
     if (this.#lastIndex !== 0 && firstIndex !== this.#lastIndex + 1) {
       throw new Error(`expected entry ${this.#lastIndex + 1}, got entry ${firstIndex}`);
@@ -107,16 +107,16 @@ export class EntriesWriter {
   }
 
   /** Records when the member had applied the last entry added. About one per second is enough. */
-  addMoment(moment: RecoveryPoint): void {
-    if (moment.index !== this.#lastIndex) {
+  addRecoveryPoint(recoveryPoint: RecoveryPoint): void {
+    if (recoveryPoint.index !== this.#lastIndex) {
       throw new Error(
-        `recovery point at index ${moment.index} does not match the last entry, ${this.#lastIndex}`,
+        `recovery point at index ${recoveryPoint.index} does not match the last entry, ${this.#lastIndex}`,
       );
     }
-    this.#moment = moment;
-    const { atMs, index, revision } = moment;
-    const record = new Uint8Array(momentBytesMax);
-    record[0] = momentKind;
+    this.#recoveryPoint = recoveryPoint;
+    const { atMs, index, revision } = recoveryPoint;
+    const record = new Uint8Array(recoveryPointBytesMax);
+    record[0] = recoveryPointKind;
     let at = writeVarint(record, 1, varintSize(atMs) + varintSize(index) + varintSize(revision));
     for (const value of [atMs, index, revision]) at = writeVarint(record, at, value);
     this.#add(record.subarray(0, at));
@@ -127,41 +127,46 @@ export class EntriesWriter {
    * the next `begin`.
    */
   finish(): EntriesFile {
-    const moment = this.#moment;
-    if (this.#firstIndex === undefined || moment?.index !== this.#lastIndex) {
+    const recoveryPoint = this.#recoveryPoint;
+    if (this.#firstIndex === undefined || recoveryPoint?.index !== this.#lastIndex) {
       throw new Error("an entries file must end with an entry and its recovery point");
     }
     const totalBytes = this.bytes;
-    this.#closePiece();
+    this.#closeChunk();
     const checksum = new Uint8Array(checksumBytes);
     new DataView(checksum.buffer).setUint32(0, this.#checksum, true);
-    return { ...moment, firstIndex: this.#firstIndex, pieces: [...this.#pieces, checksum], totalBytes };
+    return {
+      ...recoveryPoint,
+      firstIndex: this.#firstIndex,
+      chunks: [...this.#chunks, checksum],
+      totalBytes,
+    };
   }
 
   /** Fills each chunk completely, so that full pages can be written without copying (runtime/new-file.ts). */
   #add(bytes: Uint8Array): void {
     for (let taken = 0; taken < bytes.length; ) {
-      if (this.#at === this.#piece.length) this.#beginPiece();
-      const part = bytes.subarray(taken, taken + this.#piece.length - this.#at);
+      if (this.#at === this.#chunk.length) this.#startChunk();
+      const part = bytes.subarray(taken, taken + this.#chunk.length - this.#at);
       // Checksum the bytes now, while they are in the CPU cache.
       this.#checksum = crc32(part, this.#checksum);
-      this.#piece.set(part, this.#at);
+      this.#chunk.set(part, this.#at);
       this.#at += part.length;
       taken += part.length;
     }
   }
 
-  #beginPiece(): void {
-    this.#closePiece();
-    const next = this.#pieces.length;
-    this.#memory[next] ??= new Uint8Array(Math.min(pieceBytesMin * 2 ** next, pieceBytesMax));
-    this.#piece = this.#memory[next];
+  #startChunk(): void {
+    this.#closeChunk();
+    const next = this.#chunks.length;
+    this.#memory[next] ??= new Uint8Array(Math.min(chunkBytesMin * 2 ** next, chunkBytesMax));
+    this.#chunk = this.#memory[next];
   }
 
-  #closePiece(): void {
-    const piece = this.#piece.subarray(0, this.#at);
-    this.#pieces.push(piece);
-    this.#fullBytes += piece.length;
+  #closeChunk(): void {
+    const chunk = this.#chunk.subarray(0, this.#at);
+    this.#chunks.push(chunk);
+    this.#fullBytes += chunk.length;
     this.#at = 0;
   }
 }
@@ -175,7 +180,7 @@ export class EntriesFileError extends Error {
 }
 
 /** An entry, or a recovery point at which all preceding entries had been applied. */
-export type EntriesRecord = { readonly entry: Entry } | { readonly moment: RecoveryPoint };
+export type EntriesRecord = { readonly entry: Entry } | { readonly recoveryPoint: RecoveryPoint };
 
 /**
  * Verifies the file's checksum, then yields its records in order. Entry data is a view into `bytes`.
@@ -231,13 +236,13 @@ function readRecord(reader: Reader): EntriesRecord {
   const outerEnd = reader.enter();
   let record: EntriesRecord;
   if (kind === RecordKind.entry) record = { entry: readEntry(reader) };
-  else if (kind === momentKind) record = { moment: readMoment(reader) };
+  else if (kind === recoveryPointKind) record = { recoveryPoint: readRecoveryPoint(reader) };
   else throw new DecodeError(`unknown kind ${kind}`);
   reader.leave(outerEnd);
   return record;
 }
 
-function readMoment(reader: Reader): RecoveryPoint {
+function readRecoveryPoint(reader: Reader): RecoveryPoint {
   const atMs = reader.safeUint();
   const index = reader.safeUint() as RaftIndex;
   return { atMs, index, revision: reader.safeUint() as Revision };

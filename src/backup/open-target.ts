@@ -6,20 +6,20 @@ import type { BackupTarget } from "./target.ts";
  * Opens a directory or `s3://bucket/prefix`, without accessing it yet.
  * @throws Error if `location`, or the S3 settings in the environment or ~/.aws, are invalid.
  */
-export async function openTarget(place: string): Promise<BackupTarget> {
+export async function openTarget(location: string): Promise<BackupTarget> {
   // The target's name appears in logs and error messages.
-  if (/^[a-z][a-z0-9+.-]+:\/\/[^/@]*:[^@]*@/i.test(place)) {
+  if (/^[a-z][a-z0-9+.-]+:\/\/[^/@]*:[^@]*@/i.test(location)) {
     throw new Error(
       "a backup URL must not contain credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
     );
   }
-  const scheme = /^([a-z][a-z0-9+.-]+):\/\//i.exec(place)?.[1]?.toLowerCase();
+  const scheme = /^([a-z][a-z0-9+.-]+):\/\//i.exec(location)?.[1]?.toLowerCase();
   // "s3:/bucket" is a typo. Treating it as a directory would put the backup on the disk being backed up.
-  const isDir = scheme === undefined && place !== "" && !/^s3:/i.test(place);
-  if (isDir) return new DirectoryTarget(place);
+  const isDir = scheme === undefined && location !== "" && !/^s3:/i.test(location);
+  if (isDir) return new DirectoryTarget(location);
   if (scheme === "s3") {
     const { openS3Target } = await import("./s3/open-s3-target.ts");
-    return openS3Target(place);
+    return openS3Target(location);
   }
-  throw new Error(`invalid backup target "${place}": expected a directory or s3://bucket/prefix`);
+  throw new Error(`invalid backup target "${location}": expected a directory or s3://bucket/prefix`);
 }

@@ -24,13 +24,13 @@ export async function* readSnapshot(
   const hash = createHash("sha256");
   /** The last bytes read, held back because they may be the hash itself. */
   let tail: Uint8Array = new Uint8Array(0);
-  for await (const piece of target.read(name)) {
-    const end = piece.length >= hashBytes ? piece : joined([tail, piece]);
-    if (end === piece) hash.update(tail);
+  for await (const chunk of target.read(name)) {
+    const end = chunk.length >= hashBytes ? chunk : joined([tail, chunk]);
+    if (end === chunk) hash.update(tail);
     const from = Math.max(0, end.length - hashBytes);
     hash.update(end.subarray(0, from));
     tail = end.slice(from);
-    yield piece;
+    yield chunk;
   }
   if (!hash.digest().equals(tail)) throw new CorruptSnapshotError(name);
 }

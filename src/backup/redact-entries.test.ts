@@ -47,8 +47,8 @@ describe("redaction of archived entries", () => {
     const lastIndex = given.length as RaftIndex;
     const writer = new EntriesWriter();
     writer.addRun({ records, firstIndex: 1 as RaftIndex, lastIndex });
-    writer.addMoment({ atMs: 1, index: lastIndex, revision: 4 as Revision });
-    const read = [...readEntriesFile("file", new Uint8Array(Buffer.concat(writer.finish().pieces)))];
+    writer.addRecoveryPoint({ atMs: 1, index: lastIndex, revision: 4 as Revision });
+    const read = [...readEntriesFile("file", new Uint8Array(Buffer.concat(writer.finish().chunks)))];
     assert.deepEqual(
       read.flatMap((record) => ("entry" in record ? [decodeRaftRequest(record.entry.data)] : [])),
       expected.map(({ kind, bytes }) => ({ header, body: { kind: "request", field: kind.field, bytes } })),

@@ -15,7 +15,7 @@
 import type { SqliteDatabase, SqliteStatement } from "../../runtime/sqlite.ts";
 import { isMilestone, type LogHeadRow } from "./schema.ts";
 import type { State } from "./state.ts";
-import { isWholeHead, verifyLogHead } from "./verify-row.ts";
+import { isHeadIntact, verifyLogHead } from "./verify-row.ts";
 
 /** Rows processed between clock checks. */
 const rowsPerBatch = 200;
@@ -145,7 +145,7 @@ export class Compactor {
       if (!row) continue;
       this.#deleteLog.run(seq);
       removed++;
-      if (!isWholeHead(row)) {
+      if (!isHeadIntact(row)) {
         // Corruption in an obsolete version is harmless, but its key cannot be trusted.
         this.#deleteCurOf.run(seq);
         this.#deleteMilestoneOf.run(seq);

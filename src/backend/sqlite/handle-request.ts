@@ -19,7 +19,7 @@ export function handleRequest(writer: SqliteWriter, request: Request): Extract<R
       break;
     case "keys":
       if (request.memory) writer.beginKeys(request.memory);
-      ({ looked: scanned, done } = writer.collectKeys(request.budgetMs));
+      ({ scanned, done } = writer.collectKeys(request.budgetMs));
       break;
     case "touch": {
       const touched = writer.touch(request.seq, request.withValues);

@@ -13,7 +13,7 @@ import { toBackendError } from "./failures.ts";
 import { noBytes, versionFrom } from "./heads.ts";
 import { type CurRow, fileName, type LogRow, type MetaRow } from "./schema.ts";
 import { emptyState, readState, type State, toPosition } from "./state.ts";
-import { isWholeHead, keyName } from "./verify-row.ts";
+import { isHeadIntact, keyName } from "./verify-row.ts";
 
 const cacheBytes = 16 * 1024 * 1024;
 const generationBytes = 4 * 1024 * 1024;
@@ -175,7 +175,7 @@ export class Salvage {
     for (let seq = 1; seq < end; seq++) {
       const row = this.#attempt(() => select.get(seq) ?? null);
       if (row === null && mayHaveGaps) return;
-      if (row && row.seq >= seq && isWholeHead(row) && (mayHaveGaps || row.seq === seq)) {
+      if (row && row.seq >= seq && isHeadIntact(row) && (mayHaveGaps || row.seq === seq)) {
         mayHaveGaps &&= row.main <= compactRevision;
         seq = row.seq;
         yield row;

@@ -6,7 +6,7 @@ import { noBytes, versionFrom } from "./heads.ts";
 import type { PastReader } from "./past.ts";
 import { curColumns, joinedLiving, type PointReader, verifyJoinedLiving } from "./points.ts";
 import type { LogRow } from "./schema.ts";
-import { SparseReader, type Stretch } from "./sparse.ts";
+import { type Segment, SparseReader } from "./sparse.ts";
 import { outOfOrder, verifyCur } from "./verify-row.ts";
 
 /** Default number of keys visited per part: 5 ms at 1 us per row. */
@@ -160,7 +160,7 @@ export class ScanReader {
     let next = from;
     for (let entriesMax = firstSegmentKeys; ; entriesMax *= 4) {
       const left = visits - walk.visited;
-      const segment = left > 0 ? this.#sparse.stretch(next, to, Math.min(entriesMax, left)) : undefined;
+      const segment = left > 0 ? this.#sparse.nextSegment(next, to, Math.min(entriesMax, left)) : undefined;
       if (segment === undefined) break;
       const { keys, size, past, last } = walk;
       const count = keys.length;
@@ -189,10 +189,10 @@ export class ScanReader {
    * or undefined if unknown.
    */
   #visitSegment(
-    segment: Stretch,
+    segment: Segment,
     options: ScanPartOptions,
     walk: Walk,
-  ): { live: number; reached: Stretch | undefined } {
+  ): { live: number; reached: Segment | undefined } {
     const { atRevision, limit, keysOnly = false } = options;
     const rowsMax = limit - walk.keys.length;
     let rows = 0;

@@ -16,7 +16,7 @@ import type { LogRow } from "./schema.ts";
 /** Uses IS NOT TRUE because a column with a corrupt type makes the condition NULL. */
 const notDead = "(c.version = 0 AND c.create_rev = 0 AND c.main <= +? AND c.seq <= +?) IS NOT TRUE";
 
-export interface Stretch {
+export interface Segment {
   readonly from: Uint8Array;
   /** The exclusive end of the segment; a key that exists in the table. */
   readonly end: Uint8Array;
@@ -50,7 +50,7 @@ export class SparseReader {
    * Returns the next segment of at most `entriesMax` entries in [from, to), or undefined if only the span's
    * last entry remains. That entry is always excluded, because the walk that ends there must verify it.
    */
-  stretch(from: Uint8Array, to: Uint8Array | undefined, entriesMax: number): Stretch | undefined {
+  nextSegment(from: Uint8Array, to: Uint8Array | undefined, entriesMax: number): Segment | undefined {
     const bounds =
       to === undefined
         ? this.#unbounded.get(from, entriesMax, from)
@@ -64,18 +64,18 @@ export class SparseReader {
    * Returns the first `limit` entries that are not known to be deleted at revision `at`. The caller must
    * verify them.
    */
-  rows({ from, end }: Stretch, at: number, keysOnly: boolean, limit: number): Iterable<LogRow> {
-    const place = this.#past.seqOf(at, lastSub);
-    return (keysOnly ? this.#heads : this.#rows).iterate(from, end, at, place, limit);
+  rows({ from, end }: Segment, at: number, keysOnly: boolean, limit: number): Iterable<LogRow> {
+    const seq = this.#past.seqOf(at, lastSub);
+    return (keysOnly ? this.#heads : this.#rows).iterate(from, end, at, seq, limit);
   }
 
   /**
    * Returns the number of entries in a segment, given the number of non-tombstones that `rows` returned.
    * Undefined if the remainder differs from the tombstone count, which means that a live row was skipped.
    */
-  entriesOf({ from, end, entries }: Stretch, living: number): number | undefined {
+  entriesOf({ from, end, entries }: Segment, live: number): number | undefined {
     const all = entries ?? this.#entries.get(from, end)!.n;
-    return all - living === this.#tombstones.get(from, end)!.n ? all : undefined;
+    return all - live === this.#tombstones.get(from, end)!.n ? all : undefined;
   }
 }
 

@@ -131,7 +131,7 @@ export class SqliteBackend implements Backend {
     this.#isFilling = options.isFilling ?? false;
     this.corruptionJournal = journal;
     this.#keys = new KnownKeys(options.searchesBeforeFilter);
-    const { state, durable } = client.standing;
+    const { state, durable } = client.status;
     this.file = file;
     this.#db = db;
     this.#client = client;
@@ -233,11 +233,11 @@ export class SqliteBackend implements Backend {
    * it does while a statement is open, reads would silently be stale.
    */
   #assertReadable(): void {
-    const { state } = this.#client.standing;
+    const { state } = this.#client.status;
     const row = this.#read(() => this.#readState.get());
     const { revision = 0, applied_index = 0 } = row ?? {};
-    const isThere = revision >= state.revision && applied_index >= state.applied_index;
-    assert(isThere, `${this.file}: revision ${state.revision} was written, and ${revision} is read`);
+    const isVisible = revision >= state.revision && applied_index >= state.applied_index;
+    assert(isVisible, `${this.file}: revision ${state.revision} was written, and ${revision} is read`);
   }
 
   async sync(): Promise<void> {
@@ -255,17 +255,17 @@ export class SqliteBackend implements Backend {
     const batchRows = pace?.batchRows ?? Number.MAX_SAFE_INTEGER;
     return this.#inBackground(async () => {
       let removed = 0;
-      let left = batchRows;
+      let remaining = batchRows;
       while (!this.#closed && !signal?.aborted) {
-        const request = { kind: "compact", revision, budgetMs: sliceMs, rowsMax: left } as const;
+        const request = { kind: "compact", revision, budgetMs: sliceMs, rowsMax: remaining } as const;
         const slice = await this.#client.request(request);
         this.#catchUp();
         removed += slice.removed;
         if (slice.done) break;
-        left -= slice.removed;
-        if (left > 0) continue;
+        remaining -= slice.removed;
+        if (remaining > 0) continue;
         await pace?.rest();
-        left = batchRows;
+        remaining = batchRows;
       }
       return { removed };
     });
@@ -283,7 +283,7 @@ export class SqliteBackend implements Backend {
   }
 
   sizes(): { totalBytes: number; inUseBytes: number } {
-    return this.#client.standing.sizes;
+    return this.#client.status.sizes;
   }
 
   async close(): Promise<void> {
@@ -332,7 +332,7 @@ export class SqliteBackend implements Backend {
   }
 
   #catchUp(): void {
-    const { state, durable } = this.#client.standing;
+    const { state, durable } = this.#client.status;
     this.#horizon.written(state);
     this.#position = toPosition(state);
     this.#durable = toPosition(durable);

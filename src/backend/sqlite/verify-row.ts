@@ -24,12 +24,12 @@ export function verifyCur(row: CurRow, key: Uint8Array, file: string): void {
   }
 }
 
-export function isWholeHead(row: LogHeadRow): boolean {
+export function isHeadIntact(row: LogHeadRow): boolean {
   return headCheck(row, row.prev, row.key) === row.head_check;
 }
 
 export function verifyLogHead(row: LogHeadRow, file: string): void {
-  if (!isWholeHead(row)) {
+  if (!isHeadIntact(row)) {
     throw new BackendCorruptError(file, `row ${row.seq} of log`, "a version fails its checksum");
   }
 }

@@ -16,19 +16,19 @@ const spareBuffersMax = 2;
 /** A buffer larger than this is not kept. */
 const spareBytesMax = 16 * 1024 * 1024;
 
-export type Answer = Extract<Reply, { ok: true }>;
+export type SuccessReply = Extract<Reply, { ok: true }>;
 
 /** The writer as seen by the backend, independent of the thread it runs on. */
 export interface WriterClient {
   /** The status from the last reply. */
-  readonly standing: WriterStatus;
-  write(generation: Generation): Promise<Answer>;
-  request(request: Request): Promise<Answer>;
+  readonly status: WriterStatus;
+  write(generation: Generation): Promise<SuccessReply>;
+  request(request: Request): Promise<SuccessReply>;
   close(): Promise<void>;
 }
 
 interface Waiter {
-  resolve(answer: Answer): void;
+  resolve(reply: SuccessReply): void;
   reject(error: Error): void;
 }
 
@@ -37,46 +37,46 @@ export class WorkerClient implements WriterClient {
   readonly #waiters: Waiter[] = [];
   readonly #spares: ArrayBuffer[] = [];
   /** The status from the last reply. */
-  standing: WriterStatus;
-  #ended: Error | undefined;
+  status: WriterStatus;
+  #exitError: Error | undefined;
 
-  private constructor(worker: Worker, standing: WriterStatus) {
+  private constructor(worker: Worker, status: WriterStatus) {
     this.#worker = worker;
-    this.standing = standing;
+    this.status = status;
   }
 
   /** Starts the worker and waits until it has opened the database. */
   static async start(start: WorkerStart): Promise<WorkerClient> {
     const worker = startWorker(workerPath, start);
     const { promise, resolve, reject } = Promise.withResolvers<Reply>();
-    const ended = (code: number) =>
+    const onExit = (code: number) =>
       reject(new BackendClosedError(`writer thread exited unexpectedly with code ${code}`));
     worker.once("message", resolve);
     worker.once("error", reject);
-    worker.once("exit", ended);
+    worker.once("exit", onExit);
     const first = await promise;
     worker.off("error", reject);
-    worker.off("exit", ended);
+    worker.off("exit", onExit);
     if (!first.ok) {
       await worker.terminate();
       throw fromFailure(first.failure);
     }
     const client = new WorkerClient(worker, first.status);
-    worker.on("message", (reply: Reply) => client.#answered(reply));
+    worker.on("message", (reply: Reply) => client.#onReply(reply));
     worker.on("error", (error: Error) => client.#end(error));
     worker.on("exit", () => client.#end(new BackendClosedError()));
     return client;
   }
 
-  write(generation: Generation): Promise<Answer> {
+  write(generation: Generation): Promise<SuccessReply> {
     // Take either spare: always choosing the larger would waste it on small generations.
     const buffer = encodeGeneration(generation, this.#spares.pop());
     return this.request({ kind: "write", buffer });
   }
 
-  request(request: Request): Promise<Answer> {
-    if (this.#ended) return Promise.reject(this.#ended);
-    const { promise, resolve, reject } = Promise.withResolvers<Answer>();
+  request(request: Request): Promise<SuccessReply> {
+    if (this.#exitError) return Promise.reject(this.#exitError);
+    const { promise, resolve, reject } = Promise.withResolvers<SuccessReply>();
     this.#waiters.push({ resolve, reject });
     if (request.kind === "write") this.#worker.postMessage(request, [request.buffer]);
     else this.#worker.postMessage(request);
@@ -91,13 +91,13 @@ export class WorkerClient implements WriterClient {
     }
   }
 
-  #answered(reply: Reply): void {
+  #onReply(reply: Reply): void {
     const waiter = this.#waiters.shift()!;
     if (!reply.ok) {
       waiter.reject(fromFailure(reply.failure));
       return;
     }
-    this.standing = reply.status;
+    this.status = reply.status;
     const { buffer } = reply;
     if (buffer && buffer.byteLength <= spareBytesMax && this.#spares.length < spareBuffersMax) {
       this.#spares.push(buffer);
@@ -106,7 +106,7 @@ export class WorkerClient implements WriterClient {
   }
 
   #end(error: Error): void {
-    this.#ended ??= error;
-    for (const waiter of this.#waiters.splice(0)) waiter.reject(this.#ended);
+    this.#exitError ??= error;
+    for (const waiter of this.#waiters.splice(0)) waiter.reject(this.#exitError);
   }
 }

@@ -12,7 +12,7 @@ import { SqliteWriter } from "./writer.ts";
  * Idle time before SQLite's WAL is checkpointed and caches are released. Long enough that a write every few
  * seconds does not cause an fsync each time.
  */
-const restAfterMs = 10_000;
+const idleAfterMs = 10_000;
 
 /** Bytes written between garbage collections. */
 const collectBytes = 8 * 1024 * 1024;
@@ -25,9 +25,9 @@ const port = parentPort!;
 const start = workerData as WorkerStart;
 
 /** Requests received before the database was open. */
-const early: Request[] = [];
+const pending: Request[] = [];
 let writer: SqliteWriter | undefined;
-let restTimer: ReturnType<typeof setTimeout> | undefined;
+let idleTimer: ReturnType<typeof setTimeout> | undefined;
 
 function send(reply: Reply): void {
   const buffer = reply.ok ? reply.buffer : undefined;
@@ -37,10 +37,10 @@ function send(reply: Reply): void {
 
 function handle(request: Request): void {
   if (!writer) {
-    early.push(request);
+    pending.push(request);
     return;
   }
-  clearTimeout(restTimer);
+  clearTimeout(idleTimer);
   // Read the length before the reply transfers the buffer back.
   const writtenBytes = request.kind === "write" ? request.buffer.byteLength : 0;
   try {
@@ -51,10 +51,10 @@ function handle(request: Request): void {
   // The main thread terminates the worker after this reply.
   if (request.kind === "close") return;
   // Maintenance runs after the reply, so that it does not delay the caller.
-  atLeisure(() => writer?.needsCheckpoint && writer.checkpoint());
+  runMaintenance(() => writer?.needsCheckpoint && writer.checkpoint());
   syncAfter(writtenBytes);
   collectAfter(writtenBytes);
-  restTimer = setTimeout(() => atLeisure(() => writer?.rest()), restAfterMs);
+  idleTimer = setTimeout(() => runMaintenance(() => writer?.onIdle()), idleAfterMs);
 }
 
 /** Syncs in small increments, because one large fsync would delay the Raft WAL's. */
@@ -62,7 +62,7 @@ function syncAfter(writtenBytes: number): void {
   unsyncedBytes += writtenBytes;
   if (unsyncedBytes < syncBytes) return;
   unsyncedBytes = 0;
-  atLeisure(() => writer?.syncSome());
+  runMaintenance(() => writer?.syncSome());
 }
 
 /**
@@ -77,11 +77,11 @@ function collectAfter(writtenBytes: number): void {
 }
 
 /** Runs a maintenance task. A failure is recorded in the writer and returned to the next request. */
-function atLeisure(action: () => void): void {
+function runMaintenance(action: () => void): void {
   try {
     action();
   } catch (error) {
-    writer?.giveUp(error);
+    writer?.fail(error);
   }
 }
 
@@ -97,7 +97,7 @@ sqliteDriver(start.driver).then(
       return;
     }
     send({ ok: true, status: statusOf(writer), removed: 0, scanned: 0, done: true });
-    for (const request of early.splice(0)) handle(request);
+    for (const request of pending.splice(0)) handle(request);
   },
   (error: unknown) => {
     send({ ok: false, failure: toFailure(toBackendError(error, start.file)) });

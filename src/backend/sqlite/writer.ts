@@ -37,7 +37,7 @@ export interface Sizes {
  * A smaller WAL is not checkpointed when idle. Recovering it is fast, whereas a checkpoint rewrites its pages
  * and syncs two files, a cost that every occasional write would incur.
  */
-const restWalBytesMin = 1024 * 1024;
+const idleWalBytesMin = 1024 * 1024;
 
 export class SqliteWriter {
   readonly file: string;
@@ -47,7 +47,7 @@ export class SqliteWriter {
   readonly #seal: SealWriter;
   readonly #compactor: Compactor;
   readonly #keys: KeyCollector;
-  readonly #toucher: LogPrefetchReader;
+  readonly #prefetcher: LogPrefetchReader;
   readonly #updateState: SqliteStatement;
   readonly #begin: SqliteStatement;
   readonly #commit: SqliteStatement;
@@ -59,9 +59,9 @@ export class SqliteWriter {
   #state: State;
   #durable: State;
   /** The generation that failed. Others are rejected until it is written, to preserve their order. */
-  #refused: { readonly appliedIndex: number; readonly error: unknown } | undefined;
+  #failedWrite: { readonly appliedIndex: number; readonly error: unknown } | undefined;
   /** The fatal error that stopped all writes, if any. */
-  #broken: Error | undefined;
+  #fatalError: Error | undefined;
 
   constructor(driver: SqliteDriver, file: string, options: WriterOptions) {
     this.file = file;
@@ -76,7 +76,7 @@ export class SqliteWriter {
       this.#seal = new SealWriter(db, file, this.#state);
       this.#generations = new GenerationWriter(db, file, this.#keys, this.#seal, options.importKeysMax);
       this.#compactor = new Compactor(db, file);
-      this.#toucher = new LogPrefetchReader(db);
+      this.#prefetcher = new LogPrefetchReader(db);
       this.#updateState = prepareStateUpdate(db);
       this.#begin = db.prepare("BEGIN IMMEDIATE");
       this.#commit = db.prepare("COMMIT");
@@ -103,14 +103,15 @@ export class SqliteWriter {
   write(buffer: ArrayBuffer): void {
     const generation = new GenerationReader(buffer);
     const { appliedIndex } = generation;
-    if (this.#refused !== undefined && this.#refused.appliedIndex !== appliedIndex) throw this.#refused.error;
-    this.#refused = undefined;
+    if (this.#failedWrite !== undefined && this.#failedWrite.appliedIndex !== appliedIndex)
+      throw this.#failedWrite.error;
+    this.#failedWrite = undefined;
     try {
       this.#transaction(() => {
         return this.#generations.apply(generation, this.#state, () => this.#filling?.syncAndPause());
       });
     } catch (error) {
-      this.#refused = { appliedIndex, error };
+      this.#failedWrite = { appliedIndex, error };
       throw error;
     }
   }
@@ -138,13 +139,13 @@ export class SqliteWriter {
    * Continues building the filter for about `budgetMs`.
    * @throws BackendCorruptError, which does not stop later writes.
    */
-  collectKeys(budgetMs: number): { readonly looked: number; readonly done: boolean } {
+  collectKeys(budgetMs: number): { readonly scanned: number; readonly done: boolean } {
     return this.#keys.slice(budgetMs);
   }
 
   /** Prefetches a window of `log` after `seq`. Returns undefined on reaching the end. */
   touch(seq: number, withValues: boolean): PrefetchResult | undefined {
-    return this.#toucher.touch(seq, withValues);
+    return this.#prefetcher.touch(seq, withValues);
   }
 
   /**
@@ -178,7 +179,7 @@ export class SqliteWriter {
   }
 
   #sealAndCheckpoint(occasion: SealOccasion): void {
-    if (this.#broken || !hasSpaceForCheckpoint(this.#db, this.file)) return;
+    if (this.#fatalError || !hasSpaceForCheckpoint(this.#db, this.file)) return;
     this.#guard(() => {
       this.#announceCheckpoint(occasion);
       try {
@@ -200,7 +201,7 @@ export class SqliteWriter {
 
   /** Makes what was written durable. */
   sync(): void {
-    this.#throwIfBroken();
+    this.#throwIfFailed();
     this.#endFilling();
     if (this.#durable === this.#state) return;
     if (this.#options.sync) {
@@ -218,8 +219,8 @@ export class SqliteWriter {
   }
 
   /** Idle maintenance: checkpoints a large WAL and releases SQLite's caches. */
-  rest(): void {
-    if (this.#walBytes() >= restWalBytesMin) this.checkpoint();
+  onIdle(): void {
+    if (this.#walBytes() >= idleWalBytesMin) this.checkpoint();
     this.#db.exec("PRAGMA shrink_memory");
   }
 
@@ -235,8 +236,8 @@ export class SqliteWriter {
   }
 
   /** Stops all writes; later attempts throw `error`. */
-  giveUp(error: unknown): void {
-    this.#broken ??= toBackendError(error, this.file);
+  fail(error: unknown): void {
+    this.#fatalError ??= toBackendError(error, this.file);
   }
 
   /**
@@ -267,14 +268,14 @@ export class SqliteWriter {
   }
 
   #movePages(pages: number): void {
-    this.#throwIfBroken();
+    this.#throwIfFailed();
     try {
       this.#db.exec(`PRAGMA incremental_vacuum(${pages})`);
     } catch (error) {
       // SQLite has rolled back the statement, which held no acknowledged data, so writes can continue.
       if (this.#canContinueAfter(error)) throw toBackendError(error, this.file);
-      this.giveUp(error);
-      throw this.#broken;
+      this.fail(error);
+      throw this.#fatalError;
     }
   }
 
@@ -287,7 +288,7 @@ export class SqliteWriter {
   }
 
   #transaction(change: () => State): void {
-    this.#throwIfBroken();
+    this.#throwIfFailed();
     // The database file must stop claiming to be closed before a checkpoint changes any other page of it.
     if (this.#seal.isClosed) this.#sealAndCheckpoint("checkpoint");
     try {
@@ -300,9 +301,9 @@ export class SqliteWriter {
       this.#state = next;
     } catch (error) {
       this.#rollBack();
-      if (!this.#canContinueAfter(error) || !this.#canRepeat) {
-        this.giveUp(error);
-        throw this.#broken;
+      if (!this.#canContinueAfter(error) || !this.#canRetry) {
+        this.fail(error);
+        throw this.#fatalError;
       }
       this.#compactor.resetRound();
       // The WAL may be using the space for old versions of the same pages.
@@ -320,7 +321,7 @@ export class SqliteWriter {
    * Whether a rolled-back transaction can be retried. A bulk load has no journal, and an import's in-memory
    * buffer cannot be rolled back.
    */
-  get #canRepeat(): boolean {
+  get #canRetry(): boolean {
     return this.#filling === undefined && !this.#generations.isImporting;
   }
 
@@ -338,13 +339,13 @@ export class SqliteWriter {
     try {
       action();
     } catch (error) {
-      this.giveUp(error);
+      this.fail(error);
       this.#rollBack();
-      throw this.#broken;
+      throw this.#fatalError;
     }
   }
 
-  #throwIfBroken(): void {
-    if (this.#broken) throw this.#broken;
+  #throwIfFailed(): void {
+    if (this.#fatalError) throw this.#fatalError;
   }
 }

@@ -9,25 +9,25 @@ import { handleRequest, statusOf } from "../sqlite/handle-request.ts";
 import type { Request, WriterStatus } from "../sqlite/protocol.ts";
 import { fileName } from "../sqlite/schema.ts";
 import { SqliteBackend } from "../sqlite/sqlite-backend.ts";
-import type { Answer, WriterClient } from "../sqlite/worker-client.ts";
+import type { SuccessReply, WriterClient } from "../sqlite/worker-client.ts";
 import { SqliteWriter, type WriterOptions } from "../sqlite/writer.ts";
 
 class LocalClient implements WriterClient {
   readonly #writer: SqliteWriter;
-  standing: WriterStatus;
+  status: WriterStatus;
 
   constructor(writer: SqliteWriter) {
     this.#writer = writer;
-    this.standing = statusOf(writer);
+    this.status = statusOf(writer);
   }
 
-  write(generation: Generation): Promise<Answer> {
+  write(generation: Generation): Promise<SuccessReply> {
     return this.request({ kind: "write", buffer: encodeGeneration(generation) });
   }
 
-  async request(request: Request): Promise<Answer> {
+  async request(request: Request): Promise<SuccessReply> {
     const reply = handleRequest(this.#writer, request);
-    this.standing = reply.status;
+    this.status = reply.status;
     return reply;
   }
 

@@ -60,9 +60,9 @@ export class TestBackup {
       const data = new TextEncoder().encode(`${log}${index}`);
       writer.addEntry({ type: EntryType.normal, term: 1 as Term, index: index as RaftIndex, data });
     }
-    writer.addMoment(last);
+    writer.addRecoveryPoint(last);
     const file = writer.finish();
-    this.target.files.set(formatName({ kind: "entries", timeline, ...file }), Buffer.concat(file.pieces));
+    this.target.files.set(formatName({ kind: "entries", timeline, ...file }), Buffer.concat(file.chunks));
   }
 
   /** All histories, or the one that ends with `timeline`. */

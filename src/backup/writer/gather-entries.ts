@@ -76,7 +76,7 @@ export class EntriesGatherer {
       if (index > this.#last.index) {
         // Cut between two points: by the time of the next one it was applied, and nobody knows how many revisions later.
         this.#last = index === point.index ? point : { ...this.#last, index, atMs: point.atMs };
-        writer.addMoment(this.#last);
+        writer.addRecoveryPoint(this.#last);
         // What was there before a restart has waited already.
         this.#sinceMs ??= point.notedMs ?? Number.NEGATIVE_INFINITY;
       }

@@ -125,7 +125,7 @@ export class TimelineWriter {
         const after = Math.max(0, from.index - count) as RaftIndex;
         const reader = await LiveReader.open(this.#context.deps.log, after);
         await reader.read(from, (run) => writer.addRun(run, this.#context.deps.server.isRejected));
-        writer.addMoment(from);
+        writer.addRecoveryPoint(from);
         // After a failure the next entries serve the same purpose.
         return await this.#sendFile(writer.finish()).catch(() => {});
       } catch {
@@ -223,7 +223,7 @@ export class TimelineWriter {
     const name = formatName({ kind: "entries", timeline: this.#timeline.id, ...file });
     try {
       await this.#prepareUpload(file.index);
-      await this.#upload(name, file.pieces, file.totalBytes, this.#stop.signal, this.#lastName);
+      await this.#upload(name, file.chunks, file.totalBytes, this.#stop.signal, this.#lastName);
     } catch (error) {
       this.#isOver ||= error instanceof FileGoneError;
       throw error;

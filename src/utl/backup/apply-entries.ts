@@ -79,13 +79,14 @@ export async function applyEntries(
           if (record.entry.index >= expected) between.push(record.entry);
           continue;
         }
-        const { moment } = record;
-        isThere ||= goal.atMs !== undefined && moment.index > anchorIndex && moment.atMs > goal.atMs;
+        const { recoveryPoint } = record;
+        isThere ||=
+          goal.atMs !== undefined && recoveryPoint.index > anchorIndex && recoveryPoint.atMs > goal.atMs;
         const left: readonly Entry[] = isThere ? between : await applyUpTo(goal, between, replay);
-        if (left.length < between.length) reached = { ...momentOf(replay), atMs: moment.atMs };
+        if (left.length < between.length) reached = { ...momentOf(replay), atMs: recoveryPoint.atMs };
         isThere ||= left.length > 0;
         const text = firstChange(left);
-        if (text !== undefined) return { moment: reached, next: { text, atMs: moment.atMs } };
+        if (text !== undefined) return { moment: reached, next: { text, atMs: recoveryPoint.atMs } };
         between = [];
       }
       if (!isThere && replay.position.appliedIndex < file.index) {

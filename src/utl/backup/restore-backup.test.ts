@@ -234,11 +234,11 @@ describe("a restore from a backup", () => {
     const index = (last.index + 1) as RaftIndex;
     const writer = new EntriesWriter();
     writer.addEntry({ type: EntryType.normal, term: 9 as Term, index, data: Uint8Array.of(0x22, 5) });
-    writer.addMoment({ index, revision: last.revision, atMs: last.atMs });
+    writer.addRecoveryPoint({ index, revision: last.revision, atMs: last.atMs });
     const file = writer.finish();
     await server.target.create(
       formatName({ kind: "entries", timeline, ...file }),
-      file.pieces,
+      file.chunks,
       file.totalBytes,
     );
     await assert.rejects(restore(server.target), /entries-\S+: an entry cannot be decoded.*--to-revision 1 /);

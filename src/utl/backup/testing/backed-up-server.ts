@@ -118,7 +118,7 @@ export class BackedUpServer {
     const moment = { index, revision: server.store.revision, atMs: beginMs + this.states.length * 1000 };
     this.states.push({ ...stateOf(server.store), ...moment });
     for (const entry of this.#wal.entries.slice(this.#sent, index)) this.#writer.addEntry(entry);
-    if (index > this.#sent) this.#writer.addMoment(moment);
+    if (index > this.#sent) this.#writer.addRecoveryPoint(moment);
     this.#sent = index;
     return moment;
   }
@@ -128,7 +128,7 @@ export class BackedUpServer {
     const file = this.#writer.finish();
     this.#writer = new EntriesWriter();
     const name = formatName({ kind: "entries", timeline: this.#timeline, ...file });
-    await this.target.create(name, file.pieces, file.totalBytes);
+    await this.target.create(name, file.chunks, file.totalBytes);
   }
 
   async snapshot(): Promise<void> {
