@@ -1,28 +1,28 @@
-/** The lines of --version: etcd's, which programs read, and one of our own. */
+/** The output of `--version`: etcd's lines, which other tools parse, followed by the etclite version. */
 import packageJson from "../../package.json" with { type: "json" };
 import { etcdVersion } from "../lib/versions.ts";
 
-/** Put in by compile.ts. */
+/** Defined at build time by compile.ts. */
 declare const ETCLITE_GIT_SHA: string | undefined;
 
 export const etcliteVersion: string = packageJson.version;
 export const gitSha: string = typeof ETCLITE_GIT_SHA === "string" ? ETCLITE_GIT_SHA : "Not provided";
 
-/** Go's names for systems and processors, where Node's differ. */
+/** Go's OS and architecture names, where they differ from Node's. */
 const goNames: Readonly<Record<string, string>> = { win32: "windows", x64: "amd64", ia32: "386" };
 const goName = (name: string): string => goNames[name] ?? name;
 
 export const goOs: string = goName(process.platform);
 export const goArch: string = goName(process.arch);
 
-/** "Bun 1.4.5" and the like. */
+/** Returns the JavaScript runtime and its version, such as "Bun 1.4.5". */
 export function runtimeVersion(): string {
   const { bun, deno, node } = process.versions;
   if (bun) return `Bun ${bun}`;
   return deno ? `Deno ${deno}` : `Node ${node}`;
 }
 
-/** What stands where etcd names its Go: there is none. */
+/** Placeholder for the fields in which etcd reports its Go version. */
 export const goVersion = (): string => `none (${runtimeVersion()})`;
 
 export function versionText(): string {

@@ -1,4 +1,4 @@
-/** What a program does with a server: `kv`, `lease`, `watch`, `lock`, and `raw` for everything else. */
+/** The library's client API: `kv`, `lease`, `watch` and `lock`, plus `raw` for all other RPCs. */
 import { Client } from "../client/client.ts";
 import { KeyValues } from "./kv.ts";
 import { Leases } from "./leases.ts";
@@ -15,7 +15,9 @@ export interface User {
 export class EtcdClient {
   readonly kv: KeyValues;
   readonly lease: Leases;
-  /** Every method of etcd's services: `raw.unary(cluster.memberList, {})`, with the tables of "etclite/methods". */
+  /**
+   * Calls any etcd RPC, using the descriptors from "etclite/methods": `raw.unary(cluster.memberList, {})`.
+   */
   readonly raw: Client;
 
   constructor(raw: Client) {
@@ -24,23 +26,23 @@ export class EtcdClient {
     this.lease = new Leases(raw);
   }
 
-  /** To a server in this process. */
+  /** Creates a client for a server in this process. */
   static inProcess(server: LocalServer, user: User | undefined): EtcdClient {
     return new EtcdClient(new Client({ endpoints: [], channel: new LocalChannel(server), user }));
   }
 
-  /** Resolves when the server watches. */
+  /** Watches a key or range. Resolves once the server has created the watch. */
   watch(key: Bytes, options?: WatchOptions): Promise<Watcher> {
     return Watcher.open(this.raw, key, options);
   }
 
-  /** Waits for a lock that one holder in the cluster has. Loaded when the first is wanted. */
+  /** Acquires a cluster-wide lock, waiting until it is free. */
   async lock(name: string, options: LockOptions = {}): Promise<HeldLock> {
     const { HeldLock } = await import("./lock.ts");
     return HeldLock.get(this.raw, name, options);
   }
 
-  /** Ends all calls. */
+  /** Cancels all in-flight calls. */
   close(): void {
     this.raw.close();
   }

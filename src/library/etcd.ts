@@ -1,7 +1,7 @@
 /**
- * etcd inside a program, for tests and tools:
+ * An embedded etcd server for tests and tools:
  *
- *     await using etcd = await Etcd.start({ memory: true });
+ * await using etcd = await Etcd.start({ memory: true });
  *     await etcd.client.kv.put("greeting", "hello");
  *     etcd.endpoint;   // "http://127.0.0.1:41234", for any other client
  */
@@ -15,29 +15,35 @@ import { EtcdClient, type User } from "./etcd-client.ts";
 import type { LocalServer } from "./local-channel.ts";
 
 export interface EtcdOptions extends Omit<SettingsInput, "logLevel"> {
-  /** Keeps everything in memory: no file is written, and all is gone at the end. Otherwise `dataDir` is needed. */
+  /** Keeps all data in memory, so it is lost on close. If not set, `dataDir` is required. */
   readonly memory?: boolean;
-  /** Where clients connect. A free port of the loopback interface by default. */
+  /** URLs to listen on for clients. Default: a free port on the loopback interface. */
   readonly listenClientUrls?: string | readonly string[];
-  /** Set together with `initialCluster` for a member of a cluster of several; without it this one stays alone. */
+  /**
+   * Set this together with `initialCluster` for a multi-member cluster. Without it, the server is a single
+   * member.
+   */
   readonly listenPeerUrls?: string | readonly string[];
-  /** Takes lines of the log, as JSON. Without it there is no log. */
+  /** Receives each server log line as JSON. Without it, nothing is logged. */
   readonly onLog?: (line: string) => void;
   readonly logLevel?: LogLevel;
-  /** Called when the server cannot go on; it is to be closed then. The error is also the `cause` of what later calls fail with. */
+  /**
+   * Called on a fatal error, after which the server must be closed. The error is also the `cause` of later
+   * call failures.
+   */
   readonly onFatal?: (error: Error) => void;
 }
 
 const anyPort = "http://127.0.0.1:0";
 
 export class Etcd implements AsyncDisposable {
-  /** `http://127.0.0.1:PORT`: where other clients reach this server. */
+  /** The URL for network clients, such as `http://127.0.0.1:PORT`. */
   readonly endpoint: string;
-  /** Reaches the server without a socket. */
+  /** An in-process client that bypasses the network. */
   readonly client: EtcdClient;
   readonly #server: InProcessServer;
   readonly #local: LocalServer;
-  /** Those of `clientAs` that are open. */
+  /** Open clients created by `clientAs`. */
   readonly #others = new Set<EtcdClient>();
   #closed: Promise<void> | undefined;
 
@@ -48,7 +54,10 @@ export class Etcd implements AsyncDisposable {
     this.client = EtcdClient.inProcess(this.#local, undefined);
   }
 
-  /** Resolves when the server serves. Rejects with a ConfigError, or with the system's error. */
+  /**
+   * Starts a server and resolves when it is ready.
+   * @throws ConfigError for invalid options, or a system error.
+   */
   static async start(options: EtcdOptions = {}): Promise<Etcd> {
     refuseOldNode();
     const { onLog, logLevel = "info", onFatal = () => {}, ...settings } = options;
@@ -68,7 +77,10 @@ export class Etcd implements AsyncDisposable {
     return new Etcd(server, () => failure);
   }
 
-  /** A client that is somebody: for a server with auth. It is closed by who asked for it, or with the server. */
+  /**
+   * Returns an in-process client that authenticates as `user`. It is closed with the server unless the caller
+   * closes it first.
+   */
   clientAs(user: User): EtcdClient {
     const client = EtcdClient.inProcess(this.#local, user);
     this.#others.add(client);
@@ -76,12 +88,12 @@ export class Etcd implements AsyncDisposable {
     return client;
   }
 
-  /** The text that Prometheus scrapes. */
+  /** Returns the metrics in the Prometheus text format. */
   metrics(): string {
     return this.#server.running.metrics.expose();
   }
 
-  /** Finishes what is under way and closes everything. May be called again. */
+  /** Completes in-flight requests and releases all resources. Idempotent. */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;

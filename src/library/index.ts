@@ -1,4 +1,4 @@
-/** What `import { Etcd } from "etclite"` gives. */
+/** Public exports of the "etclite" package. */
 export { ClientError } from "../client/client-error.ts";
 export { ConfigError } from "../config/config.ts";
 export { Etcd, type EtcdOptions } from "./etcd.ts";

@@ -1,4 +1,4 @@
-/** Keys and values, for programs: texts or bytes go in, plain objects come out. */
+/** The library's key-value API. Keys and values are passed as strings or bytes. */
 import type { Client, RequestOptions } from "../client/client.ts";
 import * as methods from "../client/methods/kv.ts";
 import { prefixEnd } from "../client/prefix-end.ts";
@@ -7,15 +7,15 @@ import type * as wire from "../gen/plain/etcdserverpb/rpc.ts";
 import type { KeyValue as KeyValueFields } from "../gen/plain/mvccpb/kv.ts";
 import { type Bytes, toBytes, toText } from "./text.ts";
 
-/** A key with its value, at a revision. */
+/** A key and its value at some revision. */
 export class KeyValue {
   readonly keyBytes: Uint8Array;
   readonly valueBytes: Uint8Array;
   readonly createRevision: bigint;
   readonly modRevision: bigint;
-  /** 1 when the key was made, and 1 more with each change. */
+  /** 1 when the key is created, incremented by each update. */
   readonly version: bigint;
-  /** 0n: none. */
+  /** The ID of the attached lease, or 0n for none. */
   readonly lease: bigint;
 
   constructor({ key, value, create_revision, mod_revision, version, lease }: KeyValueFields) {
@@ -40,28 +40,28 @@ export interface PutOptions extends RequestOptions {
   readonly lease?: bigint;
 }
 
-/** Which keys: the one, those that begin with it (`prefix`), or those up to another (`end`, exclusive). */
+/** Extends a key to a range: all keys with that `prefix`, or all keys up to `end` (exclusive). */
 export interface KeyRange {
   readonly prefix?: boolean;
   readonly end?: Bytes;
 }
 
 export interface GetOptions extends RequestOptions {
-  /** An older state. */
+  /** Reads at this past revision instead of the latest one. */
   readonly revision?: bigint;
-  /** This member's own state, without asking the others whether it is the newest. */
+  /** Reads this member's local state, which may be stale, instead of performing a linearizable read. */
   readonly serializable?: boolean;
 }
 
 export interface ListOptions extends GetOptions, KeyRange {
-  /** 0n: all. */
+  /** Maximum number of keys to return; 0n means no limit. */
   readonly limit?: bigint;
   readonly keysOnly?: boolean;
 }
 
 export interface DeleteOptions extends RequestOptions, KeyRange {}
 
-/** All of these reject with a ClientError, whose message is etcd's. */
+/** Key-value operations. All methods reject with a ClientError that carries etcd's message. */
 export class KeyValues {
   readonly #client: Client;
 
@@ -69,19 +69,19 @@ export class KeyValues {
     this.#client = client;
   }
 
-  /** Gives the revision at which the key has the value. */
+  /** Sets a key and returns the revision of the write. */
   async put(key: Bytes, value: Bytes, { lease = 0n, ...options }: PutOptions = {}): Promise<bigint> {
     const request = { key: toBytes(key), value: toBytes(value), lease };
     const { header } = await this.#client.unary(methods.put, request, options);
     return header!.revision;
   }
 
-  /** Undefined if there is no such key. */
+  /** Returns undefined if the key does not exist. */
   async get(key: Bytes, options: GetOptions = {}): Promise<KeyValue | undefined> {
     return (await this.list(key, options))[0];
   }
 
-  /** Sorted by key. */
+  /** Returns the matching keys, sorted by key. */
   async list(key: Bytes, options: ListOptions = {}): Promise<KeyValue[]> {
     const { kvs } = await this.#client.unary(methods.range, rangeRequest(key, options), options);
     return kvs.map((kv) => new KeyValue(kv));
@@ -92,17 +92,17 @@ export class KeyValues {
     return (await this.#client.unary(methods.range, request, options)).count;
   }
 
-  /** Gives how many keys there were. */
+  /** Returns the number of keys deleted. */
   async delete(key: Bytes, options: DeleteOptions = {}): Promise<bigint> {
     return (await this.#client.unary(methods.deleteRange, keysOf(key, options), options)).deleted;
   }
 
-  /** A transaction in etcd's own form: `compare`, `success` and `failure` as in the .proto files. */
+  /** Runs a transaction. `compare`, `success` and `failure` have the shape of etcd's `TxnRequest`. */
   txn(request: PlainInit<wire.TxnRequest>, options: RequestOptions = {}): Promise<wire.TxnResponse> {
     return this.#client.unary(methods.txn, request, options);
   }
 
-  /** Lets go of what is older than `revision`. */
+  /** Discards the history before `revision`. */
   async compact(revision: bigint, options: RequestOptions = {}): Promise<void> {
     await this.#client.unary(methods.compact, { revision }, options);
   }
@@ -113,7 +113,10 @@ function rangeRequest(key: Bytes, options: ListOptions) {
   return { ...keysOf(key, options), revision, serializable, limit, keys_only: keysOnly };
 }
 
-/** The keys as a request names them. etcd takes no empty key, so a range that begins with one begins with the first there can be. */
+/**
+ * Converts a key range to request fields. etcd rejects empty keys, so a range that starts at "" is sent as
+ * starting at "\0".
+ */
 export function keysOf(key: Bytes, { prefix, end }: KeyRange): { key: Uint8Array; range_end: Uint8Array } {
   const first = toBytes(key);
   const range_end = end !== undefined ? toBytes(end) : prefix ? prefixEnd(first) : new Uint8Array(0);

@@ -1,4 +1,7 @@
-/** Calls from a program to the server inside it: to the very handlers that serve the ports, without a socket. */
+/**
+ * A call channel to an embedded server. It invokes the same handlers as the network listeners, without a
+ * socket.
+ */
 import type { CallChannel, CallOptions, OpenCall } from "../client/channel.ts";
 import type { StreamListener } from "../client/http2/stream.ts";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
@@ -11,7 +14,7 @@ const peer: Peer = { address: "in-process", secure: true };
 
 export interface LocalServer {
   readonly routes: GrpcRoutes;
-  /** Why the server cannot go on; undefined while it can. */
+  /** Returns the fatal error that stopped the server, if any. */
   failure(): Error | undefined;
 }
 
@@ -52,14 +55,14 @@ export class LocalChannel implements CallChannel {
     return call;
   }
 
-  /** etcd's text says only that the server has stopped, not why. */
+  /** Attaches the fatal error as `cause`, because etcd's "server stopped" error gives no reason. */
   #withFailure(error: EtcdError): EtcdError {
     const cause = this.#server.failure();
     if (cause === undefined || error.message !== errors.stopped.text) return error;
     return new EtcdError(error.code, error.message, { cause });
   }
 
-  /** There is only the one server. */
+  /** No-op: the channel has exactly one server. */
   setEndpoints(): void {}
 
   close(): void {
@@ -70,12 +73,12 @@ export class LocalChannel implements CallChannel {
   }
 }
 
-/** A call whose answers go to a listener, as those of a connection do. */
+/** Adapts a `LocalCall` to the listener interface that network calls use. */
 class ListenedCall implements OpenCall {
   readonly #call: LocalCall;
   readonly #listener: StreamListener;
   readonly #onOver: () => void;
-  /** Resolves when the messages so far are with the handler. */
+  /** Resolves when all messages sent so far have reached the handler. */
   #sent: Promise<void> | undefined;
   #isOver = false;
   #onTake = () => {};
@@ -92,8 +95,8 @@ class ListenedCall implements OpenCall {
   }
 
   /**
-   * At once, unless there is something to wait for. A call may be answered without any wait, and a program that makes one after
-   * the other would then never let go of the event loop.
+   * Delivers a message after the previous one, yielding if the event-loop time budget is spent. Local calls
+   * can complete without I/O, so a loop of calls would otherwise starve the event loop.
    */
   async #handOver(message: Uint8Array, before: Promise<void> | undefined): Promise<void> {
     if (before) await before;
@@ -116,7 +119,7 @@ class ListenedCall implements OpenCall {
     this.#call.cancel();
   }
 
-  /** Ends the call although neither the client nor the handler has: the server stops, or the program has given up. */
+  /** Fails the call with `error`, because the channel was closed or the caller's signal was aborted. */
   giveUp(error: EtcdError): void {
     if (this.#isOver) return;
     this.cancel();

@@ -1,13 +1,13 @@
-/** A lock that one holder in the whole cluster has: the same as `etcdctl lock`'s and Go's concurrency.Mutex, by its keys. */
+/** A cluster-wide lock. Its keys are compatible with `etcdctl lock` and Go's `concurrency.Mutex`. */
 import type { Client } from "../client/client.ts";
 import { Mutex } from "../client/concurrency/mutex.ts";
 import { Session } from "../client/concurrency/session.ts";
 import { leaseRevoke } from "../client/methods/lease.ts";
 
 export interface LockOptions {
-  /** The lock is free so long after its holder is gone without a word. Default: 60. */
+  /** Time after which the lock is released if its holder disappears. Default: 60. */
   readonly ttlSeconds?: number;
-  /** Gives up waiting. */
+  /** Aborts the wait for the lock. */
   readonly signal?: AbortSignal;
 }
 
@@ -23,7 +23,7 @@ export class HeldLock implements AsyncDisposable {
     this.#mutex = mutex;
   }
 
-  /** Waits until it is ours. Rejects, with nothing left behind, if `signal` says so. */
+  /** Waits until the lock is acquired. If `signal` is aborted, cleans up and rejects with its reason. */
   static async get(client: Client, name: string, options: LockOptions): Promise<HeldLock> {
     const { ttlSeconds = defaultTtlSeconds, signal } = options;
     signal?.throwIfAborted();
@@ -33,29 +33,32 @@ export class HeldLock implements AsyncDisposable {
       await lock.#mutex.lock(signal);
       return lock;
     } catch (error) {
-      // What holds it was never told, and the lease ends by itself if this fails, too.
+      // The caller never received the lock, so release it here. If that fails too, the lease expires.
       await lock.#end().catch(() => {});
       signal?.throwIfAborted();
       throw error;
     }
   }
 
-  /** The key that is there as long as the lock is held: compare its create revision to be safe against having lost it. */
+  /**
+   * The key that exists while the lock is held. Compare its create revision in a transaction to guard against
+   * a lost lock.
+   */
   get key(): string {
     return this.#mutex.key;
   }
 
-  /** The store's revision when the lock was got: a fencing token. */
+  /** The revision at which the lock was acquired, usable as a fencing token. */
   get revision(): bigint {
     return this.#mutex.revision;
   }
 
-  /** Resolves when the lock is held no longer: released, or its lease could not be renewed. */
+  /** Resolves when the lock has been released or its lease could not be renewed. */
   get lost(): Promise<void> {
     return this.#session.ended;
   }
 
-  /** Lets the next have it. */
+  /** Releases the lock. Idempotent. */
   release(): Promise<void> {
     this.#released ??= this.#end();
     return this.#released;
@@ -67,7 +70,7 @@ export class HeldLock implements AsyncDisposable {
 
   async #end(): Promise<void> {
     this.#session.orphan();
-    // The key goes with it.
+    // Revoking the lease deletes the key.
     await this.#session.client.unary(leaseRevoke, { ID: this.#session.lease });
   }
 }

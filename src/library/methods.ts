@@ -1,4 +1,4 @@
-/** `import … from "etclite/methods"`: every method of etcd's services, for `client.raw`. */
+/** Exports of "etclite/methods": descriptors of all etcd RPCs, for `client.raw`. */
 export * as auth from "../client/methods/auth.ts";
 export * as cluster from "../client/methods/cluster.ts";
 export * as explore from "../client/methods/explore.ts";

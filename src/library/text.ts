@@ -1,4 +1,4 @@
-/** Keys and values: bytes, or texts that stand for their UTF-8. */
+/** A key or value. Strings are encoded as UTF-8. */
 export type Bytes = Uint8Array | string;
 
 const encoder = new TextEncoder();

@@ -1,4 +1,4 @@
-/** Changes of keys, as they happen. */
+/** The library's watch API. */
 import type { Client, RequestOptions } from "../client/client.ts";
 import { ClientError } from "../client/client-error.ts";
 import type { MessageStream } from "../client/message-stream.ts";
@@ -10,9 +10,9 @@ import { type KeyRange, KeyValue, keysOf } from "./kv.ts";
 import type { Bytes } from "./text.ts";
 
 export interface WatchOptions extends RequestOptions, KeyRange {
-  /** From this revision on, history included; from now on without it. */
+  /** The first revision to report, which may be in the past. By default, only future changes are reported. */
   readonly startRevision?: bigint;
-  /** What was there before a change comes with it. */
+  /** Includes the previous key-value pair in each event. */
   readonly previous?: boolean;
 }
 
@@ -22,7 +22,7 @@ export interface WatchEvent {
   readonly previous: KeyValue | undefined;
 }
 
-/** `type` of mvccpb.Event. */
+/** The DELETE value of `mvccpb.Event.type`. */
 const deleted = 1;
 
 function failure(message: string, compactRevision: bigint): ClientError {
@@ -30,7 +30,10 @@ function failure(message: string, compactRevision: bigint): ClientError {
   return new ClientError(error, message);
 }
 
-/** Iterate over it; leaving the loop, or `close` of the watcher, its client or the server in this process, ends it. */
+/**
+ * An async iterable of watch events. The watch ends when the loop exits, or when the watcher, its client or
+ * the embedded server is closed.
+ */
 export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
   readonly #client: Client;
   readonly #stream: MessageStream<wire.WatchRequest, wire.WatchResponse>;
@@ -40,7 +43,10 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     this.#stream = stream;
   }
 
-  /** Resolves when the server watches: what is put from then on is seen. Rejects with a ClientError. */
+  /**
+   * Resolves once the server has created the watch; all later changes are reported.
+   * @throws ClientError if the server rejects the watch.
+   */
   static async open(client: Client, key: Bytes, options: WatchOptions = {}): Promise<Watcher> {
     const { startRevision = 0n, previous = false, ...others } = options;
     const stream = await client.duplex(watch, others);
@@ -63,12 +69,16 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     this.close();
   }
 
-  /** Throws a ClientError when the server ends the watch: the revision it starts at is gone (compacted), for one. */
+  /**
+   * @throws ClientError if the server cancels the watch, for example because its start revision was
+   *   compacted.
+   */
   async *[Symbol.asyncIterator](): AsyncGenerator<WatchEvent, void, undefined> {
     try {
       yield* this.#events();
     } catch (error) {
-      // The program closed the client itself. A loop in the background has nobody who would catch an error about that.
+      // End silently if the application closed the client: a background loop has no caller to catch the
+      // error.
       if (!this.#client.closed.aborted) throw error;
     }
   }

@@ -1,4 +1,4 @@
-/** Opens the ports that the configuration names: for clients and for scrapers. (For other members: peer-port.ts.) */
+/** Opens the client and metrics listeners. The peer listener is in peer-port.ts. */
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { openFilesMax } from "../../runtime/process-stats.ts";
@@ -18,31 +18,31 @@ import { http2Debug } from "./http2-debug.ts";
 
 export interface Served {
   readonly routes: GrpcRoutes;
-  /** Everything that is not gRPC on the clients' ports. */
+  /** Handles all non-gRPC requests on the client ports. */
   readonly fetch: FetchHandler;
-  /** The same for `--listen-metrics-urls`: metrics and health alone. */
+  /** Handles `--listen-metrics-urls`, which serves only metrics and health checks. */
   readonly fetchMetrics: FetchHandler;
-  /** Of all calls, by gRPC and by other protocols. */
+  /** Per-method call statistics, for gRPC and all other protocols. */
   readonly records: CallRecords;
-  /** Clients that come before it resolves wait, those of `--listen-metrics-urls` excepted. */
+  /** Client connections wait until this resolves. Connections to `--listen-metrics-urls` do not. */
   readonly servesFrom: Promise<void>;
 }
 
 export interface Ports {
-  /** The server of the clients' ports, for its counters. */
+  /** The server behind the client ports, exposed for its counters. */
   readonly clients: RpcServer;
-  /** Of `--listen-client-urls` that are no files, in their order. */
+  /** The bound TCP ports of `--listen-client-urls`, in order. Unix sockets are omitted. */
   readonly clientPorts: readonly number[];
-  /** Takes no more connections, and ends what is under way in so many milliseconds. */
+  /** Stops accepting connections and gives in-flight requests `graceMs` to complete. */
   stop(graceMs: number): Promise<void>;
 }
 
-/** The largest message that a client may send. */
+/** Returns the maximum size of a client message in bytes. */
 export const maxReceiveBytes = (config: Config): number => config.maxRequestBytes + grpcOverheadBytes;
 
 /**
- * Rejects with the system's error if a port is taken. Asked first of all: who finds a port in use and begins again with
- * another has to find nothing on the disk that remembers the first one.
+ * Rejects with a system error if a port is in use. Runs before anything is written to disk, so that a retry
+ * with other ports finds no record of the first ones.
  */
 export function probePorts(config: Config): Promise<void> {
   const { listenPeerUrls, listenClientUrls, listenClientHttpUrls, listenMetricsUrls } = config;
@@ -53,7 +53,10 @@ export function probePorts(config: Config): Promise<void> {
   );
 }
 
-/** Rejects with the system's error if one of them cannot be had; then none is kept. */
+/**
+ * Opens all client and metrics listeners. If one cannot be bound, closes the others and rejects with the
+ * system error.
+ */
 export async function openPorts(
   config: Config,
   parentLogger: Logger,
@@ -78,7 +81,8 @@ export async function openPorts(
   const noRoutes: GrpcRoutes = new Map();
   const separateHttp = config.listenClientHttpUrls.length > 0;
   const serverOf = (routes: GrpcRoutes, fetch: FetchHandler, records?: CallRecords) => {
-    // As in etcd: where HTTP has a share in a port with TLS, Go's HTTP server stands before gRPC, and knows no pings.
+    // As in etcd, gRPC keepalive does not apply to a TLS port shared with HTTP, where Go's HTTP server
+    // handles the connection.
     const isKeepaliveForPlain = !separateHttp || routes === noRoutes;
     const all = { ...limits, isKeepaliveForPlain };
     return new RpcServer({ routes, fetch, limits: all, observer, records, admission });
@@ -119,7 +123,7 @@ export async function openPorts(
   };
 }
 
-/** With the addresses that were had, as in etcd: who asked for port 0 finds the port here. */
+/** Logs the bound addresses, as etcd does. This reveals the actual port when port 0 was configured. */
 function announce(logger: Logger, what: string, listeners: readonly Listener[]): void {
   for (const { address, serves } of listeners) {
     if (serves.plain) {

@@ -1,4 +1,7 @@
-/** The feature gate SetMemberLocalAddr: the address from which a member calls the others. */
+/**
+ * Implements the SetMemberLocalAddr feature gate, which selects the source address of outgoing peer
+ * connections.
+ */
 import { isIP } from "node:net";
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -6,7 +9,10 @@ import type { Logger } from "../../lib/logger.ts";
 export const isLoopback = (address: string): boolean => /^127\.|^::1$|^::ffff:127\./i.test(address);
 const isUnspecified = (address: string): boolean => /^0\.0\.0\.0$|^::$/.test(address);
 
-/** The first of the addresses under which this member is known, if it is one of a network. Undefined: the system chooses. */
+/**
+ * Returns the first advertised peer IP address that is neither loopback nor unspecified, or undefined to let
+ * the OS choose.
+ */
 export function localAddressOf(
   config: Pick<Config, "featureGates" | "initialAdvertisePeerUrls">,
   logger: Logger,

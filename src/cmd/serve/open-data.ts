@@ -1,4 +1,4 @@
-/** The data folder: made, locked, and its store opened. */
+/** Creates and locks the data directory, and opens its backend. */
 import { createHash } from "node:crypto";
 import { rmSync } from "node:fs";
 import { mkdtemp } from "node:fs/promises";
@@ -24,15 +24,15 @@ import { openStoreSlots } from "./store-slots.ts";
 
 export interface DataDir {
   readonly stores: StoreSlots;
-  /** On the disks that all this is on. */
+  /** Monitors free space on the disks that hold the data directory and the WAL. */
   readonly room: DiskSpaceMonitor;
-  /** Where the log is; undefined when the server keeps nothing (`--storage-backend memory`). */
+  /** The WAL directory. Undefined with `--storage-backend memory`. */
   readonly logDir: string | undefined;
-  /** Where snapshots of other members are kept while they come in. */
+  /** Holds snapshots while they are being received from peers. */
   readonly snapshotDir: string;
-  /** Where certificates are that the server makes for itself. */
+  /** Holds self-signed certificates. */
   readonly fixturesDir: string;
-  /** Where the password of a root user is put that the server makes for itself. */
+  /** Receives the generated root password. */
   readonly passwordFile: string;
   /** Binds the WAL to this data directory. Call it after the WAL is opened and before anything is written to it. */
   bindWal(): Promise<void>;
@@ -41,7 +41,7 @@ export interface DataDir {
 
 const passwordName = "root-password";
 
-/** SQLite's page cache of the writing connection: small, since it writes sorted batches. */
+/** Page cache size of SQLite's writer connection. It can be small because writes arrive in sorted batches. */
 const writerCacheBytes = 4 * 1024 * 1024;
 
 export async function openData(config: Config, logger: Logger): Promise<DataDir> {
@@ -79,7 +79,7 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
         dir: storeDir,
         cacheBytes: storeCacheBytes(config),
         writerCacheBytes,
-        // A full disk gets its reserve back, and all that SQLite has written ahead must then fit into the database.
+        // SQLite's WAL must be checkpointable into the space that releasing the disk reserve frees.
         walBytesMax: disks[0]!.reserveBytes / 2,
         sync: !config.unsafeNoFsync,
         isFilling,
@@ -146,7 +146,9 @@ async function bindOrWarn(paths: DataPlaces, user: string, logger: Logger): Prom
   });
 }
 
-/** A folder that etcd itself wrote becomes ours first. The code for it is rarely needed, so it is loaded when it is. */
+/**
+ * Converts a data directory written by etcd. The conversion code is rarely needed and is loaded on demand.
+ */
 async function adoptEtcdData(dir: string, walDir: string | undefined, logger: Logger): Promise<void> {
   const member = join(dir, "member");
   if (!(await isEtcdMember(member)) && !(await isBeingAdopted(member))) return;
@@ -160,7 +162,10 @@ async function adoptEtcdData(dir: string, walDir: string | undefined, logger: Lo
   }
 }
 
-/** Where etcd's log is and no database, a disk is missing: to start anew would look as if all had been deleted. */
+/**
+ * An etcd WAL without a database indicates an unmounted disk. Starting empty would look as if all data had
+ * been deleted.
+ */
 async function refuseLostDatabase(member: string): Promise<void> {
   const [database, log] = [databaseIn(member), join(member, "wal")];
   if ((await exists(database)) || !(await exists(log))) return;
@@ -170,7 +175,9 @@ async function refuseLostDatabase(member: string): Promise<void> {
   );
 }
 
-/** A full disk is no reason not to start: who compacts and defragments needs the server. */
+/**
+ * Only warns on failure: the server must start on a full disk so that an operator can compact and defragment.
+ */
 async function turnEtcdAway(member: string, logger: Logger): Promise<void> {
   await putNotice(member).catch((error: Error) =>
     logger.at("cmd/serve/open-data.ts").warn("an etcd that is started on this folder will not be refused", {

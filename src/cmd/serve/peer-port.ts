@@ -1,4 +1,4 @@
-/** The members' port, made from the configuration. */
+/** Constructs the peer transport and peer listener from the configuration. */
 import type { Config } from "../../config/config.ts";
 import { HostNames } from "../../lib/host-names.ts";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
@@ -23,14 +23,14 @@ export interface PeerPortOptions {
   readonly config: Config;
   readonly logger: Logger;
   readonly metrics: Metrics;
-  /** Where snapshots of other members are kept while they come in. */
+  /** Holds snapshots while they are being received from peers. */
   readonly snapshotDir: string;
   readonly tls: TlsIdentity | undefined;
-  /** To call other members from; the system chooses without it. */
+  /** Source address of outgoing peer connections. If undefined, the OS chooses. */
   readonly localAddress: string | undefined;
 }
 
-/** How a member calls others, also before it is one of them. */
+/** Options for connecting to peers, which is also needed before this member has joined. */
 export type Dialling = Pick<PeerPortOptions, "config" | "logger" | "tls" | "localAddress">;
 
 const diallingOf = ({ config, logger, tls, localAddress }: Dialling) => ({
@@ -41,13 +41,16 @@ const diallingOf = ({ config, logger, tls, localAddress }: Dialling) => ({
   localAddress,
 });
 
-/** Asks the members that are there. */
+/** Creates a client that queries the members of an existing cluster. */
 export function finderOf(dialling: Dialling): ClusterFinder & AutoClient {
   const names = new HostNames({ lookup: lookupHost, logger: dialling.logger.at("lib/host-names.ts") });
   return clusterFinder({ ...diallingOf(dialling), names });
 }
 
-/** Made before the server, for which it carries messages, and opened for it afterwards. */
+/**
+ * The peer transport and listener. Created before the server, which needs the transport, and opened once the
+ * server exists.
+ */
 export class PeerPort {
   readonly #options: PeerPortOptions;
   readonly #snapshots: SnapshotDir;
@@ -65,12 +68,12 @@ export class PeerPort {
     return new PeerPort(options, snapshots);
   }
 
-  /** For a start: asks the members that are there. */
+  /** A client that queries existing members during bootstrap. */
   get finder(): ClusterFinder & AutoClient {
     return finderOf(this.#options);
   }
 
-  /** The other members, for a server that knows who it is. */
+  /** Creates the transport once the member and cluster IDs are known. */
   connect(ids: { readonly localId: MemberId; readonly clusterId: ClusterId }): PeerTransport {
     const { config, metrics } = this.#options;
     this.#transport = new PeerTransport({
@@ -80,7 +83,7 @@ export class PeerPort {
       snapshots: this.#snapshots,
       metrics,
       limits: {
-        // A message holds at least one entry, however large --max-request-bytes allows it to be.
+        // A message must fit at least one entry of the maximum request size.
         messageBytes: Math.max(defaultPeerLimits.messageBytes, 2 * config.maxRequestBytes),
         streamBytes: Math.max(defaultPeerLimits.streamBytes, 4 * config.maxRequestBytes),
         streamTimeoutMs: config.raftReadTimeoutMs,
@@ -95,7 +98,7 @@ export class PeerPort {
     return this.#transport!.backupCheckpoint(member);
   }
 
-  /** Opens the port for `server`. Rejects with the system's error. */
+  /** Starts listening for peers of `server`. Rejects with a system error if a port cannot be bound. */
   async open(server: EtcdServer, backupCheckpoint?: () => string): Promise<void> {
     const { config, logger, tls } = this.#options;
     const transport = this.#transport!;

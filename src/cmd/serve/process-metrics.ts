@@ -1,8 +1,8 @@
-/** The metrics that every Prometheus client gives of its process, by the usual names. */
+/** The standard Prometheus process metrics. */
 import type { Metrics } from "../../lib/metrics.ts";
 import { type ProcessStats, processStats, startedAtSeconds } from "../../runtime/process-stats.ts";
 
-/** One look at the process serves all series of a scrape. */
+/** Process statistics are cached for this long, so that one sample serves all series of a scrape. */
 const lookAgainAfterMs = 100;
 
 type Row = readonly [

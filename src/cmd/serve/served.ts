@@ -1,4 +1,4 @@
-/** What a server offers to those who come: its routes, everything on the port that is not gRPC, and its metrics. */
+/** Constructs the client-facing handlers: gRPC routes, HTTP endpoints and metrics. */
 import type { Config } from "../../config/config.ts";
 import { errors } from "../../errors/table.ts";
 import { AlarmType } from "../../gen/tables/etcdserverpb/rpc.ts";
@@ -99,7 +99,10 @@ export function registerCorruptionMetric(metrics: Metrics, isCorrupt: () => bool
   metrics.observed("gauge", "etclite_backend_corrupt", help, () => (isCorrupt() ? 1 : 0));
 }
 
-/** What the console's first page shows of all members: how long disks, backups, certificates and clocks will do. */
+/**
+ * Matches the disk, backup, certificate and clock metrics that each member reports for the console's overview
+ * page.
+ */
 const saysHowLong = /^etclite_(backup_newest|disk|certificate|peer_clock)_/;
 
 function gaugesOf(server: EtcdServer) {
@@ -141,17 +144,17 @@ function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
     hasLeader: () => server.hasLeader,
     isLearner: () => server.cluster.isLearner,
     tryRead: async (serializable) => {
-      // Who asks for that wants to know whether this member is alive, and not whether it has its cluster.
+      // A serializable check tests only that this member is alive, not that it has a quorum.
       if (serializable) return;
       if ((await onceBegun(server, health)) !== Status.SERVING) throw errors.unhealthy();
-      // The only voter can read without its log, but is not healthy.
+      // A sole voter can serve reads while its WAL is stalled, but it is not healthy.
       if (!server.logIsWritten) throw errors.timeout();
       await new Promise<void>((resolve, reject) => server.linearizable(resolve, reject));
     },
   };
 }
 
-/** Who asks while the server begins waits for it, as at an etcd, but no longer than a request may take. */
+/** During startup, waits for the first health status, as etcd does, for at most the request timeout. */
 function onceBegun(server: EtcdServer, health: HealthStatus): Status | Promise<Status> {
   if (health.current !== Status.UNKNOWN) return health.current;
   return new Promise((resolve) => {

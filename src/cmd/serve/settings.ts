@@ -1,14 +1,14 @@
-/** What a server is told of the configuration. */
+/** Derives the server's settings from the configuration. */
 import type { Config } from "../../config/config.ts";
 import { machineMemoryBytes } from "../../runtime/process-stats.ts";
 import type { EtcdServerSettings } from "../../server/etcd-server.ts";
 
 const MiB = 1024 * 1024;
 
-/** What is kept of large ranges while they are read. */
+/** Maximum size of the row cache used by large range reads. */
 const rowCacheBytesMax = 256 * MiB;
 
-/** On a small machine, or in a container with a limit, only so much of the memory is taken for one thing. */
+/** Caps `bytes` at 1/`divisor` of the memory of the host or container. */
 const partOfMemory = (bytes: number, part: number): number =>
   Math.min(bytes, Math.floor(machineMemoryBytes() / part));
 
@@ -27,7 +27,8 @@ export function settingsOf(config: Config): EtcdServerSettings {
     quotaBackendBytes: config.quotaBackendBytes,
     storeLimits: {
       generationBytes: MiB,
-      // What waits is in the log. At a put a second the store then writes 4 KB for each; after 50 ms it was 18 KB.
+      // Pending writes are already durable in the WAL. At one put per second, this delay costs 4 KB of
+      // backend writes per put, against 18 KB with 50 ms.
       generationDelayMs: 5000,
       overlayBytesMax: partOfMemory(config.storageOverlayBytes, 16),
     },

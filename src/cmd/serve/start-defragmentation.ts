@@ -1,4 +1,7 @@
-/** `--bootstrap-defrag-threshold-megabytes`: gives space back before the server serves, if it is much. */
+/**
+ * Implements `--bootstrap-defrag-threshold-megabytes`: defragments before serving if enough space can be
+ * reclaimed.
+ */
 
 import type { Config } from "../../config/config.ts";
 import { isCorruption } from "../../errors/etcd-error.ts";

@@ -1,6 +1,6 @@
 /**
- * The composition root of a server: makes every part from the configuration, puts them together, and takes them apart
- * again. It knows neither signals nor the process, so that a program may have several.
+ * The composition root of a server: constructs and connects all components, and shuts them down. It does not
+ * touch signals or other process state, so one process can run several servers.
  */
 import { randomInt } from "node:crypto";
 import { isatty } from "node:tty";
@@ -37,16 +37,19 @@ import { defragmentIfWorthIt } from "./start-defragmentation.ts";
 import { openTls, type ServerTls } from "./tls.ts";
 import { startTracing } from "./tracing.ts";
 
-/** How long running calls may go on when the server is told to stop. */
+/** Grace period for in-flight calls during shutdown. */
 const shutdownGraceMs = 500;
-/** Longer than a member that was removed stays (server/members/departure.ts): who removed it through itself has an answer to come. */
+/**
+ * Longer than a removed member keeps running (see src/server/members), so that a MemberRemove call sent to
+ * that member still gets its response.
+ */
 const removedGraceMs = 5000;
 
-/** How a server comes to an end that nobody asked for. */
+/** Callbacks for a server that stops without a shutdown request. */
 export interface Ends {
-  /** It cannot go on. */
+  /** Called on an unrecoverable error. */
   readonly onFatal: (error: Error) => void;
-  /** It is no member of the cluster any more. */
+  /** Called when this member has been removed from the cluster. */
   readonly onRemoved: () => void;
 }
 
@@ -55,7 +58,7 @@ export interface StartOptions {
   readonly logger: Logger;
   readonly data: DataDir;
   readonly ends: Ends;
-  /** Whether there are, or will be, other members: a port for them is opened. */
+  /** Whether the cluster has, or will have, other members. If so, the peer listener is opened. */
   readonly peers: boolean;
   readonly auto?: AutoStart | undefined;
 }
@@ -64,20 +67,23 @@ export interface RunningServer {
   readonly server: EtcdServer;
   readonly routes: GrpcRoutes;
   readonly metrics: Metrics;
-  /** The ports that clients were given; those of a configuration that says 0 are chosen by the system. */
+  /** The bound client ports, including those that the OS chose for port 0. */
   readonly clientPorts: readonly number[];
-  /** Resolves when the server is part of its cluster and serves all calls. */
+  /** Resolves when the server has joined its cluster and serves all requests. */
   readonly started: Promise<void>;
-  /** How much it has done: for whoever wants to know whether it is quiet. */
+  /** Returns a counter that increases with activity, for detecting an idle server. */
   activity(): number;
-  /** Hands over, finishes what is under way, and closes everything but the data folder. */
+  /** Transfers leadership, completes in-flight requests, and closes everything except the data directory. */
   stop(): Promise<void>;
 }
 
-/** What was opened so far, to be closed the other way round. */
+/** Cleanup functions for the resources opened so far, run in reverse order. */
 type Closers = (() => Promise<void> | void)[];
 
-/** Rejects with a ConfigError, or with the system's error; then nothing is left open but the data folder's lock. */
+/**
+ * Starts a server. On failure, only the data directory's lock remains held.
+ * @throws ConfigError or a system error.
+ */
 export async function startServer(options: StartOptions): Promise<RunningServer> {
   const { stores } = options.data;
   const closers: Closers = [
@@ -88,7 +94,7 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
   try {
     return await assemble(options, closers);
   } catch (error) {
-    // Whatever cannot be closed either, the first error says what was wrong.
+    // Ignore cleanup errors so that the original error is reported.
     for (const close of closers.reverse()) await Promise.resolve(close()).catch(() => {});
     throw error;
   }
@@ -193,7 +199,7 @@ function startMonitor(
   });
 }
 
-/** A member that was removed can do nothing for clients any more. The others can, so clients have to go there at once. */
+/** Closes the client ports once this member is removed, so that clients fail over immediately. */
 function untilRemoved(server: EtcdServer, ports: Ports): Ports {
   void server.removed.then(() => ports.stop(removedGraceMs));
   return ports;
@@ -202,7 +208,7 @@ function untilRemoved(server: EtcdServer, ports: Ports): Ports {
 const backupsOf = async (config: Config): Promise<Backups | undefined> =>
   config.backupTo === "" ? undefined : (await import("./backups.ts")).openBackups(config);
 
-/** Port 0 is any that is free: once it is known, it is what others are told. */
+/** Replaces port 0 in the advertised URLs with the port that was bound. */
 function fillInPorts(urls: string[], ports: readonly number[]): void {
   for (const [at, url] of urls.entries()) {
     const port = ports[at];
@@ -216,7 +222,7 @@ interface Surroundings {
   readonly data: DataDir;
   readonly metrics: ServerMetrics;
   readonly ends: Ends;
-  /** Undefined for a member that stays alone. */
+  /** Undefined for a server that never has peers. */
   readonly peerPort: PeerPort | undefined;
   readonly auto?: AutoStart | undefined;
   readonly backups: Backups | undefined;
@@ -286,7 +292,7 @@ async function bootstrapOptions(
   };
 }
 
-/** A member that stays alone asks nobody. */
+/** Used by a server that never has peers. */
 const noOthers: ClusterFinder = {
   cluster: () => Promise.reject(new Error("a member without a peer port has no others to ask")),
   versions: () => Promise.reject(new Error("a member without a peer port has no others to ask")),

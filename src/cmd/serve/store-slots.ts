@@ -1,6 +1,6 @@
 /**
- * The stores of a data folder: one in `store`, and while a leader's snapshot takes its place another in `store.2`; then the
- * names change parts. A store that is being filled has a file beside it until it is complete.
+ * Manages the backend directories `store` and `store.2`. A leader's snapshot is installed into the unused
+ * one, and the two then swap roles. A marker file exists next to a backend until it is complete.
  */
 import { rm, statfs, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -22,10 +22,13 @@ interface Slot {
   readonly backend: Backend;
 }
 
-/** `isFilling`: for a new one that is removed unless it is filled to its end, and read only after it was synced. */
+/**
+ * Opens a backend. `isFilling` denotes a new backend that is discarded unless it is filled completely, and is
+ * read only after it has been synced.
+ */
 export type OpenStore = (dir: string, isFilling: boolean) => Promise<Backend>;
 
-/** Opens what is in `dir`. What was not filled to its end is removed. */
+/** Opens the backends in `dir`, and removes any that is incomplete. */
 export async function openStoreSlots(dir: string, open: OpenStore): Promise<FileSlots> {
   const present: Name[] = [];
   for (const name of names) {
@@ -33,7 +36,7 @@ export async function openStoreSlots(dir: string, open: OpenStore): Promise<File
     else if (await exists(join(dir, name))) present.push(name);
   }
   if (present.length === 1 && present[0] === names[1]) {
-    // Whoever looks for the store of a member that does not run finds it where it usually is.
+    // Restore the usual name, where offline tools and operators expect the backend.
     await nodeDisk.rename(join(dir, names[1]), join(dir, names[0]));
     await nodeDisk.syncDir(dir);
     present[0] = names[0];
@@ -47,7 +50,7 @@ export async function openStoreSlots(dir: string, open: OpenStore): Promise<File
     await Promise.all(slots.map(({ backend }) => backend.close()));
     throw error;
   }
-  // A leader's snapshot is always newer than what it replaces.
+  // A leader's snapshot is always newer than the backend that it replaces.
   slots.sort((a, b) => a.backend.position.appliedIndex - b.backend.position.appliedIndex);
   return new FileSlots(dir, open, slots[0]!, slots[1]);
 }
@@ -58,7 +61,7 @@ export class FileSlots implements StoreSlots {
   #current: Slot;
   #next: Slot | undefined;
   #complete: boolean;
-  /** The folder may have another server by now. */
+  /** Set by `leave`. Another server may own the directory afterwards. */
   #isLeft = false;
 
   constructor(dir: string, open: OpenStore, current: Slot, next: Slot | undefined) {
@@ -126,7 +129,7 @@ export class FileSlots implements StoreSlots {
   }
 
   removeOld(): Promise<void> {
-    // A third store may be on its way already, in the place of the first.
+    // Another snapshot may already be filling the old slot.
     if (this.#next !== undefined || this.#isLeft) return Promise.resolve();
     return removeSlot(this.#dir, this.#otherName);
   }
@@ -156,7 +159,7 @@ export class FileSlots implements StoreSlots {
 
 const unfinishedMark = (dir: string, name: Name): string => join(dir, `${name}.unfinished`);
 
-/** The mark goes last: what is left of a store by a crash in here is removed at the next start. */
+/** Removes the marker last, so that the next start cleans up after a crash during removal. */
 async function removeSlot(dir: string, name: Name): Promise<void> {
   if (!(await exists(join(dir, name))) && !(await exists(unfinishedMark(dir, name)))) return;
   await writeFile(unfinishedMark(dir, name), "");

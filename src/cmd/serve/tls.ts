@@ -1,4 +1,4 @@
-/** What the configuration says of TLS, for the clients' ports and for the members'. */
+/** Builds the client and peer TLS identities from the configuration. */
 import { join } from "node:path";
 import { parseInitialCluster } from "../../config/bootstrap.ts";
 import { cipherSuites } from "../../config/cipher-suites.ts";
@@ -13,18 +13,21 @@ import { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 import { type TlsSettings, withoutTls } from "../../transport/tls/tls-settings.ts";
 
 export interface ServerTls {
-  /** Undefined: there are neither certificates nor a wish for them. */
+  /** Undefined if TLS is not used. */
   readonly client: TlsIdentity | undefined;
   readonly peer: TlsIdentity | undefined;
 }
 
-/** Makes certificates in `fixturesDir` if it is to. Rejects with what is wrong with those there are. */
+/**
+ * Loads the certificates, generating self-signed ones in `fixturesDir` for auto TLS. Rejects if they are
+ * invalid.
+ */
 export async function openTls(config: Config, logger: Logger, fixturesDir: string): Promise<ServerTls> {
   const peer = await openPeerTls(config, logger, fixturesDir);
   return { client: await clientTls(config, logger, join(fixturesDir, "client")), peer };
 }
 
-/** The same for what members say to each other alone. */
+/** Like `openTls`, for peer TLS only. */
 export const openPeerTls = (
   config: Config,
   logger: Logger,
@@ -44,7 +47,7 @@ async function clientTls(config: Config, logger: Logger, dir: string): Promise<T
   const needy = urls.find(isSecure);
   const isNeeded = needy !== undefined || config.listenMetricsUrls.some(isSecure);
   if (settings.certFile !== "" || settings.keyFile !== "") {
-    // As in etcd, certificates that nobody is served with need not even be there.
+    // As in etcd, certificate files need not exist if no listener uses them.
     return isNeeded ? open(settings, logger) : undefined;
   }
   if (needy !== undefined) {
@@ -60,7 +63,7 @@ async function clientTls(config: Config, logger: Logger, dir: string): Promise<T
   return undefined;
 }
 
-/** For the members' port and for calls to other members. */
+/** Returns the identity for the peer listener and for outgoing peer connections. */
 async function peerTls(config: Config, logger: Logger, dir: string): Promise<TlsIdentity | undefined> {
   const urls = config.listenPeerUrls;
   const settings = await withAutoTls(peerSettings(config), {
@@ -103,7 +106,10 @@ async function open(settings: TlsSettings, logger: Logger): Promise<TlsIdentity>
   return identity;
 }
 
-/** Members on Bun would refuse one another in the middle of each handshake. A member that is alone does not mind. */
+/**
+ * Rejects a certificate whose key usage forbids signing, because members on Bun would fail every handshake. A
+ * single member only warns.
+ */
 async function checkKeyUsage(identity: TlsIdentity, config: Config, logger: Logger): Promise<void> {
   const { certFile, clientCertFile } = identity.settings;
   const { cert } = await identity.clientOptions();
@@ -152,7 +158,7 @@ function clientSettings(config: Config): TlsSettings {
 
 function peerSettings(config: Config): TlsSettings {
   const { peerCertAllowedCn, peerCertAllowedHostname } = config;
-  // As in etcd, this is no fault where there is no TLS.
+  // As in etcd, the conflict is an error only if peer TLS is used.
   const usesTls = config.peerAutoTls || config.peerCertFile !== "" || config.peerKeyFile !== "";
   if (usesTls && peerCertAllowedCn.length > 0 && peerCertAllowedHostname.length > 0) {
     const shown = (list: readonly string[]) => `[${list.map((text) => JSON.stringify(text)).join(" ")}]`;
@@ -174,7 +180,7 @@ function peerSettings(config: Config): TlsSettings {
     allowedHostnames: peerCertAllowedHostname,
     verifyClientAddress: !config.peerSkipClientSanVerification,
     ...common(config),
-    // Members that were found in DNS are trusted for the domain if no authority is named.
+    // Without a CA bundle, peers found through DNS are verified against the discovery domain.
     serverName: config.peerTrustedCaFile === "" ? config.discoverySrv : "",
   };
 }
@@ -187,7 +193,7 @@ interface AutoTls {
   readonly logger: Logger;
 }
 
-/** With a certificate of its own making, if there is none and one is wanted. */
+/** Adds a self-signed certificate if auto TLS is enabled and no certificate is configured. */
 async function withAutoTls(settings: TlsSettings, auto: AutoTls): Promise<TlsSettings> {
   if (!auto.wanted) return settings;
   const { side } = settings;
@@ -200,7 +206,7 @@ async function withAutoTls(settings: TlsSettings, auto: AutoTls): Promise<TlsSet
   const made = await selfSigned({ dir, hosts, validityYears, logger, nowMs: Date.now() }).catch((cause) => {
     throw new ConfigError(`failed to get ${side} self-signed certs: ${(cause as Error).message}`);
   });
-  // As in etcd, nothing else that was said of certificates counts then.
+  // As in etcd, auto TLS overrides all other certificate settings.
   const { cipherSuites: suites, minVersion, maxVersion } = settings;
   return {
     ...withoutTls(side),
@@ -215,7 +221,7 @@ async function withAutoTls(settings: TlsSettings, auto: AutoTls): Promise<TlsSet
   };
 }
 
-/** Certificates without a use are somebody's mistake. */
+/** Warns about plaintext URLs when TLS settings are present, which is probably a mistake. */
 function warnOfPlain(urls: readonly EtcdUrl[], settings: TlsSettings, logger: Logger): void {
   const { side, certFile, keyFile, clientCertAuth } = settings;
   const at = logger.at("cmd/serve/tls.ts");

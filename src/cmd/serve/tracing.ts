@@ -1,9 +1,9 @@
-/** `--enable-distributed-tracing`. */
+/** Sets up `--enable-distributed-tracing`. */
 import type { Config } from "../../config/config.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { SpanExporter } from "../../runtime/span-exporter.ts";
 
-/** Undefined if nobody asked for it: then none of the libraries is loaded. */
+/** Returns undefined, without loading the tracing libraries, if tracing is disabled. */
 export async function startTracing(config: Config, logger: Logger): Promise<SpanExporter | undefined> {
   if (!config.enableDistributedTracing) return undefined;
   const { SpanExporter } = await import("../../runtime/span-exporter.ts");

@@ -1,21 +1,21 @@
-/** Waits for the end: a signal, or something that the server cannot go on after. */
+/** Turns signals and fatal errors into a shutdown request. */
 import type { Logger } from "../../lib/logger.ts";
 
 export interface Stop {
-  /** Resolves, once, with the status to end with. */
+  /** Resolves to the exit status when shutdown is requested. */
   readonly asked: Promise<number>;
-  /** The server has come to an end by itself, and all is well. */
+  /** Requests a clean shutdown with exit status 0. */
   readonly end: () => void;
-  /** The server cannot go on. */
+  /** Logs the error and requests shutdown with exit status 1. */
   readonly fatal: (error: Error) => void;
 }
 
-/** Go's words for the signals, which etcd's log has. */
+/** Go's signal descriptions, as they appear in etcd's log. */
 const signalWords: Readonly<Record<string, string>> = { SIGTERM: "terminated", SIGINT: "interrupt" };
 
 /**
- * npx hands on the signal that a terminal has given to all its programs already: the same Ctrl+C comes twice. A second
- * within this time is taken for that.
+ * npx forwards the SIGINT that the terminal has already sent to the process group, so one Ctrl+C arrives
+ * twice. A second signal within this window is ignored.
  */
 const sameKeyMs = 250;
 
@@ -27,7 +27,7 @@ export function untilStopped(logger: Logger): Stop {
   let firstMs: number | undefined;
   const onSignal = (signal: NodeJS.Signals) => {
     if (firstMs !== undefined) {
-      // Somebody who asks twice does not want to wait.
+      // A second signal forces an immediate exit.
       if (performance.now() - firstMs > sameKeyMs) process.exit(1);
       return;
     }

@@ -1,4 +1,4 @@
-/** What runs, and which of its features are switched on, as metrics. */
+/** Metrics for the runtime version and the feature gates. */
 import { type FeatureGates, gateEntries } from "../../config/feature-gates.ts";
 import type { Metrics } from "../../lib/metrics.ts";
 import { goVersion } from "../version.ts";
