@@ -111,7 +111,7 @@ export class Etcd implements AsyncDisposable {
 
 function configOf({ memory, ...settings }: Omit<EtcdOptions, "onLog" | "logLevel" | "onFatal">): Config {
   if (memory !== true && settings.dataDir === undefined) {
-    throw new TypeError('Etcd.start: either { memory: true } or { dataDir: "..." } is needed');
+    throw new TypeError('Etcd.start: either { memory: true } or { dataDir: "..." } is required');
   }
   const urls = settings.listenClientUrls ?? anyPort;
   return configFromObject({

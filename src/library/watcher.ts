@@ -56,7 +56,7 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
     const created = await stream.next();
     if (created === undefined || created.canceled) {
       stream.cancel();
-      throw failure(created?.cancel_reason || "the watch was not made", created?.compact_revision ?? 0n);
+      throw failure(created?.cancel_reason || "failed to create the watch", created?.compact_revision ?? 0n);
     }
     return new Watcher(client, stream);
   }

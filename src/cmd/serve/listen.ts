@@ -138,12 +138,12 @@ const notFound: FetchHandler = () => new Response("404 page not found\n", { stat
 function observerOf(logger: Logger): TransportObserver {
   return {
     onFault: (cause) => {
-      logger.error("a handler failed", {
+      logger.error("request handler failed", {
         error: cause instanceof Error ? (cause.stack ?? cause.message) : String(cause),
       });
     },
     onConnectionError: (cause, peer) => {
-      logger.warn("closed a connection", { "remote-addr": peer.address, error: cause.message });
+      logger.warn("closed connection after an error", { "remote-addr": peer.address, error: cause.message });
     },
     onTlsError: (cause, remoteAddress) => {
       logger.warn("rejected connection on client endpoint", {

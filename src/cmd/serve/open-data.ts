@@ -46,7 +46,9 @@ const writerCacheBytes = 4 * 1024 * 1024;
 
 export async function openData(config: Config, logger: Logger): Promise<DataDir> {
   if (config.storageBackend === "memory") {
-    logger.warn("nothing is kept: with --storage-backend memory all data is gone when the server stops");
+    logger.warn(
+      "data is not persisted: with --storage-backend memory all data is lost when the server stops",
+    );
     const { MemoryBackend } = await import("../../backend/memory/memory-backend.ts");
     const snapshotDir = await mkdtemp(join(tmpdir(), "etclite-"));
     return {
@@ -171,7 +173,7 @@ async function refuseLostDatabase(member: string): Promise<void> {
   if ((await exists(database)) || !(await exists(log))) return;
   if (!(await nodeDisk.list(log)).some((name) => name.endsWith(".wal"))) return;
   throw new Error(
-    `${log} holds the log of an etcd, but its database, ${database}, is missing: mount its disk, or move the log away`,
+    `${log} contains an etcd WAL, but its database, ${database}, is missing: mount its disk, or move the WAL away`,
   );
 }
 
@@ -180,9 +182,11 @@ async function refuseLostDatabase(member: string): Promise<void> {
  */
 async function turnEtcdAway(member: string, logger: Logger): Promise<void> {
   await putNotice(member).catch((error: Error) =>
-    logger.at("cmd/serve/open-data.ts").warn("an etcd that is started on this folder will not be refused", {
-      "member-dir": member,
-      error: error.message,
-    }),
+    logger
+      .at("cmd/serve/open-data.ts")
+      .warn("failed to write the guard file that stops etcd from starting on this data directory", {
+        "member-dir": member,
+        error: error.message,
+      }),
   );
 }

@@ -294,8 +294,8 @@ async function bootstrapOptions(
 
 /** Used by a server that never has peers. */
 const noOthers: ClusterFinder = {
-  cluster: () => Promise.reject(new Error("a member without a peer port has no others to ask")),
-  versions: () => Promise.reject(new Error("a member without a peer port has no others to ask")),
+  cluster: () => Promise.reject(new Error("cannot query peers: this member has no peer listener")),
+  versions: () => Promise.reject(new Error("cannot query peers: this member has no peer listener")),
   difference: async (a, b) => (a.toSorted().join() === b.toSorted().join() ? undefined : "other URLs"),
 };
 

@@ -121,7 +121,8 @@ export class FileSlots implements StoreSlots {
 
   useNext(): Backend {
     const old = this.#current;
-    if (this.#next === undefined || !this.#complete) throw new Error("there is no next store");
+    if (this.#next === undefined || !this.#complete)
+      throw new Error("no complete replacement backend is available");
     this.#current = this.#next;
     this.#next = undefined;
     this.#complete = false;

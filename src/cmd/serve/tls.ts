@@ -90,9 +90,7 @@ async function open(settings: TlsSettings, logger: Logger): Promise<TlsIdentity>
   const unknown = checkRuntime(settings);
   if (unknown.length > 0) {
     const fields = { "cipher-suites": unknown };
-    logger
-      .at("cmd/serve/tls.ts")
-      .warn("going on without cipher suites that this runtime does not know", fields);
+    logger.at("cmd/serve/tls.ts").warn("ignoring cipher suites that this runtime does not support", fields);
   }
   const identity = await TlsIdentity.open(settings, logger);
   const { side, certFile, keyFile, trustedCaFile, clientCertAuth, crlFile, cipherSuites: suites } = settings;
@@ -121,10 +119,10 @@ async function checkKeyUsage(identity: TlsIdentity, config: Config, logger: Logg
   if (refused === undefined) return;
   const [file] = refused;
   if (parseInitialCluster(config.initialCluster).size > 1) {
-    throw new ConfigError(`other members cannot take the certificate in ${file}: ${keyUsageFault}`);
+    throw new ConfigError(`peers would reject the certificate in ${file}: ${keyUsageFault}`);
   }
   const fields = { "cert-file": file, error: keyUsageFault };
-  logger.at("cmd/serve/tls.ts").warn("other members could not take this certificate", fields);
+  logger.at("cmd/serve/tls.ts").warn("peers would reject this certificate", fields);
 }
 
 const versions = { "TLS1.2": "TLSv1.2", "TLS1.3": "TLSv1.3" } as const;

@@ -43,7 +43,7 @@ export function untilStopped(logger: Logger): Stop {
     asked,
     end: () => end(0),
     fatal: (error) => {
-      logger.at("cmd/serve.ts").fatal("the server cannot go on", { error: error.message });
+      logger.at("cmd/serve.ts").fatal("fatal error; stopping the server", { error: error.message });
       end(1);
     },
   };
