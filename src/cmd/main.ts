@@ -1,7 +1,7 @@
 /** Entry point of the binary. Imports only the modules that the selected subcommand needs. */
 import { writeSync } from "node:fs";
 import { surviveHarmlessSignals } from "../runtime/harmless-signals.ts";
-import { isHelpOrUnknownCommand, selectTool } from "./program.ts";
+import { isHelpOrUnknownCommand, selectTool } from "./select-tool.ts";
 
 const output = {
   out: (text: string): void => {
@@ -58,7 +58,7 @@ async function start(argList: readonly string[]): Promise<number> {
     return 0;
   }
   if (!isNamed && isHelpOrUnknownCommand(args)) {
-    const { answerPeople: printUsage } = await import("./overview.ts");
+    const { handleHelpOrUnknownCommand: printUsage } = await import("./overview.ts");
     return printUsage(args, output, start);
   }
   const { runServer } = await import("./run-server.ts");

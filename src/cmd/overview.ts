@@ -41,7 +41,7 @@ Invoked through a link named etcd, etcdctl or etcdutl, the binary behaves as tha
  * Handles help, version and unknown commands, and resolves to the exit status. `start` runs the binary with
  * other arguments.
  */
-export async function answerPeople(
+export async function handleHelpOrUnknownCommand(
   [first = "", ...others]: readonly string[],
   { out, err }: CommandOutput,
   start: (argList: readonly string[]) => Promise<number>,
@@ -61,7 +61,7 @@ export async function answerPeople(
     const { helpText } = await import("../config/help.ts");
     out(helpText());
   } else if (Object.hasOwn(commands, topic)) return start([topic, ...more, "--help"]);
-  else return answerPeople([topic], { out, err }, start);
+  else return handleHelpOrUnknownCommand([topic], { out, err }, start);
   return 0;
 }
 

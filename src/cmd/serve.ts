@@ -36,8 +36,8 @@ export async function serve(
       const { serveHalted } = await import("./serve/halted.ts");
       // systemd restarts a unit that does not report readiness in time.
       reportToSystemd(logger, "READY=1\nSTATUS=halted by corruption");
-      await serveHalted({ config, logger }, error, stop.asked);
-      return await stop.asked;
+      await serveHalted({ config, logger }, error, stop.requested);
+      return await stop.requested;
     }
   } catch (cause) {
     const error = withPlace(cause, config.places);
@@ -53,7 +53,7 @@ async function runUntilCorrupt({ config, logger, stop: outer, onReady }: Omit<Ru
   let corruption: Error | undefined;
   const stop: Stop = {
     ...outer,
-    asked: Promise.race([outer.asked, halted.promise]),
+    requested: Promise.race([outer.requested, halted.promise]),
     fatal: (error) => {
       if (!isCorruption(error)) return outer.fatal(error);
       corruption = error;
@@ -89,11 +89,11 @@ interface Run {
 async function run({ config, logger, data, stop, onReady, auto }: Run): Promise<number> {
   const ends = { onFatal: stop.fatal, onRemoved: stop.end };
   announceStart(config, await dataInfoOf(config, data), logger);
-  const running = await startServer({ config, logger, data, ends, peers: true, auto });
+  const running = await startServer({ config, logger, data, exitHandlers: ends, peers: true, auto });
   announceServing(config, formatId(running.server.cluster.localId), logger);
   const collector = giveBackWhenQuiet(running.activity);
   const started = running.started.then(() => true);
-  const isStarted = await Promise.race([started, stop.asked.then(() => false)]).catch(async (error) => {
+  const isStarted = await Promise.race([started, stop.requested.then(() => false)]).catch(async (error) => {
     await running.stop();
     throw error;
   });
@@ -102,7 +102,7 @@ async function run({ config, logger, data, stop, onReady, auto }: Run): Promise<
     reportToSystemd(logger, "READY=1");
     onReady(running.clientPorts);
   }
-  const status = await stop.asked;
+  const status = await stop.requested;
   // After an error the process may continue, halted or with new data.
   if (status === 0) reportToSystemd(logger, "STOPPING=1");
   collector.stop();
@@ -110,9 +110,9 @@ async function run({ config, logger, data, stop, onReady, auto }: Run): Promise<
   return status;
 }
 
-async function dataInfoOf(config: Config, { logDir }: DataDir): Promise<MemberDataInfo> {
-  if (logDir === undefined) return { initialized: false, memberDir: undefined };
-  return { initialized: await walExists(logDir), memberDir: join(resolve(config.dataDir), "member") };
+async function dataInfoOf(config: Config, { walDir }: DataDir): Promise<MemberDataInfo> {
+  if (walDir === undefined) return { initialized: false, memberDir: undefined };
+  return { initialized: await walExists(walDir), memberDir: join(resolve(config.dataDir), "member") };
 }
 
 function reportToSystemd(logger: Logger, state: string): void {

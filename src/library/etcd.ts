@@ -44,7 +44,7 @@ export class Etcd implements AsyncDisposable {
   readonly #server: InProcessServer;
   readonly #local: LocalServer;
   /** Open clients created by `clientAs`. */
-  readonly #others = new Set<EtcdClient>();
+  readonly #userClients = new Set<EtcdClient>();
   #closed: Promise<void> | undefined;
 
   private constructor(server: InProcessServer, failure: () => Error | undefined) {
@@ -83,8 +83,8 @@ export class Etcd implements AsyncDisposable {
    */
   clientAs(user: User): EtcdClient {
     const client = EtcdClient.inProcess(this.#local, user);
-    this.#others.add(client);
-    client.raw.closed.addEventListener("abort", () => this.#others.delete(client), { once: true });
+    this.#userClients.add(client);
+    client.raw.closed.addEventListener("abort", () => this.#userClients.delete(client), { once: true });
     return client;
   }
 
@@ -100,7 +100,7 @@ export class Etcd implements AsyncDisposable {
   }
 
   async #close(): Promise<void> {
-    for (const client of [this.client, ...this.#others]) client.close();
+    for (const client of [this.client, ...this.#userClients]) client.close();
     await this.#server.close();
   }
 

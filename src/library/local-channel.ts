@@ -41,12 +41,12 @@ export class LocalChannel implements CallChannel {
     const timeoutMs = deadlineMs === undefined ? undefined : Math.max(0, deadlineMs - performance.now());
     const { routes } = this.#server;
     const local = new LocalCall(routes, { path, metadata: metadataOf(options), peer, timeoutMs });
-    const onAbort = () => call.giveUp(new EtcdError(GrpcCode.canceled, "context canceled"));
-    const informed: StreamListener = {
+    const onAbort = () => call.abort(new EtcdError(GrpcCode.canceled, "context canceled"));
+    const wrappedListener: StreamListener = {
       onMessage: (message) => listener.onMessage(message),
       onEnd: (error, isUnseen) => listener.onEnd(error && this.#withFailure(error), isUnseen),
     };
-    const call = new ListenedCall(local, informed, () => {
+    const call = new ListenedCall(local, wrappedListener, () => {
       this.#calls.delete(call);
       signal?.removeEventListener("abort", onAbort);
     });
@@ -68,7 +68,7 @@ export class LocalChannel implements CallChannel {
   close(): void {
     this.#isClosed = true;
     for (const call of [...this.#calls]) {
-      call.giveUp(new EtcdError(GrpcCode.canceled, "grpc: the client connection is closing"));
+      call.abort(new EtcdError(GrpcCode.canceled, "grpc: the client connection is closing"));
     }
   }
 }
@@ -77,28 +77,28 @@ export class LocalChannel implements CallChannel {
 class ListenedCall implements OpenCall {
   readonly #call: LocalCall;
   readonly #listener: StreamListener;
-  readonly #onOver: () => void;
+  readonly #onFinished: () => void;
   /** Resolves when all messages sent so far have reached the handler. */
   #sent: Promise<void> | undefined;
-  #isOver = false;
+  #isFinished = false;
   #onTake = () => {};
 
-  constructor(call: LocalCall, listener: StreamListener, onOver: () => void) {
+  constructor(call: LocalCall, listener: StreamListener, onFinished: () => void) {
     this.#call = call;
     this.#listener = listener;
-    this.#onOver = onOver;
+    this.#onFinished = onFinished;
     void this.#deliver();
   }
 
   send(message: Uint8Array): void {
-    this.#sent = this.#handOver(message, this.#sent);
+    this.#sent = this.#forward(message, this.#sent);
   }
 
   /**
    * Delivers a message after the previous one, yielding if the event-loop time budget is spent. Local calls
    * can complete without I/O, so a loop of calls would otherwise starve the event loop.
    */
-  async #handOver(message: Uint8Array, before: Promise<void> | undefined): Promise<void> {
+  async #forward(message: Uint8Array, before: Promise<void> | undefined): Promise<void> {
     if (before) await before;
     if (systemClock.turnBudget.isOver()) await new Promise<void>(systemClock.nextTurn);
     await this.#call.send(message);
@@ -114,14 +114,14 @@ class ListenedCall implements OpenCall {
   }
 
   cancel(): void {
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#finish();
     this.#call.cancel();
   }
 
   /** Fails the call with `error`, because the channel was closed or the caller's signal was aborted. */
-  giveUp(error: EtcdError): void {
-    if (this.#isOver) return;
+  abort(error: EtcdError): void {
+    if (this.#isFinished) return;
     this.cancel();
     this.#listener.onEnd(error, false);
   }
@@ -130,7 +130,7 @@ class ListenedCall implements OpenCall {
     let error: EtcdError | undefined;
     try {
       for (let parts = await this.#call.next(); parts !== undefined; parts = await this.#call.next()) {
-        if (this.#isOver) return;
+        if (this.#isFinished) return;
         if (this.#listener.onMessage(joinParts(parts))) continue;
         await new Promise<void>((resolve) => {
           this.#onTake = resolve;
@@ -139,14 +139,14 @@ class ListenedCall implements OpenCall {
     } catch (cause) {
       error = EtcdError.from(cause);
     }
-    if (this.#isOver) return;
+    if (this.#isFinished) return;
     this.#finish();
     this.#listener.onEnd(error, false);
   }
 
   #finish(): void {
-    this.#isOver = true;
-    this.#onOver();
+    this.#isFinished = true;
+    this.#onFinished();
   }
 }
 

@@ -86,8 +86,8 @@ export class Watcher implements AsyncIterable<WatchEvent>, AsyncDisposable {
   async *#events(): AsyncGenerator<WatchEvent, void, undefined> {
     for await (const { events, canceled, cancel_reason, compact_revision } of this.#stream) {
       if (canceled) {
-        const why = compact_revision > 0n ? `compacted up to revision ${compact_revision}` : cancel_reason;
-        throw failure(`the watch was cancelled: ${why}`, compact_revision);
+        const reason = compact_revision > 0n ? `compacted up to revision ${compact_revision}` : cancel_reason;
+        throw failure(`the watch was cancelled: ${reason}`, compact_revision);
       }
       for (const { type, kv, prev_kv } of events) {
         if (kv === undefined) continue;

@@ -36,7 +36,13 @@ async function serving(
   const data = await openData(config, silentLogger);
   const failed: Error[] = [];
   const ends = { onFatal: (error: Error) => failed.push(error), onRemoved: () => {} };
-  const running = await startServer({ config, logger: silentLogger, data, ends, peers: options.peers });
+  const running = await startServer({
+    config,
+    logger: silentLogger,
+    data,
+    exitHandlers: ends,
+    peers: options.peers,
+  });
   if (options.waits) await running.started;
   else running.started.catch(() => {}); // it waits for a leader, and there is none
   const caller = new Caller(`http://127.0.0.1:${running.clientPorts[0]}`);

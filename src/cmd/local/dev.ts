@@ -24,7 +24,7 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
     stop.fatal(error);
   };
   const stopping = new AbortController();
-  void stop.asked.then(() => stopping.abort());
+  void stop.requested.then(() => stopping.abort());
   const { signal } = stopping;
   const dataDir = flags.isGiven("data-dir") ? resolve(flags.string("data-dir")) : undefined;
   let cluster: LocalCluster;
@@ -37,13 +37,13 @@ export async function runDev({ flags, args, output }: CommandCall): Promise<numb
     const settings = localSettings(flags, output.err);
     cluster = await startLocalCluster({ ...settings, prefersDefaultPorts: true, dataDir, onFatal, signal });
   } catch (error) {
-    if (signal.aborted) return stop.asked;
+    if (signal.aborted) return stop.requested;
     return fail(describeError(error));
   } finally {
     clearTimeout(hintTimer);
   }
   output.out(banner(cluster, dataDir));
-  const status = await stop.asked;
+  const status = await stop.requested;
   await cluster.close();
   return status;
 }

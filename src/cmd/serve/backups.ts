@@ -74,9 +74,9 @@ async function startWriter(
   config: Config,
   target: BackupTarget,
   { backlog, recent }: Pick<Backups, "backlog" | "recent">,
-  { server, data: { logDir }, logger, metrics, peerPort }: BackedUp,
+  { server, data: { walDir }, logger, metrics, peerPort }: BackedUp,
 ): Promise<BackupWriter> {
-  assert(logDir !== undefined, "--backup-to requires a WAL");
+  assert(walDir !== undefined, "--backup-to requires a WAL");
   if (isInDataDir(config)) {
     logger
       .at("cmd/serve/backups.ts")
@@ -109,7 +109,7 @@ async function startWriter(
       openSnapshot: (reader) => server.openSnapshot(reader),
       runSteps: (steps, done, failed, isCancelled) => server.runSteps(steps, done, failed, isCancelled),
     },
-    log: { disk: nodeDisk, clock: systemClock, dir: logDir, recent },
+    log: { disk: nodeDisk, clock: systemClock, dir: walDir, recent },
     backlog,
     points: new RecoveryPointsFile(
       textIn(join(resolve(config.dataDir), "member", "backup-moments")),

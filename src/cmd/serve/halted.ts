@@ -11,8 +11,8 @@ import { Metrics } from "../../lib/metrics.ts";
 import { methods } from "../../rpc/services.ts";
 import type { FetchHandler, GrpcHandler } from "../../transport/grpc.ts";
 import { CallRecords } from "../../transport/grpc-server/call-records.ts";
+import { registerCorruptionMetric } from "./client-handlers.ts";
 import { openPorts } from "./listen.ts";
-import { registerCorruptionMetric } from "./served.ts";
 import { openTls } from "./tls.ts";
 
 /** Resolves when `stopped` does. @throws the system's error if a port cannot be bound. */

@@ -58,7 +58,7 @@ async function start(
   auto?: AutoStart,
 ): Promise<InProcessServer> {
   const ends = { onFatal, onRemoved: () => {} };
-  const running = await startServer({ config, logger, data, ends, peers, auto });
+  const running = await startServer({ config, logger, data, exitHandlers: ends, peers, auto });
   return {
     running,
     endpoint: endpointOf(config, running),

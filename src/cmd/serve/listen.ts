@@ -16,7 +16,7 @@ import { RpcServer, type TransportObserver } from "../../transport/rpc-server.ts
 import type { TlsIdentity } from "../../transport/tls/tls-identity.ts";
 import { http2Debug } from "./http2-debug.ts";
 
-export interface Served {
+export interface ClientHandlers {
   readonly routes: GrpcRoutes;
   /** Handles all non-gRPC requests on the client ports. */
   readonly fetch: FetchHandler;
@@ -60,7 +60,7 @@ export function probePorts(config: Config): Promise<void> {
 export async function openPorts(
   config: Config,
   parentLogger: Logger,
-  served: Served,
+  handlers: ClientHandlers,
   tls: TlsIdentity | undefined,
 ): Promise<Ports> {
   const logger = parentLogger.at("cmd/serve/listen.ts");
@@ -87,11 +87,11 @@ export async function openPorts(
     const all = { ...limits, isKeepaliveForPlain };
     return new RpcServer({ routes, fetch, limits: all, observer, records, admission });
   };
-  const clients = serverOf(served.routes, separateHttp ? notFound : served.fetch, served.records);
+  const clients = serverOf(handlers.routes, separateHttp ? notFound : handlers.fetch, handlers.records);
   const plan = [
     { server: clients, urls: config.listenClientUrls, what: "client" },
-    { server: serverOf(noRoutes, served.fetch), urls: config.listenClientHttpUrls, what: "client HTTP" },
-    { server: serverOf(noRoutes, served.fetchMetrics), urls: config.listenMetricsUrls, what: "metrics" },
+    { server: serverOf(noRoutes, handlers.fetch), urls: config.listenClientHttpUrls, what: "client HTTP" },
+    { server: serverOf(noRoutes, handlers.fetchMetrics), urls: config.listenMetricsUrls, what: "metrics" },
   ];
   const open: RpcServer[] = [];
   const clientPorts: number[] = [];
@@ -104,7 +104,7 @@ export async function openPorts(
         {
           tls,
           reusePort: config.socketReusePort,
-          servesFrom: what === "metrics" ? undefined : served.servesFrom,
+          servesFrom: what === "metrics" ? undefined : handlers.servesFrom,
         },
       );
       if (server === clients) clientPorts.push(...listeners.flatMap(({ port }) => port ?? []));

@@ -76,13 +76,13 @@ describe("a data folder", () => {
     symlinkSync(disk, join(dir, "member", "wal"), "junction");
     const data = await open(dir);
     await close(data);
-    assert.equal(data.logDir, join(dir, "member", "wal", "etclite"));
+    assert.equal(data.walDir, join(dir, "member", "wal", "etclite"));
     assert.ok(existsSync(join(dir, "member", "store", "store.db")));
     rmSync(join(disk, "etclite"), { recursive: true });
     mkdirSync(join(dir, "member", "log"));
     // A log that is there stays where it is.
     const second = await open(dir);
     await close(second);
-    assert.equal(second.logDir, join(dir, "member", "log"));
+    assert.equal(second.walDir, join(dir, "member", "log"));
   });
 });

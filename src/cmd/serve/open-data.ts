@@ -25,9 +25,9 @@ import { openStoreSlots } from "./store-slots.ts";
 export interface DataDir {
   readonly stores: StoreSlots;
   /** Monitors free space on the disks that hold the data directory and the WAL. */
-  readonly room: DiskSpaceMonitor;
+  readonly diskMonitor: DiskSpaceMonitor;
   /** The WAL directory. Undefined with `--storage-backend memory`. */
-  readonly logDir: string | undefined;
+  readonly walDir: string | undefined;
   /** Holds snapshots while they are being received from peers. */
   readonly snapshotDir: string;
   /** Holds self-signed certificates. */
@@ -53,8 +53,8 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
     const snapshotDir = await mkdtemp(join(tmpdir(), "etclite-"));
     return {
       stores: new MemorySlots(() => new MemoryBackend()),
-      room: new DiskSpaceMonitor(systemClock, logger, []),
-      logDir: undefined,
+      diskMonitor: new DiskSpaceMonitor(systemClock, logger, []),
+      walDir: undefined,
       snapshotDir,
       fixturesDir: join(snapshotDir, "fixtures"),
       passwordFile: join(snapshotDir, passwordName),
@@ -68,13 +68,13 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
   const identity = JSON.stringify([config.name, config.initialClusterToken, dir]);
   const user = `${createHash("sha256").update(identity).digest("hex")}\n`;
   const { paths, release } = await lockDataDir(dir, walDir, user, logger);
-  let room: DiskSpaceMonitor | undefined;
+  let diskMonitor: DiskSpaceMonitor | undefined;
   try {
-    await turnEtcdAway(join(dir, "member"), logger);
+    await writeGuardFileOrWarn(join(dir, "member"), logger);
     await nodeDisk.makeDir(paths.stores);
     const disks = await dataDisksOf(paths);
-    room = new DiskSpaceMonitor(systemClock, logger.at("server/disk/disk-space-monitor.ts"), disks);
-    await room.start();
+    diskMonitor = new DiskSpaceMonitor(systemClock, logger.at("server/disk/disk-space-monitor.ts"), disks);
+    await diskMonitor.start();
     const stores = await openStoreSlots(paths.stores, (storeDir, isFilling) =>
       openBackend({
         kind: "sqlite",
@@ -89,19 +89,19 @@ export async function openData(config: Config, logger: Logger): Promise<DataDir>
     );
     return {
       stores,
-      room,
-      logDir: paths.log,
+      diskMonitor,
+      walDir: paths.log,
       snapshotDir: join(paths.stores, "snapshots"),
       fixturesDir: join(dir, "fixtures"),
       passwordFile: join(dir, passwordName),
       bindWal: () => bindOrWarn(paths, user, logger),
       release: () => {
-        room?.stop();
+        diskMonitor?.stop();
         release();
       },
     };
   } catch (error) {
-    room?.stop();
+    diskMonitor?.stop();
     release();
     throw error;
   }
@@ -127,7 +127,7 @@ async function lockDataDir(
     await rejectIncomplete(dir);
     await adoptEtcdData(dir, walDir, logger);
     const paths = await placesIn(dir, walDir);
-    if (!(await exists(join(paths.stores, "store")))) await refuseLostDatabase(member);
+    if (!(await exists(join(paths.stores, "store")))) await checkEtcdDatabaseExists(member);
     await nodeDisk.makeDir(paths.log);
     locks.push(await lockWalDir(paths.log, member));
     if ((await verifyWalBinding(paths, user)) === "new") await unbindWal(paths);
@@ -168,7 +168,7 @@ async function adoptEtcdData(dir: string, walDir: string | undefined, logger: Lo
  * An etcd WAL without a database indicates an unmounted disk. Starting empty would look as if all data had
  * been deleted.
  */
-async function refuseLostDatabase(member: string): Promise<void> {
+async function checkEtcdDatabaseExists(member: string): Promise<void> {
   const [database, log] = [databaseIn(member), join(member, "wal")];
   if ((await exists(database)) || !(await exists(log))) return;
   if (!(await nodeDisk.list(log)).some((name) => name.endsWith(".wal"))) return;
@@ -180,7 +180,7 @@ async function refuseLostDatabase(member: string): Promise<void> {
 /**
  * Only warns on failure: the server must start on a full disk so that an operator can compact and defragment.
  */
-async function turnEtcdAway(member: string, logger: Logger): Promise<void> {
+async function writeGuardFileOrWarn(member: string, logger: Logger): Promise<void> {
   await putNotice(member).catch((error: Error) =>
     logger
       .at("cmd/serve/open-data.ts")

@@ -25,7 +25,7 @@ async function countWarnings(listenPeerUrls: string, settings: object): Promise<
   const logger = recordingLogger();
   const data = await openData(config, logger);
   const ends = { onFatal: () => {}, onRemoved: () => {} };
-  const running = await startServer({ config, logger, data, ends, peers: true });
+  const running = await startServer({ config, logger, data, exitHandlers: ends, peers: true });
   try {
     await running.started;
     return logger.lines.filter(({ message }) => message.includes("peer port does not require")).length;

@@ -31,9 +31,9 @@ export interface PeerPortOptions {
 }
 
 /** Options for connecting to peers, which is also needed before this member has joined. */
-export type Dialling = Pick<PeerPortOptions, "config" | "logger" | "tls" | "localAddress">;
+export type DialOptions = Pick<PeerPortOptions, "config" | "logger" | "tls" | "localAddress">;
 
-const diallingOf = ({ config, logger, tls, localAddress }: Dialling) => ({
+const dialSettingsOf = ({ config, logger, tls, localAddress }: DialOptions) => ({
   clock: systemClock,
   logger,
   dialTimeoutMs: 1_000 + config.electionTimeoutMs,
@@ -42,9 +42,9 @@ const diallingOf = ({ config, logger, tls, localAddress }: Dialling) => ({
 });
 
 /** Creates a client that queries the members of an existing cluster. */
-export function finderOf(dialling: Dialling): ClusterFinder & AutoClient {
-  const names = new HostNames({ lookup: lookupHost, logger: dialling.logger.at("lib/host-names.ts") });
-  return clusterFinder({ ...diallingOf(dialling), names });
+export function finderOf(options: DialOptions): ClusterFinder & AutoClient {
+  const names = new HostNames({ lookup: lookupHost, logger: options.logger.at("lib/host-names.ts") });
+  return clusterFinder({ ...dialSettingsOf(options), names });
 }
 
 /**
@@ -62,7 +62,7 @@ export class PeerPort {
     this.#snapshots = snapshots;
   }
 
-  static async make(options: PeerPortOptions): Promise<PeerPort> {
+  static async create(options: PeerPortOptions): Promise<PeerPort> {
     const { snapshotDir: dir, metrics } = options;
     const snapshots = await SnapshotDir.open({ disk: nodeDisk, dir, clock: systemClock, metrics });
     return new PeerPort(options, snapshots);
@@ -78,7 +78,7 @@ export class PeerPort {
     const { config, metrics } = this.#options;
     this.#transport = new PeerTransport({
       ...ids,
-      ...diallingOf(this.#options),
+      ...dialSettingsOf(this.#options),
       localUrls: config.initialAdvertisePeerUrls.map(({ href }) => href),
       snapshots: this.#snapshots,
       metrics,

@@ -3,7 +3,7 @@ import type { Metrics } from "../../lib/metrics.ts";
 import { type ProcessStats, processStats, startedAtSeconds } from "../../runtime/process-stats.ts";
 
 /** Process statistics are cached for this long, so that one sample serves all series of a scrape. */
-const lookAgainAfterMs = 100;
+const statsTtlMs = 100;
 
 type Row = readonly [
   kind: "counter" | "gauge",
@@ -58,11 +58,11 @@ const rows: readonly Row[] = [
 
 export function registerProcessMetrics(metrics: Metrics, monotonicMs: () => number): void {
   let stats: ProcessStats | undefined;
-  let lookedAtMs = 0;
+  let sampledAtMs = 0;
   const now = (): ProcessStats => {
-    if (stats === undefined || monotonicMs() - lookedAtMs > lookAgainAfterMs) {
+    if (stats === undefined || monotonicMs() - sampledAtMs > statsTtlMs) {
       stats = processStats();
-      lookedAtMs = monotonicMs();
+      sampledAtMs = monotonicMs();
     }
     return stats;
   };

@@ -9,10 +9,10 @@ const MiB = 1024 * 1024;
 const rowCacheBytesMax = 256 * MiB;
 
 /** Caps `bytes` at 1/`divisor` of the memory of the host or container. */
-const partOfMemory = (bytes: number, part: number): number =>
-  Math.min(bytes, Math.floor(machineMemoryBytes() / part));
+const capByMemory = (bytes: number, divisor: number): number =>
+  Math.min(bytes, Math.floor(machineMemoryBytes() / divisor));
 
-export const storeCacheBytes = ({ storageCacheBytes }: Config): number => partOfMemory(storageCacheBytes, 64);
+export const storeCacheBytes = ({ storageCacheBytes }: Config): number => capByMemory(storageCacheBytes, 64);
 
 export function settingsOf(config: Config): EtcdServerSettings {
   return {
@@ -30,12 +30,12 @@ export function settingsOf(config: Config): EtcdServerSettings {
       // Pending writes are already durable in the WAL. At one put per second, this delay costs 4 KB of
       // backend writes per put, against 18 KB with 50 ms.
       generationDelayMs: 5000,
-      overlayBytesMax: partOfMemory(config.storageOverlayBytes, 16),
+      overlayBytesMax: capByMemory(config.storageOverlayBytes, 16),
     },
     watchProgressIntervalMs: config.watchProgressNotifyIntervalMs,
     logBytesMax: 64 * MiB,
     cacheBytes: 4 * MiB,
-    rowCacheBytes: partOfMemory(rowCacheBytesMax, 16),
+    rowCacheBytes: capByMemory(rowCacheBytesMax, 16),
     strictReconfigCheck: config.strictReconfigCheck,
     initialElectionTickAdvance: config.initialElectionTickAdvance,
     downgradeCheckMs: config.downgradeCheckTimeMs,

@@ -9,7 +9,11 @@ import { humanBytes } from "../../lib/human-bytes.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { DataDir } from "./open-data.ts";
 
-export async function defragmentIfWorthIt(config: Config, logger: Logger, data: DataDir): Promise<void> {
+export async function defragmentIfAboveThreshold(
+  config: Config,
+  logger: Logger,
+  data: DataDir,
+): Promise<void> {
   const thresholdBytes = config.bootstrapDefragThresholdMegabytes * 1024 * 1024;
   if (thresholdBytes === 0) return;
   const backend = data.stores.current;

@@ -21,7 +21,7 @@ describe("a server that cannot be started", () => {
     const data = await openData(config, silentLogger);
     try {
       const ends = { onFatal: () => {}, onRemoved: () => {} };
-      const starting = startServer({ config, logger: silentLogger, data, ends, peers: false });
+      const starting = startServer({ config, logger: silentLogger, data, exitHandlers: ends, peers: false });
       await assert.rejects(starting, { code: "EADDRINUSE" });
       await assert.rejects(data.stores.current.sync(), /closed/);
     } finally {
@@ -45,7 +45,7 @@ describe("a server that is told to listen on port 0", () => {
     });
     const data = await openData(config, logger);
     const ends = { onFatal: () => {}, onRemoved: () => {} };
-    const running = await startServer({ config, logger, data, ends, peers: true });
+    const running = await startServer({ config, logger, data, exitHandlers: ends, peers: true });
     try {
       await running.started;
       const addressIn = (message: RegExp) =>
@@ -79,7 +79,13 @@ describe("a server that was removed from its cluster", () => {
       hasEnded = true;
     };
     const ends = { onFatal: () => {}, onRemoved };
-    const running = await startServer({ config, logger: silentLogger, data, ends, peers: false });
+    const running = await startServer({
+      config,
+      logger: silentLogger,
+      data,
+      exitHandlers: ends,
+      peers: false,
+    });
     const address = `http://127.0.0.1:${running.clientPorts[0]}`;
     try {
       await running.started;

@@ -24,6 +24,7 @@ import { openWal, walExists } from "../../wal/open.ts";
 import { openAuthentication } from "./authentication.ts";
 import { startBackground } from "./background.ts";
 import type { Backups } from "./backups.ts";
+import { createClientHandlers } from "./client-handlers.ts";
 import { clusterTokenOf, initialClusterOf } from "./discover.ts";
 import { enableAuthorization, readRootPassword } from "./enable-authorization.ts";
 import { openPorts, type Ports } from "./listen.ts";
@@ -31,9 +32,8 @@ import { localAddressOf } from "./local-address.ts";
 import type { DataDir } from "./open-data.ts";
 import { openPeerPortWarning } from "./open-peer-port-warning.ts";
 import type { PeerPort } from "./peer-port.ts";
-import { makeServed } from "./served.ts";
 import { settingsOf } from "./settings.ts";
-import { defragmentIfWorthIt } from "./start-defragmentation.ts";
+import { defragmentIfAboveThreshold } from "./start-defragmentation.ts";
 import { openTls, type ServerTls } from "./tls.ts";
 import { startTracing } from "./tracing.ts";
 
@@ -46,7 +46,7 @@ const shutdownGraceMs = 500;
 const removedGraceMs = 5000;
 
 /** Callbacks for a server that stops without a shutdown request. */
-export interface Ends {
+export interface ExitHandlers {
   /** Called on an unrecoverable error. */
   readonly onFatal: (error: Error) => void;
   /** Called when this member has been removed from the cluster. */
@@ -57,7 +57,7 @@ export interface StartOptions {
   readonly config: Config;
   readonly logger: Logger;
   readonly data: DataDir;
-  readonly ends: Ends;
+  readonly exitHandlers: ExitHandlers;
   /** Whether the cluster has, or will have, other members. If so, the peer listener is opened. */
   readonly peers: boolean;
   readonly auto?: AutoStart | undefined;
@@ -89,7 +89,7 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
   const closers: Closers = [
     () => stores.current.close(),
     () => stores.next?.close(),
-    () => options.data.room.stop(),
+    () => options.data.diskMonitor.stop(),
   ];
   try {
     return await assemble(options, closers);
@@ -105,33 +105,40 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
   const metrics = new Metrics();
   const serverMetrics = createServerMetrics(metrics);
   const tls = await openTls(config, logger, data.fixturesDir);
-  const peerPort = await makePeerPort(options, metrics, tls);
+  const peerPort = await createPeerPort(options, metrics, tls);
   closers.push(() => peerPort?.stop(0));
-  await defragmentIfWorthIt(config, logger, data);
-  const surroundings = { ...options, metrics: serverMetrics, peerPort, backups: await backupsOf(config) };
+  await defragmentIfAboveThreshold(config, logger, data);
+  const dependencies = { ...options, metrics: serverMetrics, peerPort, backups: await backupsOf(config) };
   const advertiseClientUrls = config.advertiseClientUrls.map(({ href }) => href);
   const given = await readRootPassword(config);
   const authentication = await openAuthentication(config, logger, openPeerPortWarning(options, tls));
   closers.push(() => authentication.close());
   const audit = config.auditLog === "" ? undefined : (await import("./audit.ts")).openAudit(config, metrics);
   closers.push(() => audit?.close());
-  const own = await bootstrapOptions(surroundings, advertiseClientUrls);
-  const parts = { ...own, authentication, audit: audit?.log };
-  const server = await bootstrap(parts);
+  const baseOptions = await bootstrapOptions(dependencies, advertiseClientUrls);
+  const serverOptions = { ...baseOptions, authentication, audit: audit?.log };
+  const server = await bootstrap(serverOptions);
   closers.push(() => server.stop());
-  if (parts.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
+  if (serverOptions.hasWal && config.featureGates.InitialCorruptCheck) await checkInitialHash(server, logger);
   const tracer = await startTracing(config, logger);
   closers.push(() => tracer?.stop());
   const monitor = startMonitor(options, server, peerPort);
   closers.push(() => monitor?.stop());
-  const { served, health } = makeServed({ ...options, server, room: data.room, metrics, tracer, monitor });
-  const ports = untilRemoved(server, await openPorts(config, logger, served, tls.client));
+  const { served, health } = createClientHandlers({
+    ...options,
+    server,
+    diskMonitor: data.diskMonitor,
+    metrics,
+    tracer,
+    monitor,
+  });
+  const ports = closeOnRemoval(server, await openPorts(config, logger, served, tls.client));
   closers.push(() => ports.stop(0));
   fillInPorts(advertiseClientUrls, ports.clientPorts);
-  await peerPort?.open(server, surroundings.backups?.checkpoint);
+  await peerPort?.open(server, dependencies.backups?.checkpoint);
   registerTransportMetrics(metrics, ports.clients);
   const background = startBackground({ ...options, server, tls, metrics });
-  const keeper = await surroundings.backups?.start({ server, data, logger, metrics, peerPort });
+  const backupWriter = await dependencies.backups?.start({ server, data, logger, metrics, peerPort });
   let isStopping = false;
   const start = async () => {
     await server.start();
@@ -154,7 +161,7 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
       background.stop();
       monitor?.stop();
       await ports.stop(shutdownGraceMs);
-      await keeper?.stop();
+      await backupWriter?.stop();
       await server.stop();
       authentication.close();
       await peerPort?.stop(shutdownGraceMs);
@@ -165,7 +172,7 @@ async function assemble(options: StartOptions, closers: Closers): Promise<Runnin
 }
 
 /** Undefined for a server that never has peers. The peer transport is loaded only if it is needed. */
-async function makePeerPort(
+async function createPeerPort(
   { config, logger, data, peers }: StartOptions,
   metrics: Metrics,
   tls: ServerTls,
@@ -173,7 +180,7 @@ async function makePeerPort(
   const localAddress = localAddressOf(config, logger);
   if (!peers) return undefined;
   const { PeerPort } = await import("./peer-port.ts");
-  return PeerPort.make({
+  return PeerPort.create({
     config,
     logger,
     metrics,
@@ -184,7 +191,7 @@ async function makePeerPort(
 }
 
 function startMonitor(
-  { auto, logger, ends }: StartOptions,
+  { auto, logger, exitHandlers }: StartOptions,
   server: EtcdServer,
   peerPort: PeerPort | undefined,
 ): SplitBrainMonitor | undefined {
@@ -195,12 +202,12 @@ function startMonitor(
     client: peerPort.finder,
     clock: systemClock,
     logger: logger.at("server/members/auto/validate-local-state.ts"),
-    onFatal: ends.onFatal,
+    onFatal: exitHandlers.onFatal,
   });
 }
 
 /** Closes the client ports once this member is removed, so that clients fail over immediately. */
-function untilRemoved(server: EtcdServer, ports: Ports): Ports {
+function closeOnRemoval(server: EtcdServer, ports: Ports): Ports {
   void server.removed.then(() => ports.stop(removedGraceMs));
   return ports;
 }
@@ -216,12 +223,12 @@ function fillInPorts(urls: string[], ports: readonly number[]): void {
   }
 }
 
-interface Surroundings {
+interface BootstrapDependencies {
   readonly config: Config;
   readonly logger: Logger;
   readonly data: DataDir;
   readonly metrics: ServerMetrics;
-  readonly ends: Ends;
+  readonly exitHandlers: ExitHandlers;
   /** Undefined for a server that never has peers. */
   readonly peerPort: PeerPort | undefined;
   readonly auto?: AutoStart | undefined;
@@ -229,11 +236,11 @@ interface Surroundings {
 }
 
 async function bootstrapOptions(
-  around: Surroundings,
+  dependencies: BootstrapDependencies,
   advertiseClientUrls: readonly string[],
 ): Promise<BootstrapOptions> {
-  const { config, logger, data, metrics, ends, peerPort, auto, backups } = around;
-  const { logDir } = data;
+  const { config, logger, data, metrics, exitHandlers, peerPort, auto, backups } = dependencies;
+  const { walDir } = data;
   return {
     settings: {
       ...settingsOf(config),
@@ -247,18 +254,18 @@ async function bootstrapOptions(
     logger,
     metrics,
     stores: data.stores,
-    diskSpace: data.room,
-    hasWal: logDir !== undefined && (await walExists(logDir)),
+    diskSpace: data.diskMonitor,
+    hasWal: walDir !== undefined && (await walExists(walDir)),
     openWal: async (metadata, from) => {
-      if (logDir === undefined) return memoryLog(metadata);
+      if (walDir === undefined) return memoryLog(metadata);
       const opened = await openWal(
         {
-          dir: logDir,
+          dir: walDir,
           metadata,
           sync: !config.unsafeNoFsync,
           onSync: (seconds) => metrics.walFsyncSeconds.observe(seconds),
           onWarning: (message, fields) => logger.at("wal/wal.ts").warn(message, fields as LogFields),
-          whenFull: (error) => data.room.whenFull(error),
+          whenFull: (error) => data.diskMonitor.whenFull(error),
           recent: backups?.recent,
         },
         from,
@@ -278,7 +285,7 @@ async function bootstrapOptions(
     initialClusterToken: auto?.initialCluster?.token ?? clusterTokenOf(config),
     forceNewCluster: config.forceNewCluster,
     bootstrapTimeoutMs: 1000,
-    finder: peerPort?.finder ?? noOthers,
+    finder: peerPort?.finder ?? noPeerFinder,
     connect: (ids) => peerPort?.connect(ids) ?? noPeers,
     maxLearners: config.maxLearners,
     minLeaseTtlSeconds: minLeaseTtlSeconds({
@@ -287,13 +294,13 @@ async function bootstrapOptions(
     }),
     raft: { preVote: config.preVote, keepEntries: config.snapshotCatchupEntries, randomBelow: randomInt },
     random64: randomU64,
-    onFatal: ends.onFatal,
-    onRemoved: ends.onRemoved,
+    onFatal: exitHandlers.onFatal,
+    onRemoved: exitHandlers.onRemoved,
   };
 }
 
 /** Used by a server that never has peers. */
-const noOthers: ClusterFinder = {
+const noPeerFinder: ClusterFinder = {
   cluster: () => Promise.reject(new Error("cannot query peers: this member has no peer listener")),
   versions: () => Promise.reject(new Error("cannot query peers: this member has no peer listener")),
   difference: async (a, b) => (a.toSorted().join() === b.toSorted().join() ? undefined : "other URLs"),

@@ -32,7 +32,7 @@ export type OpenStore = (dir: string, isFilling: boolean) => Promise<Backend>;
 export async function openStoreSlots(dir: string, open: OpenStore): Promise<FileSlots> {
   const present: Name[] = [];
   for (const name of names) {
-    if (await exists(unfinishedMark(dir, name))) await removeSlot(dir, name);
+    if (await exists(incompleteMarker(dir, name))) await removeSlot(dir, name);
     else if (await exists(join(dir, name))) present.push(name);
   }
   if (present.length === 1 && present[0] === names[1]) {
@@ -62,7 +62,7 @@ export class FileSlots implements StoreSlots {
   #next: Slot | undefined;
   #complete: boolean;
   /** Set by `leave`. Another server may own the directory afterwards. */
-  #isLeft = false;
+  #isReleased = false;
 
   constructor(dir: string, open: OpenStore, current: Slot, next: Slot | undefined) {
     this.#dir = dir;
@@ -86,9 +86,9 @@ export class FileSlots implements StoreSlots {
 
   async makeNext(): Promise<Backend> {
     await this.dropNext();
-    this.#refuseIfLeft();
+    this.#throwIfReleased();
     const name = this.#otherName;
-    await writeFile(unfinishedMark(this.#dir, name), "");
+    await writeFile(incompleteMarker(this.#dir, name), "");
     await nodeDisk.syncDir(this.#dir);
     const backend = await this.#open(join(this.#dir, name), true);
     this.#next = { name, backend };
@@ -96,19 +96,19 @@ export class FileSlots implements StoreSlots {
   }
 
   async completeNext(): Promise<void> {
-    this.#refuseIfLeft();
-    await rm(unfinishedMark(this.#dir, this.#otherName), { force: true });
+    this.#throwIfReleased();
+    await rm(incompleteMarker(this.#dir, this.#otherName), { force: true });
     await nodeDisk.syncDir(this.#dir);
     this.#complete = true;
   }
 
   async dropNext(): Promise<void> {
     await this.#closeNext();
-    if (!this.#isLeft) await removeSlot(this.#dir, this.#otherName);
+    if (!this.#isReleased) await removeSlot(this.#dir, this.#otherName);
   }
 
   leave(): Promise<void> {
-    this.#isLeft = true;
+    this.#isReleased = true;
     return this.#closeNext();
   }
 
@@ -131,12 +131,12 @@ export class FileSlots implements StoreSlots {
 
   removeOld(): Promise<void> {
     // Another snapshot may already be filling the old slot.
-    if (this.#next !== undefined || this.#isLeft) return Promise.resolve();
+    if (this.#next !== undefined || this.#isReleased) return Promise.resolve();
     return removeSlot(this.#dir, this.#otherName);
   }
 
   async createTemporaryFile(bytes: number): Promise<DiskFile> {
-    this.#refuseIfLeft();
+    this.#throwIfReleased();
     const { bavail, bsize } = await statfs(this.#dir);
     const neededBytes = 2 * bytes + spareBytes;
     if (bavail * bsize < neededBytes)
@@ -149,8 +149,8 @@ export class FileSlots implements StoreSlots {
     return file;
   }
 
-  #refuseIfLeft(): void {
-    if (this.#isLeft) throw new BackendClosedError();
+  #throwIfReleased(): void {
+    if (this.#isReleased) throw new BackendClosedError();
   }
 
   get #otherName(): Name {
@@ -158,15 +158,15 @@ export class FileSlots implements StoreSlots {
   }
 }
 
-const unfinishedMark = (dir: string, name: Name): string => join(dir, `${name}.unfinished`);
+const incompleteMarker = (dir: string, name: Name): string => join(dir, `${name}.unfinished`);
 
 /** Removes the marker last, so that the next start cleans up after a crash during removal. */
 async function removeSlot(dir: string, name: Name): Promise<void> {
-  if (!(await exists(join(dir, name))) && !(await exists(unfinishedMark(dir, name)))) return;
-  await writeFile(unfinishedMark(dir, name), "");
+  if (!(await exists(join(dir, name))) && !(await exists(incompleteMarker(dir, name)))) return;
+  await writeFile(incompleteMarker(dir, name), "");
   await nodeDisk.syncDir(dir);
   await rm(join(dir, name), { recursive: true, force: true });
   await nodeDisk.syncDir(dir);
-  await rm(unfinishedMark(dir, name), { force: true });
+  await rm(incompleteMarker(dir, name), { force: true });
   await nodeDisk.syncDir(dir);
 }

@@ -37,22 +37,22 @@ export const openPeerTls = (
 async function clientTls(config: Config, logger: Logger, dir: string): Promise<TlsIdentity | undefined> {
   const urls = [...config.listenClientUrls, ...config.listenClientHttpUrls];
   const settings = await withAutoTls(clientSettings(config), {
-    wanted: config.autoTls,
+    enabled: config.autoTls,
     urls,
     dir,
     validityYears: config.selfSignedCertValidityYears,
     logger,
   });
-  warnOfPlain(urls, settings, logger);
-  const needy = urls.find(isSecure);
-  const isNeeded = needy !== undefined || config.listenMetricsUrls.some(isSecure);
+  warnOnPlaintext(urls, settings, logger);
+  const secureUrl = urls.find(isSecure);
+  const isNeeded = secureUrl !== undefined || config.listenMetricsUrls.some(isSecure);
   if (settings.certFile !== "" || settings.keyFile !== "") {
     // As in etcd, certificate files need not exist if no listener uses them.
     return isNeeded ? open(settings, logger) : undefined;
   }
-  if (needy !== undefined) {
+  if (secureUrl !== undefined) {
     throw new ConfigError(
-      `TLS key/cert (--cert-file, --key-file) must be provided for client url ${needy.href} with HTTPS scheme`,
+      `TLS key/cert (--cert-file, --key-file) must be provided for client url ${secureUrl.href} with HTTPS scheme`,
     );
   }
   if (isNeeded) {
@@ -67,21 +67,21 @@ async function clientTls(config: Config, logger: Logger, dir: string): Promise<T
 async function peerTls(config: Config, logger: Logger, dir: string): Promise<TlsIdentity | undefined> {
   const urls = config.listenPeerUrls;
   const settings = await withAutoTls(peerSettings(config), {
-    wanted: config.peerAutoTls,
+    enabled: config.peerAutoTls,
     urls,
     dir,
     validityYears: config.selfSignedCertValidityYears,
     logger,
   });
-  warnOfPlain(urls, settings, logger);
+  warnOnPlaintext(urls, settings, logger);
   if (settings.certFile !== "" || settings.keyFile !== "") {
     const identity = await open(settings, logger);
     await checkKeyUsage(identity, config, logger);
     return identity;
   }
-  const needy = urls.find(isSecure);
-  if (needy === undefined) return undefined;
-  throw new ConfigError(`cannot listen on TLS for ${needy.href}: KeyFile and CertFile are not presented`);
+  const secureUrl = urls.find(isSecure);
+  if (secureUrl === undefined) return undefined;
+  throw new ConfigError(`cannot listen on TLS for ${secureUrl.href}: KeyFile and CertFile are not presented`);
 }
 
 export const isSecure = ({ scheme }: EtcdUrl): boolean => scheme === "https" || scheme === "unixs";
@@ -111,13 +111,13 @@ async function open(settings: TlsSettings, logger: Logger): Promise<TlsIdentity>
 async function checkKeyUsage(identity: TlsIdentity, config: Config, logger: Logger): Promise<void> {
   const { certFile, clientCertFile } = identity.settings;
   const { cert } = await identity.clientOptions();
-  const shown = [
+  const presented = [
     [certFile, identity.serverOptions.cert],
     [clientCertFile, cert],
   ] as const;
-  const refused = shown.find(([, pem]) => mayNotSign(certificatesIn(String(pem))[0]!));
-  if (refused === undefined) return;
-  const [file] = refused;
+  const invalid = presented.find(([, pem]) => mayNotSign(certificatesIn(String(pem))[0]!));
+  if (invalid === undefined) return;
+  const [file] = invalid;
   if (parseInitialCluster(config.initialCluster).size > 1) {
     throw new ConfigError(`peers would reject the certificate in ${file}: ${keyUsageFault}`);
   }
@@ -159,10 +159,10 @@ function peerSettings(config: Config): TlsSettings {
   // As in etcd, the conflict is an error only if peer TLS is used.
   const usesTls = config.peerAutoTls || config.peerCertFile !== "" || config.peerKeyFile !== "";
   if (usesTls && peerCertAllowedCn.length > 0 && peerCertAllowedHostname.length > 0) {
-    const shown = (list: readonly string[]) => `[${list.map((text) => JSON.stringify(text)).join(" ")}]`;
+    const formatList = (list: readonly string[]) => `[${list.map((text) => JSON.stringify(text)).join(" ")}]`;
     throw new ConfigError(
-      `AllowedCNs and AllowedHostnames are mutually exclusive (cns=${shown(peerCertAllowedCn)}, ` +
-        `hostnames=${shown(peerCertAllowedHostname)})`,
+      `AllowedCNs and AllowedHostnames are mutually exclusive (cns=${formatList(peerCertAllowedCn)}, ` +
+        `hostnames=${formatList(peerCertAllowedHostname)})`,
     );
   }
   return {
@@ -184,7 +184,7 @@ function peerSettings(config: Config): TlsSettings {
 }
 
 interface AutoTls {
-  readonly wanted: boolean;
+  readonly enabled: boolean;
   readonly urls: readonly EtcdUrl[];
   readonly dir: string;
   readonly validityYears: number;
@@ -193,7 +193,7 @@ interface AutoTls {
 
 /** Adds a self-signed certificate if auto TLS is enabled and no certificate is configured. */
 async function withAutoTls(settings: TlsSettings, auto: AutoTls): Promise<TlsSettings> {
-  if (!auto.wanted) return settings;
+  if (!auto.enabled) return settings;
   const { side } = settings;
   if (settings.certFile !== "" || settings.keyFile !== "") {
     auto.logger.at("cmd/serve/tls.ts").warn(`ignoring ${side} auto TLS since certs given`);
@@ -201,17 +201,19 @@ async function withAutoTls(settings: TlsSettings, auto: AutoTls): Promise<TlsSet
   }
   const { dir, validityYears, logger } = auto;
   const hosts = auto.urls.map(({ hostname }) => hostname);
-  const made = await selfSigned({ dir, hosts, validityYears, logger, nowMs: Date.now() }).catch((cause) => {
-    throw new ConfigError(`failed to get ${side} self-signed certs: ${(cause as Error).message}`);
-  });
+  const generated = await selfSigned({ dir, hosts, validityYears, logger, nowMs: Date.now() }).catch(
+    (cause) => {
+      throw new ConfigError(`failed to get ${side} self-signed certs: ${(cause as Error).message}`);
+    },
+  );
   // As in etcd, auto TLS overrides all other certificate settings.
   const { cipherSuites: suites, minVersion, maxVersion } = settings;
   return {
     ...withoutTls(side),
-    certFile: made.certFile,
-    keyFile: made.keyFile,
-    clientCertFile: made.certFile,
-    clientKeyFile: made.keyFile,
+    certFile: generated.certFile,
+    keyFile: generated.keyFile,
+    clientCertFile: generated.certFile,
+    clientKeyFile: generated.keyFile,
     selfSigned: true,
     cipherSuites: suites,
     minVersion,
@@ -220,7 +222,7 @@ async function withAutoTls(settings: TlsSettings, auto: AutoTls): Promise<TlsSet
 }
 
 /** Warns about plaintext URLs when TLS settings are present, which is probably a mistake. */
-function warnOfPlain(urls: readonly EtcdUrl[], settings: TlsSettings, logger: Logger): void {
+function warnOnPlaintext(urls: readonly EtcdUrl[], settings: TlsSettings, logger: Logger): void {
   const { side, certFile, keyFile, clientCertAuth } = settings;
   const at = logger.at("cmd/serve/tls.ts");
   const flag = side === "client" ? "--client-cert-auth" : "--peer-client-cert-auth";

@@ -5,12 +5,12 @@ import { untilStopped } from "./until-stopped.ts";
 
 it("takes one Ctrl+C that comes twice, as under npx, for one", async () => {
   const before = new Set(process.listeners("SIGINT"));
-  const { asked } = untilStopped(silentLogger);
+  const { requested } = untilStopped(silentLogger);
   const [onSignal, ...others] = process.listeners("SIGINT").filter((listener) => !before.has(listener));
   assert.deepEqual(others, []);
   // A second that was taken for impatience would end this process.
   onSignal!("SIGINT");
   onSignal!("SIGINT");
-  assert.equal(await asked, 0);
+  assert.equal(await requested, 0);
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.removeListener(signal, onSignal!);
 });

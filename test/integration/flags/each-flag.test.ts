@@ -162,7 +162,13 @@ async function serves(config: Parameters<typeof openData>[0]): Promise<void> {
   const data = await openData(config, silentLogger);
   try {
     const ends = { onFatal: (error: Error) => failed.push(error), onRemoved: () => {} };
-    const running = await startServer({ config, logger: silentLogger, data, ends, peers: false });
+    const running = await startServer({
+      config,
+      logger: silentLogger,
+      data,
+      exitHandlers: ends,
+      peers: false,
+    });
     await running.started;
     assert.ok(running.server.hasLeader);
     await running.stop();

@@ -39,7 +39,7 @@ async function firstRole(flag: string): Promise<string> {
   const logger = createLogger({ sink: { write }, wallMs: () => 0, level: "info" });
   const data = await openData(config, logger);
   const ends = { onFatal: role.reject, onRemoved: () => {} };
-  const running = await startServer({ config, logger, data, ends, peers: true });
+  const running = await startServer({ config, logger, data, exitHandlers: ends, peers: true });
   running.started.catch(() => {});
   try {
     return await role.promise;
@@ -84,7 +84,7 @@ describe("--raft-read-timeout and --raft-write-timeout", () => {
     const args = ["--raft-read-timeout=7s", "--raft-write-timeout=8s", "--storage-backend=memory"];
     const { config } = await loadGood({ args });
     const { snapshotDir } = await openData(config, silentLogger);
-    const port = await PeerPort.make({
+    const port = await PeerPort.create({
       config,
       logger: silentLogger,
       metrics: new Metrics(),

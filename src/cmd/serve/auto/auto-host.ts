@@ -60,8 +60,8 @@ export function startAuto<T>({ config, logger, isStopped, start }: AutoOptions<T
     logger: log,
     isStopped,
     open: () => openData(config, logger),
-    isEmpty: async ({ stores, logDir }) => {
-      if (logDir !== undefined && (await walExists(logDir))) return false;
+    isEmpty: async ({ stores, walDir }) => {
+      if (walDir !== undefined && (await walExists(walDir))) return false;
       return stores.current.position.appliedIndex === 0;
     },
     close: async (data) => {
@@ -123,7 +123,7 @@ export interface ServeAutoOptions {
 /** Serves until the process is stopped, and resolves with its exit status. A server that loses its data is replaced by a new one. */
 export async function serveAuto({ config, logger, stop, run }: ServeAutoOptions): Promise<number> {
   let isStopped = false;
-  void stop.asked.then(() => {
+  void stop.requested.then(() => {
     isStopped = true;
   });
   const start = async (data: DataDir, auto: AutoStart) => {
@@ -137,12 +137,12 @@ export async function serveAuto({ config, logger, stop, run }: ServeAutoOptions)
     };
     const status = await run(
       data,
-      { ...stop, asked: Promise.race([stop.asked, replace.promise]), fatal },
+      { ...stop, requested: Promise.race([stop.requested, replace.promise]), fatal },
       auto,
     );
     if (lost !== undefined) throw lost;
     data.release();
     return status;
   };
-  return (await startAuto({ config, logger, isStopped: () => isStopped, start })) ?? stop.asked;
+  return (await startAuto({ config, logger, isStopped: () => isStopped, start })) ?? stop.requested;
 }

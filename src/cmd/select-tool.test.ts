@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { selectTool } from "./program.ts";
+import { selectTool } from "./select-tool.ts";
 
 it("goes by the name the program was started under", () => {
   const cases: [string, string[], string, string[]][] = [

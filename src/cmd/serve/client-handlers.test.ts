@@ -13,7 +13,7 @@ import { DiskSpaceMonitor } from "../../server/disk/disk-space-monitor.ts";
 import { newLog, startTestServer } from "../../server/testing/test-server.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 import { MemoryWal } from "../../wal/memory-wal.ts";
-import { makeServed } from "./served.ts";
+import { createClientHandlers } from "./client-handlers.ts";
 
 it("lets those wait who ask whether calls are served, and says no once it stops", async () => {
   const openLog = newLog(new MemoryWal(systemClock));
@@ -21,7 +21,13 @@ it("lets those wait who ask whether calls are served, and says no once it stops"
   const config = configFromObject({ storageBackend: "memory" });
   const logger = silentLogger;
   const room = new DiskSpaceMonitor(systemClock, logger, []);
-  const { served, health } = makeServed({ config, logger, server, room, metrics: new Metrics() });
+  const { served, health } = createClientHandlers({
+    config,
+    logger,
+    server,
+    diskMonitor: room,
+    metrics: new Metrics(),
+  });
   const peer = { address: "test", secure: false };
   const statusOf = async (path: string) =>
     (await served.fetch(new Request(`http://localhost${path}`), peer)).status;

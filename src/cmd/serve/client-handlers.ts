@@ -21,15 +21,15 @@ import { registerGauges } from "../../server/metrics/server-metrics.ts";
 import { CallRecords } from "../../transport/grpc-server/call-records.ts";
 import { loadProfiles, variablesOf } from "./debug.ts";
 import { registerDiskMetrics } from "./disk-metrics.ts";
-import { maxReceiveBytes, type Served } from "./listen.ts";
+import { type ClientHandlers, maxReceiveBytes } from "./listen.ts";
 import { registerProcessMetrics } from "./process-metrics.ts";
 import { registerVersionMetrics } from "./version-metrics.ts";
 
-export interface ServedParts {
+export interface ClientHandlerOptions {
   readonly config: Config;
   readonly logger: Logger;
   readonly server: EtcdServer;
-  readonly room: DiskSpaceMonitor;
+  readonly diskMonitor: DiskSpaceMonitor;
   readonly metrics: Metrics;
   /** For `--enable-distributed-tracing`. */
   readonly tracer?: CallTracer | undefined;
@@ -37,7 +37,15 @@ export interface ServedParts {
   readonly monitor?: { readonly splitBrain: string | undefined } | undefined;
 }
 
-export function makeServed({ config, logger, server, room, metrics, tracer, monitor }: ServedParts) {
+export function createClientHandlers({
+  config,
+  logger,
+  server,
+  diskMonitor,
+  metrics,
+  tracer,
+  monitor,
+}: ClientHandlerOptions) {
   metrics.observed(
     "gauge",
     "etclite_split_brain",
@@ -45,13 +53,14 @@ export function makeServed({ config, logger, server, room, metrics, tracer, moni
     () => (monitor?.splitBrain === undefined ? 0 : 1),
   );
   registerCorruptionMetric(metrics, () => server.corruption.alarm !== undefined);
-  registerDiskMetrics(metrics, room);
+  registerDiskMetrics(metrics, diskMonitor);
   registerGauges(metrics, gaugesOf(server));
   registerWatchMetrics(metrics, server.watchHub);
   registerProcessMetrics(metrics, () => systemClock.monotonicMs());
   registerVersionMetrics(metrics, config.featureGates);
-  if (config.enablePprof) logger.at("cmd/serve/served.ts").info("pprof is enabled", { path: "/debug/pprof" });
-  server.reportedMetrics = () => metrics.expose((name) => saysHowLong.test(name));
+  if (config.enablePprof)
+    logger.at("cmd/serve/client-handlers.ts").info("pprof is enabled", { path: "/debug/pprof" });
+  server.reportedMetrics = () => metrics.expose((name) => peerReportMetricPattern.test(name));
   const health = new HealthStatus(Status.UNKNOWN);
   const plainRoutes = createRoutes(server, health, metrics);
   const routes = tracer ? traceRoutes(plainRoutes, tracer) : plainRoutes;
@@ -79,7 +88,7 @@ export function makeServed({ config, logger, server, room, metrics, tracer, moni
     variables: variablesOf(server),
     profiles: config.enablePprof ? loadProfiles : undefined,
   };
-  const served: Served = {
+  const served: ClientHandlers = {
     routes,
     fetch: createHttpHandler({
       ...http,
@@ -103,7 +112,7 @@ export function registerCorruptionMetric(metrics: Metrics, isCorrupt: () => bool
  * Matches the disk, backup, certificate and clock metrics that each member reports for the console's overview
  * page.
  */
-const saysHowLong = /^etclite_(backup_newest|disk|certificate|peer_clock)_/;
+const peerReportMetricPattern = /^etclite_(backup_newest|disk|certificate|peer_clock)_/;
 
 function gaugesOf(server: EtcdServer) {
   return {
@@ -146,7 +155,7 @@ function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
     tryRead: async (serializable) => {
       // A serializable check tests only that this member is alive, not that it has a quorum.
       if (serializable) return;
-      if ((await onceBegun(server, health)) !== Status.SERVING) throw errors.unhealthy();
+      if ((await waitForStartup(server, health)) !== Status.SERVING) throw errors.unhealthy();
       // A sole voter can serve reads while its WAL is stalled, but it is not healthy.
       if (!server.logIsWritten) throw errors.timeout();
       await new Promise<void>((resolve, reject) => server.linearizable(resolve, reject));
@@ -155,7 +164,7 @@ function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
 }
 
 /** During startup, waits for the first health status, as etcd does, for at most the request timeout. */
-function onceBegun(server: EtcdServer, health: HealthStatus): Status | Promise<Status> {
+function waitForStartup(server: EtcdServer, health: HealthStatus): Status | Promise<Status> {
   if (health.current !== Status.UNKNOWN) return health.current;
   return new Promise((resolve) => {
     const end = () => {
