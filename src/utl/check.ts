@@ -1,4 +1,4 @@
-/** `etclite utl check`: verifies a data folder, changes nothing, and says what is wrong with which file. */
+/** `etclite utl check`: verifies a data directory without modifying it, and reports problems per file. */
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { progressBar } from "../lib/progress-bar.ts";
 import { type DirReport, inspectDir } from "./data-folder/inspect.ts";

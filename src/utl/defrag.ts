@@ -1,4 +1,4 @@
-/** `etcdutl defrag`: gives the free pages of a stopped member's store back to the file system. */
+/** `etcdutl defrag`: returns the free pages of a stopped member's backend to the file system. */
 import { join } from "node:path";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
@@ -15,7 +15,7 @@ export async function defrag({ flags, output }: CommandCall): Promise<number> {
     const path = join(await storeOf(dataDir), "store.db");
     const { backend, close } = await openStopped(dataDir, flags.durationMs("timeout"));
     try {
-      // Brings the -wal file home first, so that the size is the whole store's.
+      // Checkpoint SQLite's WAL first, so that the file size covers the entire backend.
       await backend.sync();
       const before = await sizeOf(path);
       logger.info("defragmenting", {

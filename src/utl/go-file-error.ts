@@ -1,4 +1,4 @@
-/** Errors of files in Go's words, which scripts may look for. */
+/** Go's messages for file errors, which scripts may match. */
 
 const words: Readonly<Record<string, string>> = {
   ENOENT: "no such file or directory",
@@ -11,7 +11,7 @@ const words: Readonly<Record<string, string>> = {
   EIO: "input/output error",
 };
 
-/** `error` as Go says it for an operation on a file; any other error as it is. */
+/** Formats a known file error like Go's `PathError`. Other errors are returned unchanged. */
 export function goFileError(operation: string, path: string, error: unknown): Error {
   const code = (error as { code?: unknown } | undefined)?.code;
   const text = typeof code === "string" && Object.hasOwn(words, code) ? words[code] : undefined;

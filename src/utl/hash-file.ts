@@ -1,9 +1,9 @@
 /**
- * HashKV of etcd's database file: a CRC-32C over the name and the rows of its bucket "key" that count at a revision. The
- * file is only read.
+ * Computes HashKV of an etcd database file without modifying it: a CRC-32C over the name of the "key" bucket
+ * and its rows up to a revision.
  *
- * What a compaction supersedes does not count, whether or not its rows are gone already. So the history is read twice
- * when there was a compaction: the first time to learn which of the older versions are still the newest of their key.
+ * Versions superseded by a compaction are excluded even if their rows still exist. After a compaction, an
+ * extra pass over the history finds the older versions that are still current.
  */
 import { randomInt } from "node:crypto";
 import { type BucketRoot, DatabaseFile } from "../bbolt/database-file.ts";
@@ -28,8 +28,10 @@ export interface HashKv {
 
 const encoder = new TextEncoder();
 
-/** `revision` 0 means the newest. Rejects with ErrCompacted, ErrFutureRev, or an Error that says what is wrong with the
- * file. */
+/**
+ * Hashes the history up to `revision`, where 0 means the latest.
+ * @throws ErrCompacted, ErrFutureRev, or an Error if the file is corrupt.
+ */
 export async function hashFile(disk: Disk, path: string, revision: number): Promise<HashKv> {
   const file = await DatabaseFile.open(disk, path);
   try {
@@ -40,7 +42,7 @@ export async function hashFile(disk: Disk, path: string, revision: number): Prom
 }
 
 interface HistoryRow {
-  /** Its place in the history. */
+  /** The row's zero-based position in the history. */
   readonly ordinal: number;
   readonly main: number;
   readonly isTombstone: boolean;
@@ -75,15 +77,17 @@ class FileHasher {
     for await (const { ordinal, main, isTombstone, row, value } of this.#history()) {
       if (main > hashRevision) break;
       if (main <= this.#compactRevision && kept !== undefined && !kept.has(ordinal)) continue;
-      // Older etcds remove a tombstone of the compact revision itself, newer ones do not.
+      // Skip tombstones at the compact revision: older etcd versions remove them and newer ones do not.
       if (main === this.#compactRevision && isTombstone) continue;
       hash = crc32c(value, crc32c(row, hash));
     }
     return { hash, hashRevision, compactRevision: this.#compactRevision };
   }
 
-  /** Which rows up to the compact revision are the newest of a living key at `revision`. Undefined if no key lives then:
-   * etcd's rule has that exception, and counts everything. */
+  /**
+   * Returns the ordinals of the rows up to the compact revision that are still current at `revision`. Returns
+   * undefined if no key exists at `revision`, in which case etcd hashes all rows.
+   */
   async #keptAt(revision: number): Promise<Set<number> | undefined> {
     const live = new LiveKeys([randomInt(2 ** 32), randomInt(2 ** 32)]);
     const newest = new Map<string, number>();

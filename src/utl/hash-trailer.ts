@@ -1,6 +1,6 @@
 /**
- * The SHA-256 behind a database file that came from a server: the only 32 bytes that do not make a whole sector, so its
- * length tells whether there is one.
+ * Verifies the SHA-256 that a server appends to a snapshot file. Databases are a multiple of 512 bytes long,
+ * so the file size shows whether the 32-byte hash is present.
  */
 import { createHash } from "node:crypto";
 import type { Disk } from "../lib/disk.ts";
@@ -9,7 +9,7 @@ export const hashBytes = 32;
 const sectorBytes = 512;
 const readBytes = 1024 * 1024;
 
-/** Throws, in etcdutl's words, if the file does not end with the hash of what comes before. */
+/** @throws Error with etcdutl's message if the hash is missing or does not match. */
 export async function verifyHash(disk: Disk, path: string): Promise<void> {
   const file = await disk.open(path, "read");
   try {

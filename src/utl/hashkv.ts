@@ -1,4 +1,7 @@
-/** `etcdutl hashkv`: the hash of a history, as members compare it. Of a database file, or of a data folder of ours. */
+/**
+ * `etcdutl hashkv`: computes the history hash that members compare, for a database file or an etclite data
+ * directory.
+ */
 import { stat } from "node:fs/promises";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { finish } from "../lib/steps.ts";
@@ -45,7 +48,7 @@ export async function hashKv({ flags, args, output }: CommandCall): Promise<numb
   }
 }
 
-/** Of what is in the store: a server that was stopped has left nothing in its log beyond it. */
+/** Hashes only the backend. After a clean shutdown, the WAL has no unapplied entries. */
 async function hashDir(dataDir: string, revision: number, timeoutMs: number): Promise<HashKv> {
   const { backend, close } = await openStopped(dataDir, timeoutMs);
   try {

@@ -1,16 +1,19 @@
 /**
- * Counts the keys that live at the end of a history. Keeps 64 bits of a keyed hash for each key and not the key: 16 to 32
- * bytes a key, however long it is. Two of ten million keys have the same hash with a chance of one in 300,000, and nobody
- * can choose such keys without knowing the seed.
+ * Counts the keys that exist at the end of a history. It stores a 64-bit keyed hash instead of each key,
+ * using 16 to 32 bytes per key. With ten million keys the collision probability is 1 in 300,000, and
+ * collisions cannot be crafted without the seed.
  */
 import { halfSipHash } from "../lib/half-siphash.ts";
 
-/** Half of the slots are in use at most. */
+/** Initial capacity. The table grows to keep its load factor at or below 0.5. */
 const startSlots = 1024;
 
 export class LiveKeys {
   readonly #seed: readonly [number, number];
-  /** Two words a slot; both zero for an empty one. The lowest bit of the second says whether the key lives. */
+  /**
+   * Two 32-bit words per slot, both zero if it is empty. The lowest bit of the second word is set if the key
+   * exists.
+   */
   #slots = new Uint32Array(startSlots * 2);
   #used = 0;
   readonly #hash = new Uint32Array(2);
@@ -20,7 +23,7 @@ export class LiveKeys {
     this.#seed = seed;
   }
 
-  /** A put of a key, or its deletion. */
+  /** Records a put (`isLive` is true) or a deletion. */
   set(key: Uint8Array, lives: boolean): void {
     halfSipHash(key, this.#seed, this.#hash);
     const high = this.#hash[0]! || 1;
@@ -34,7 +37,7 @@ export class LiveKeys {
     if (isNew && ++this.#used * 4 > this.#slots.length) this.#grow();
   }
 
-  /** Where the key is, or belongs. */
+  /** Returns the offset of the key's slot, or of the empty slot where it belongs. */
   #find(slots: Uint32Array, high: number, low: number): number {
     const mask = slots.length / 2 - 1;
     let at = (high ^ low) & mask;

@@ -1,4 +1,6 @@
-/** Takes a store from a snapshot to the moment that is wanted, with the entries that a backup has. */
+/**
+ * Advances a backend from a snapshot to the requested recovery point by applying the backup's log entries.
+ */
 import { EntriesFileError, readEntriesFile } from "../../backup/entries-file.ts";
 import { sourcesAfter } from "../../backup/histories.ts";
 import type { RecoveryPoint } from "../../backup/names.ts";
@@ -23,11 +25,14 @@ import type { Replay } from "../../server/apply/replay.ts";
 const garbageBytesMax = 32 * 1024 * 1024;
 
 export interface Reached {
-  /** `atMs` is when the member had applied the last entry, to about a second. */
+  /**
+   * The recovery point reached. `atMs` is when the member applied its last entry, accurate to about one
+   * second.
+   */
   readonly moment: RecoveryPoint;
-  /** The first request behind it that has to do with data. Undefined if the backup is not known to have one. */
+  /** The first data request after the recovery point. Undefined if the backup is not known to contain one. */
   readonly next: NextRequest | undefined;
-  /** Why nobody can tell what is behind it: a file is damaged or missing. */
+  /** Why the following entries are unknown: a file is corrupt or missing. */
   readonly problem?: string | undefined;
 }
 
@@ -37,9 +42,9 @@ interface DataRequest {
 }
 
 export interface NextRequest {
-  /** What is in it, but no values. */
+  /** A description of the request, without values. */
   readonly text: string;
-  /** When the member had applied it, to about a second. */
+  /** When the member applied the request, accurate to about one second. */
   readonly atMs: number;
 }
 
@@ -120,8 +125,8 @@ function momentOf({ position }: Replay): Pick<RecoveryPoint, "index" | "revision
 }
 
 /**
- * Gives the entries that are behind the wanted revision: the first of them makes the next one. What comes before that and makes none
- * belongs to the state, such as a new password.
+ * Applies entries up to the goal revision and returns the rest, starting with the entry that would create the
+ * next revision. Earlier entries that create no revision, such as a password change, are applied.
  */
 async function applyUpTo(
   { revision }: Goal,
@@ -140,7 +145,7 @@ async function applyUpTo(
   return [];
 }
 
-/** What the first request says that has to do with data. */
+/** Describes the first data request among `entries`. */
 function firstChange(entries: readonly Entry[]): string | undefined {
   for (const entry of entries) {
     const found = dataRequestOf(entry);
@@ -149,7 +154,7 @@ function firstChange(entries: readonly Entry[]): string | undefined {
   return undefined;
 }
 
-/** The entry's request if it has to do with data. No other entry makes a revision. */
+/** Returns the entry's request if it touches data. No other entry can create a revision. */
 function dataRequestOf({ type, data }: Entry): DataRequest | undefined {
   if (type !== EntryType.normal || data.length === 0) return undefined;
   const { body } = decodeRaftRequest(data);

@@ -1,4 +1,4 @@
-/** Makes the data folder of a member of a new cluster from a backup, as of any moment that the backup has. */
+/** Creates the data directory for a member of a new cluster from any recovery point in a backup. */
 import { rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Backend, MetaChange } from "../../backend/backend.ts";
@@ -41,18 +41,21 @@ export interface BackupRestoreOptions extends NewMemberOptions {
   readonly goal: Goal;
   /** Restore the history that ends with this timeline. Required if several histories hold the recovery point. */
   readonly timeline: string | undefined;
-  /** Added to the newest revision, as often as it takes to be above all that the backup has. That one counts as compacted. 0: neither. */
+  /**
+   * The revision is raised by a multiple of this until it exceeds all revisions in the backup, and is then
+   * marked as compacted. 0 disables both.
+   */
   readonly bumpRevision: number;
 }
 
 export interface Restored extends Reached {
   readonly plan: RestorePlan;
   readonly snapshot: SnapshotFile;
-  /** At which the new cluster begins. */
+  /** The initial revision of the new cluster. */
   readonly revision: Revision;
 }
 
-/** Rejects with an Error that says what to tell. */
+/** @throws Error with a message for the operator if the backup cannot be restored. */
 export async function restoreBackup(options: BackupRestoreOptions, logger: Logger): Promise<Restored> {
   const { target, goal } = options;
   let restored: Restored | undefined;
@@ -114,8 +117,9 @@ function candidateHistories(
 }
 
 /**
- * Some multiple of `step`. Whoever restores twice, because the first moment was the wrong one, has programs that have seen the
- * revisions of the first restored cluster. Half a step is left for those that did not get into the backup.
+ * Returns the multiple of `step` that raises `revision` above every revision in the backup. After a repeated
+ * restore, clients may have seen the revisions of the first restored cluster. A margin of half a step covers
+ * revisions that were never backed up.
  */
 function bumpBeyond({ timelines }: Catalog, revision: Revision, step: number): number {
   if (step === 0) return 0;
@@ -138,7 +142,7 @@ async function importSnapshot(path: string, snapshot: SnapshotFile, dir: string)
   await rm(path);
 }
 
-/** Gives the store its new members, and leases their full time, as a restored snapshot has them. */
+/** Replaces the membership and resets all leases to their full TTL, as a snapshot restore does. */
 async function endStore(backend: Backend, cluster: NewCluster, bumpRevision: number): Promise<FilledStore> {
   const { members, removed } = membershipBuckets;
   const meta: MetaChange[] = [];
@@ -151,7 +155,7 @@ async function endStore(backend: Backend, cluster: NewCluster, bumpRevision: num
   }
   const { appliedIndex, appliedTerm, revision, compactRevision } = backend.position;
   const bumped = (revision + bumpRevision) as Revision;
-  // As if the change of the members were one more entry.
+  // Treat the membership change as one additional entry.
   const filled = { cluster, index: (appliedIndex + 1) as RaftIndex, term: appliedTerm };
   await backend.write({
     versions: bumpRevision > 0 ? [bumpedTo(bumped)] : [],
@@ -160,7 +164,7 @@ async function endStore(backend: Backend, cluster: NewCluster, bumpRevision: num
     appliedTerm: filled.term,
     revision: bumped,
     compactRevision: bumpRevision > 0 ? bumped : compactRevision,
-    // The bumped revision has a row of the empty key, which may be there from an earlier restore.
+    // The bumped revision is stored as a row with an empty key, which may exist from an earlier restore.
     isImport: true,
   });
   return filled;

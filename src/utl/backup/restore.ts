@@ -1,4 +1,4 @@
-/** `etclite utl restore`: checks what it is told, then makes the folder (restore-backup.ts). */
+/** `etclite utl restore`: validates the flags and calls restore-backup.ts. */
 import { stat } from "node:fs/promises";
 import { openTarget } from "../../backup/open-target.ts";
 import { type Goal, timeText } from "../../backup/plan-restore.ts";
@@ -11,8 +11,10 @@ import { loggerTo } from "../log-lines.ts";
 import { restoreMemberOf } from "../restore-member.ts";
 import { type Restored, restoreBackup } from "./restore-backup.ts";
 
-/** Programs that watch, Kubernetes for one, remember revisions. After a restore to an older state new ones have to be higher
- * than any that they have seen. */
+/**
+ * Watch clients such as Kubernetes cache revisions. After restoring an older state, new revisions must exceed
+ * any that they have seen.
+ */
 const revisionsBumped = 1_000_000_000;
 
 export async function restore(call: CommandCall): Promise<number> {

@@ -44,7 +44,7 @@ export async function verifyBackup(
     else if (bad.isMissing) found.deletedFiles++;
     else countBad(bad.message);
   }
-  // Judged by a fresh listing, because files may have been deleted in the meantime.
+  // Use a fresh listing, because files may have been deleted in the meantime.
   for (const omission of omissionsOf(await readCatalog(target, { skipSizes: true }))) {
     found.omissions++;
     report(`Incomplete: ${omission}`);

@@ -1,13 +1,14 @@
 /**
- * Takes over a data folder of etcd in its place, when a server is started on it. Nothing of etcd's is moved, so that folders
- * may be links and mount points: what is ours is made beside it (places.ts), and then etcd's database gets another name.
+ * Converts an etcd data directory in place when a server starts on it. etcd's files are not moved, because
+ * its directories may be symlinks or mount points. etclite's files are created next to them (data-paths.ts),
+ * and etcd's database is then renamed.
  *
- *     member/snap/db             etcd's database   ->  db.etcd
- *     member/snap/db.notice      for every etcd    ->  db
- *     member/snap/db.importing   is there as long as what is ours may not be whole
+ * member/snap/db             etcd's database   ->  db.etcd
+ *     member/snap/db.notice      the guard file    ->  db
+ *     member/snap/db.importing   exists while etclite's files may be incomplete
  *
- * Until the notice has the database's name the folder is etcd's, and from then on it is ours. A crash before that leaves
- * something that the next start removes, and that etcd does not look at; one after it leaves nothing to do.
+ * Renaming the guard file to `db` is the commit point. A crash before it leaves files that etcd ignores and
+ * the next start removes. A crash after it leaves a complete conversion.
  */
 import { link, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -30,14 +31,17 @@ import { idFileOfWal } from "./wal-binding.ts";
 
 interface Takeover {
   readonly from: EtcdPlaces;
-  /** The folder for our stores; it is made unless it is `member`. */
+  /** The parent directory of etclite's backends. Created unless it is `member`. */
   readonly stores: string;
-  /** The folder for our log, which is made. */
+  /** The directory to create for etclite's WAL. */
   readonly log: string;
 }
 
-/** Does nothing if the folder is not etcd's. `walDir` is what `--wal-dir` names, if anything. The caller has locked the
- * folder `member`. Rejects with an Error that says why it cannot be done; etcd can go on with the folder then. */
+/**
+ * Converts the directory if it holds etcd's data. `walDir` is the value of `--wal-dir`, if set. The caller
+ * must hold the lock on `member`.
+ * @throws Error if the conversion fails; the directory is then still usable by etcd.
+ */
 export async function adoptEtcdFolder(
   dataDir: string,
   walDir: string | undefined,
@@ -48,19 +52,19 @@ export async function adoptEtcdFolder(
   const takeover: Takeover = {
     from: { member, wal: walDir ?? join(member, "wal") },
     stores,
-    // etcd's log has files of the same names as ours.
+    // Use a subdirectory, because etcd's WAL files have the same names as etclite's.
     log: walDir === undefined ? log : amongEtcds(walDir),
   };
   if (await isBeingAdopted(member)) await settle(takeover);
   if (!(await isEtcdMember(member))) return;
   const isOurs = (await exists(join(stores, "store"))) || (await exists(takeover.log));
-  // An etcd that was started on a folder of ours has no log where ours is.
+  // If etcd was started on an etclite directory, its WAL is not in etclite's WAL directory.
   const from = isOurs && log === walDir ? { member, wal: join(member, "wal") } : takeover.from;
   if (await isUnused(from)) {
     const path = await replaceDatabase(databaseIn(member));
     logger.info("set aside what an etcd left that never started", { path });
   } else if (isOurs) {
-    // To take over what that etcd made would hide what was there before.
+    // Importing etcd's data would hide the existing etclite data.
     throw new Error(
       `${member} holds data of etclite (${join(stores, "store")}, ${log}) and of an etcd that ran on it ` +
         `(${databaseIn(member)}, ${from.wal}): move away what is not to be used`,
@@ -90,11 +94,14 @@ async function takeOver(takeover: Takeover, logger: Logger): Promise<void> {
   logger.info("kept the original", { database: kept, "wal-dir": from.wal });
 }
 
-/** Ends a takeover, at whatever point it was left: what was made stays if the folder is ours by now. */
+/**
+ * Cleans up after a conversion, whichever step it reached. The new files are kept only if the conversion was
+ * committed.
+ */
 async function settle({ from: { member }, stores, log }: Takeover): Promise<void> {
   const database = databaseIn(member);
   const notice = noticeBeside(database);
-  // On a file system without links there may be no database for a moment: then all the rest is there.
+  // Without hard links, `db` is briefly absent between two renames. The import is complete at that point.
   const isOurs = (await exists(database)) ? !(await isEtcdMember(member)) : await exists(notice);
   if (!isOurs) {
     for (const path of [log, stores === member ? join(stores, "store") : stores, notice]) {
@@ -102,7 +109,8 @@ async function settle({ from: { member }, stores, log }: Takeover): Promise<void
       // A server has used this WAL, so it is not the leftover of an import: another data directory shares --wal-dir.
       if (path === log && (await exists(idFileOfWal(log)))) continue;
       await rm(path, { recursive: true, force: true });
-      // Before the mark is gone: who finds them without it takes them for data of ours.
+      // Sync before removing the marker. Without the marker, leftovers would be mistaken for valid etclite
+      // data.
       await nodeDisk.syncDir(dirname(path));
     }
   }
@@ -110,7 +118,7 @@ async function settle({ from: { member }, stores, log }: Takeover): Promise<void
   await nodeDisk.syncDir(dirname(database));
 }
 
-/** Puts the notice in the place of an etcd's database, from one moment to the next. Gives the database's new name. */
+/** Atomically replaces etcd's database with the guard file, and returns the database's new path. */
 async function replaceDatabase(database: string): Promise<string> {
   const notice = await writeNoticeBeside(database);
   const kept = await keep(database);
@@ -119,13 +127,16 @@ async function replaceDatabase(database: string): Promise<string> {
   return kept;
 }
 
-/** Gives a database another name that is free: the first one stays too where the file system has links. */
+/**
+ * Hard-links the database to an unused name and returns that path. Falls back to renaming if hard links are
+ * unsupported.
+ */
 async function keep(database: string): Promise<string> {
   const { ino } = await stat(database, { bigint: true });
   for (let number = 1; ; number++) {
     const name = number === 1 ? `${database}.etcd` : `${database}.etcd.${number}`;
     const other = await stat(name, { bigint: true }).catch(() => undefined);
-    // It may have this name since an earlier try.
+    // An earlier attempt may already have created the link.
     if (other?.ino === ino) return name;
     if (other !== undefined) continue;
     await link(database, name).catch(() => nodeDisk.rename(database, name));

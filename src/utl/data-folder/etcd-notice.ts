@@ -1,6 +1,7 @@
 /**
- * What an etcd finds in our data folders where it looks for its database, `member/snap/db`: a text. No etcd starts on it,
- * and none changes it. Without it an etcd takes the folder for a new one, and serves an empty store as if all were well.
+ * The guard file: a text file at `member/snap/db`, where etcd expects its database. etcd fails to start on it
+ * and leaves it unchanged. Without it, etcd would treat the directory as new and silently serve an empty
+ * store.
  */
 import { join } from "node:path";
 import { nodeDisk } from "../../runtime/disk.ts";
@@ -24,25 +25,28 @@ has confirmed since. Of a single server, move "store" and "log" (or "etclite", o
 db, and start etcd as before.
 `);
 
-/** Every notice is shorter. A database has four pages at least. */
+/** Larger than any guard file and smaller than any database, which has at least four pages. */
 const noticeBytesMax = 8192;
 
-/** Where etcd keeps its database, and we the notice. */
+/** Returns the path of etcd's database, which is also the path of the guard file. */
 export const databaseIn = (member: string): string => join(member, "snap", "db");
 
-/** Whether an etcd keeps its data in this `member` folder. */
+/** Returns true if this `member` directory contains an etcd database. */
 export async function isEtcdMember(member: string): Promise<boolean> {
   const path = databaseIn(member);
   return (await exists(path)) && !(await isNotice(path));
 }
 
-/** Is there as long as what is made of an etcd's data may not be whole. */
+/** Returns the path of the marker file that exists while an import from etcd may be incomplete. */
 export const unfinishedMark = (member: string): string => `${databaseIn(member)}.importing`;
 
-/** Whether a takeover of the folder was not ended. */
+/** Returns true if an in-place conversion was started and has not finished. */
 export const isBeingAdopted = (member: string): Promise<boolean> => exists(unfinishedMark(member));
 
-/** A database begins with the number of its first page, 0, in eight bytes. A text with a damaged byte is still a text. */
+/**
+ * A bbolt database starts with eight zero bytes, the ID of page 0. Testing for those also recognizes a
+ * slightly corrupt guard file.
+ */
 async function isNotice(path: string): Promise<boolean> {
   const begin = await beginOf(path, noticeBytesMax);
   return begin.length < noticeBytesMax && begin.subarray(0, 8).some((byte) => byte !== 0);
@@ -58,8 +62,10 @@ async function beginOf(path: string, length: number): Promise<Uint8Array> {
   }
 }
 
-/** Turns away every etcd from a `member` folder of ours, in which there is no database of one. Durable when it resolves; does
- * nothing when the notice is there, whole. */
+/**
+ * Durably writes the guard file into a `member` directory that has no etcd database. Does nothing if an
+ * intact one exists.
+ */
 export async function putNotice(member: string, text = notice): Promise<void> {
   const path = databaseIn(member);
   if ((await exists(path)) && Buffer.compare(await beginOf(path, noticeBytesMax), text) === 0) return;
@@ -68,10 +74,10 @@ export async function putNotice(member: string, text = notice): Promise<void> {
   await nodeDisk.syncDir(join(member, "snap"));
 }
 
-/** Where the notice is until it takes the place of a database. */
+/** Returns the temporary path of the guard file before it replaces the database. */
 export const noticeBeside = (path: string): string => `${path}.notice`;
 
-/** Durable but for its name, which it gives. */
+/** Writes and syncs the temporary guard file, and returns its path. The directory is not synced. */
 export async function writeNoticeBeside(path: string, text = notice): Promise<string> {
   const beside = noticeBeside(path);
   const file = await nodeDisk.open(beside, "create");

@@ -121,9 +121,9 @@ async function publish(staging: string, to: string): Promise<void> {
   await nodeDisk.syncDir(snap);
 }
 
-/** What the log holds beyond the store. */
+/** Reads the WAL entries that the backend has not applied. */
 async function readOwnLog(dir: string, from: RaftIndex): Promise<WalContents> {
-  // A torn tail is cut off, and kept in a file beside the log.
+  // Opening truncates a torn tail and saves it in a file next to the WAL.
   const { wal, contents } = await openWal(
     { dir, metadata: new Uint8Array(0), disk: diskForOwner(dir) },
     from,
@@ -132,7 +132,7 @@ async function readOwnLog(dir: string, from: RaftIndex): Promise<WalContents> {
   return contents;
 }
 
-/** Gives the data that goes with it. */
+/** Writes the backend as a bbolt database, and returns the payload for the matching Raft snapshot. */
 async function writeFileOf(backend: Backend, path: string): Promise<Uint8Array> {
   const copies = finish(copyPlainBuckets(backend));
   const buckets = bucketsAt(backend, backend.position.revision, copies);

@@ -1,6 +1,6 @@
 /**
- * Makes a data folder of ours from one of etcd 3.4 or newer: the database becomes the store, and what the log holds beyond
- * it becomes our log. The member stays who it was, so it goes on in its cluster.
+ * Converts a data directory of etcd 3.4 or later: the database becomes the backend, and the unapplied entries
+ * become etclite's WAL. The member keeps its identity and can rejoin its cluster.
  */
 import { stat } from "node:fs/promises";
 import { join } from "node:path";
@@ -34,9 +34,9 @@ import { makeStore } from "./make-store.ts";
 import { concernsMembers, replayMembers } from "./replay-members.ts";
 
 export interface EtcdPlaces {
-  /** etcd's `member` folder. */
+  /** etcd's `member` directory. */
   readonly member: string;
-  /** etcd's `member/wal`, or what `--wal-dir` named. */
+  /** etcd's `member/wal`, or the value of `--wal-dir`. */
   readonly wal: string;
 }
 
@@ -45,12 +45,15 @@ export interface OurPlaces {
   readonly log: string;
 }
 
-/** Whether an etcd made this folder and was refused before it was a member: it has no log, and nothing was applied. */
+/**
+ * Returns true if etcd created this directory but failed before it became a member: there is no WAL and
+ * nothing was applied.
+ */
 export async function isUnused({ member, wal }: EtcdPlaces): Promise<boolean> {
   if (await hasLog(wal)) return false;
   const path = join(member, "snap", "db");
   if (await isFileLocked(path)) return false;
-  // It was killed before it wrote the first pages.
+  // etcd was killed before it wrote the first pages.
   if ((await stat(path)).size === 0) return true;
   const file = await DatabaseFile.open(nodeDisk, path);
   try {
@@ -65,7 +68,10 @@ async function hasLog(wal: string): Promise<boolean> {
   return names.some((name) => name.endsWith(".wal"));
 }
 
-/** Rejects with an Error that says what is wrong with etcd's folder, which is only read. Durable when it resolves. */
+/**
+ * Imports etcd's data without modifying it. The result is durable when this resolves.
+ * @throws Error if etcd's directory is in use, incomplete or inconsistent.
+ */
 export async function importEtcd(from: EtcdPlaces, to: OurPlaces, logger: Logger): Promise<void> {
   const newest = join(from.member, "snap", "db");
   if (await isFileLocked(newest)) {
@@ -108,19 +114,19 @@ export async function importEtcd(from: EtcdPlaces, to: OurPlaces, logger: Logger
   }
 }
 
-/** A database, and the log from where it ends. */
+/** An etcd database and the WAL entries that follow it. */
 interface Source {
   readonly file: DatabaseFile;
-  /** Where the database ends, and what takes the place of its rows, if anything. */
+  /** The database's applied position, and any rows to override. */
   readonly options: ImportOptions & { readonly index: RaftIndex };
-  /** Who votes there. */
+  /** The Raft configuration at that position. */
   readonly confState: ConfState;
   readonly log: EtcdLog;
 }
 
 /**
- * When a leader's snapshot had come and the power went before it was in its place, the log says so, and the snapshot lies
- * beside the database.
+ * Opens the database and the WAL. If etcd crashed after receiving a leader's snapshot but before installing
+ * it, the WAL records the snapshot and its `.snap.db` file is used instead.
  */
 async function openBoth(from: EtcdPlaces, newest: string, logger: Logger): Promise<Source> {
   const source = await openDatabase(from, newest, 0 as RaftIndex, logger);
@@ -136,7 +142,7 @@ async function openBoth(from: EtcdPlaces, newest: string, logger: Logger): Promi
   return openDatabase(from, path, received.index, logger);
 }
 
-/** `least` is the entry up to which the database is known to go, whatever it says itself. */
+/** `minIndex` is a known lower bound for the applied index, and overrides a lower stored value. */
 async function openDatabase(
   from: EtcdPlaces,
   path: string,
@@ -154,19 +160,20 @@ async function openDatabase(
     const row = await readFileRow(file, metaBucket, confStateKey);
     const upTo = Math.max(stored, least) as RaftIndex;
     const snapshot = await newestSnapshot(nodeDisk, join(from.member, "snap"), upTo || undefined);
-    // An etcd that was killed in its first moments has all it knows in its log.
+    // If etcd was killed right after its first start, all of its state is in the WAL.
     const after = snapshot?.metadata.index ?? (0 as RaftIndex);
     const index = upTo || after;
     const log = await readEtcdLog(nodeDisk, from.wal, index, { after, isWanted: concernsMembers });
     const ids = decodeLogMetadata(log.metadata);
     if (row && storageVersion !== undefined && stored >= least) {
       const { isChanged } = replayMembers(ids, snapshot, log.past, logger, Number.POSITIVE_INFINITY);
-      // etcd writes the row when members change. A backup that was restored has that of its old cluster until then.
+      // etcd writes this row only on membership changes. Until then, a restored snapshot has the row of its
+      // old cluster.
       const confState = snapshot && !isChanged ? snapshot.metadata.confState : confStateFromJson(row);
       return { file, options: { index, term, rows: [confStateRow(confState)] }, confState, log };
     }
     const { confState, rows } = replayMembers(ids, snapshot, log.past, logger);
-    // Up to etcd 3.4 the database does not say of which term its last entry was.
+    // Up to etcd 3.4, the database does not store the term of its last entry.
     const lastTerm = log.term ?? (index === after ? snapshot?.metadata.term : undefined) ?? term;
     return { file, options: { index, term: lastTerm, rows, leaveOut: memberBuckets }, confState, log };
   } catch (error) {
@@ -175,17 +182,21 @@ async function openDatabase(
   }
 }
 
-/** An etcd 3.4 ends when it finds a request in its log that it does not know, and members write such requests since 3.5. */
+/**
+ * Rejects clusters older than 3.5. etcd 3.4 exits on unknown requests in its log, and members have proposed
+ * such requests since 3.5.
+ */
 async function refuseOldCluster({ file, options, confState, log }: Source): Promise<void> {
   const { voters, learners } = confState;
   if (voters.length + learners.length < 2) return;
-  // A backup that was restored, and not started since, has the version of its old cluster, and its first members as entries.
+  // A restored snapshot that was never started has its old cluster's version, and only the entries that add
+  // its initial members.
   if (options.index <= voters.length && log.entries.length === 0) return;
   const { cluster, clusterVersionKey } = membershipBuckets;
   const row = await readFileRow(file, cluster, clusterVersionKey);
   const version = row && parseVersion(fromUtf8(row));
   const oldest = parseVersion(oldestPeer)!;
-  // A cluster is said to be of 3.0 until its members have told their versions.
+  // The cluster version is 3.0 until the members have reported their versions.
   if (!version || version.minor === 0 || !isBefore(version, oldest)) return;
   throw new Error(
     `${file.path} is of a cluster with members of etcd ${formatMinor(version)}, which end when one of a newer kind is ` +
@@ -201,7 +212,10 @@ function entriesAfter({ index }: Imported, log: EtcdLog, dir: string): readonly 
   return log.entries;
 }
 
-/** What is in the database was committed, whether or not the log got to say so. Undefined if there never was anything. */
+/**
+ * Derives the hard state. Applied entries count as committed even if the WAL does not record that. Returns
+ * undefined for a member with no state.
+ */
 function hardStateOf({ index, term }: Imported, { hardState, entries }: EtcdLog): HardState | undefined {
   if (index === 0 && hardState === undefined && entries.length === 0) return undefined;
   const { vote = noMember, commit = 0 } = hardState ?? {};
@@ -213,8 +227,10 @@ function hardStateOf({ index, term }: Imported, { hardState, entries }: EtcdLog)
   };
 }
 
-/** A database and a log of two members must not become one. Who joins just now is not yet a member, but the database ends
- * somewhere in its log. */
+/**
+ * Rejects a database and a WAL from different members. A joining member is not in the configuration yet, but
+ * its WAL covers the database's position.
+ */
 function refuseStranger(id: MemberId, { voters, learners, votersOutgoing }: ConfState, log: EtcdLog): void {
   if ([...voters, ...learners, ...votersOutgoing].includes(id)) return;
   if (log.term !== undefined || log.entries.length > 0) return;

@@ -1,6 +1,6 @@
 /**
- * Looks a stopped member's folder over: the log and the store each by themselves, then whether they belong together, then
- * whether what the store keeps beside the keys can be read by those whose it is.
+ * Inspects a stopped member's data directory: the WAL, the backend, their consistency with each other, and
+ * the metadata buckets.
  */
 import { basename, join } from "node:path";
 import { AuthState, authBuckets } from "../../auth/auth-state.ts";
@@ -22,16 +22,16 @@ import type { DataPlaces } from "./places.ts";
 import { idFileOfWal, verifyWalBinding } from "./wal-binding.ts";
 
 export interface FolderPlaces extends DataPlaces {
-  /** The folder of the store. */
+  /** The backend's directory. */
   readonly store: string;
 }
 
 export interface DirReport {
-  /** What is wrong, with file and place; empty if all is well. */
+  /** Problems found, each with its file and location. Empty if the directory is intact. */
   readonly problems: readonly string[];
-  /** What a person may want to know, and is nothing to repair. */
+  /** Informational findings that need no repair. */
   readonly notes: readonly string[];
-  /** Undefined if it could not be read to its end. */
+  /** Undefined if the WAL could not be read to its end. */
   readonly log:
     | {
         readonly dir: string;
@@ -100,7 +100,7 @@ interface StoreBesideLog {
   readonly found: StoreReport;
 }
 
-/** The store holds the beginning of what the log says, and the log goes on where the store ends. */
+/** Checks that the backend holds a prefix of the log and that the WAL continues where the backend ends. */
 function compare(
   wal: WalReport,
   { log, file, found }: StoreBesideLog,

@@ -1,20 +1,20 @@
-/** Makes the log of a data folder. */
+/** Creates the WAL of a new data directory. */
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Entry, HardState, SnapshotMark } from "../../lib/raft-entry.ts";
 import { openWal } from "../../wal/open.ts";
 
 export interface NewLog {
-  /** etcdserverpb.Metadata: whose log it is. */
+  /** An encoded `etcdserverpb.Metadata` with the member and cluster IDs. */
   readonly metadata: Uint8Array;
-  /** Where the store ends; undefined if nothing was ever applied. */
+  /** The backend's applied position. Undefined if nothing was ever applied. */
   readonly snapshot: SnapshotMark | undefined;
-  /** What follows. */
+  /** The entries after the snapshot. */
   readonly entries: readonly Entry[];
-  /** Undefined if nothing ever happened. */
+  /** Undefined if the member has no Raft state yet. */
   readonly hardState: HardState | undefined;
 }
 
-/** `dir` is made. Durable when it resolves. */
+/** Creates `dir` and writes the WAL. The result is durable when this resolves. */
 export async function makeLog(dir: string, { metadata, ...batch }: NewLog): Promise<void> {
   const { wal } = await openWal({ dir, metadata }, 0 as RaftIndex);
   try {

@@ -1,16 +1,16 @@
-/** Makes the store of a data folder from etcd's database file. */
+/** Creates a backend from an etcd database file. */
 import { join } from "node:path";
 import { openBackend } from "../../backend/open.ts";
 import type { DatabaseFile } from "../../bbolt/database-file.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { type Imported, type ImportOptions, importDatabase } from "../../server/snapshot/import-database.ts";
 
-/** `dir` is made. Durable when it resolves. */
+/** Creates `dir` and imports `file`. The result is durable when this resolves. */
 export async function makeStore(dir: string, file: DatabaseFile, options: ImportOptions): Promise<Imported> {
   const backend = await openBackend({
     kind: "sqlite",
     dir,
-    // Nobody looks at it before it is whole: one sync at the end is enough.
+    // The backend is not used until it is complete, so one final sync is enough.
     sync: false,
     isFilling: true,
   });
@@ -24,7 +24,7 @@ export async function makeStore(dir: string, file: DatabaseFile, options: Import
   return imported;
 }
 
-/** Makes a store durable that was written without waiting for the disk, and is closed. */
+/** Syncs the files of a closed backend that was written without fsync. */
 export async function syncFiles(dir: string): Promise<void> {
   for (const name of await nodeDisk.list(dir)) {
     const file = await nodeDisk.open(join(dir, name), "write");

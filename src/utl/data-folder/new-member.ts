@@ -26,16 +26,18 @@ export interface NewCluster {
   readonly confState: ConfState;
 }
 
-/** A store that is filled. */
+/** Describes a backend that has been populated. */
 export interface FilledStore {
   readonly cluster: NewCluster;
-  /** Where it ends, and so the log begins. */
+  /** The backend's applied index, where the WAL starts. */
   readonly index: RaftIndex;
   readonly term: Term;
 }
 
-/** The cluster that the flags name. Members that were given different `data`, some word for it, are of different clusters and
- * do not take each other for members. */
+/**
+ * Creates the cluster that the flags describe. `data` identifies the restored state and is mixed into the
+ * IDs, so members restored from different states form different clusters.
+ */
 export type MakeCluster = (data?: string) => NewCluster;
 
 /**
@@ -70,7 +72,7 @@ function newCluster(
   return { members, local, confState: { ...emptyConfState, voters: members.map(({ id }) => id) } };
 }
 
-/** What a store says of its members. */
+/** Returns the backend rows for the cluster's members and Raft configuration. */
 export function clusterRows({ members, confState }: NewCluster): readonly MetaChange[] {
   const rows = members.map((member) => {
     return { bucket: membershipBuckets.members, key: formatId(member.id), value: utf8(memberToJson(member)) };
@@ -78,7 +80,7 @@ export function clusterRows({ members, confState }: NewCluster): readonly MetaCh
   return [...rows, confStateRow(confState)];
 }
 
-/** Which cluster the folder is for: the ids are what other members and old folders must agree with. */
+/** Logs the cluster and member IDs, which must match those of the other members. */
 function announceMembers({ members, local }: NewCluster, logger: Logger): void {
   const clusterId = computeClusterId(
     sha1,

@@ -16,8 +16,10 @@ export interface StoppedDir {
 
 const pollIntervalMs = 50;
 
-/** Rejects with an Error that says what is wrong with the folder, or that a server still uses it after `timeoutMs` (0:
- * waits for as long as it does). */
+/**
+ * Locks the data directory and opens its backend.
+ * @throws Error if the directory is invalid, or is still in use after `timeoutMs` (0 waits forever).
+ */
 export async function openStopped(dataDir: string, timeoutMs: number): Promise<StoppedDir> {
   const member = join(dataDir, "member");
   const dir = await storeOf(dataDir);
@@ -72,7 +74,10 @@ export async function lockStopped(
   }
 }
 
-/** The folder of the store. Rejects with an Error if there is none, or two. */
+/**
+ * Returns the backend's directory.
+ * @throws Error if there is no backend or a snapshot installation is unfinished.
+ */
 export async function storeOf(dataDir: string): Promise<string> {
   await rejectIncomplete(dataDir);
   const member = join(dataDir, "member");
@@ -84,7 +89,8 @@ export async function storeOf(dataDir: string): Promise<string> {
   const { stores } = await placesIn(dataDir, undefined);
   const dir = join(stores, "store");
   const second = join(stores, "store.2");
-  // Once a leader's snapshot is installed its store is the only one, and keeps its name until the next start.
+  // After a leader's snapshot is installed, `store.2` may be the only backend. It is renamed at the next
+  // start.
   if ((await exists(second)) && ((await exists(dir)) || (await exists(`${second}.unfinished`)))) {
     throw new Error(
       `a leader's snapshot is being installed in ${stores}: start the server once, so that it is finished`,

@@ -1,25 +1,25 @@
 /**
- * Where the parts of a member's data folder lie.
+ * Resolves the paths inside a member's data directory.
  *
- * Usually `member/store` and `member/log`. Who gave etcd's database (`member/snap`) or log (`member/wal`, `--wal-dir`) a
- * disk of its own, by a mount point or a link, means ours too: then they lie on that disk, in a folder `etclite` beside
- * etcd's files. What was made at one place stays there, whatever becomes a mount point later.
+ * The defaults are `member/store` and `member/log`. If etcd's database (`member/snap`) or WAL (`member/wal`,
+ * `--wal-dir`) is on a dedicated disk through a mount point or symlink, etclite uses that disk too, in an
+ * `etclite` subdirectory. Existing data stays where it is, even if mount points change later.
  */
 import { lstat, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { exists } from "../../runtime/exists.ts";
 
 export interface DataPlaces {
-  /** The folder in which the stores are, each in one of its own: `store`, and at times `store.2`. */
+  /** The parent of the backend directories: `store` and, temporarily, `store.2`. */
   readonly stores: string;
-  /** The folder of the log. */
+  /** The WAL directory. */
   readonly log: string;
 }
 
-/** Our folder among the files of an etcd. */
+/** Returns etclite's subdirectory inside one of etcd's directories. */
 export const amongEtcds = (dir: string): string => join(dir, "etclite");
 
-/** `walDir` is what `--wal-dir` names, if anything. */
+/** `walDir` is the value of `--wal-dir`, if set. */
 export async function placesIn(dataDir: string, walDir: string | undefined): Promise<DataPlaces> {
   const member = join(dataDir, "member");
   const [database, log] = [join(member, "snap"), join(member, "wal")];
@@ -35,12 +35,15 @@ async function logIn(walDir: string | undefined, etcds: string, usual: string): 
   return (await isOurs(etcds, await exists(usual))) ? amongEtcds(etcds) : usual;
 }
 
-/** Whether our part lies in this folder of etcd's, or will: `isElsewhere` says that it is at its usual place. */
+/**
+ * Returns true if etclite's data is, or will be, inside `etcdDir`. `isElsewhere` means that it already exists
+ * at the default path.
+ */
 async function isOurs(etcds: string, isElsewhere: boolean): Promise<boolean> {
   return (await exists(amongEtcds(etcds))) || (!isElsewhere && (await isApart(etcds)));
 }
 
-/** Whether a folder is a link, or on another disk than the one that it is in. */
+/** Returns true if `dir` is a symlink or is on a different device than its parent. */
 async function isApart(dir: string): Promise<boolean> {
   const found = await lstat(dir).catch(() => undefined);
   if (found === undefined) return false;

@@ -1,9 +1,9 @@
 /**
- * Who is in an etcd's cluster, and who votes, at the entry at which its database ends: from the newest of Raft's snapshots
- * before it and what the log says since, as etcd itself finds it out at each start.
+ * Reconstructs an etcd cluster's members and voters at the database's applied index. Like etcd at startup, it
+ * replays the WAL from the latest Raft snapshot before that index.
  *
- * The database does not always say it. Up to version 3.5 etcd keeps a member's row as it was when the member was added, whatever
- * URLs and role it has got since; and who votes is there only if the members changed under 3.5 or newer.
+ * The database alone is not sufficient. Up to 3.5, etcd does not update a member's row when its URLs or role
+ * change, and the voters are stored only after a membership change under 3.5 or later.
  */
 
 import type { MetaChange } from "../../backend/backend.ts";
@@ -25,21 +25,23 @@ import { loadRaftData } from "../../server/snapshot/raft-data.ts";
 
 export interface ReplayedMembers {
   readonly confState: ConfState;
-  /** Whether a change of who is a member was among the entries and was not refused. */
+  /** Whether the entries contained an accepted membership change. */
   readonly isChanged: boolean;
-  /** All rows of the buckets for members and for those that were removed, and the one that says who votes. */
+  /** All rows of the members and removed-members buckets, and the Raft configuration row. */
   readonly rows: readonly MetaChange[];
 }
 
-/** Whether an entry may change a member. */
+/** Returns true if the entry may change the membership or a member's attributes. */
 export function concernsMembers(entry: Entry): boolean {
   return entry.type !== EntryType.normal || attributesIn(entry) !== undefined;
 }
 
-/** What etcd 3.5 allows. */
+/** The learner limit of etcd 3.5. */
 const usualMaxLearners = 1;
 
-/** `past` are the entries after the snapshot that concern members. Without a snapshot they begin with the first entry. */
+/**
+ * `past` holds the membership entries after `snapshot`, or from the start of the log if there is no snapshot.
+ */
 export function replayMembers(
   { nodeId, clusterId }: LogMetadata,
   snapshot: Snapshot | undefined,
@@ -62,7 +64,7 @@ export function replayMembers(
     proposals: { find: () => undefined, finish: () => {} },
     applyConfChange: (change) => {
       confState = applyChange(confState, change);
-      // Raft is told of a change that was refused too, but as one of no member.
+      // A rejected change is also passed to Raft, but with node ID 0.
       isChanged ||= !("nodeId" in change) || change.nodeId !== noMember;
       return confState;
     },
@@ -73,12 +75,12 @@ export function replayMembers(
     if (attributes) clusterMemberAttrSet.apply(context, attributes, entry, false);
     else applyConfChange(context, entry);
   }
-  // Nobody votes before the first entry is applied.
+  // There are no voters before the first entry is applied.
   if (confState.voters.length > 0) keep([confStateRow(confState)]);
   return { confState, isChanged, rows: [...rows.values()].filter(({ value }) => value !== undefined) };
 }
 
-/** What a member tells of its name and client URLs, if that is what the entry is about. */
+/** Returns the member attributes (name and client URLs) that the entry publishes, if any. */
 function attributesIn({ type, data }: Entry): ClusterMemberAttrSetRequest | undefined {
   if (type !== EntryType.normal || data.length === 0) return undefined;
   const { body } = decodeRaftRequest(data);

@@ -1,6 +1,6 @@
 /**
- * Whether there is room for a copy of etcd's data, asked before anything of it is made: a disk that fills up half way stops
- * whoever else writes to it, and takes as long.
+ * Checks for enough disk space before etcd's data is copied. Filling the disk halfway through would waste
+ * time and disrupt other writers.
  */
 import { DatabaseFile } from "../../bbolt/database-file.ts";
 import { readBuckets, readLeaves } from "../../bbolt/read-rows.ts";
@@ -11,23 +11,26 @@ import { diskSpace } from "../../runtime/disk-space.ts";
 import { existingDir } from "../../runtime/exists.ts";
 import { keyBucket } from "../../server/snapshot/etcd-buckets.ts";
 
-/** On each disk, for the log's first entries and for a server to run: who has less is about to stop anyway. */
+/** Headroom required on each disk for the first WAL entries and for running a server. */
 export const spareBytes = 16 * 1024 * 1024;
-/** A store takes at most this many times the pages of etcd's database. Measured: 4.4 for keys of 1,000 bytes without values. */
+/**
+ * Upper bound on the ratio of backend size to etcd database size. Measured: 4.4 for 1,000-byte keys with
+ * empty values.
+ */
 const growthMax = 5;
 
 export interface RoomWanted {
-  /** etcd's database. */
+  /** Path of etcd's database. */
   readonly database: string;
-  /** Where the store and the log will be. */
+  /** Destination directories of the backend and the WAL. */
   readonly store: string;
   readonly log: string;
 }
 
-/** Gives the bytes that are free where a folder is. */
+/** Returns the free bytes on the file system that holds `dir`. */
 export type FreeBytes = (dir: string) => Promise<number>;
 
-/** Rejects with an Error that says what is needed and where. */
+/** @throws Error stating how much space is needed and where. */
 export async function refuseWithoutRoom(
   wanted: RoomWanted,
   freeBytes: FreeBytes = freeOnDisk,
@@ -52,13 +55,15 @@ export async function refuseWithoutRoom(
   }
 }
 
-/** Some file systems do not say how large they are: they have room until they say otherwise. */
+/** Returns Infinity for file systems that do not report their size. */
 export async function freeOnDisk(dir: string): Promise<number> {
   return (await diskSpace(dir))?.availableBytes ?? Number.POSITIVE_INFINITY;
 }
 
-/** About as much as the store of a database will take, and hardly ever less. A database may be mostly free pages, which only
- * reading it tells. */
+/**
+ * Estimates the backend size for a database, rarely too low. The file is read because it may consist mostly
+ * of free pages.
+ */
 export async function storeBytes(file: DatabaseFile): Promise<number> {
   const { pageBytes } = file.meta;
   let bytes = 0;
@@ -73,10 +78,12 @@ export async function storeBytes(file: DatabaseFile): Promise<number> {
   return Math.ceil(1.03 * bytes);
 }
 
-/** bbolt's, of a row in a page. */
+/** Size of bbolt's leaf element header. */
 const rowHeadBytes = 16;
 
-/** What a key takes in the table of keys, with its part of what pages leave free. SQLite gives a long one a page of its own. */
+/**
+ * Estimates a key's size in the keys table, including page slack. SQLite puts a long key on an overflow page.
+ */
 function keyBytes(length: number): number {
   const row = length + 30;
   return row <= 1000 ? 1.1 * row : row + 4096;
