@@ -22,7 +22,7 @@ export async function verifyHash(disk: Disk, path: string): Promise<void> {
     const end = size - hashBytes;
     for (let at = 0; at < end; ) {
       const count = await file.read(buffer.subarray(0, Math.min(readBytes, end - at)), at);
-      if (count === 0) throw new Error(`${path} ended at offset ${at} while it was read`);
+      if (count === 0) throw new Error(`${path}: unexpected end of file at offset ${at}`);
       hash.update(buffer.subarray(0, count));
       at += count;
     }

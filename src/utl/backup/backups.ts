@@ -23,7 +23,7 @@ export async function backups({ flags, args, output }: CommandCall): Promise<num
     return failWith(
       output,
       ExitCode.badArguments,
-      `unknown argument "${args[0]}": the backup is named with --from`,
+      `unknown argument "${args[0]}": specify the backup with --from`,
     );
   }
   const print = printers[flags.string("write-out")];

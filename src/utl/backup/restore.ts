@@ -23,7 +23,7 @@ export async function restore(call: CommandCall): Promise<number> {
     return failWith(
       output,
       ExitCode.badArguments,
-      `unknown argument "${args[0]}": the backup is named with --from`,
+      `unknown argument "${args[0]}": specify the backup with --from`,
     );
   }
   const logger = loggerTo(output, "utl/backup/restore.ts");
@@ -59,7 +59,7 @@ const isFile = (path: string): Promise<boolean> =>
   );
 
 function goalOf(revision: bigint, time: string): Goal {
-  if (revision > 0n && time !== "") throw new Error("--to-revision and --to-time name two moments: give one");
+  if (revision > 0n && time !== "") throw new Error("--to-revision and --to-time are mutually exclusive");
   if (revision > BigInt(Number.MAX_SAFE_INTEGER)) throw new Error("--to-revision is too large");
   if (revision > 0n) return { revision: Number(revision) as Revision };
   if (time === "") return {};

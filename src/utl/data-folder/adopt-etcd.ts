@@ -62,12 +62,12 @@ export async function adoptEtcdFolder(
   const from = isOurs && log === walDir ? { member, wal: join(member, "wal") } : takeover.from;
   if (await isUnused(from)) {
     const path = await replaceDatabase(databaseIn(member));
-    logger.info("set aside what an etcd left that never started", { path });
+    logger.info("moved aside the database of an etcd that never finished starting", { path });
   } else if (isOurs) {
     // Importing etcd's data would hide the existing etclite data.
     throw new Error(
-      `${member} holds data of etclite (${join(stores, "store")}, ${log}) and of an etcd that ran on it ` +
-        `(${databaseIn(member)}, ${from.wal}): move away what is not to be used`,
+      `${member} contains data of both etclite (${join(stores, "store")}, ${log}) and etcd ` +
+        `(${databaseIn(member)}, ${from.wal}): move away the data that should not be used`,
     );
   } else await takeOver(takeover, logger);
 }
@@ -84,7 +84,7 @@ async function takeOver(takeover: Takeover, logger: Logger): Promise<void> {
     await nodeDisk.makeDir(stores);
     await importEtcd(from, { store, log }, logger);
     await nodeDisk.syncDir(stores);
-    if (await isFileLocked(database)) throw new Error(`an etcd was started on ${database} meanwhile`);
+    if (await isFileLocked(database)) throw new Error(`etcd was started on ${database} during the import`);
     kept = await replaceDatabase(database);
   } catch (error) {
     await settle(takeover).catch(() => {});

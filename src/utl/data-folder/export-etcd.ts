@@ -92,7 +92,7 @@ async function convert(storeDir: string, log: string, staging: string): Promise<
     const mark = { index, term, confState: votersOf(backend) };
     await writeSnapshotFile(nodeDisk, snap, { metadata: mark, data });
     const hardState = contents.hardState;
-    if (!hardState) throw new Error(`the log in ${log} does not say what is committed`);
+    if (!hardState) throw new Error(`the WAL in ${log} has no hard state`);
     await writeEtcdLog(nodeDisk, join(staging, "wal"), {
       metadata: contents.metadata,
       hardState: { ...hardState, commit: Math.max(hardState.commit, index) as RaftIndex },
@@ -155,6 +155,6 @@ async function writeFileOf(backend: Backend, path: string): Promise<Uint8Array> 
 function votersOf(backend: Backend): ConfState {
   const state = storedConfState(backend);
   if (state === undefined)
-    throw new Error("the store does not say who votes: nothing was ever applied to it");
+    throw new Error("the backend has no voter configuration: no entry was ever applied to it");
   return state;
 }

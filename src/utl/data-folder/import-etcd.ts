@@ -79,7 +79,7 @@ export async function importEtcd(from: EtcdPlaces, to: OurPlaces, logger: Logger
   }
   if (!(await hasLog(from.wal))) {
     throw new Error(
-      `there is no log of the etcd in ${from.wal}: if it was started with --wal-dir, its log is in the folder named there`,
+      `no etcd WAL in ${from.wal}: if etcd was started with --wal-dir, its WAL is in that directory`,
     );
   }
   logger.info("importing the data of an etcd", { database: newest, "wal-dir": from.wal });
@@ -88,7 +88,7 @@ export async function importEtcd(from: EtcdPlaces, to: OurPlaces, logger: Logger
     await refuseOldCluster({ file, options, confState, log });
     const imported = await makeStore(to.store, file, options);
     if (imported.index === 0 && imported.versions > 0)
-      throw new Error(`${file.path} has keys, but does not say how far it is`);
+      throw new Error(`${file.path} has keys but no consistent index`);
     const entries = entriesAfter(imported, log, from.wal);
     const { nodeId, clusterId } = decodeLogMetadata(log.metadata);
     if (imported.index > 0) refuseStranger(nodeId, confState, log);
@@ -137,7 +137,7 @@ async function openBoth(from: EtcdPlaces, newest: string, logger: Logger): Promi
   await file.close();
   const path = join(from.member, "snap", `${received.index.toString(16).padStart(16, "0")}.snap.db`);
   if (!(await exists(path))) {
-    throw new Error(`the log goes on after a snapshot at entry ${received.index}, but ${path} is missing`);
+    throw new Error(`the WAL continues after a snapshot at entry ${received.index}, but ${path} is missing`);
   }
   return openDatabase(from, path, received.index, logger);
 }
@@ -199,15 +199,15 @@ async function refuseOldCluster({ file, options, confState, log }: Source): Prom
   // The cluster version is 3.0 until the members have reported their versions.
   if (!version || version.minor === 0 || !isBefore(version, oldest)) return;
   throw new Error(
-    `${file.path} is of a cluster with members of etcd ${formatMinor(version)}, which end when one of a newer kind is ` +
-      `among them: take all members to etcd ${formatMinor(oldest)} first`,
+    `${file.path} belongs to a cluster with etcd ${formatMinor(version)} members, which exit when a newer member is ` +
+      `among them: upgrade all members to etcd ${formatMinor(oldest)} first`,
   );
 }
 
 function entriesAfter({ index }: Imported, log: EtcdLog, dir: string): readonly Entry[] {
   const first = log.entries[0]?.index;
   if (first !== undefined && first !== index + 1) {
-    throw new Error(`the log in ${dir} goes on at entry ${first}, but the database ends at ${index}`);
+    throw new Error(`the WAL in ${dir} continues at entry ${first}, but the database ends at ${index}`);
   }
   return log.entries;
 }
@@ -234,5 +234,5 @@ function hardStateOf({ index, term }: Imported, { hardState, entries }: EtcdLog)
 function refuseStranger(id: MemberId, { voters, learners, votersOutgoing }: ConfState, log: EtcdLog): void {
   if ([...voters, ...learners, ...votersOutgoing].includes(id)) return;
   if (log.term !== undefined || log.entries.length > 0) return;
-  throw new Error(`the log is of member ${formatId(id)}, which the database does not know`);
+  throw new Error(`the WAL belongs to member ${formatId(id)}, which is not in the database`);
 }

@@ -158,10 +158,10 @@ function inspectParts(
   const cluster = new Cluster((ids?.clusterId ?? 0n) as ClusterId, localId, Number.MAX_SAFE_INTEGER);
   const { members, removed, cluster: clusterBucket } = membershipBuckets;
   let confState: ConfState | undefined;
-  read("who votes", () => {
+  read("the voter configuration", () => {
     const row = rows(metaBucket).get(confStateKey);
     if (row !== undefined) confState = confStateFromJson(row);
-    else if ((state?.applied_index ?? 0) > 0) problems.push(`${file}: does not say who votes`);
+    else if ((state?.applied_index ?? 0) > 0) problems.push(`${file}: has no voter configuration`);
   });
   read("the members", () => cluster.load(rows(members), rows(removed), rows(clusterBucket), confState));
   for (const { id, mismatch } of cluster.rowMismatches) {

@@ -39,8 +39,8 @@ export async function refuseWithoutRoom(
     const free = await freeBytes(dir);
     if (free >= neededBytes) return;
     throw new Error(
-      `no room for a copy of the data of etcd: about ${humanBytes(neededBytes)} are needed in ${dir}, and ` +
-        `${humanBytes(free)} are free there. Nothing was changed: etcd can go on with its data`,
+      `not enough disk space to copy etcd's data: about ${humanBytes(neededBytes)} are needed in ${dir}, and ` +
+        `${humanBytes(free)} are free there. Nothing was changed: etcd can still use its data`,
     );
   };
   const [store, log] = [await existingDir(wanted.store), await existingDir(wanted.log)];
