@@ -1,8 +1,8 @@
 /** `etclite utl check`: verifies a data directory without modifying it, and reports problems per file. */
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { progressBar } from "../lib/progress-bar.ts";
-import { type DirReport, inspectDir } from "./data-folder/inspect.ts";
-import { lockStopped } from "./data-folder/open-stopped.ts";
+import { type DirReport, inspectDir } from "./data-dir/inspect.ts";
+import { lockStopped } from "./data-dir/open-stopped.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 
 export async function check({ flags, output }: CommandCall): Promise<number> {

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
 import { nodeDisk } from "../runtime/disk.ts";
-import { openStopped, storeOf } from "./data-folder/open-stopped.ts";
+import { openStopped, storeOf } from "./data-dir/open-stopped.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
 
@@ -40,8 +40,8 @@ export async function defrag({ flags, output }: CommandCall): Promise<number> {
     }
     return ExitCode.success;
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    return failWith(output, ExitCode.error, `Failed to defragment etcd data[${dataDir}] (${why})`);
+    const reason = error instanceof Error ? error.message : String(error);
+    return failWith(output, ExitCode.error, `Failed to defragment etcd data[${dataDir}] (${reason})`);
   }
 }
 

@@ -1,6 +1,6 @@
 /** Go's messages for file errors, which scripts may match. */
 
-const words: Readonly<Record<string, string>> = {
+const messages: Readonly<Record<string, string>> = {
   ENOENT: "no such file or directory",
   EACCES: "permission denied",
   EPERM: "operation not permitted",
@@ -14,7 +14,7 @@ const words: Readonly<Record<string, string>> = {
 /** Formats a known file error like Go's `PathError`. Other errors are returned unchanged. */
 export function goFileError(operation: string, path: string, error: unknown): Error {
   const code = (error as { code?: unknown } | undefined)?.code;
-  const text = typeof code === "string" && Object.hasOwn(words, code) ? words[code] : undefined;
+  const text = typeof code === "string" && Object.hasOwn(messages, code) ? messages[code] : undefined;
   if (text !== undefined) return new Error(`${operation} ${path}: ${text}`, { cause: error });
   return error instanceof Error ? error : new Error(String(error));
 }

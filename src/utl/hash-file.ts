@@ -54,7 +54,7 @@ interface HistoryRow {
 class FileHasher {
   readonly #file: DatabaseFile;
   #root: BucketRoot | undefined;
-  #newest = 1;
+  #latestRevision = 1;
   #compactRevision = -1;
 
   constructor(file: DatabaseFile) {
@@ -67,11 +67,11 @@ class FileHasher {
     const position = await readPosition(this.#file, buckets.get(metaBucket));
     const compacted = Math.max(position.scheduledCompaction, position.finishedCompaction);
     if (compacted > 0) this.#compactRevision = compacted;
-    for await (const { main } of this.#history()) this.#newest = main;
-    this.#newest = Math.max(this.#newest, this.#compactRevision);
+    for await (const { main } of this.#history()) this.#latestRevision = main;
+    this.#latestRevision = Math.max(this.#latestRevision, this.#compactRevision);
     if (requested > 0 && requested < this.#compactRevision) throw errors.compacted();
-    if (requested > this.#newest) throw errors.futureRev();
-    const hashRevision = requested === 0 ? this.#newest : requested;
+    if (requested > this.#latestRevision) throw errors.futureRev();
+    const hashRevision = requested === 0 ? this.#latestRevision : requested;
     const kept = compacted > 0 ? await this.#keptAt(hashRevision) : undefined;
     let hash = crc32c(encoder.encode(keyBucket));
     for await (const { ordinal, main, isTombstone, row, value } of this.#history()) {
@@ -90,15 +90,15 @@ class FileHasher {
    */
   async #keptAt(revision: number): Promise<Set<number> | undefined> {
     const live = new LiveKeys([randomInt(2 ** 32), randomInt(2 ** 32)]);
-    const newest = new Map<string, number>();
+    const latest = new Map<string, number>();
     for await (const { ordinal, main, isTombstone, key } of this.#history()) {
       if (main > revision) break;
       const bytes = key();
       live.set(bytes, !isTombstone);
-      if (main <= this.#compactRevision && !isTombstone) newest.set(toBinaryKey(bytes), ordinal);
-      else newest.delete(toBinaryKey(bytes));
+      if (main <= this.#compactRevision && !isTombstone) latest.set(toBinaryKey(bytes), ordinal);
+      else latest.delete(toBinaryKey(bytes));
     }
-    return live.count === 0 ? undefined : new Set(newest.values());
+    return live.count === 0 ? undefined : new Set(latest.values());
   }
 
   async *#history(): AsyncGenerator<HistoryRow, void, undefined> {
@@ -106,9 +106,10 @@ class FileHasher {
     let ordinal = 0;
     for await (const { page, rows } of readLeaves(this.#file, this.#root)) {
       for (const { key: row, value } of rows) {
-        const place = decodeRevisionKey(row);
-        if (place === undefined) this.#file.fail(page, "a row of bucket key has no revision for its key");
-        const { main, sub, isTombstone } = place;
+        const revisionKey = decodeRevisionKey(row);
+        if (revisionKey === undefined)
+          this.#file.fail(page, "a row of bucket key has no revision for its key");
+        const { main, sub, isTombstone } = revisionKey;
         const key = (): Uint8Array => {
           try {
             return decodeKeyValue(value).key;

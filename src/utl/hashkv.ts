@@ -8,7 +8,7 @@ import { finish } from "../lib/steps.ts";
 import { textTable } from "../lib/text-table.ts";
 import { MvccStore } from "../mvcc/store.ts";
 import { nodeDisk } from "../runtime/disk.ts";
-import { openStopped } from "./data-folder/open-stopped.ts";
+import { openStopped } from "./data-dir/open-stopped.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { goFileError } from "./go-file-error.ts";
 import { type HashKv, hashFile } from "./hash-file.ts";

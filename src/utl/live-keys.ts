@@ -24,7 +24,7 @@ export class LiveKeys {
   }
 
   /** Records a put (`isLive` is true) or a deletion. */
-  set(key: Uint8Array, lives: boolean): void {
+  set(key: Uint8Array, isLive: boolean): void {
     halfSipHash(key, this.#seed, this.#hash);
     const high = this.#hash[0]! || 1;
     const low = this.#hash[1]! & ~1;
@@ -32,8 +32,8 @@ export class LiveKeys {
     const isNew = this.#slots[slot] === 0;
     const before = !isNew && (this.#slots[slot + 1]! & 1) === 1;
     this.#slots[slot] = high;
-    this.#slots[slot + 1] = low | (lives ? 1 : 0);
-    this.count += Number(lives) - Number(before);
+    this.#slots[slot + 1] = low | (isLive ? 1 : 0);
+    this.count += Number(isLive) - Number(before);
     if (isNew && ++this.#used * 4 > this.#slots.length) this.#grow();
   }
 

@@ -1,11 +1,11 @@
 /** `utl import` and `utl export`: convert a data directory from and to etcd's format. */
 import { join } from "node:path";
 import type { CommandCall } from "../lib/command-line/command.ts";
-import { databaseIn, isEtcdMember } from "./data-folder/etcd-notice.ts";
-import { exportToEtcd } from "./data-folder/export-etcd.ts";
-import { importEtcd } from "./data-folder/import-etcd.ts";
-import { refuseWithoutRoom } from "./data-folder/room.ts";
-import { stageMember } from "./data-folder/staging.ts";
+import { databaseIn, isEtcdMember } from "./data-dir/etcd-guard-file.ts";
+import { exportToEtcd } from "./data-dir/export-etcd.ts";
+import { importEtcd } from "./data-dir/import-etcd.ts";
+import { checkDiskSpaceForImport } from "./data-dir/import-space.ts";
+import { stageMember } from "./data-dir/staging.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
 
@@ -24,7 +24,7 @@ export async function importCommand({ flags, args, output }: CommandCall): Promi
     if (!(await isEtcdMember(member)))
       throw new Error(`${from} is no data directory of etcd: no database in member/snap/db`);
     await stageMember({ dataDir, walDir: walDir || undefined }, "import", async (staged) => {
-      await refuseWithoutRoom({ database: databaseIn(member), ...staged });
+      await checkDiskSpaceForImport({ database: databaseIn(member), ...staged });
       await importEtcd(
         { member, wal: fromWal || join(member, "wal") },
         staged,

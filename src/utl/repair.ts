@@ -19,15 +19,15 @@ import { openWal } from "../wal/open.ts";
 import { listSegments } from "../wal/segment-list.ts";
 import { verifyWal } from "../wal/verify.ts";
 import type { WalContents } from "../wal/wal.ts";
-import { syncFiles } from "./data-folder/make-store.ts";
-import { type LockedDataDir, lockStopped } from "./data-folder/open-stopped.ts";
+import { syncFiles } from "./data-dir/create-backend.ts";
+import { type LockedDataDir, lockStopped } from "./data-dir/open-stopped.ts";
 import {
   type Losses,
   type RebuildSource,
   rebuildStore,
   recreatedLeaseTtlSeconds,
-} from "./data-folder/rebuild-store.ts";
-import { verifyWalBinding } from "./data-folder/wal-binding.ts";
+} from "./data-dir/rebuild-store.ts";
+import { verifyWalBinding } from "./data-dir/wal-binding.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 
 interface RepairReport extends Losses {

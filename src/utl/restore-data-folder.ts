@@ -9,9 +9,9 @@ import { formatId } from "../membership/member.ts";
 import { nodeDisk } from "../runtime/disk.ts";
 import { firstTerm } from "../server/members/initial-members.ts";
 import type { Imported } from "../server/snapshot/import-database.ts";
-import { makeStore } from "./data-folder/make-store.ts";
-import { clusterRows, makeMemberDir, type NewMemberOptions } from "./data-folder/new-member.ts";
-import { stagingDirOf } from "./data-folder/staging.ts";
+import { createBackendFromFile } from "./data-dir/create-backend.ts";
+import { clusterRows, createMemberDir, type NewMemberOptions } from "./data-dir/new-member.ts";
+import { stagingDirOf } from "./data-dir/staging.ts";
 import { goFileError } from "./go-file-error.ts";
 import { verifyHash } from "./hash-trailer.ts";
 
@@ -34,11 +34,11 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
   };
   logger.info("restoring snapshot", places);
   let imported: Imported | undefined;
-  const local = await makeMemberDir(options, logger, async (dir, makeCluster) => {
+  const local = await createMemberDir(options, logger, async (dir, makeCluster) => {
     const cluster = makeCluster();
     const file = await openSnapshot(options);
     try {
-      imported = await makeStore(dir, file, {
+      imported = await createBackendFromFile(dir, file, {
         // The log starts after one entry per member, as if they had just been added.
         index: cluster.members.length as RaftIndex,
         term: firstTerm,

@@ -9,7 +9,7 @@ import { HostNames } from "../lib/host-names.ts";
 import type { Logger } from "../lib/logger.ts";
 import { defaultHost } from "../runtime/default-host.ts";
 import { lookupHost } from "../runtime/lookup-host.ts";
-import type { NewMemberOptions } from "./data-folder/new-member.ts";
+import type { NewMemberOptions } from "./data-dir/new-member.ts";
 import { loggerTo } from "./log-lines.ts";
 
 export interface RestoreMember extends NewMemberOptions {

@@ -19,8 +19,8 @@ import { HistoryMaker } from "../backend/testing/history-maker.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import { type Entry, EntryType, emptyConfState } from "../lib/raft-entry.ts";
 import { lockDir } from "../runtime/dir-lock.ts";
-import { makeLog } from "./data-folder/make-log.ts";
-import { makeEtcdDir } from "./data-folder/testing/etcd-folder.ts";
+import { createWal } from "./data-dir/create-wal.ts";
+import { makeEtcdDir } from "./data-dir/testing/etcd-folder.ts";
 import { runUtl } from "./main.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "etclite-stopped-"));
@@ -76,7 +76,7 @@ async function stopped({ applied = 5, appliedTerm = term, confState }: Shape = {
     appliedTerm: appliedTerm as Term,
   });
   await backend.close();
-  await makeLog(join(member, "log"), {
+  await createWal(join(member, "log"), {
     metadata: Uint8Array.of(8, 0x2a, 16, 7),
     snapshot: { index: 5 as RaftIndex, term, confState: { ...emptyConfState, voters: [42n as MemberId] } },
     entries: [entryAt(6), entryAt(7)],
@@ -176,7 +176,7 @@ describe("utl check", () => {
 
   it("finds that the store has lost what the log calls synced", async () => {
     const dir = await stopped();
-    await makeLog(join(dir, "member", "log"), {
+    await createWal(join(dir, "member", "log"), {
       metadata: Uint8Array.of(8, 0x2a, 16, 7),
       snapshot: { index: 7 as RaftIndex, term, confState: { ...emptyConfState, voters: [42n as MemberId] } },
       entries: [],

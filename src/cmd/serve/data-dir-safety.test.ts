@@ -21,9 +21,9 @@ import { DirInUseError } from "../../runtime/dir-lock.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { isLostData } from "../../server/members/auto/lost-data.ts";
 import { initialMembers } from "../../server/members/initial-members.ts";
-import { databaseIn, isEtcdMember } from "../../utl/data-folder/etcd-notice.ts";
-import { makeLog } from "../../utl/data-folder/make-log.ts";
-import { etcdMetadata, makeEtcdDir } from "../../utl/data-folder/testing/etcd-folder.ts";
+import { createWal } from "../../utl/data-dir/create-wal.ts";
+import { databaseIn, isEtcdMember } from "../../utl/data-dir/etcd-guard-file.ts";
+import { etcdMetadata, makeEtcdDir } from "../../utl/data-dir/testing/etcd-folder.ts";
 import { runUtl } from "../../utl/main.ts";
 import { verifyWal } from "../../wal/verify.ts";
 import { type DataDir, openData } from "./open-data.ts";
@@ -147,7 +147,12 @@ describe("a WAL directory", () => {
     const dir = join(root, name);
     const [dataDir, walDir] = [join(dir, "data"), join(dir, "wal")];
     const data = await open(dataDir, walDir);
-    await makeLog(walDir, { metadata: etcdMetadata, snapshot: undefined, entries: [], hardState: undefined });
+    await createWal(walDir, {
+      metadata: etcdMetadata,
+      snapshot: undefined,
+      entries: [],
+      hardState: undefined,
+    });
     await data.bindWal();
     await close(data);
     return { dir, dataDir, walDir };

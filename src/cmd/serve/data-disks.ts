@@ -8,7 +8,7 @@ import { diskSpace } from "../../runtime/disk-space.ts";
 import { existingDir } from "../../runtime/exists.ts";
 import { takeBlocks } from "../../runtime/take-blocks.ts";
 import type { DataDisk } from "../../server/disk/disk-space-monitor.ts";
-import type { DataPlaces } from "../../utl/data-folder/places.ts";
+import type { DataPaths } from "../../utl/data-dir/data-paths.ts";
 
 export const reserveName = "reserve";
 
@@ -18,7 +18,7 @@ const reserveBytesMax = 64 * 1024 * 1024;
 const reserveFraction = 1 / 16;
 
 /** Returns one entry per distinct device. The backend directory must exist; the WAL directory need not. */
-export async function dataDisksOf({ stores, log }: DataPlaces): Promise<DataDisk[]> {
+export async function dataDisksOf({ stores, log }: DataPaths): Promise<DataDisk[]> {
   const logDir = await existingDir(log);
   const isSameDevice = (await stat(stores)).dev === (await stat(logDir)).dev;
   return Promise.all((isSameDevice ? [stores] : [stores, logDir]).map(openDisk));

@@ -16,7 +16,7 @@ import { after, describe, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { DirInUseError } from "../../runtime/dir-lock.ts";
-import { makeEtcdDir } from "../../utl/data-folder/testing/etcd-folder.ts";
+import { makeEtcdDir } from "../../utl/data-dir/testing/etcd-folder.ts";
 import { type DataDir, openData } from "./open-data.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "etclite-data-"));

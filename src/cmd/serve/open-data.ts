@@ -13,10 +13,15 @@ import { exists } from "../../runtime/exists.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { DiskSpaceMonitor } from "../../server/disk/disk-space-monitor.ts";
 import { MemorySlots, type StoreSlots } from "../../server/snapshot/store-slots.ts";
-import { databaseIn, isBeingAdopted, isEtcdMember, putNotice } from "../../utl/data-folder/etcd-notice.ts";
-import { type DataPlaces, placesIn } from "../../utl/data-folder/places.ts";
-import { rejectIncomplete } from "../../utl/data-folder/staging.ts";
-import { bindWal, lockWalDir, unbindWal, verifyWalBinding } from "../../utl/data-folder/wal-binding.ts";
+import { type DataPaths, resolveDataPaths } from "../../utl/data-dir/data-paths.ts";
+import {
+  databaseIn,
+  isBeingAdopted,
+  isEtcdMember,
+  writeEtcdGuardFile,
+} from "../../utl/data-dir/etcd-guard-file.ts";
+import { rejectIncomplete } from "../../utl/data-dir/staging.ts";
+import { bindWal, lockWalDir, unbindWal, verifyWalBinding } from "../../utl/data-dir/wal-binding.ts";
 import { ensureAccessibleDir } from "./data-access.ts";
 import { dataDisksOf } from "./data-disks.ts";
 import { storeCacheBytes } from "./settings.ts";
@@ -113,7 +118,7 @@ async function lockDataDir(
   walDir: string | undefined,
   user: string,
   logger: Logger,
-): Promise<DirLock & { readonly paths: DataPlaces }> {
+): Promise<DirLock & { readonly paths: DataPaths }> {
   const member = join(dir, "member");
   await ensureAccessibleDir("data", dir, logger);
   await rejectIncomplete(dir);
@@ -126,7 +131,7 @@ async function lockDataDir(
     // A restore may have started before `member` existed.
     await rejectIncomplete(dir);
     await adoptEtcdData(dir, walDir, logger);
-    const paths = await placesIn(dir, walDir);
+    const paths = await resolveDataPaths(dir, walDir);
     if (!(await exists(join(paths.stores, "store")))) await checkEtcdDatabaseExists(member);
     await nodeDisk.makeDir(paths.log);
     locks.push(await lockWalDir(paths.log, member));
@@ -139,7 +144,7 @@ async function lockDataDir(
 }
 
 /** A member whose disk is full must still start, so that an operator can compact it. The next start binds its WAL. */
-async function bindOrWarn(paths: DataPlaces, user: string, logger: Logger): Promise<void> {
+async function bindOrWarn(paths: DataPaths, user: string, logger: Logger): Promise<void> {
   await bindWal(paths, user).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== "ENOSPC" && error.code !== "EDQUOT") throw error;
     logger
@@ -154,11 +159,11 @@ async function bindOrWarn(paths: DataPlaces, user: string, logger: Logger): Prom
 async function adoptEtcdData(dir: string, walDir: string | undefined, logger: Logger): Promise<void> {
   const member = join(dir, "member");
   if (!(await isEtcdMember(member)) && !(await isBeingAdopted(member))) return;
-  const { adoptEtcdFolder: adoptEtcdDir } = await import("../../utl/data-folder/adopt-etcd.ts");
+  const { adoptEtcdDataDir: adoptEtcdDir } = await import("../../utl/data-dir/adopt-etcd.ts");
   // Two copies of a data directory must not import into one WAL directory at the same time.
   const lock = walDir !== undefined && (await exists(walDir)) ? await lockWalDir(walDir, member) : undefined;
   try {
-    await adoptEtcdDir(dir, walDir, logger.at("utl/data-folder/adopt-etcd.ts"));
+    await adoptEtcdDir(dir, walDir, logger.at("utl/data-dir/adopt-etcd.ts"));
   } finally {
     lock?.release();
   }
@@ -181,7 +186,7 @@ async function checkEtcdDatabaseExists(member: string): Promise<void> {
  * Only warns on failure: the server must start on a full disk so that an operator can compact and defragment.
  */
 async function writeGuardFileOrWarn(member: string, logger: Logger): Promise<void> {
-  await putNotice(member).catch((error: Error) =>
+  await writeEtcdGuardFile(member).catch((error: Error) =>
     logger
       .at("cmd/serve/open-data.ts")
       .warn("failed to write the guard file that stops etcd from starting on this data directory", {

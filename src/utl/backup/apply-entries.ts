@@ -60,7 +60,7 @@ export async function applyEntries(
   replay: Replay,
 ): Promise<Reached> {
   let reached: RecoveryPoint = snapshot;
-  let isThere = false;
+  let isGoalReached = false;
   let garbageBytes = 0;
   let fileName = "";
   const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, window.to.index);
@@ -79,22 +79,22 @@ export async function applyEntries(
       for (const record of readEntriesFile(file.name, await result)) {
         if ("entry" in record) {
           const expected = replay.position.appliedIndex + between.length + 1;
-          if (record.entry.index > expected && !isThere)
+          if (record.entry.index > expected && !isGoalReached)
             throw new EntriesFileError(file.name, `entry ${expected} is missing`);
           if (record.entry.index >= expected) between.push(record.entry);
           continue;
         }
         const { recoveryPoint } = record;
-        isThere ||=
+        isGoalReached ||=
           goal.atMs !== undefined && recoveryPoint.index > anchorIndex && recoveryPoint.atMs > goal.atMs;
-        const left: readonly Entry[] = isThere ? between : await applyUpTo(goal, between, replay);
-        if (left.length < between.length) reached = { ...momentOf(replay), atMs: recoveryPoint.atMs };
-        isThere ||= left.length > 0;
-        const text = firstChange(left);
+        const remaining: readonly Entry[] = isGoalReached ? between : await applyUpTo(goal, between, replay);
+        if (remaining.length < between.length) reached = { ...positionOf(replay), atMs: recoveryPoint.atMs };
+        isGoalReached ||= remaining.length > 0;
+        const text = firstChange(remaining);
         if (text !== undefined) return { moment: reached, next: { text, atMs: recoveryPoint.atMs } };
         between = [];
       }
-      if (!isThere && replay.position.appliedIndex < file.index) {
+      if (!isGoalReached && replay.position.appliedIndex < file.index) {
         throw new EntriesFileError(file.name, `entry ${replay.position.appliedIndex + 1} is missing`);
       }
     }
@@ -112,7 +112,7 @@ export async function applyEntries(
     )
       throw error;
     const { revision } = replay.position;
-    if (isThere || (goal.revision !== undefined && revision >= goal.revision)) {
+    if (isGoalReached || (goal.revision !== undefined && revision >= goal.revision)) {
       return { moment: reached, next: undefined, problem: error.message };
     }
     throw new Error(`${error.message}; --to-revision ${revision} restores what is before it`);
@@ -120,7 +120,7 @@ export async function applyEntries(
   return { moment: reached, next: undefined };
 }
 
-function momentOf({ position }: Replay): Pick<RecoveryPoint, "index" | "revision"> {
+function positionOf({ position }: Replay): Pick<RecoveryPoint, "index" | "revision"> {
   return { index: position.appliedIndex, revision: position.revision };
 }
 
@@ -139,8 +139,8 @@ async function applyUpTo(
     } else if (!(await replay.applyWithin(revision, entry))) {
       return entries.slice(at);
     }
-    const room = replay.waitForCapacity();
-    if (room !== undefined) await room;
+    const backpressure = replay.waitForCapacity();
+    if (backpressure !== undefined) await backpressure;
   }
   return [];
 }

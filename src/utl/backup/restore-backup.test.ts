@@ -25,7 +25,7 @@ import { EntryType } from "../../lib/raft-entry.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { MvccStore } from "../../mvcc/store.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";
-import { openStopped } from "../data-folder/open-stopped.ts";
+import { openStopped } from "../data-dir/open-stopped.ts";
 import { type BackupRestoreOptions, type Restored, restoreBackup } from "./restore-backup.ts";
 import { BackedUpServer, type State, stateOf } from "./testing/backed-up-server.ts";
 
@@ -139,17 +139,17 @@ describe("a restore from a backup", () => {
     await server.endFile();
     const { states, target } = server;
 
-    const newest = await restore(target);
+    const latest = await restore(target);
     const sameAs = (found: State, state: State, what: string) => {
       const { revision, hash, compactRevision, keys, rows } = state;
       assert.deepEqual(found, { revision, hash, compactRevision, keys, rows }, `seed ${seed}, ${what}`);
     };
-    sameAs(newest.state, states.at(-1)!, "newest");
-    assert.deepEqual([newest.moment.index, newest.next], [last.index, undefined]);
+    sameAs(latest.state, states.at(-1)!, "newest");
+    assert.deepEqual([latest.moment.index, latest.next], [last.index, undefined]);
 
     // The newest snapshot is damaged: the one before and more entries do as well.
     const [first, second] = [...target.files.keys()].filter((name) => name.includes("snapshot-")).sort();
-    assert.ok(newest.snapshot.name === second && first !== undefined);
+    assert.ok(latest.snapshot.name === second && first !== undefined);
     target.files.get(second)![5000]! ^= 1;
     const older = await restore(target);
     assert.equal(older.snapshot.name, first);

@@ -25,14 +25,14 @@ import { nodeDisk } from "../../runtime/disk.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { Replay } from "../../server/apply/replay.ts";
 import { bumpedTo } from "../../server/snapshot/file-rows.ts";
-import { makeStore, syncFiles } from "../data-folder/make-store.ts";
+import { createBackendFromFile, syncFiles } from "../data-dir/create-backend.ts";
 import {
   clusterRows,
+  createMemberDir,
   type FilledStore,
-  makeMemberDir,
   type NewCluster,
   type NewMemberOptions,
-} from "../data-folder/new-member.ts";
+} from "../data-dir/new-member.ts";
 import { applyEntries, type Reached } from "./apply-entries.ts";
 import { fetchSnapshot } from "./fetch-snapshot.ts";
 
@@ -59,7 +59,7 @@ export interface Restored extends Reached {
 export async function restoreBackup(options: BackupRestoreOptions, logger: Logger): Promise<Restored> {
   const { target, goal } = options;
   let restored: Restored | undefined;
-  await makeMemberDir(options, logger, async (dir, makeCluster) => {
+  await createMemberDir(options, logger, async (dir, createCluster) => {
     const catalog = await readCatalog(target, { skipSizes: true });
     const plan = planRestore(candidateHistories(catalog, options), goal);
     const path = `${dir}.db`;
@@ -75,7 +75,7 @@ export async function restoreBackup(options: BackupRestoreOptions, logger: Logge
       const { index, revision } = reached.moment;
       const bumpRevision = bumpBeyond(catalog, revision, options.bumpRevision);
       const data = `entry ${index} revision ${revision + bumpRevision}`;
-      filled = await endStore(backend, makeCluster(data), bumpRevision);
+      filled = await finalizeBackend(backend, createCluster(data), bumpRevision);
       const problem = reached.next
         ? undefined
         : (reached.problem ?? gapAfter(plan) ?? strandedAfter(catalog.histories, plan));
@@ -123,18 +123,18 @@ function candidateHistories(
  */
 function bumpBeyond({ timelines }: Catalog, revision: Revision, step: number): number {
   if (step === 0) return 0;
-  let newest = revision;
+  let latest = revision;
   for (const { snapshots, segments } of timelines.values()) {
     for (const file of [...snapshots, ...segments.map(({ last }) => last)])
-      if (file.revision > newest) newest = file.revision;
+      if (file.revision > latest) latest = file.revision;
   }
-  return step * Math.ceil((newest - revision) / step + 0.5);
+  return step * Math.ceil((latest - revision) / step + 0.5);
 }
 
 async function importSnapshot(path: string, snapshot: SnapshotFile, dir: string): Promise<void> {
   const file = await DatabaseFile.open(nodeDisk, path);
   try {
-    const { index } = await makeStore(dir, file, {});
+    const { index } = await createBackendFromFile(dir, file, {});
     if (index !== snapshot.index) throw new Error(`${snapshot.name} ends with entry ${index}`);
   } finally {
     await file.close();
@@ -143,7 +143,11 @@ async function importSnapshot(path: string, snapshot: SnapshotFile, dir: string)
 }
 
 /** Replaces the membership and resets all leases to their full TTL, as a snapshot restore does. */
-async function endStore(backend: Backend, cluster: NewCluster, bumpRevision: number): Promise<FilledStore> {
+async function finalizeBackend(
+  backend: Backend,
+  cluster: NewCluster,
+  bumpRevision: number,
+): Promise<FilledStore> {
   const { members, removed } = membershipBuckets;
   const meta: MetaChange[] = [];
   for (const bucket of [members, removed]) {

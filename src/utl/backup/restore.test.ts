@@ -131,8 +131,8 @@ describe("etclite utl restore", () => {
       const { status, err, dir } = await restore(...words);
       assert.equal(status, 1);
       assert.match(lastLine(err)!, expected);
-      const left = existsSync(dir) ? readdirSync(dir, { recursive: true, encoding: "utf8" }) : [];
-      assert.match(left.sort().join(), /^(member\.restoring,member\.restoring.lock)?$/);
+      const remaining = existsSync(dir) ? readdirSync(dir, { recursive: true, encoding: "utf8" }) : [];
+      assert.match(remaining.sort().join(), /^(member\.restoring,member\.restoring.lock)?$/);
     };
     await refuses(/give one/, "--to-revision", "2", "--to-time", "2026-12-23");
     await refuses(/"yesterday" is not a time as/, "--to-time", "yesterday");
@@ -156,9 +156,9 @@ describe("etclite utl restore", () => {
     const whole = readFileSync(path);
     writeFileSync(path, whole.subarray(0, whole.length >> 1));
     try {
-      const newest = await restore();
-      assert.equal(newest.status, 1);
-      assert.match(lastLine(newest.err)!, /is corrupt: .*; --to-revision 3 restores what is before it$/);
+      const latest = await restore();
+      assert.equal(latest.status, 1);
+      assert.match(lastLine(latest.err)!, /is corrupt: .*; --to-revision 3 restores what is before it$/);
       const { status, out, err } = await restore("--to-revision", "3");
       assert.equal(status, 0, err);
       assert.match(out, /T12:00:02\.000Z, revision 3 .*\nIt is not known what came next: .*corrupt/);

@@ -15,7 +15,7 @@ import { type Restored, restoreBackup } from "./restore-backup.ts";
  * Watch clients such as Kubernetes cache revisions. After restoring an older state, new revisions must exceed
  * any that they have seen.
  */
-const revisionsBumped = 1_000_000_000;
+const revisionBump = 1_000_000_000;
 
 export async function restore(call: CommandCall): Promise<number> {
   const { flags, args, output } = call;
@@ -40,7 +40,7 @@ export async function restore(call: CommandCall): Promise<number> {
         target: await openTarget(from),
         goal,
         timeline: flags.string("timeline") || flags.string("branch") || undefined,
-        bumpRevision: flags.bool("keep-revisions") ? 0 : revisionsBumped,
+        bumpRevision: flags.bool("keep-revisions") ? 0 : revisionBump,
         ...member,
       },
       logger,

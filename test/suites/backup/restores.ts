@@ -7,7 +7,7 @@ import { decodeRangeRequest } from "../../../src/codec/range.ts";
 import { RangeRequestSchema } from "../../../src/gen/tables/etcdserverpb/rpc.ts";
 import { finish } from "../../../src/lib/steps.ts";
 import { MvccStore } from "../../../src/mvcc/store.ts";
-import { openStopped } from "../../../src/utl/data-folder/open-stopped.ts";
+import { openStopped } from "../../../src/utl/data-dir/open-stopped.ts";
 import { mustExec } from "../../support/exec.ts";
 import type { Random } from "../../support/random.ts";
 import { type History, rowOf } from "./history.ts";

@@ -11,8 +11,8 @@ import type { RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { emptyConfState } from "../../../src/lib/raft-entry.ts";
 import { Etcd } from "../../../src/library/index.ts";
-import { exportToEtcd } from "../../../src/utl/data-folder/export-etcd.ts";
-import { placesIn } from "../../../src/utl/data-folder/places.ts";
+import { resolveDataPaths } from "../../../src/utl/data-dir/data-paths.ts";
+import { exportToEtcd } from "../../../src/utl/data-dir/export-etcd.ts";
 import { openWal } from "../../../src/wal/open.ts";
 import type { WalBatch, WalContents } from "../../../src/wal/wal.ts";
 
@@ -41,7 +41,7 @@ before(async () => {
 async function withLog(name: string, change: (found: WalContents) => Partial<WalBatch>): Promise<string> {
   const dataDir = join(root, name);
   cpSync(made, dataDir, { recursive: true });
-  const { log: dir } = await placesIn(dataDir, undefined);
+  const { log: dir } = await resolveDataPaths(dataDir, undefined);
   const { wal, contents } = await openWal({ dir, metadata: new Uint8Array(0) }, 0 as RaftIndex);
   await wal.close();
   rmSync(dir, { recursive: true });

@@ -5,8 +5,8 @@ import type { Config } from "../../../config/config.ts";
 import { humanBytes } from "../../../lib/human-bytes.ts";
 import { nodeDisk } from "../../../runtime/disk.ts";
 import { exists } from "../../../runtime/exists.ts";
-import { placesIn } from "../../../utl/data-folder/places.ts";
-import { type FreeBytes, freeOnDisk, spareBytes } from "../../../utl/data-folder/room.ts";
+import { resolveDataPaths } from "../../../utl/data-dir/data-paths.ts";
+import { type FreeBytes, freeOnDisk, spareBytes } from "../../../utl/data-dir/import-space.ts";
 import { reserveName } from "../data-disks.ts";
 
 /** Name prefix of quarantine directories. */
@@ -22,7 +22,7 @@ const names = ["store", "store.2", "snapshots", "founding"];
 export async function quarantineDataDir(config: Config, now: Date): Promise<string[]> {
   const dir = resolve(config.dataDir);
   const walDir = config.walDir === "" ? undefined : resolve(config.walDir);
-  const paths = await placesIn(dir, walDir);
+  const paths = await resolveDataPaths(dir, walDir);
   const suffix = await freeName([paths.log, paths.stores, join(dir, "member")], now);
   const created = new Set<string>();
   const move = async (path: string, to: string) => {
@@ -65,7 +65,7 @@ export async function checkDiskSpaceForSnapshot(
   freeBytes: FreeBytes = freeOnDisk,
 ): Promise<void> {
   if (config.storageBackend === "memory") return;
-  const { stores } = await placesIn(
+  const { stores } = await resolveDataPaths(
     resolve(config.dataDir),
     config.walDir === "" ? undefined : resolve(config.walDir),
   );

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
 
-const notice = new TextEncoder().encode(`This is the data directory of an etclite server, not of etcd.
+const guardText = new TextEncoder().encode(`This is the data directory of an etclite server, not of etcd.
 
 etcd looks for its database in this file. The text is here so that every etcd refuses the directory: it would start
 without any data otherwise. etclite keeps its data in "store" and "log", and is not disturbed by an etcd that was refused.
@@ -26,7 +26,7 @@ db, and start etcd as before.
 `);
 
 /** Larger than any guard file and smaller than any database, which has at least four pages. */
-const noticeBytesMax = 8192;
+const guardBytesMax = 8192;
 
 /** Returns the path of etcd's database, which is also the path of the guard file. */
 export const databaseIn = (member: string): string => join(member, "snap", "db");
@@ -34,25 +34,25 @@ export const databaseIn = (member: string): string => join(member, "snap", "db")
 /** Returns true if this `member` directory contains an etcd database. */
 export async function isEtcdMember(member: string): Promise<boolean> {
   const path = databaseIn(member);
-  return (await exists(path)) && !(await isNotice(path));
+  return (await exists(path)) && !(await isGuardFile(path));
 }
 
 /** Returns the path of the marker file that exists while an import from etcd may be incomplete. */
-export const unfinishedMark = (member: string): string => `${databaseIn(member)}.importing`;
+export const importMarker = (member: string): string => `${databaseIn(member)}.importing`;
 
 /** Returns true if an in-place conversion was started and has not finished. */
-export const isBeingAdopted = (member: string): Promise<boolean> => exists(unfinishedMark(member));
+export const isBeingAdopted = (member: string): Promise<boolean> => exists(importMarker(member));
 
 /**
  * A bbolt database starts with eight zero bytes, the ID of page 0. Testing for those also recognizes a
  * slightly corrupt guard file.
  */
-async function isNotice(path: string): Promise<boolean> {
-  const begin = await beginOf(path, noticeBytesMax);
-  return begin.length < noticeBytesMax && begin.subarray(0, 8).some((byte) => byte !== 0);
+async function isGuardFile(path: string): Promise<boolean> {
+  const head = await readHead(path, guardBytesMax);
+  return head.length < guardBytesMax && head.subarray(0, 8).some((byte) => byte !== 0);
 }
 
-async function beginOf(path: string, length: number): Promise<Uint8Array> {
+async function readHead(path: string, length: number): Promise<Uint8Array> {
   const file = await nodeDisk.open(path, "read");
   try {
     const bytes = new Uint8Array(length);
@@ -66,26 +66,26 @@ async function beginOf(path: string, length: number): Promise<Uint8Array> {
  * Durably writes the guard file into a `member` directory that has no etcd database. Does nothing if an
  * intact one exists.
  */
-export async function putNotice(member: string, text = notice): Promise<void> {
+export async function writeEtcdGuardFile(member: string, text = guardText): Promise<void> {
   const path = databaseIn(member);
-  if ((await exists(path)) && Buffer.compare(await beginOf(path, noticeBytesMax), text) === 0) return;
+  if ((await exists(path)) && Buffer.compare(await readHead(path, guardBytesMax), text) === 0) return;
   await nodeDisk.makeDir(join(member, "snap"));
-  await nodeDisk.rename(await writeNoticeBeside(path, text), path);
+  await nodeDisk.rename(await writeTempGuardFile(path, text), path);
   await nodeDisk.syncDir(join(member, "snap"));
 }
 
 /** Returns the temporary path of the guard file before it replaces the database. */
-export const noticeBeside = (path: string): string => `${path}.notice`;
+export const tempGuardPath = (path: string): string => `${path}.notice`;
 
 /** Writes and syncs the temporary guard file, and returns its path. The directory is not synced. */
-export async function writeNoticeBeside(path: string, text = notice): Promise<string> {
-  const beside = noticeBeside(path);
-  const file = await nodeDisk.open(beside, "create");
+export async function writeTempGuardFile(path: string, text = guardText): Promise<string> {
+  const tempPath = tempGuardPath(path);
+  const file = await nodeDisk.open(tempPath, "create");
   try {
     await file.write(text, 0);
     await file.sync();
   } finally {
     await file.close();
   }
-  return beside;
+  return tempPath;
 }

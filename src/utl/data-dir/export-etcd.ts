@@ -24,7 +24,7 @@ import { bucketsAt, copyPlainBuckets } from "../../server/snapshot/store-buckets
 import { missingEntries } from "../../wal/missing-entries.ts";
 import { openWal, walExists } from "../../wal/open.ts";
 import type { WalContents } from "../../wal/wal.ts";
-import { databaseIn, isEtcdMember, putNotice } from "./etcd-notice.ts";
+import { databaseIn, isEtcdMember, writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { lockStopped } from "./open-stopped.ts";
 import { clearStagingDir, lockStagingDir, stagingDirOf } from "./staging.ts";
 import { verifyWalBinding } from "./wal-binding.ts";
@@ -58,7 +58,7 @@ export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logge
     if (!(await walExists(source.paths.log))) throw new Error(`there is no WAL in ${source.paths.log}`);
     const lock = await lockStagingDir(to, "export");
     try {
-      await putNotice(member, incompleteNotice);
+      await writeEtcdGuardFile(member, incompleteNotice);
       await clearStagingDir(staging);
       await rm(join(member, "wal"), { recursive: true, force: true });
       const { revision, appliedIndex } = await convert(source.store, source.paths.log, staging);
@@ -82,21 +82,21 @@ export async function exportToEtcd({ dataDir, walDir, to }: ExportOptions, logge
 async function convert(storeDir: string, log: string, staging: string): Promise<BackendPosition> {
   const backend = await openBackend({ kind: "sqlite", dir: storeDir });
   try {
-    const contents = await readOwnLog(log, backend.position.appliedIndex);
+    const contents = await readUnapplied(log, backend.position.appliedIndex);
     const missing = missingEntries(contents, backend.position);
     if (missing !== undefined) throw new Error(missing);
     const snap = join(staging, "snap");
     await nodeDisk.makeDir(snap);
     const data = await writeFileOf(backend, join(snap, "db"));
     const { appliedIndex: index, appliedTerm: term } = backend.position;
-    const mark = { index, term, confState: votersOf(backend) };
-    await writeSnapshotFile(nodeDisk, snap, { metadata: mark, data });
+    const record = { index, term, confState: votersOf(backend) };
+    await writeSnapshotFile(nodeDisk, snap, { metadata: record, data });
     const hardState = contents.hardState;
     if (!hardState) throw new Error(`the WAL in ${log} has no hard state`);
     await writeEtcdLog(nodeDisk, join(staging, "wal"), {
       metadata: contents.metadata,
       hardState: { ...hardState, commit: Math.max(hardState.commit, index) as RaftIndex },
-      snapshot: mark,
+      snapshot: record,
       entries: contents.entries.map(withoutV2),
     });
     return backend.position;
@@ -122,7 +122,7 @@ async function publish(staging: string, to: string): Promise<void> {
 }
 
 /** Reads the WAL entries that the backend has not applied. */
-async function readOwnLog(dir: string, from: RaftIndex): Promise<WalContents> {
+async function readUnapplied(dir: string, from: RaftIndex): Promise<WalContents> {
   // Opening truncates a torn tail and saves it in a file next to the WAL.
   const { wal, contents } = await openWal(
     { dir, metadata: new Uint8Array(0), disk: diskForOwner(dir) },

@@ -29,18 +29,18 @@ import { memberBuckets } from "../../server/snapshot/etcd-buckets.ts";
 import { readPosition, refuseNewerVersion } from "../../server/snapshot/file-position.ts";
 import { readFileRow } from "../../server/snapshot/file-row.ts";
 import type { Imported, ImportOptions } from "../../server/snapshot/import-database.ts";
-import { makeLog } from "./make-log.ts";
-import { makeStore } from "./make-store.ts";
+import { createBackendFromFile } from "./create-backend.ts";
+import { createWal } from "./create-wal.ts";
 import { concernsMembers, replayMembers } from "./replay-members.ts";
 
-export interface EtcdPlaces {
+export interface EtcdPaths {
   /** etcd's `member` directory. */
   readonly member: string;
   /** etcd's `member/wal`, or the value of `--wal-dir`. */
   readonly wal: string;
 }
 
-export interface OurPlaces {
+export interface ImportPaths {
   readonly store: string;
   readonly log: string;
 }
@@ -49,7 +49,7 @@ export interface OurPlaces {
  * Returns true if etcd created this directory but failed before it became a member: there is no WAL and
  * nothing was applied.
  */
-export async function isUnused({ member, wal }: EtcdPlaces): Promise<boolean> {
+export async function isUnused({ member, wal }: EtcdPaths): Promise<boolean> {
   if (await hasLog(wal)) return false;
   const path = join(member, "snap", "db");
   if (await isFileLocked(path)) return false;
@@ -72,27 +72,27 @@ async function hasLog(wal: string): Promise<boolean> {
  * Imports etcd's data without modifying it. The result is durable when this resolves.
  * @throws Error if etcd's directory is in use, incomplete or inconsistent.
  */
-export async function importEtcd(from: EtcdPlaces, to: OurPlaces, logger: Logger): Promise<void> {
-  const newest = join(from.member, "snap", "db");
-  if (await isFileLocked(newest)) {
-    throw new Error(`${newest} is in use: stop the etcd that runs on it first`);
+export async function importEtcd(from: EtcdPaths, to: ImportPaths, logger: Logger): Promise<void> {
+  const databasePath = join(from.member, "snap", "db");
+  if (await isFileLocked(databasePath)) {
+    throw new Error(`${databasePath} is in use: stop the etcd that runs on it first`);
   }
   if (!(await hasLog(from.wal))) {
     throw new Error(
       `no etcd WAL in ${from.wal}: if etcd was started with --wal-dir, its WAL is in that directory`,
     );
   }
-  logger.info("importing the data of an etcd", { database: newest, "wal-dir": from.wal });
-  const { file, confState, options, log } = await openBoth(from, newest, logger);
+  logger.info("importing the data of an etcd", { database: databasePath, "wal-dir": from.wal });
+  const { file, confState, options, log } = await openSource(from, databasePath, logger);
   try {
-    await refuseOldCluster({ file, options, confState, log });
-    const imported = await makeStore(to.store, file, options);
+    await checkClusterVersion({ file, options, confState, log });
+    const imported = await createBackendFromFile(to.store, file, options);
     if (imported.index === 0 && imported.versions > 0)
       throw new Error(`${file.path} has keys but no consistent index`);
     const entries = entriesAfter(imported, log, from.wal);
     const { nodeId, clusterId } = decodeLogMetadata(log.metadata);
-    if (imported.index > 0) refuseStranger(nodeId, confState, log);
-    await makeLog(to.log, {
+    if (imported.index > 0) checkSameMember(nodeId, confState, log);
+    await createWal(to.log, {
       metadata: log.metadata,
       snapshot: imported.index === 0 ? undefined : { index: imported.index, term: imported.term, confState },
       entries,
@@ -128,11 +128,11 @@ interface Source {
  * Opens the database and the WAL. If etcd crashed after receiving a leader's snapshot but before installing
  * it, the WAL records the snapshot and its `.snap.db` file is used instead.
  */
-async function openBoth(from: EtcdPlaces, newest: string, logger: Logger): Promise<Source> {
-  const source = await openDatabase(from, newest, 0 as RaftIndex, logger);
+async function openSource(from: EtcdPaths, databasePath: string, logger: Logger): Promise<Source> {
+  const source = await openDatabase(from, databasePath, 0 as RaftIndex, logger);
   const { file, options, log } = source;
   const commit = log.hardState?.commit ?? 0;
-  const received = log.snapshots.findLast((mark) => mark.index > options.index && mark.index <= commit);
+  const received = log.snapshots.findLast((record) => record.index > options.index && record.index <= commit);
   if (!received) return source;
   await file.close();
   const path = join(from.member, "snap", `${received.index.toString(16).padStart(16, "0")}.snap.db`);
@@ -144,9 +144,9 @@ async function openBoth(from: EtcdPlaces, newest: string, logger: Logger): Promi
 
 /** `minIndex` is a known lower bound for the applied index, and overrides a lower stored value. */
 async function openDatabase(
-  from: EtcdPlaces,
+  from: EtcdPaths,
   path: string,
-  least: RaftIndex,
+  minIndex: RaftIndex,
   logger: Logger,
 ): Promise<Source> {
   const file = await DatabaseFile.open(nodeDisk, path);
@@ -158,14 +158,14 @@ async function openDatabase(
     } = await readPosition(file, (await readBuckets(file)).get(metaBucket));
     refuseNewerVersion(path, storageVersion);
     const row = await readFileRow(file, metaBucket, confStateKey);
-    const upTo = Math.max(stored, least) as RaftIndex;
+    const upTo = Math.max(stored, minIndex) as RaftIndex;
     const snapshot = await newestSnapshot(nodeDisk, join(from.member, "snap"), upTo || undefined);
     // If etcd was killed right after its first start, all of its state is in the WAL.
     const after = snapshot?.metadata.index ?? (0 as RaftIndex);
     const index = upTo || after;
     const log = await readEtcdLog(nodeDisk, from.wal, index, { after, isWanted: concernsMembers });
     const ids = decodeLogMetadata(log.metadata);
-    if (row && storageVersion !== undefined && stored >= least) {
+    if (row && storageVersion !== undefined && stored >= minIndex) {
       const { isChanged } = replayMembers(ids, snapshot, log.past, logger, Number.POSITIVE_INFINITY);
       // etcd writes this row only on membership changes. Until then, a restored snapshot has the row of its
       // old cluster.
@@ -186,7 +186,7 @@ async function openDatabase(
  * Rejects clusters older than 3.5. etcd 3.4 exits on unknown requests in its log, and members have proposed
  * such requests since 3.5.
  */
-async function refuseOldCluster({ file, options, confState, log }: Source): Promise<void> {
+async function checkClusterVersion({ file, options, confState, log }: Source): Promise<void> {
   const { voters, learners } = confState;
   if (voters.length + learners.length < 2) return;
   // A restored snapshot that was never started has its old cluster's version, and only the entries that add
@@ -219,10 +219,10 @@ function entriesAfter({ index }: Imported, log: EtcdLog, dir: string): readonly 
 function hardStateOf({ index, term }: Imported, { hardState, entries }: EtcdLog): HardState | undefined {
   if (index === 0 && hardState === undefined && entries.length === 0) return undefined;
   const { vote = noMember, commit = 0 } = hardState ?? {};
-  const newest = Math.max(term, hardState?.term ?? 0, entries.at(-1)?.term ?? 0) as Term;
+  const latestTerm = Math.max(term, hardState?.term ?? 0, entries.at(-1)?.term ?? 0) as Term;
   return {
-    term: newest,
-    vote: newest === hardState?.term ? vote : noMember,
+    term: latestTerm,
+    vote: latestTerm === hardState?.term ? vote : noMember,
     commit: Math.max(commit, index) as RaftIndex,
   };
 }
@@ -231,7 +231,7 @@ function hardStateOf({ index, term }: Imported, { hardState, entries }: EtcdLog)
  * Rejects a database and a WAL from different members. A joining member is not in the configuration yet, but
  * its WAL covers the database's position.
  */
-function refuseStranger(id: MemberId, { voters, learners, votersOutgoing }: ConfState, log: EtcdLog): void {
+function checkSameMember(id: MemberId, { voters, learners, votersOutgoing }: ConfState, log: EtcdLog): void {
   if ([...voters, ...learners, ...votersOutgoing].includes(id)) return;
   if (log.term !== undefined || log.entries.length > 0) return;
   throw new Error(`the WAL belongs to member ${formatId(id)}, which is not in the database`);

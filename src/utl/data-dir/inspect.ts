@@ -18,10 +18,10 @@ import { Alarms, alarmBucket } from "../../requests/alarm/alarms.ts";
 import { lockFileName } from "../../runtime/dir-lock.ts";
 import { exists } from "../../runtime/exists.ts";
 import { verifyWal, type WalReport } from "../../wal/verify.ts";
-import type { DataPlaces } from "./places.ts";
+import type { DataPaths } from "./data-paths.ts";
 import { idFileOfWal, verifyWalBinding } from "./wal-binding.ts";
 
-export interface FolderPlaces extends DataPlaces {
+export interface InspectPaths extends DataPaths {
   /** The backend's directory. */
   readonly store: string;
 }
@@ -56,7 +56,7 @@ export interface DirReport {
 }
 
 export async function inspectDir(
-  { store, stores, log }: FolderPlaces,
+  { store, stores, log }: InspectPaths,
   onProgress?: OnCheckProgress,
 ): Promise<DirReport> {
   const problems: string[] = [];
@@ -69,7 +69,7 @@ export async function inspectDir(
     ...found.problems.map((problem) => (problem.includes(file) ? problem : `${file}: ${problem}`)),
   );
   if (wal && found.state) compare(wal, { log, file, found }, problems, notes);
-  if (found.problems.length === 0) inspectParts(file, found, wal, problems, notes);
+  if (found.problems.length === 0) inspectMetadata(file, found, wal, problems, notes);
   if (await exists(`${store}.2.unfinished`)) {
     notes.push(`${store}.2 is part of a leader's snapshot; the next start removes it`);
   }
@@ -94,7 +94,7 @@ async function inspectLog(dir: string, problems: string[], notes: string[]): Pro
   }
 }
 
-interface StoreBesideLog {
+interface ComparedBackend {
   readonly log: string;
   readonly file: string;
   readonly found: StoreReport;
@@ -103,7 +103,7 @@ interface StoreBesideLog {
 /** Checks that the backend holds a prefix of the log and that the WAL continues where the backend ends. */
 function compare(
   wal: WalReport,
-  { log, file, found }: StoreBesideLog,
+  { log, file, found }: ComparedBackend,
   problems: string[],
   notes: string[],
 ): void {
@@ -138,7 +138,7 @@ function compare(
   }
 }
 
-function inspectParts(
+function inspectMetadata(
   file: string,
   { meta, state }: StoreReport,
   wal: WalReport | undefined,

@@ -37,7 +37,7 @@ export function concernsMembers(entry: Entry): boolean {
 }
 
 /** The learner limit of etcd 3.5. */
-const usualMaxLearners = 1;
+const defaultMaxLearners = 1;
 
 /**
  * `past` holds the membership entries after `snapshot`, or from the start of the log if there is no snapshot.
@@ -47,7 +47,7 @@ export function replayMembers(
   snapshot: Snapshot | undefined,
   past: readonly Entry[],
   logger: Logger,
-  maxLearners = usualMaxLearners,
+  maxLearners = defaultMaxLearners,
 ): ReplayedMembers {
   const cluster = new Cluster(clusterId, nodeId, maxLearners);
   let confState = snapshot?.metadata.confState ?? emptyConfState;
@@ -84,7 +84,8 @@ export function replayMembers(
 function attributesIn({ type, data }: Entry): ClusterMemberAttrSetRequest | undefined {
   if (type !== EntryType.normal || data.length === 0) return undefined;
   const { body } = decodeRaftRequest(data);
-  const asked = body.kind === "v2" ? fromV2(body.v2) : undefined;
-  const { field, bytes } = body.kind === "request" ? body : { field: asked?.kind.field, bytes: asked?.bytes };
+  const request = body.kind === "v2" ? fromV2(body.v2) : undefined;
+  const { field, bytes } =
+    body.kind === "request" ? body : { field: request?.kind.field, bytes: request?.bytes };
   return bytes && field === clusterMemberAttrSet.field ? clusterMemberAttrSet.decode(bytes) : undefined;
 }

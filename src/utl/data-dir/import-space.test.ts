@@ -6,8 +6,8 @@ import { after, describe, it } from "node:test";
 import { HistoryMaker } from "../../backend/testing/history-maker.ts";
 import { DatabaseFile } from "../../bbolt/database-file.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
-import { makeStore } from "./make-store.ts";
-import { refuseWithoutRoom, storeBytes } from "./room.ts";
+import { createBackendFromFile } from "./create-backend.ts";
+import { checkDiskSpaceForImport, storeBytes } from "./import-space.ts";
 import { makeEtcdDir } from "./testing/etcd-folder.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "etclite-room-"));
@@ -36,7 +36,7 @@ describe("room for a copy of etcd's data", () => {
       const file = await DatabaseFile.open(nodeDisk, path);
       const expected = await storeBytes(file);
       const dir = join(folder, "store");
-      await makeStore(dir, file, {});
+      await createBackendFromFile(dir, file, {});
       const taken = statSync(join(dir, "store.db")).size;
       const sizes = JSON.stringify({ shape, expected, taken, database: file.bytes });
       assert.ok(taken <= expected && expected <= 1.4 * taken && taken <= 5 * file.bytes, sizes);
@@ -50,17 +50,17 @@ describe("room for a copy of etcd's data", () => {
     const [store, log] = [join(folder, "small", "store"), join(folder, "logs", "log")];
     const where = join(folder, "small");
     const wanted = { database, store, log };
-    const refused = refuseWithoutRoom(wanted, async (dir) => (dir === where ? 5_000_000 : 1e9));
+    const refused = checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 5_000_000 : 1e9));
     await assert.rejects(refused, {
       message:
         `no room for a copy of the data of etcd: about 17 MB are needed in ${where}, and 5.0 MB are free there. ` +
         "Nothing was changed: etcd can go on with its data",
     });
     await assert.rejects(
-      refuseWithoutRoom(wanted, async (dir) => (dir === where ? 1e9 : 0)),
+      checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 1e9 : 0)),
       new RegExp(`are needed in ${folder}, and 0 B`),
     );
-    await refuseWithoutRoom(wanted, async () => 20_000_000);
-    await refuseWithoutRoom(wanted);
+    await checkDiskSpaceForImport(wanted, async () => 20_000_000);
+    await checkDiskSpaceForImport(wanted);
   });
 });

@@ -6,7 +6,11 @@ import { nodeDisk } from "../../runtime/disk.ts";
 import { type Imported, type ImportOptions, importDatabase } from "../../server/snapshot/import-database.ts";
 
 /** Creates `dir` and imports `file`. The result is durable when this resolves. */
-export async function makeStore(dir: string, file: DatabaseFile, options: ImportOptions): Promise<Imported> {
+export async function createBackendFromFile(
+  dir: string,
+  file: DatabaseFile,
+  options: ImportOptions,
+): Promise<Imported> {
   const backend = await openBackend({
     kind: "sqlite",
     dir,

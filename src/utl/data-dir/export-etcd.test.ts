@@ -8,8 +8,8 @@ import { HistoryMaker } from "../../backend/testing/history-maker.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { emptyConfState } from "../../lib/raft-entry.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
+import { createWal } from "./create-wal.ts";
 import { exportToEtcd } from "./export-etcd.ts";
-import { makeLog } from "./make-log.ts";
 import { etcdMetadata } from "./testing/etcd-folder.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-export-"));
@@ -25,7 +25,7 @@ describe("a data folder for etcd", () => {
     // What is wrong with the log is found when the database is written.
     const snapshot = { index: 5 as RaftIndex, term: 2 as Term, confState: emptyConfState };
     const contents = { metadata: etcdMetadata, snapshot, entries: [], hardState: undefined };
-    await makeLog(join(dataDir, "member", "log"), contents);
+    await createWal(join(dataDir, "member", "log"), contents);
     const to = join(dir, "etcds");
     const exporting = exportToEtcd({ dataDir, walDir: undefined, to }, silentLogger);
     await assert.rejects(exporting, /does not say what is committed/);

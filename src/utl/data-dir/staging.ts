@@ -11,8 +11,8 @@ import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
 import { giveTreeToOwner, makeDirForOwner } from "../../runtime/folder-owner.ts";
 import { parseSegmentName, temporarySuffix } from "../../wal/segment-name.ts";
-import { putNotice } from "./etcd-notice.ts";
-import { amongEtcds, type DataPlaces } from "./places.ts";
+import { type DataPaths, etcliteSubdir } from "./data-paths.ts";
+import { writeEtcdGuardFile } from "./etcd-guard-file.ts";
 import { bindWal, idFileOfWal, isWalBound } from "./wal-binding.ts";
 
 const stagingNames = {
@@ -101,7 +101,7 @@ export async function stageMember<T>(
     // Bound before the WAL is written, so that a retry recognizes the segments of this attempt.
     await bindWal(paths);
     const result = await build({ store: join(staging, "store"), log: paths.log });
-    await putNotice(staging);
+    await writeEtcdGuardFile(staging);
     if (walDir !== undefined) {
       for (const name of await nodeDisk.list(walDir)) {
         if (isWalFile(walDir, name) || name === lockFileName) giveTreeToOwner(dataDir, join(walDir, name));
@@ -138,7 +138,7 @@ async function rejectMember(dataDir: string): Promise<void> {
 
 async function rejectWal(walDir: string): Promise<void> {
   const names = (await exists(walDir)) ? await nodeDisk.list(walDir) : [];
-  if (names.some((name) => name.endsWith(".wal")) || (await exists(amongEtcds(walDir)))) {
+  if (names.some((name) => name.endsWith(".wal")) || (await exists(etcliteSubdir(walDir)))) {
     throw new Error(`wal-dir ${goQuote(walDir)} exists and contains a WAL`);
   }
 }
@@ -149,7 +149,7 @@ function isWalFile(walDir: string, name: string): boolean {
 }
 
 /** Deletes the output of an attempt. The IDs go last because they prove who wrote the segments. */
-async function discard(paths: DataPlaces): Promise<void> {
+async function discard(paths: DataPaths): Promise<void> {
   if (await isWalBound(paths)) {
     for (const name of (await nodeDisk.list(paths.log)).sort()) {
       if (isWalFile(paths.log, name)) await nodeDisk.remove(join(paths.log, name));

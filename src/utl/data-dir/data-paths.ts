@@ -9,7 +9,7 @@ import { lstat, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { exists } from "../../runtime/exists.ts";
 
-export interface DataPlaces {
+export interface DataPaths {
   /** The parent of the backend directories: `store` and, temporarily, `store.2`. */
   readonly stores: string;
   /** The WAL directory. */
@@ -17,34 +17,38 @@ export interface DataPlaces {
 }
 
 /** Returns etclite's subdirectory inside one of etcd's directories. */
-export const amongEtcds = (dir: string): string => join(dir, "etclite");
+export const etcliteSubdir = (dir: string): string => join(dir, "etclite");
 
 /** `walDir` is the value of `--wal-dir`, if set. */
-export async function placesIn(dataDir: string, walDir: string | undefined): Promise<DataPlaces> {
+export async function resolveDataPaths(dataDir: string, walDir: string | undefined): Promise<DataPaths> {
   const member = join(dataDir, "member");
   const [database, log] = [join(member, "snap"), join(member, "wal")];
   const isHere = (await exists(join(member, "store"))) || (await exists(join(member, "store.2")));
   return {
-    stores: (await isOurs(database, isHere)) ? amongEtcds(database) : member,
-    log: await logIn(walDir, log, join(member, "log")),
+    stores: (await usesSubdir(database, isHere)) ? etcliteSubdir(database) : member,
+    log: await resolveWalDir(walDir, log, join(member, "log")),
   };
 }
 
-async function logIn(walDir: string | undefined, etcds: string, usual: string): Promise<string> {
-  if (walDir !== undefined) return (await exists(amongEtcds(walDir))) ? amongEtcds(walDir) : walDir;
-  return (await isOurs(etcds, await exists(usual))) ? amongEtcds(etcds) : usual;
+async function resolveWalDir(
+  walDir: string | undefined,
+  etcdDir: string,
+  defaultDir: string,
+): Promise<string> {
+  if (walDir !== undefined) return (await exists(etcliteSubdir(walDir))) ? etcliteSubdir(walDir) : walDir;
+  return (await usesSubdir(etcdDir, await exists(defaultDir))) ? etcliteSubdir(etcdDir) : defaultDir;
 }
 
 /**
  * Returns true if etclite's data is, or will be, inside `etcdDir`. `isElsewhere` means that it already exists
  * at the default path.
  */
-async function isOurs(etcds: string, isElsewhere: boolean): Promise<boolean> {
-  return (await exists(amongEtcds(etcds))) || (!isElsewhere && (await isApart(etcds)));
+async function usesSubdir(etcdDir: string, isElsewhere: boolean): Promise<boolean> {
+  return (await exists(etcliteSubdir(etcdDir))) || (!isElsewhere && (await isSeparateDisk(etcdDir)));
 }
 
 /** Returns true if `dir` is a symlink or is on a different device than its parent. */
-async function isApart(dir: string): Promise<boolean> {
+async function isSeparateDisk(dir: string): Promise<boolean> {
   const found = await lstat(dir).catch(() => undefined);
   if (found === undefined) return false;
   return found.isSymbolicLink() || found.dev !== (await stat(dirname(dir))).dev;

@@ -6,8 +6,8 @@ import { HistoryMaker } from "../../../backend/testing/history-maker.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../../lib/ids.ts";
 import { EntryType, emptyConfState } from "../../../lib/raft-entry.ts";
 import { silentLogger } from "../../../lib/testing/silent-logger.ts";
+import { createWal } from "../create-wal.ts";
 import { exportToEtcd } from "../export-etcd.ts";
-import { makeLog } from "../make-log.ts";
 
 /** etcdserverpb.Metadata of the member 2a. */
 export const etcdMetadata = Uint8Array.of(8, 0x2a, 16, 7);
@@ -24,7 +24,7 @@ export async function makeEtcdDir(dir: string, history = twoKeys()): Promise<str
   history.meta("meta", "confState", '{"voters":[42],"auto_leave":false}');
   await backend.write({ ...history.generation(), appliedIndex: 5 as RaftIndex, appliedTerm: term });
   await backend.close();
-  await makeLog(join(member, "log"), {
+  await createWal(join(member, "log"), {
     metadata: etcdMetadata,
     snapshot: { index: 5 as RaftIndex, term, confState: { ...emptyConfState, voters: [42n as MemberId] } },
     entries: [{ type: EntryType.normal, term, index: 6 as RaftIndex, data: new Uint8Array(0) }],

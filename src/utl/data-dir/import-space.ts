@@ -19,7 +19,7 @@ export const spareBytes = 16 * 1024 * 1024;
  */
 const growthMax = 5;
 
-export interface RoomWanted {
+export interface ImportLocations {
   /** Path of etcd's database. */
   readonly database: string;
   /** Destination directories of the backend and the WAL. */
@@ -31,11 +31,11 @@ export interface RoomWanted {
 export type FreeBytes = (dir: string) => Promise<number>;
 
 /** @throws Error stating how much space is needed and where. */
-export async function refuseWithoutRoom(
-  wanted: RoomWanted,
+export async function checkDiskSpaceForImport(
+  locations: ImportLocations,
   freeBytes: FreeBytes = freeOnDisk,
 ): Promise<void> {
-  const refuse = async (dir: string, neededBytes: number): Promise<void> => {
+  const requireSpace = async (dir: string, neededBytes: number): Promise<void> => {
     const free = await freeBytes(dir);
     if (free >= neededBytes) return;
     throw new Error(
@@ -43,12 +43,12 @@ export async function refuseWithoutRoom(
         `${humanBytes(free)} are free there. Nothing was changed: etcd can still use its data`,
     );
   };
-  const [store, log] = [await existingDir(wanted.store), await existingDir(wanted.log)];
-  await refuse(log, spareBytes);
-  const file = await DatabaseFile.open(nodeDisk, wanted.database);
+  const [store, log] = [await existingDir(locations.store), await existingDir(locations.log)];
+  await requireSpace(log, spareBytes);
+  const file = await DatabaseFile.open(nodeDisk, locations.database);
   try {
     if ((await freeBytes(store)) < growthMax * file.bytes + spareBytes) {
-      await refuse(store, (await storeBytes(file)) + spareBytes);
+      await requireSpace(store, (await storeBytes(file)) + spareBytes);
     }
   } finally {
     await file.close();

@@ -15,7 +15,7 @@ export interface NewLog {
 }
 
 /** Creates `dir` and writes the WAL. The result is durable when this resolves. */
-export async function makeLog(dir: string, { metadata, ...batch }: NewLog): Promise<void> {
+export async function createWal(dir: string, { metadata, ...batch }: NewLog): Promise<void> {
   const { wal } = await openWal({ dir, metadata }, 0 as RaftIndex);
   try {
     await new Promise<void>((resolve, reject) => {

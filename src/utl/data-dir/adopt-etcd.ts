@@ -16,21 +16,21 @@ import type { Logger } from "../../lib/logger.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
 import { isFileLocked } from "../../runtime/file-lock.ts";
+import { etcliteSubdir, resolveDataPaths } from "./data-paths.ts";
 import {
   databaseIn,
+  importMarker,
   isBeingAdopted,
   isEtcdMember,
-  noticeBeside,
-  unfinishedMark,
-  writeNoticeBeside,
-} from "./etcd-notice.ts";
-import { type EtcdPlaces, importEtcd, isUnused } from "./import-etcd.ts";
-import { amongEtcds, placesIn } from "./places.ts";
-import { refuseWithoutRoom } from "./room.ts";
+  tempGuardPath,
+  writeTempGuardFile,
+} from "./etcd-guard-file.ts";
+import { type EtcdPaths, importEtcd, isUnused } from "./import-etcd.ts";
+import { checkDiskSpaceForImport } from "./import-space.ts";
 import { idFileOfWal } from "./wal-binding.ts";
 
 interface Takeover {
-  readonly from: EtcdPlaces;
+  readonly from: EtcdPaths;
   /** The parent directory of etclite's backends. Created unless it is `member`. */
   readonly stores: string;
   /** The directory to create for etclite's WAL. */
@@ -42,28 +42,28 @@ interface Takeover {
  * must hold the lock on `member`.
  * @throws Error if the conversion fails; the directory is then still usable by etcd.
  */
-export async function adoptEtcdFolder(
+export async function adoptEtcdDataDir(
   dataDir: string,
   walDir: string | undefined,
   logger: Logger,
 ): Promise<void> {
   const member = join(dataDir, "member");
-  const { stores, log } = await placesIn(dataDir, walDir);
+  const { stores, log } = await resolveDataPaths(dataDir, walDir);
   const takeover: Takeover = {
     from: { member, wal: walDir ?? join(member, "wal") },
     stores,
     // Use a subdirectory, because etcd's WAL files have the same names as etclite's.
-    log: walDir === undefined ? log : amongEtcds(walDir),
+    log: walDir === undefined ? log : etcliteSubdir(walDir),
   };
-  if (await isBeingAdopted(member)) await settle(takeover);
+  if (await isBeingAdopted(member)) await finalizeTakeover(takeover);
   if (!(await isEtcdMember(member))) return;
-  const isOurs = (await exists(join(stores, "store"))) || (await exists(takeover.log));
+  const hasEtcliteData = (await exists(join(stores, "store"))) || (await exists(takeover.log));
   // If etcd was started on an etclite directory, its WAL is not in etclite's WAL directory.
-  const from = isOurs && log === walDir ? { member, wal: join(member, "wal") } : takeover.from;
+  const from = hasEtcliteData && log === walDir ? { member, wal: join(member, "wal") } : takeover.from;
   if (await isUnused(from)) {
     const path = await replaceDatabase(databaseIn(member));
     logger.info("moved aside the database of an etcd that never finished starting", { path });
-  } else if (isOurs) {
+  } else if (hasEtcliteData) {
     // Importing etcd's data would hide the existing etclite data.
     throw new Error(
       `${member} contains data of both etclite (${join(stores, "store")}, ${log}) and etcd ` +
@@ -76,35 +76,35 @@ async function takeOver(takeover: Takeover, logger: Logger): Promise<void> {
   const { from, stores, log } = takeover;
   const database = databaseIn(from.member);
   const store = join(stores, "store");
-  await refuseWithoutRoom({ database, store, log });
-  let kept: string;
+  await checkDiskSpaceForImport({ database, store, log });
+  let preserved: string;
   try {
-    await (await nodeDisk.open(unfinishedMark(from.member), "create")).close();
+    await (await nodeDisk.open(importMarker(from.member), "create")).close();
     await nodeDisk.syncDir(dirname(database));
     await nodeDisk.makeDir(stores);
     await importEtcd(from, { store, log }, logger);
     await nodeDisk.syncDir(stores);
     if (await isFileLocked(database)) throw new Error(`etcd was started on ${database} during the import`);
-    kept = await replaceDatabase(database);
+    preserved = await replaceDatabase(database);
   } catch (error) {
-    await settle(takeover).catch(() => {});
+    await finalizeTakeover(takeover).catch(() => {});
     throw error;
   }
-  await settle(takeover);
-  logger.info("kept the original", { database: kept, "wal-dir": from.wal });
+  await finalizeTakeover(takeover);
+  logger.info("kept the original", { database: preserved, "wal-dir": from.wal });
 }
 
 /**
  * Cleans up after a conversion, whichever step it reached. The new files are kept only if the conversion was
  * committed.
  */
-async function settle({ from: { member }, stores, log }: Takeover): Promise<void> {
+async function finalizeTakeover({ from: { member }, stores, log }: Takeover): Promise<void> {
   const database = databaseIn(member);
-  const notice = noticeBeside(database);
+  const guardFile = tempGuardPath(database);
   // Without hard links, `db` is briefly absent between two renames. The import is complete at that point.
-  const isOurs = (await exists(database)) ? !(await isEtcdMember(member)) : await exists(notice);
-  if (!isOurs) {
-    for (const path of [log, stores === member ? join(stores, "store") : stores, notice]) {
+  const isCommitted = (await exists(database)) ? !(await isEtcdMember(member)) : await exists(guardFile);
+  if (!isCommitted) {
+    for (const path of [log, stores === member ? join(stores, "store") : stores, guardFile]) {
       if (!(await exists(path))) continue;
       // A server has used this WAL, so it is not the leftover of an import: another data directory shares --wal-dir.
       if (path === log && (await exists(idFileOfWal(log)))) continue;
@@ -114,24 +114,24 @@ async function settle({ from: { member }, stores, log }: Takeover): Promise<void
       await nodeDisk.syncDir(dirname(path));
     }
   }
-  await nodeDisk.remove(unfinishedMark(member));
+  await nodeDisk.remove(importMarker(member));
   await nodeDisk.syncDir(dirname(database));
 }
 
 /** Atomically replaces etcd's database with the guard file, and returns the database's new path. */
 async function replaceDatabase(database: string): Promise<string> {
-  const notice = await writeNoticeBeside(database);
-  const kept = await keep(database);
-  await nodeDisk.rename(notice, database);
+  const guardFile = await writeTempGuardFile(database);
+  const preserved = await preserveDatabase(database);
+  await nodeDisk.rename(guardFile, database);
   await nodeDisk.syncDir(dirname(database));
-  return kept;
+  return preserved;
 }
 
 /**
  * Hard-links the database to an unused name and returns that path. Falls back to renaming if hard links are
  * unsupported.
  */
-async function keep(database: string): Promise<string> {
+async function preserveDatabase(database: string): Promise<string> {
   const { ino } = await stat(database, { bigint: true });
   for (let number = 1; ; number++) {
     const name = number === 1 ? `${database}.etcd` : `${database}.etcd.${number}`;

@@ -17,10 +17,10 @@ import { type DirLock, lockDir } from "../../runtime/dir-lock.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
 import { walExists } from "../../wal/open.ts";
-import type { DataPlaces } from "./places.ts";
+import type { DataPaths } from "./data-paths.ts";
 
 /** The two names differ because `--wal-dir` may name the `member` directory. */
-const idFileOfStore = ({ stores }: DataPlaces): string => join(stores, "id");
+const idFileOfStore = ({ stores }: DataPaths): string => join(stores, "id");
 export const idFileOfWal = (walDir: string): string => join(walDir, "owner");
 
 /**
@@ -37,7 +37,7 @@ export async function lockWalDir(walDir: string, member: string): Promise<DirLoc
  * @returns "new" if there is neither a WAL nor a database.
  * @throws LostDataError if one of the two is missing, and Error if the WAL belongs to a different data directory.
  */
-export async function verifyWalBinding(paths: DataPlaces, user?: string): Promise<"new" | "existing"> {
+export async function verifyWalBinding(paths: DataPaths, user?: string): Promise<"new" | "existing"> {
   const { stores, log } = paths;
   const [storeFile, walFile] = [idFileOfStore(paths), idFileOfWal(log)];
   const storeId = await readId(storeFile);
@@ -64,19 +64,19 @@ export async function verifyWalBinding(paths: DataPlaces, user?: string): Promis
 }
 
 /** Writes the ID to both directories and `user` (ASCII) to the WAL's, unless they are there. Durable when it resolves. */
-export async function bindWal(paths: DataPlaces, user = ""): Promise<void> {
+export async function bindWal(paths: DataPaths, user = ""): Promise<void> {
   const id = (await readId(idFileOfStore(paths))) ?? withChecksum(randomBytes(16).toString("hex"));
   await writeId(paths.stores, idFileOfStore(paths), id);
   await writeId(paths.log, idFileOfWal(paths.log), id + user);
 }
 
 /** Removes the IDs that remain after both the WAL and the database were deleted or moved away. */
-export async function unbindWal(paths: DataPlaces): Promise<void> {
+export async function unbindWal(paths: DataPaths): Promise<void> {
   for (const path of [idFileOfWal(paths.log), idFileOfStore(paths)]) await rm(path, { force: true });
 }
 
 /** Whether both directories have the same valid ID. */
-export async function isWalBound(paths: DataPlaces): Promise<boolean> {
+export async function isWalBound(paths: DataPaths): Promise<boolean> {
   const id = await readId(idFileOfStore(paths));
   return id !== undefined && id === (await readId(idFileOfWal(paths.log)));
 }

@@ -21,9 +21,9 @@ import type { RaftIndex } from "../../lib/ids.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { openWal } from "../../wal/open.ts";
-import { adoptEtcdFolder } from "./adopt-etcd.ts";
-import { isEtcdMember } from "./etcd-notice.ts";
-import { placesIn } from "./places.ts";
+import { adoptEtcdDataDir } from "./adopt-etcd.ts";
+import { resolveDataPaths } from "./data-paths.ts";
+import { isEtcdMember } from "./etcd-guard-file.ts";
 import { etcdMetadata, makeEtcdDir } from "./testing/etcd-folder.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "etclite-adopt-"));
@@ -39,7 +39,7 @@ const etcdDir = (name: string): Promise<string> => makeEtcdDir(join(folder, name
 
 /** The folder is ours, with all that etcd had, and turns every etcd away. */
 async function assertOurs(dir: string, walDir?: string): Promise<void> {
-  const { stores, log } = await placesIn(dir, walDir);
+  const { stores, log } = await resolveDataPaths(dir, walDir);
   const backend = await openBackend({ kind: "sqlite", dir: join(stores, "store") });
   assert.equal(Number(backend.position.appliedIndex), 5);
   assert.equal(Number(backend.position.revision), 3);
@@ -68,11 +68,11 @@ describe("a data folder of etcd", () => {
   it("is taken over in its place, and what etcd had stays beside", { timeout }, async () => {
     const dir = await etcdDir("plain");
     const before = filesIn(dir);
-    await adoptEtcdFolder(dir, undefined, logger);
+    await adoptEtcdDataDir(dir, undefined, logger);
     assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["log", "snap", "store", "wal"]);
     assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [raftSnapshot, "db", "db.etcd"]);
     await assertOurs(dir);
-    await adoptEtcdFolder(dir, undefined, logger); // and then it is ours
+    await adoptEtcdDataDir(dir, undefined, logger); // and then it is ours
     await assertOurs(dir);
     // What the notice says: back to what etcd had.
     for (const name of ["store", "log"]) rmSync(join(dir, "member", name), { recursive: true });
@@ -85,7 +85,7 @@ describe("a data folder of etcd", () => {
     const walDir = join(folder, "apart-wal");
     renameSync(join(dir, "member", "wal"), walDir);
     const before = filesIn(walDir);
-    await adoptEtcdFolder(dir, walDir, logger);
+    await adoptEtcdDataDir(dir, walDir, logger);
     await assertOurs(dir, walDir);
     const after = filesIn(walDir);
     for (const [name, bytes] of before) assert.equal(after.get(name), bytes);
@@ -105,7 +105,7 @@ describe("a data folder of etcd", () => {
       // On Windows a junction, which anybody may make.
       symlinkSync(join(disk, to), join(dir, name), "junction");
     }
-    await adoptEtcdFolder(dir, undefined, logger);
+    await adoptEtcdDataDir(dir, undefined, logger);
     await assertOurs(dir);
     assert.ok(existsSync(join(disk, "database", "etclite", "store", "store.db")));
     assert.equal(readdirSync(join(disk, "log", "etclite")).length, 1);
@@ -120,7 +120,7 @@ describe("a data folder of etcd", () => {
       const dir = join(folder, `stopped-${changes}`);
       cpSync(made, dir, { recursive: true });
       const restart = stopDiskAfter(changes);
-      done = await adoptEtcdFolder(dir, undefined, logger).then(
+      done = await adoptEtcdDataDir(dir, undefined, logger).then(
         () => true,
         () => false,
       );
@@ -131,7 +131,7 @@ describe("a data folder of etcd", () => {
           assert.equal(after.get(name), bytes, `${name} after ${changes} changes`);
         ends.add("etcd's");
       } else ends.add(done ? "done" : "ours");
-      await adoptEtcdFolder(dir, undefined, logger);
+      await adoptEtcdDataDir(dir, undefined, logger);
       await assertOurs(dir);
       assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [raftSnapshot, "db", "db.etcd"]);
       rmSync(dir, { recursive: true });
@@ -157,7 +157,7 @@ describe("a data folder of etcd", () => {
       await remove(path);
     };
     try {
-      await adoptEtcdFolder(dir, undefined, logger);
+      await adoptEtcdDataDir(dir, undefined, logger);
     } finally {
       Object.assign(nodeDisk, { remove, syncDir });
     }
@@ -168,7 +168,7 @@ describe("a data folder of etcd", () => {
   it("is taken over once more beside what is left of an earlier time", { timeout }, async () => {
     const dir = await etcdDir("twice");
     writeFileSync(`${databaseOf(dir)}.etcd`, "earlier");
-    await adoptEtcdFolder(dir, undefined, logger);
+    await adoptEtcdDataDir(dir, undefined, logger);
     await assertOurs(dir);
     assert.equal(readFileSync(`${databaseOf(dir)}.etcd`, "latin1"), "earlier");
     assert.ok(existsSync(`${databaseOf(dir)}.etcd.2`));
@@ -179,7 +179,7 @@ describe("a data folder of etcd", () => {
     const [name] = readdirSync(join(dir, "member", "wal"));
     writeFileSync(join(dir, "member", "wal", name!), new Uint8Array(100).fill(9));
     const before = filesIn(dir);
-    await assert.rejects(adoptEtcdFolder(dir, undefined, logger), /^Error|EtcdWalError/);
+    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /^Error|EtcdWalError/);
     assert.deepEqual(filesIn(dir), before);
   });
 
@@ -187,7 +187,10 @@ describe("a data folder of etcd", () => {
     const dir = await etcdDir("elsewhere");
     renameSync(join(dir, "member", "wal"), join(dir, "..", "elsewhere-wal"));
     const before = filesIn(dir);
-    await assert.rejects(adoptEtcdFolder(dir, undefined, logger), /no log of the etcd in .*wal: .*--wal-dir/);
+    await assert.rejects(
+      adoptEtcdDataDir(dir, undefined, logger),
+      /no log of the etcd in .*wal: .*--wal-dir/,
+    );
     assert.deepEqual(filesIn(dir), before);
   });
 
@@ -197,14 +200,14 @@ describe("a data folder of etcd", () => {
     mkdirSync(join(member, "snap"), { recursive: true });
     const row = { key: Buffer.from("storageVersion"), value: Buffer.from("3.6.0") };
     writeFileSync(join(member, "snap", "db"), databaseBytes([{ name: "meta", rows: [row] }]));
-    await adoptEtcdFolder(dir, undefined, logger);
+    await adoptEtcdDataDir(dir, undefined, logger);
     assert.deepEqual(readdirSync(member), ["snap"]);
     assert.ok(!(await isEtcdMember(member)));
     // With a log it was one, and what is wrong then is said.
     renameSync(`${databaseOf(dir)}.etcd`, databaseOf(dir));
     mkdirSync(join(member, "wal"));
     writeFileSync(join(member, "wal", "0000000000000000-0000000000000000.wal"), "");
-    await assert.rejects(adoptEtcdFolder(dir, undefined, logger), /nothing that says who wrote it/);
+    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /nothing that says who wrote it/);
     assert.ok(await isEtcdMember(member));
   });
 
@@ -212,7 +215,7 @@ describe("a data folder of etcd", () => {
     const dir = join(folder, "empty");
     mkdirSync(join(dir, "member", "snap"), { recursive: true });
     writeFileSync(databaseOf(dir), "");
-    await adoptEtcdFolder(dir, undefined, logger);
+    await adoptEtcdDataDir(dir, undefined, logger);
     assert.ok(!(await isEtcdMember(join(dir, "member"))));
   });
 
@@ -220,13 +223,13 @@ describe("a data folder of etcd", () => {
     const dir = await etcdDir("mixed");
     const member = join(dir, "member");
     mkdirSync(join(member, "store"));
-    await assert.rejects(adoptEtcdFolder(dir, undefined, logger), /holds data of etclite .* and of an etcd/);
+    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /holds data of etclite .* and of an etcd/);
     assert.deepEqual(readdirSync(member).sort(), ["snap", "store", "wal"]);
     // An etcd that was refused at its start has left nothing to choose between. Ours may have its log in a folder of its own.
     const walDir = join(folder, "mixed-wal");
     renameSync(join(member, "wal"), walDir);
     writeFileSync(databaseOf(dir), databaseBytes([{ name: "meta", rows: [] }]));
-    await adoptEtcdFolder(dir, walDir, logger);
+    await adoptEtcdDataDir(dir, walDir, logger);
     assert.ok(!(await isEtcdMember(member)));
     assert.deepEqual(readdirSync(member).sort(), ["snap", "store"]);
   });

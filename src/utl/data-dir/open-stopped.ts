@@ -4,8 +4,8 @@ import type { Backend } from "../../backend/backend.ts";
 import { openBackend } from "../../backend/open.ts";
 import { DirInUseError, type DirLock, lockDir } from "../../runtime/dir-lock.ts";
 import { exists } from "../../runtime/exists.ts";
-import { isBeingAdopted, isEtcdMember } from "./etcd-notice.ts";
-import { type DataPlaces, placesIn } from "./places.ts";
+import { type DataPaths, resolveDataPaths } from "./data-paths.ts";
+import { isBeingAdopted, isEtcdMember } from "./etcd-guard-file.ts";
 import { rejectIncomplete } from "./staging.ts";
 import { lockWalDir } from "./wal-binding.ts";
 
@@ -42,7 +42,7 @@ export async function openStopped(dataDir: string, timeoutMs: number): Promise<S
 export interface LockedDataDir extends DirLock {
   /** The directory of the database. */
   readonly store: string;
-  readonly paths: DataPlaces;
+  readonly paths: DataPaths;
 }
 
 /**
@@ -59,7 +59,7 @@ export async function lockStopped(
   const store = await storeOf(dataDir);
   const lock = await whenUnlocked(() => lockDir(member), timeoutMs);
   try {
-    const paths = await placesIn(dataDir, walDir);
+    const paths = await resolveDataPaths(dataDir, walDir);
     const walLock = (await exists(paths.log))
       ? await whenUnlocked(() => lockWalDir(paths.log, member), timeoutMs)
       : undefined;
@@ -86,7 +86,7 @@ export async function storeOf(dataDir: string): Promise<string> {
       `data directory ${dataDir} is incomplete: the import from etcd was interrupted or is still running. Start the server to repeat it`,
     );
   }
-  const { stores } = await placesIn(dataDir, undefined);
+  const { stores } = await resolveDataPaths(dataDir, undefined);
   const dir = join(stores, "store");
   const second = join(stores, "store.2");
   // After a leader's snapshot is installed, `store.2` may be the only backend. It is renamed at the next

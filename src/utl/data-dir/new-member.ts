@@ -9,7 +9,7 @@ import { membershipBuckets } from "../../membership/cluster.ts";
 import { confStateRow } from "../../membership/conf-state-row.ts";
 import { computeClusterId, formatId, type Member, memberToJson, utf8 } from "../../membership/member.ts";
 import { initialMembers, sha1 } from "../../server/members/initial-members.ts";
-import { makeLog } from "./make-log.ts";
+import { createWal } from "./create-wal.ts";
 import { type MemberDirs, stageMember } from "./staging.ts";
 
 export interface NewMemberOptions extends MemberDirs {
@@ -38,16 +38,16 @@ export interface FilledStore {
  * Creates the cluster that the flags describe. `data` identifies the restored state and is mixed into the
  * IDs, so members restored from different states form different clusters.
  */
-export type MakeCluster = (data?: string) => NewCluster;
+export type ClusterFactory = (data?: string) => NewCluster;
 
 /**
  * `fillStore` creates the database, with the new cluster's members, in the directory that it is given. All slow work belongs
  * in it, because only then is the data directory marked as incomplete (staging.ts). Returns the local member.
  */
-export function makeMemberDir(
+export function createMemberDir(
   options: NewMemberOptions,
   logger: Logger,
-  fillStore: (storeDir: string, makeCluster: MakeCluster) => Promise<FilledStore>,
+  fillStore: (storeDir: string, createCluster: ClusterFactory) => Promise<FilledStore>,
 ): Promise<Member> {
   const makeCluster = (data?: string) => newCluster(options, data);
   return stageMember(options, "restore", async ({ store, log }) => {
@@ -55,7 +55,7 @@ export function makeMemberDir(
     makeCluster();
     const filled = await fillStore(store, makeCluster);
     announceMembers(filled.cluster, logger);
-    await makeLogOf(log, filled);
+    await createWalFor(log, filled);
     return filled.cluster.local;
   });
 }
@@ -97,10 +97,10 @@ function announceMembers({ members, local }: NewCluster, logger: Logger): void {
   }
 }
 
-function makeLogOf(dir: string, { cluster, index, term }: FilledStore): Promise<void> {
+function createWalFor(dir: string, { cluster, index, term }: FilledStore): Promise<void> {
   const { members, local, confState } = cluster;
   const ids = members.map(({ id }) => id);
-  return makeLog(dir, {
+  return createWal(dir, {
     metadata: encodeLogMetadata({ nodeId: local.id, clusterId: computeClusterId(sha1, ids) }),
     snapshot: { index, term, confState },
     entries: [],
