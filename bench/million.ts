@@ -102,7 +102,7 @@ async function restarts(
   dir: string,
   { clientPort, peerPort }: ServerProcess,
 ): Promise<void> {
-  const again = { program: subject.program, folder: dir, clientPort, peerPort };
+  const again = { program: subject.program, dir, clientPort, peerPort };
   const add = (metric: Metric, value: number) => context.results.add(metric, subject.name, value);
   for (let round = 0; round < Math.max(3, context.rounds); round++) {
     const clean = await ServerProcess.start(again);

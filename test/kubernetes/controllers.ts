@@ -11,7 +11,7 @@ import { Daemon } from "./daemon.ts";
 import { type Context, configMap, namespace } from "./objects.ts";
 import { type ApiServer, stopStore, type World } from "./world.ts";
 
-const slow = { timeoutMs: 90_000, everyMs: 200 };
+const slow = { timeoutMs: 90_000, intervalMs: 200 };
 
 export async function controllerChecks(world: World, report: Report): Promise<void> {
   const members = await world.startStore();

@@ -216,7 +216,7 @@ async function untilReady(process: Daemon, client: KubeClient): Promise<void> {
       return false;
     }
   };
-  const wait = { timeoutMs: 180_000, everyMs: 200 };
+  const wait = { timeoutMs: 180_000, intervalMs: 200 };
   await eventually("the API server is ready", ready, wait).catch((error) => {
     throw new Error(`${error}\n${last}\n${process.logTail()}`);
   });

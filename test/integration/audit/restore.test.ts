@@ -20,7 +20,7 @@ it("history names the authors of the current timeline after a restore", { timeou
   const dir = mkdtempSync(join(tmpdir(), "etclite-audit-restore-"));
   const log = join(dir, "audit.log");
   const snapshot = join(dir, "snapshot.db");
-  const options = { folder: dir, flags: [`--audit-log=${log}`] };
+  const options = { dir, flags: [`--audit-log=${log}`] };
   let server = await startFromSource(options);
   const run = (...args: string[]) => ctl([...args, "--endpoints", server.url]);
   try {
@@ -58,7 +58,7 @@ it("history names the authors of the current timeline after a restore", { timeou
 it("history names the current author after a disk rollback", { timeout: 120_000 }, async () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-audit-rollback-"));
   const log = join(dir, "audit.log");
-  const options = { folder: dir, flags: [`--audit-log=${log}`] };
+  const options = { dir, flags: [`--audit-log=${log}`] };
   let server = await startFromSource(options);
   const { peerPort, dataDir } = server;
   try {

@@ -30,11 +30,11 @@ describe("a member whose peers never start", () => {
       .trim()
       .split("\n")
       .map((line) => JSON.parse(line) as Record<string, unknown>);
-    const output = (message: string) => lines.find(({ msg }) => msg === message);
-    const started = output("starting an etcd server");
+    const findLog = (message: string) => lines.find(({ msg }) => msg === message);
+    const started = findLog("starting an etcd server");
     assert.equal(started?.["snapshot-catchup-entries"], 1000);
     assert.equal(started?.["member-initialized"], false);
-    assert.equal(output("received signal; shutting down")?.["signal"], "terminated");
-    assert.equal(output("ready to serve client requests"), undefined);
+    assert.equal(findLog("received signal; shutting down")?.["signal"], "terminated");
+    assert.equal(findLog("ready to serve client requests"), undefined);
   });
 });

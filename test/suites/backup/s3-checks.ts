@@ -82,7 +82,7 @@ async function backUpAndRestore(binary: string, dir: string, url: string): Promi
   const values = Array.from({ length: 20 }, () => randomBytes(1_000_000).toString("base64"));
   const source = {
     program: binary,
-    folder: join(dir, "source"),
+    dir: join(dir, "source"),
     clientPort: await freePort(),
     peerPort: await freePort(),
   };

@@ -43,7 +43,7 @@ interface Context {
   readonly client: KubeClient;
 }
 
-const slow = { timeoutMs: 60_000, everyMs: 200 };
+const slow = { timeoutMs: 60_000, intervalMs: 200 };
 
 export async function installationChecks(suite: InstallationSuite): Promise<void> {
   const { helm, program, folder: dir, report } = suite;
