@@ -1,4 +1,4 @@
-/** What the console's calls do, against a server, with as much of a browser as they need. */
+/** Tests the console's API calls against a real server, with minimal browser stubs. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { startTestApp, type TestApp } from "../http/testing/test-app.ts";
@@ -10,9 +10,9 @@ import { findExisting, type KeyAndValue, readKeys, writeKeys } from "./selection
 import { deleteIfUnchanged, getKey, historyOf, putIfUnchanged, watch } from "./store.ts";
 
 let app: TestApp;
-/** The server takes calls, and answers none. */
+/** When set, the server accepts calls but never responds. */
 let hangs = false;
-/** What a page has and a server does not. */
+/** Stubs for the browser globals. */
 const page = { document: { hidden: false, addEventListener() {} }, sessionStorage: { getItem: () => null } };
 const { fetch: fetchPlainly } = globalThis;
 const { timeout: timeoutPlainly } = AbortSignal;
@@ -25,7 +25,7 @@ before(async () => {
   for (const [name, value] of Object.entries(page)) {
     Object.defineProperty(globalThis, name, { value, configurable: true });
   }
-  // Behind a proxy that serves it under a path.
+  // Simulates a proxy that serves the console under a path prefix.
   const fromPage = (path: string, request?: RequestInit) => {
     const { pathname } = new URL(path, "http://proxy/etcd/console");
     assert.match(pathname, /^\/etcd\//);
@@ -34,7 +34,7 @@ before(async () => {
   Object.assign(globalThis, { fetch: fromPage });
 });
 after(async () => {
-  // Nobody looks: the cluster is asked no more.
+  // Hiding the page stops cluster polling.
   page.document.hidden = true;
   Object.assign(globalThis, { fetch: fetchPlainly });
   await app.stop();
@@ -63,7 +63,7 @@ describe("the history of a key", () => {
     for (const value of ["one", "two", "three"]) {
       await putIfUnchanged("/short", value, revisions.at(-1) ?? 0, { lease: "0" });
       revisions.push((await getKey("/short"))!.modRevision);
-      // So that revisions lie between those of the key.
+      // Leaves gaps between the key's revisions.
       await putIfUnchanged(`/between/${value}`, "", 0, { lease: "0" });
     }
     await deleteIfUnchanged("/short", revisions.at(-1)!);

@@ -10,7 +10,7 @@ it("asks for a login when the one before it has ended, and not for a right that 
   for (const refusal of [userEmpty, invalidAuthToken, authOldRevision]) {
     asked = 0;
     failure({ code: "invalid_argument", message: refusal.text });
-    // A watch is refused in these words.
+    // A watch reports its error in this format.
     failure({ message: goStatusText(refusal()) });
     assert.equal(asked, 2, refusal.text);
   }

@@ -1,12 +1,12 @@
 /**
- * etcd's API from a browser: the Connect protocol with JSON, which needs no library. Numbers of 64 bits are strings, bytes
- * base64, default values are left out.
+ * Browser client for the etcd API. Uses the Connect protocol with JSON, which needs no library: 64-bit
+ * integers are strings, bytes are base64, and default values are omitted.
  */
 
-/** What people read instead of etcd's words. */
+/** Shown to the user in place of etcd's "no leader" error. */
 const leaderless = "The cluster has no leader now, and this needs one.";
 
-/** gRPC's code by the name that Connect gives it. */
+/** A failed call. `code` is the Connect name of the gRPC status code. */
 export class ApiError extends Error {
   readonly code: string;
 
@@ -15,7 +15,7 @@ export class ApiError extends Error {
     this.code = code;
   }
 
-  /** Only what a member knows by itself can be asked. */
+  /** The call failed because there is no leader. Only local reads work in that state. */
   get isLeaderless(): boolean {
     return this.message === leaderless;
   }
@@ -24,12 +24,12 @@ export class ApiError extends Error {
     return /revision has been compacted/.test(this.message);
   }
 
-  /** There is an answer, and it is longer than the server gives in one piece. */
+  /** The response exceeds the server's size limit. */
   get isTooLarge(): boolean {
     return this.code === "resource_exhausted" && /an answer of .* is too large/.test(this.message);
   }
 
-  /** Nobody is logged in, or no longer. */
+  /** The user is not logged in, or the token is no longer valid. */
   get wantsLogin(): boolean {
     return (
       this.code === "unauthenticated" ||
@@ -64,7 +64,7 @@ export interface WatchEvent {
 }
 export interface WatchResponse {
   readonly header?: Header;
-  /** "-1" where the answer is of all watches of the stream. */
+  /** "-1" if the response applies to all watches on the stream. */
   readonly watchId?: string;
   readonly created?: boolean;
   /** More events of the same revision follow. */
@@ -86,7 +86,7 @@ export const session = {
   get user(): string | null {
     return sessionStorage.getItem(userName);
   },
-  /** As text: what the user may do, for when there is no leader to ask. */
+  /** The user's permissions as JSON, cached for use while there is no leader. */
   get permissions(): string | null {
     return sessionStorage.getItem(permissionsName);
   },
@@ -104,26 +104,35 @@ export const session = {
   },
 };
 
-/** Called when the server wants somebody to log in. */
+/** Called when the server requires authentication. */
 export const loginWanted: { handle: () => void } = { handle: () => {} };
 
 interface CallOptions {
   readonly signal?: AbortSignal;
-  /** The member can answer by itself. All other calls are refused at once while there is no leader, instead of after seconds. */
+  /**
+   * The member can serve the call locally. Without a leader, all other calls fail immediately instead of
+   * timing out.
+   */
   readonly isLocal?: boolean;
-  /** Without it a call waits until it is given up with all others. */
+  /** Without a timeout, the call waits until `abortPendingCalls` is called. */
   readonly timeoutMs?: number;
 }
 
 let waiting = new AbortController();
 
-/** Ends all calls that wait, but those with a time limit: the server has stopped to answer, and nothing else tells them. */
+/**
+ * Aborts all pending calls that have no timeout. They cannot otherwise detect that the server has stopped
+ * responding.
+ */
 export function giveUp(): void {
   waiting.abort(new ApiError("unavailable", "the server does not answer"));
   waiting = new AbortController();
 }
 
-/** `fetch` from the server, which may be reached under any path: the page's address ends in `console`, and calls stand beside it. */
+/**
+ * Fetches a path relative to the page. The server may be mounted under any URL prefix; the API paths are
+ * siblings of `console`.
+ */
 export async function fetchHere(
   path: string,
   request: RequestInit = {},
@@ -141,7 +150,7 @@ function headers(type: string, isLocal: boolean): Record<string, string> {
   return fields;
 }
 
-/** What a call is refused with. Asks for a login if that is what it takes. */
+/** Converts an error response to an ApiError, and prompts for a login if the error calls for one. */
 export function failure(error: { code?: string; message?: string }): ApiError {
   const { code = "unknown", message = "the server did not say why" } = error;
   const failed = new ApiError(code, message === "etcdserver: no leader" ? leaderless : message);
@@ -149,17 +158,20 @@ export function failure(error: { code?: string; message?: string }): ApiError {
   return failed;
 }
 
-/** The same of an answer. One that is not the server's, but a proxy's, has no more than a number. */
+/** Converts a failed HTTP response. One that comes from a proxy carries only a status code. */
 const refusalOf = async (response: Response): Promise<ApiError> =>
   failure(await response.json().catch(() => ({ message: `a proxy has answered ${response.status}` })));
 
-/** Browsers word it each in their own way. */
+/** Normalizes network errors, whose messages differ between browsers. */
 function unreachable(error: unknown, signal: AbortSignal | null | undefined): never {
   if (signal?.aborted || error instanceof ApiError) throw error;
   throw new ApiError("unavailable", "the server cannot be reached");
 }
 
-/** Calls `Service/Method` with one request and one answer. Throws an ApiError. */
+/**
+ * Makes a unary call to `Service/Method`.
+ * @throws ApiError if the call fails.
+ */
 export async function call<Answer>(
   method: string,
   request: unknown = {},
@@ -177,7 +189,7 @@ export async function call<Answer>(
   return (await response.json().catch((error: unknown) => unreachable(error, signal))) as Answer;
 }
 
-/** A message as Connect puts it into a stream. */
+/** Wraps a message in a Connect streaming envelope. */
 function envelopeOf(message: unknown): Uint8Array<ArrayBuffer> {
   const body = new TextEncoder().encode(JSON.stringify(message));
   const envelope = new Uint8Array(5 + body.length);
@@ -186,7 +198,7 @@ function envelopeOf(message: unknown): Uint8Array<ArrayBuffer> {
   return envelope;
 }
 
-/** Calls `Service/Method` with these requests and reads its answers until the end, or until `signal` says so. */
+/** Sends `requests` to `Service/Method` and yields responses until the stream ends or `signal` aborts. */
 export async function* stream<Answer>(
   method: string,
   requests: readonly unknown[],
@@ -203,7 +215,7 @@ export async function* stream<Answer>(
   try {
     yield* answersIn<Answer>(reader, signal);
   } finally {
-    // Whoever wants no more answers leaves the server none to send.
+    // Cancel the stream so that the server stops sending.
     reader.cancel().catch(() => {});
   }
 }
@@ -226,7 +238,7 @@ async function* answersIn<Answer>(
       else return;
     }
     const { done, value } = await reader.read().catch((error: unknown) => unreachable(error, signal));
-    // The server says when a stream is over: this one was cut off.
+    // A complete stream ends with an end-of-stream message, so this one was truncated.
     if (done) throw new ApiError("unavailable", "the connection was lost");
     const joined = new Uint8Array(held.length + value.length);
     joined.set(held);
@@ -235,7 +247,7 @@ async function* answersIn<Answer>(
   }
 }
 
-/** Services without a package are etcd's. */
+/** Service names without a package belong to etcdserverpb. */
 function fullName(method: string): string {
   return method.includes(".") ? method : `etcdserverpb.${method}`;
 }

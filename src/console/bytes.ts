@@ -1,6 +1,6 @@
 /**
- * Keys and values are binary strings here: one character a byte, as `atob` gives them. So they compare, cut and join like
- * strings, in etcd's order.
+ * The console represents keys and values as binary strings with one character per byte, as `atob` returns
+ * them. They can be sliced and concatenated like strings, and they compare in etcd's key order.
  */
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -24,7 +24,7 @@ export function binaryOf(bytes: Uint8Array): string {
 
 export const fromText = (text: string): string => binaryOf(new TextEncoder().encode(text));
 
-/** The text of UTF-8, undefined of anything else. */
+/** Decodes UTF-8. Returns undefined if the bytes are not valid UTF-8. */
 export function textOf(binary: string): string | undefined {
   try {
     return utf8.decode(bytesOf(binary));
@@ -33,7 +33,10 @@ export function textOf(binary: string): string | undefined {
   }
 }
 
-/** A key to look at, as `parseKey` reads it: what cannot be shown is written `\xff`, a backslash twice. */
+/**
+ * Formats a key for display, escaping unprintable bytes as `\xff` and backslashes as `\\`. Inverse of
+ * `parseKey`.
+ */
 export function displayKey(key: string): string {
   const text = textOf(key);
   const plain = (text ?? key).replaceAll("\\", "\\\\");
@@ -42,7 +45,7 @@ export function displayKey(key: string): string {
 
 const escaped = (character: string): string => `\\x${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
 
-/** What a person typed as a key: `\xff` is a byte, `\\` a backslash. */
+/** Parses a key typed by the user: `\xff` is a byte and `\\` is a backslash. */
 export function parseKey(typed: string): string {
   return typed
     .split(/(\\x[0-9a-fA-F]{2}|\\\\)/)
@@ -53,7 +56,7 @@ export function parseKey(typed: string): string {
     .join("");
 }
 
-/** The end of the range of all keys that begin with `prefix`: "\0" stands for no end. */
+/** Returns the range end for all keys with `prefix`. "\0" means unbounded. */
 export function prefixEnd(prefix: string): string {
   for (let at = prefix.length - 1; at >= 0; at--) {
     const code = prefix.charCodeAt(at);
@@ -62,7 +65,7 @@ export function prefixEnd(prefix: string): string {
   return "\0";
 }
 
-/** For a URL. */
+/** Encodes a binary string as unpadded base64url. */
 export const toUrl = (binary: string): string =>
   toBase64(binary).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 export const fromUrl = (text: string): string => atob(text.replaceAll("-", "+").replaceAll("_", "/"));

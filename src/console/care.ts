@@ -1,4 +1,7 @@
-/** How long disks, backups, certificates and clocks will do, from what all members tell of them. Nothing is said of what is not there. */
+/**
+ * Summarizes disk space, backups, certificates and clock skew from the metrics of all members. Items without
+ * metrics are omitted.
+ */
 import { humanBytes } from "./bytes.ts";
 import type { MemberState } from "./cluster.ts";
 import type { Fact } from "./facts.ts";
@@ -9,7 +12,7 @@ interface MemberSample extends Sample {
   readonly member: string;
 }
 
-/** A backup that is older than this misses something that somebody will want. */
+/** A backup older than this is flagged as stale. */
 const backupSecondsMax = 3_600;
 
 export function careFacts(members: readonly MemberState[], now = Date.now()): Fact[] {
@@ -27,10 +30,10 @@ export function careFacts(members: readonly MemberState[], now = Date.now()): Fa
   ].filter((fact) => fact !== undefined);
 }
 
-/** Time enough to make new ones. */
+/** Warn this many days before expiry, which leaves time to renew. */
 const certificateDaysMin = 30;
 
-/** The one that ends first. */
+/** Reports the certificate that expires first. */
 function certificateFact(samples: readonly MemberSample[]): Fact | undefined {
   const [first] = [...samples].sort((a, b) => a.value - b.value);
   if (first === undefined) return undefined;
@@ -43,10 +46,10 @@ function certificateFact(samples: readonly MemberSample[]): Fact | undefined {
   };
 }
 
-/** Logins, certificates and times of revisions go by the clocks. */
+/** Maximum tolerated clock skew. Tokens, certificates and revision timestamps depend on the clocks. */
 const clockSecondsMax = 1;
 
-/** Nothing while they agree. */
+/** Reports the largest clock skew, or nothing if it is within tolerance. */
 function clockFact(samples: readonly MemberSample[], nameOf: (id?: string) => string): Fact | undefined {
   const [worst] = [...samples].sort((a, b) => Math.abs(b.value) - Math.abs(a.value));
   if (worst === undefined || Math.abs(worst.value) <= clockSecondsMax) return undefined;
@@ -54,11 +57,14 @@ function clockFact(samples: readonly MemberSample[], nameOf: (id?: string) => st
   return { name: "Clocks", text, more: `${worst.member} and ${nameOf(worst.labels["To"])}`, isBad: true };
 }
 
-/** Then it raises NOSPACE by itself, and takes it back when there is room. */
+/**
+ * Whether the member's disk is full. Such a member raises NOSPACE itself and clears it when space is
+ * available.
+ */
 export const isDiskFull = ({ metrics = "" }: MemberState): boolean =>
   [...samplesIn(metrics)].some(({ name, value }) => name === "etclite_disk_full" && value > 0);
 
-/** Only the member in charge tells of it. */
+/** Only the member that writes the backup exports this metric. */
 function backupFact(samples: readonly MemberSample[], now: number): Fact | undefined {
   if (samples.length === 0) return undefined;
   const newest = Math.max(...samples.map(({ value }) => value));

@@ -1,8 +1,8 @@
-/** Asks before a value is saved that is no longer the JSON or YAML that it was meant to be. */
+/** Asks for confirmation before saving a value that should be JSON or YAML but does not parse. */
 import { ask } from "./dom.ts";
 import { problemOf } from "./value-problem.ts";
 
-/** Rejects with what is wrong, if somebody does not want to save it all the same. */
+/** Rejects with the syntax error unless the value is valid or the user chooses to save it anyway. */
 export async function checkBeforeSaving(key: string, value: string, before?: string): Promise<void> {
   const problem = await problemOf(key, value, before);
   if (problem === undefined) return;

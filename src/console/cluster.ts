@@ -1,6 +1,6 @@
 /**
- * How the cluster is, as the member tells that the page comes from. That member asks the others: behind a tunnel or a proxy a
- * browser would reach only one of them.
+ * Polls the cluster state from the member that serves the page. That member queries its peers, because a
+ * browser behind a tunnel or proxy can reach only one member.
  */
 import { ApiError, call, giveUp, type Header } from "./api.ts";
 import { isDiskFull } from "./care.ts";
@@ -44,24 +44,24 @@ export interface ClusterState {
 }
 
 const lookMs = 5_000;
-/** The same while something is wrong. */
+/** Poll interval while the cluster is unhealthy. */
 const worriedMs = 2_000;
-/** Two times that differ less are the same. */
+/** Leader timestamps that differ by less than this are treated as equal. */
 const sameMs = 2_000;
-/** A read that takes longer may be waiting for a leader that is gone. */
+/** A read slower than this may be waiting for a leader that has failed. */
 const doubtMs = 1_000;
-/** A member that takes longer to say how it is hangs. */
+/** Timeout for a poll of the local member only. */
 const aloneMsMax = 4_000;
-/** The same of one that asks the others, and waits 5 s for each. */
+/** Timeout for a poll of all members. The member waits up to 5 s for each peer. */
 const allMsMax = 8_000;
 
 export class ClusterWatch {
   state: ClusterState | undefined;
-  /** `Date.now()` at which the leader of now was found, or the last one was lost. */
+  /** When the current leader was elected or the last one was lost, in `Date.now()` time. */
   leaderSince = 0;
-  /** `Date.now()` since when the member itself does not answer. */
+  /** When the local member stopped responding, in `Date.now()` time. */
   silentSince: number | undefined;
-  /** The others are asked as well: somebody looks at them. */
+  /** Whether to poll the peers too. Set while the cluster view is open. */
   asksAll = false;
   readonly #listeners = new Set<() => void>();
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -70,19 +70,19 @@ export class ClusterWatch {
     return this.state === undefined || (this.state.leader ?? "0") !== "0";
   }
 
-  /** The name of the member that the page comes from. */
+  /** The name of the member that serves the page. */
   get ownName(): string {
     const { header, members = [] } = this.state ?? {};
     return members.find(({ member }) => member.ID === header?.memberId)?.member.name || "this member";
   }
 
-  /** Calls `listener` after each look, until the function that it gives is called. */
+  /** Calls `listener` after each poll. Returns a function that unsubscribes it. */
   listen(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Looks again after a while. Rejects only for somebody who has to log in first. */
+  /** Polls now and schedules the next poll. Rejects only if the user must log in. */
   async look(alone = !this.asksAll): Promise<void> {
     clearTimeout(this.#timer);
     const began = Date.now();
@@ -92,7 +92,7 @@ export class ClusterWatch {
       this.state = alone ? this.#withFormerReports(state) : state;
       this.silentSince = undefined;
       const leaderSince = Date.now() - Number(state.leaderMs ?? 0);
-      // Each answer takes its own time to come: that alone is no news.
+      // Ignore jitter caused by response latency.
       if (Math.abs(leaderSince - this.leaderSince) > sameMs) this.leaderSince = leaderSince;
     } catch (error) {
       if (error instanceof ApiError && error.wantsLogin) throw error;
@@ -105,7 +105,7 @@ export class ClusterWatch {
     for (const listener of this.#listeners) listener();
   }
 
-  /** What the others said last stays until they are asked again. */
+  /** Keeps the peers' last reports until they are polled again. */
   #withFormerReports(state: ClusterState): ClusterState {
     const former = new Map(this.state?.members?.map((known) => [known.member.ID, known]));
     const members = (state.members ?? []).map((now) =>
@@ -124,8 +124,8 @@ export class ClusterWatch {
 export const cluster = new ClusterWatch();
 
 /**
- * Calls a method that reads keys. Without a leader the member that the page comes from answers with what it has itself; the bar
- * at the top says so.
+ * Calls a method that reads keys. Without a leader, falls back to a serializable read from the local member;
+ * the state bar then warns that the data may be stale.
  */
 export async function read<Answer>(method: string, request: object): Promise<Answer> {
   const readHere = () => call<Answer>(method, { ...request, serializable: true }, { isLocal: true });
@@ -151,7 +151,10 @@ export async function read<Answer>(method: string, request: object): Promise<Ans
   }
 }
 
-/** What is wrong with a member. Each of them tells all alarms: here an alarm is its own who has raised it. */
+/**
+ * Returns a member's problems. Every member reports all alarms, so only those raised by this member are
+ * included.
+ */
 export function complaintsOf(state: MemberState): string[] {
   const { member, status, problem = "" } = state;
   const told = (status?.errors ?? []).map((text) => {
@@ -163,7 +166,7 @@ export function complaintsOf(state: MemberState): string[] {
   return [problem, ...told].filter((text) => text !== "");
 }
 
-/** Whether a member is known to be well, or not to be; undefined while it is being asked. */
+/** Whether a member is healthy, or undefined if it has not been polled yet. */
 export function isWell(state: MemberState): boolean | undefined {
   if (complaintsOf(state).length > 0) return false;
   return state.status === undefined ? undefined : true;

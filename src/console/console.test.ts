@@ -73,7 +73,7 @@ describe("values", () => {
     const large = JSON.stringify(Array.from({ length: 20_000 }, (_, id) => ({ id, tags: [] })));
     const started = performance.now();
     assert.deepEqual(JSON.parse(indentJson(large)!), JSON.parse(large));
-    // It takes 20 ms; looking back over all of it at each bracket took minutes.
+    // This takes 20 ms. A quadratic implementation took minutes.
     assert.ok(performance.now() - started < 5_000);
   });
 

@@ -1,4 +1,4 @@
-/** What a value is: guessed from its bytes, so that it can be shown as what its writer meant. */
+/** Guesses the format of a value from its bytes and renders it accordingly. */
 import { bytesOf, textOf } from "./bytes.ts";
 
 export type Format = "json" | "text" | "kubernetes" | "hex";
@@ -12,7 +12,7 @@ export interface KubernetesObject {
   readonly sizeBytes: number;
 }
 
-/** How Kubernetes marks what it stores as protobuf. */
+/** The magic prefix of objects that Kubernetes stores as protobuf. */
 const kubernetesMark = "k8s\0";
 
 export function guessFormat(value: string): Format {
@@ -23,7 +23,9 @@ export function guessFormat(value: string): Format {
   return /^\s*[[{]/.test(text) && indentJson(text) !== undefined ? "json" : "text";
 }
 
-/** JSON with two blanks a level, its numbers with all their digits. Undefined if it is none. */
+/**
+ * Indents JSON by two spaces per level without losing numeric precision. Returns undefined for invalid JSON.
+ */
 export function indentJson(text: string): string | undefined {
   try {
     JSON.parse(text);
@@ -37,7 +39,7 @@ export function indentJson(text: string): string | undefined {
   for (const [token] of text.matchAll(/"(?:[^"\\]|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g)) {
     const isClosing = token === "}" || token === "]";
     if (isClosing) depth--;
-    // What is empty stays on its line.
+    // Empty objects and arrays stay on one line.
     if (before === "," || (isClosing ? !isOpening(before) : isOpening(before))) out.push(line());
     out.push(token === ":" ? ": " : token);
     if (isOpening(token)) depth++;
@@ -48,11 +50,11 @@ export function indentJson(text: string): string | undefined {
 
 const isOpening = (token: string): boolean => token === "{" || token === "[";
 
-/** Two digits a byte. */
+/** Formats bytes as space-separated hexadecimal pairs. */
 export const toHex = (value: string): string =>
   [...value].map((c) => c.charCodeAt(0).toString(16).padStart(2, "0")).join(" ");
 
-/** Offset, sixteen bytes, and what of them is ASCII. */
+/** Formats a hex dump. Each line has an offset, 16 bytes and their ASCII rendering. */
 export function hexDump(value: string, bytesMax = 64 * 1024): string {
   const lines: string[] = [];
   for (let at = 0; at < Math.min(value.length, bytesMax); at += 16) {
@@ -66,7 +68,9 @@ export function hexDump(value: string, bytesMax = 64 * 1024): string {
   return lines.join("\n");
 }
 
-/** The fields of a protobuf message that have a length, by number. Undefined if the bytes are none. */
+/**
+ * Returns the length-delimited fields of a protobuf message by field number, or undefined if it is malformed.
+ */
 function delimitedFields(bytes: Uint8Array): Map<number, Uint8Array> | undefined {
   const fields = new Map<number, Uint8Array>();
   let at = 0;
@@ -100,7 +104,7 @@ function delimitedFields(bytes: Uint8Array): Map<number, Uint8Array> | undefined
 
 const decoder = new TextDecoder();
 
-/** The names in an object that Kubernetes stored as protobuf: its type, and its metadata if it has any. */
+/** Extracts the type and any metadata from an object that Kubernetes stored as protobuf. */
 export function decodeKubernetes(value: string): KubernetesObject | undefined {
   const unknown = delimitedFields(bytesOf(value.slice(kubernetesMark.length)));
   const type = delimitedFields(unknown?.get(1) ?? new Uint8Array(0));

@@ -1,11 +1,11 @@
-/** What differs between two texts, line by line. */
+/** A line-based diff. */
 
 export interface DiffLine {
   readonly kind: "same" | "added" | "removed";
   readonly text: string;
 }
 
-/** More lines than this are not compared one by one: it would take the page seconds. */
+/** Larger changes are not diffed line by line, because that would block the page for seconds. */
 const linesMax = 2_000;
 
 export function diffLines(before: string, after: string): DiffLine[] {
@@ -28,12 +28,12 @@ export interface ShownLine {
   readonly text: string;
 }
 
-/** Lines around a difference, and characters of a line, that are shown; and lines in all, for a page has to hold them. */
+/** Display limits: context lines around a change, characters per line, and total lines. */
 const contextLines = 3;
 const charactersMax = 2_000;
 const shownMax = 2_000;
 
-/** What differs, and a few lines around it: the rest is counted. */
+/** Keeps the changed lines and their context, and collapses the rest into counts. */
 export function foldLines(lines: readonly DiffLine[]): ShownLine[] {
   const isNear = new Uint8Array(lines.length);
   for (const [at, { kind }] of lines.entries()) {
@@ -67,7 +67,7 @@ function diffMiddle(a: readonly string[], b: readonly string[]): DiffLine[] {
   const removed = (text: string): DiffLine => ({ kind: "removed", text });
   const added = (text: string): DiffLine => ({ kind: "added", text });
   if (a.length > linesMax || b.length > linesMax) return [...a.map(removed), ...b.map(added)];
-  // The length of the longest common subsequence of what is left of both.
+  // `common[i * width + j]` is the length of the longest common subsequence of a[i:] and b[j:].
   const width = b.length + 1;
   const common = new Uint16Array((a.length + 1) * width);
   for (let i = a.length - 1; i >= 0; i--) {

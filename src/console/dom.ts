@@ -1,9 +1,12 @@
-/** Elements from a few words. Everything becomes text or a property: nothing from the store is ever read as HTML. */
+/**
+ * DOM construction helpers. Content is only ever set as text or properties, so stored data is never parsed as
+ * HTML.
+ */
 
 type Child = Node | string | number | undefined | false | null;
 type Properties = Readonly<Record<string, unknown>>;
 
-/** `h("button", { class: "quiet", onclick: f, "aria-label": "Close" }, "x")`. */
+/** Creates an element, as in `h("button", { class: "quiet", onclick: f, "aria-label": "Close" }, "x")`. */
 export function h<Name extends keyof HTMLElementTagNameMap>(
   name: Name,
   properties: Properties = {},
@@ -15,7 +18,7 @@ export function h<Name extends keyof HTMLElementTagNameMap>(
   return element;
 }
 
-/** The first row of a table. A column without a name is for buttons. */
+/** Creates a table header. A column with an empty name holds buttons. */
 export function tableHead(names: readonly string[]): HTMLElement {
   const cells = names.map((name) => (name === "" ? h("td", {}) : h("th", { scope: "col" }, name)));
   return h("thead", {}, h("tr", {}, cells));
@@ -51,7 +54,7 @@ export function replace(parent: Element, ...children: readonly (Child | readonly
   append(parent, children);
 }
 
-/** A line at the bottom that says what has happened, and is read aloud. */
+/** The notification area at the bottom of the page, announced by screen readers. */
 export const notices = h("div", { class: "notices", role: "status", "aria-live": "polite" });
 
 export function notify(text: string, kind: "good" | "bad" = "good"): void {
@@ -62,7 +65,7 @@ export function notify(text: string, kind: "good" | "bad" = "good"): void {
 
 export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
-/** Runs what a button stands for; the button waits, and what goes wrong is said. */
+/** Wraps a button's handler: disables the button while it runs and shows any error as a notification. */
 export function action(run: () => Promise<unknown>): (event: Event) => void {
   return (event) => {
     event.preventDefault();
@@ -86,17 +89,19 @@ export interface Field {
   readonly choices?: readonly string[];
 }
 
-/** Called when a dialog has done its work for a view that is gone: somebody had to log in meanwhile. */
+/**
+ * Called when a dialog closes after its view was replaced, which happens if the user had to log in meanwhile.
+ */
 export const viewWanted: { handle: () => void } = { handle: () => {} };
 
-/** Asks in a dialog. Resolves to the fields' values once `submit` has done its work, to undefined if nothing is wanted. */
+/** Shows a modal form. Resolves when `submit` has succeeded or the user has cancelled. */
 export function ask(options: {
   readonly title: string;
   readonly text?: string;
   readonly fields?: readonly Field[];
   readonly button: string;
   readonly danger?: boolean;
-  /** There is no way around it. */
+  /** The dialog cannot be cancelled. */
   readonly mandatory?: boolean;
   readonly submit: (values: Readonly<Record<string, string>>) => Promise<void>;
 }): Promise<void> {

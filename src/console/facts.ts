@@ -1,12 +1,12 @@
-/** Names with what they stand for, side by side. */
+/** Renders a row of labelled values. */
 import { h } from "./dom.ts";
 
 export interface Fact {
   readonly name: string;
   readonly text: string | HTMLElement;
-  /** Said smaller, below. */
+  /** Secondary text, shown smaller below the value. */
   readonly more?: string;
-  /** Somebody should do something about it. */
+  /** The value needs the operator's attention. */
   readonly isBad?: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** What leaves the page: files and the clipboard. */
+/** File download, file selection and clipboard access. */
 import { notify } from "./dom.ts";
 
 export function download(name: string, parts: BlobPart[], type = "application/octet-stream"): void {
@@ -7,11 +7,14 @@ export function download(name: string, parts: BlobPart[], type = "application/oc
   link.href = url;
   link.download = name;
   link.click();
-  // The browser has begun to read it by then.
+  // The download has started by then.
   setTimeout(() => URL.revokeObjectURL(url), 60_000);
 }
 
-/** Browsers give their clipboard to pages that came over TLS or from this machine; for others there is the old way. */
+/**
+ * Copies text to the clipboard. The Clipboard API is available only over HTTPS or on localhost; elsewhere
+ * this falls back to `execCommand`.
+ */
 export async function copyText(text: string): Promise<void> {
   try {
     if (navigator.clipboard) await navigator.clipboard.writeText(text);
@@ -32,7 +35,7 @@ function copyBySelection(text: string): void {
   if (!isCopied) throw new Error("refused");
 }
 
-/** Resolves to a file's text, undefined if none was chosen. */
+/** Opens a file picker. Resolves to the chosen file, or undefined if it was cancelled. */
 export function chooseFile(accept: string): Promise<File | undefined> {
   return new Promise((resolve) => {
     const input = document.createElement("input");

@@ -1,4 +1,6 @@
-/** Keys by any part of them. The server looks at so many keys a call; this goes on until it has seen all. */
+/**
+ * Substring search over keys. The server scans a limited number of keys per call, so the search is paginated.
+ */
 import { fromBase64, prefixEnd, toBase64 } from "./bytes.ts";
 import { read } from "./cluster.ts";
 import type { Permission } from "./store.ts";
@@ -9,7 +11,7 @@ interface FindKeysResponse {
   readonly lookedAt?: string;
 }
 
-/** Only what the user may read is searched. */
+/** Yields pages of keys that contain `part`. Only ranges that the user may read are searched. */
 export async function* findKeys(
   part: string,
   permissions: readonly Permission[] | undefined,

@@ -1,6 +1,6 @@
 /**
- * Keys and values as a file: JSON that people can read and change. What is not text stands in base64. The JSON that
- * `etcdctl get -w json` prints is read as well.
+ * The export and import format: editable JSON, with base64 for data that is not UTF-8. Import also accepts
+ * the output of `etcdctl get -w json`.
  */
 import { fromBase64, fromText, textOf, toBase64 } from "./bytes.ts";
 import type { KeyAndValue } from "./selection.ts";
@@ -8,11 +8,11 @@ import type { KeyAndValue } from "./selection.ts";
 interface Line {
   readonly key: string;
   readonly value: string;
-  /** Of both. */
+  /** Applies to both key and value. */
   readonly encoding?: "base64";
 }
 
-/** One line for each key, as parts of an array. */
+/** Returns one JSON array element per key. */
 export function fileLines(keys: readonly KeyAndValue[]): string[] {
   return keys.map(({ key, value }) => {
     const [keyText, valueText] = [textOf(key), textOf(value)];
@@ -24,7 +24,10 @@ export function fileLines(keys: readonly KeyAndValue[]): string[] {
   });
 }
 
-/** Throws an Error that says what was expected, and where. */
+/**
+ * Parses an import file.
+ * @throws Error stating what was expected and in which entry.
+ */
 export function parseKeyFile(text: string): KeyAndValue[] {
   let parsed: unknown;
   try {

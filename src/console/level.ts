@@ -1,30 +1,30 @@
 /**
- * One level of the tree that keys make by their `/`. The server reads it: what that takes grows with the entries shown, not
- * with the keys below them.
+ * Lists one level of the `/`-separated key hierarchy. The server does the listing, at a cost proportional to
+ * the number of entries returned rather than the keys below them.
  */
 import { fromBase64, toBase64 } from "./bytes.ts";
 import { read } from "./cluster.ts";
 
 export interface Entry {
-  /** The key, or for a folder the prefix of all its keys, `/` included. */
+  /** The key or, for a directory, its prefix including the trailing `/`. */
   readonly key: string;
   readonly isFolder: boolean;
-  /** Keys below a folder, if they were counted. */
+  /** The number of keys in a directory, if counting was requested. */
   readonly count: number;
 }
 
 export interface LevelRange {
-  /** Names begin behind it. */
+  /** The common prefix; entry names start after it. */
   readonly prefix: string;
   readonly from: string;
-  /** "\0" for no end. */
+  /** "\0" means unbounded. */
   readonly end: string;
   readonly limit: number;
 }
 
 export interface Level {
   readonly entries: Entry[];
-  /** Where the rest begins, undefined if this is all. */
+  /** The start key of the next page, or undefined on the last page. */
   readonly next: string | undefined;
 }
 
@@ -37,11 +37,14 @@ interface ListLevelResponse {
   readonly next?: string;
 }
 
-/** With `count` the keys below each folder are counted, which takes longer the more there are. */
+/**
+ * Reads one page of a level. `count` also counts the keys in each directory, in time proportional to their
+ * number.
+ */
 export async function readLevel({ prefix, from, end, limit }: LevelRange, count = false): Promise<Level> {
   const { entries = [], next } = await read<ListLevelResponse>("etclitepb.Explore/ListLevel", {
     prefixLength: prefix.length,
-    // No key is empty: the least one stands for the beginning.
+    // Keys cannot be empty, so "\0" denotes the start of the key space.
     key: toBase64(from === "" ? "\0" : from),
     rangeEnd: toBase64(end),
     separator: toBase64("/"),
@@ -58,6 +61,8 @@ export async function readLevel({ prefix, from, end, limit }: LevelRange, count 
   };
 }
 
-/** The name of an entry within its level. A key that is called like the folder that it lies in has the folder's. */
+/**
+ * Returns an entry's name within its level. A key equal to its directory's prefix gets the directory's name.
+ */
 export const nameOf = ({ key }: Entry, prefix: string): string =>
   key.slice(prefix.length) || key.slice(key.slice(0, -1).lastIndexOf("/") + 1);

@@ -1,4 +1,4 @@
-/** The frame: navigation, login, light and dark, and one view at a time. */
+/** The application shell: navigation, login, theme and the current view. */
 import { ApiError, call, fetchHere, loginWanted, session } from "./api.ts";
 import { cluster } from "./cluster.ts";
 import { ask, h, messageOf, notices, notify, replace, svg, viewWanted } from "./dom.ts";
@@ -15,7 +15,7 @@ import { watchView } from "./views/watch-view.ts";
 
 interface Tab {
   readonly title: string;
-  /** Lines of a 24 by 24 picture. */
+  /** SVG path data for a 24 by 24 icon. */
   readonly icon: string;
   readonly make: MakeView;
 }
@@ -89,13 +89,13 @@ function route(): void {
     current?.view.leave();
     const view = tabs[known]!.make({ permissions });
     current = { name: known, view };
-    // The first page has a heading that everybody sees.
+    // The cluster view has its own visible heading.
     replace(main, known !== "cluster" && h("h1", { class: "unseen" }, tabs[known]!.title), view.element);
   }
   current.view.show(path);
 }
 
-/** Makes the view anew: somebody else is logged in, or there is a leader again. */
+/** Recreates the current view, after a change of user or when a leader is available again. */
 function again(): void {
   current?.view.leave();
   current = undefined;
@@ -130,7 +130,7 @@ async function logIn(): Promise<void> {
   await begin();
 }
 
-/** What everybody may know. */
+/** Checks for a leader through /health, which needs no authentication. */
 async function isLeaderless(): Promise<boolean> {
   const response = await fetchHere("health", {}, 1_000).catch(() => undefined);
   return /NO LEADER/.test((await response?.text()) ?? "");
@@ -157,7 +157,7 @@ async function begin(): Promise<void> {
     if (cluster.state && !cluster.state.authEnabled) session.end();
     permissions = await ownPermissions();
   } catch (error) {
-    // Whoever has to log in is being asked.
+    // The login dialog is already open.
     if (isAsking || (error instanceof ApiError && error.wantsLogin)) return;
     notify(messageOf(error), "bad");
   }

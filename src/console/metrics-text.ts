@@ -1,4 +1,4 @@
-/** Prometheus' text format, as far as plots and the first page need it. */
+/** Parses the subset of the Prometheus text format that the plots and the cluster view need. */
 import { fetchHere } from "./api.ts";
 
 export interface Sample {
@@ -20,13 +20,13 @@ export function* samplesIn(text: string): Generator<Sample> {
   }
 }
 
-/** Sums of all samples of a name, labels left out; buckets of histograms by their bound. */
+/** Samples summed over all labels by metric name, and histogram buckets by upper bound. */
 export interface Samples {
   readonly values: ReadonlyMap<string, number>;
   readonly buckets: ReadonlyMap<string, ReadonlyMap<number, number>>;
 }
 
-/** What the member that the page comes from tells Prometheus. */
+/** Scrapes /metrics from the member that serves the page. */
 export async function readMetrics(): Promise<Samples> {
   const response = await fetchHere("metrics");
   if (!response.ok) throw new Error(`/metrics answered ${response.status}`);
@@ -51,14 +51,17 @@ export function parseMetrics(text: string): Samples {
   return { values, buckets };
 }
 
-/** How much a counter has grown a second. */
+/** Returns a counter's per-second rate between two scrapes. */
 export function rate(before: Samples, now: Samples, name: string, seconds: number): number | undefined {
   const [from, to] = [before.values.get(name), now.values.get(name)];
   if (from === undefined || to === undefined || to < from || seconds <= 0) return undefined;
   return (to - from) / seconds;
 }
 
-/** A quantile of what a histogram has counted between two looks, undefined if that is nothing. */
+/**
+ * Estimates a quantile of a histogram's observations between two scrapes. Returns undefined if there were
+ * none.
+ */
 export function quantile(before: Samples, now: Samples, name: string, q: number): number | undefined {
   const counts = now.buckets.get(name);
   if (!counts) return undefined;

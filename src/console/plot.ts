@@ -1,4 +1,4 @@
-/** A small plot over time: one or two lines, with the newest numbers in words. */
+/** A small time-series plot with one or two lines and a legend that shows the latest values. */
 import { h, replace, svg } from "./dom.ts";
 
 const width = 320;
@@ -6,7 +6,7 @@ const height = 96;
 
 export interface Line {
   readonly name: string;
-  /** A value for each time, undefined where there was none. */
+  /** One value per timestamp, undefined where it is missing. */
   readonly values: readonly (number | undefined)[];
 }
 
@@ -15,7 +15,7 @@ export interface PlotOptions {
   readonly format: (value: number) => string;
 }
 
-/** What of time a plot shows, in milliseconds since 1970. */
+/** The time range of a plot, in Unix milliseconds. */
 export interface TimeSpan {
   readonly fromMs: number;
   readonly toMs: number;
@@ -45,7 +45,7 @@ export class Plot {
     );
   }
 
-  /** `times` has the time of each value. */
+  /** `times` holds the timestamp of each value. */
   draw(lines: readonly Line[], times: readonly number[], span: TimeSpan): void {
     const { title, format } = this.#options;
     const all = lines.flatMap(({ values }) => values.filter((value) => value !== undefined));
@@ -100,7 +100,7 @@ function pathOf(values: Line["values"], x: (at: number) => number, top: number):
   return path;
 }
 
-/** Round times, a few of them, that have room for their text. */
+/** Returns a few round tick times, far enough from the edges for their labels to fit. */
 function ticksIn({ fromMs, toMs }: TimeSpan): { readonly ms: number; readonly text: string }[] {
   const stepMs = [15_000, 30_000, 60_000].find((step) => (toMs - fromMs) / step <= 5) ?? 60_000;
   const margin = (toMs - fromMs) / 12;
@@ -111,7 +111,7 @@ function ticksIn({ fromMs, toMs }: TimeSpan): { readonly ms: number; readonly te
   return ticks;
 }
 
-/** 1, 2 or 5 times a power of ten, and not under `value`. */
+/** Rounds up to 1, 2 or 5 times a power of ten. */
 function niceAbove(value: number): number {
   if (value <= 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));

@@ -1,15 +1,15 @@
-/** Keys and folders that were selected, and what is done with all of them at once. */
+/** Bulk operations on selected keys and directories. */
 import { ApiError, call, type RangeResponse } from "./api.ts";
 import { fromBase64, prefixEnd, toBase64 } from "./bytes.ts";
 import { read } from "./cluster.ts";
 
-/** A key, or all that begin with a prefix. */
+/** A single key, or a directory (all keys with a prefix). */
 export interface Selected {
   readonly key: string;
   readonly isFolder: boolean;
 }
 
-/** What is stored under a key that is about to be written. */
+/** The current state of a key that is about to be written. */
 export interface Existing {
   readonly modRevision: string;
   readonly isSame: boolean;
@@ -20,11 +20,11 @@ export interface KeyAndValue {
   readonly value: string;
 }
 
-/** Keys that are read, and keys that are deleted or written, at a time. etcd's limit is 128 operations. */
+/** Batch sizes for reads and for transactions. etcd allows 128 operations per transaction. */
 const keysPerRead = 1_000;
 const keysPerTxn = 100;
 
-/** How many values can be asked for at a time depends on their size, which only the answers tell. */
+/** Adapts the number of keys per read to the size of their values, which is only known from the responses. */
 class Portion {
   readonly #max: number;
   #count = keysPerTxn;
@@ -33,7 +33,10 @@ class Portion {
     this.#max = max;
   }
 
-  /** Calls `ask` with fewer keys after an answer that was too large, and with some more after each that was not. */
+  /**
+   * Calls `fetchBatch` with the current batch size. Retries with a smaller size if the response is too large,
+   * and grows the size after each success.
+   */
   async read<Answer>(ask: (count: number) => Promise<Answer>): Promise<Answer> {
     for (;;) {
       try {
@@ -65,7 +68,7 @@ export async function countKeys(selected: readonly Selected[]): Promise<number> 
   return count;
 }
 
-/** All of them as they were at one revision. */
+/** Reads all selected keys at a single revision. */
 export async function* readKeys(selected: readonly Selected[]): AsyncGenerator<KeyAndValue[]> {
   let revision = "0";
   const portion = new Portion(keysPerRead);
@@ -88,7 +91,7 @@ export async function* readKeys(selected: readonly Selected[]): AsyncGenerator<K
   }
 }
 
-/** Gives the number of keys that are gone. */
+/** Deletes the selected keys and returns how many were deleted. */
 export async function deleteKeys(selected: readonly Selected[]): Promise<number> {
   interface Response {
     readonly responses?: readonly { readonly responseDeleteRange?: { readonly deleted?: string } }[];
@@ -104,7 +107,7 @@ export async function deleteKeys(selected: readonly Selected[]): Promise<number>
   return deleted;
 }
 
-/** Which of these keys exist already. */
+/** Looks up which of `keys` already exist. */
 export async function findExisting(keys: readonly KeyAndValue[]): Promise<ReadonlyMap<string, Existing>> {
   interface Response {
     readonly responses?: readonly { readonly responseRange?: RangeResponse }[];
@@ -127,10 +130,13 @@ export async function findExisting(keys: readonly KeyAndValue[]): Promise<Readon
   return existing;
 }
 
-/** A request of this size is surely taken: the server's limit is 1.5 MiB, and base64 is longer. */
+/** Stays safely below the server's 1.5 MiB request limit after base64 encoding. */
 const bytesPerTxn = 500_000;
 
-/** Writes keys, each transaction only if none of its keys was changed since `existing` was read. `onWritten` hears how many are done. */
+/**
+ * Writes keys in batches. Each transaction succeeds only if none of its keys has changed since `existing` was
+ * read. `onWritten` receives the running total.
+ */
 export async function writeKeys(
   keys: readonly KeyAndValue[],
   existing: ReadonlyMap<string, Existing>,

@@ -1,20 +1,20 @@
-/** The bar below the header: what everybody has to know who works here now. It is there only while something is wrong. */
+/** The banner below the header, which warns about cluster problems and is hidden otherwise. */
 import { isDiskFull } from "./care.ts";
 import { cluster } from "./cluster.ts";
 import { h, replace } from "./dom.ts";
 import { clockTime } from "./times.ts";
 
-/** How long the good news stays. */
+/** How long the recovery message stays visible. */
 const relievedMs = 30_000;
 
 export function stateBar(reload: () => void): HTMLElement {
   const bar = h("div", { class: "state", role: "status", hidden: true });
-  /** What is said when it is over; empty while nothing was wrong. */
+  /** The message to show on recovery; empty if there has been no problem. */
   let relief = "";
   let relieved: ReturnType<typeof setTimeout> | undefined;
   let shown = "";
   const show = (kind: "bad" | "good", title: string, text: string, ...more: Node[]) => {
-    // Said once, not with each look: it is read aloud.
+    // Update only on change, because screen readers announce every update.
     if (shown === title + text) return;
     shown = title + text;
     bar.hidden = false;
@@ -49,7 +49,7 @@ export function stateBar(reload: () => void): HTMLElement {
 interface Trouble {
   readonly title: string;
   readonly text: string;
-  /** What is said when it is over. */
+  /** The message to show on recovery. */
   readonly relief: string;
 }
 

@@ -1,4 +1,4 @@
-/** What the views ask of the store. */
+/** Key-value operations used by the views. */
 import {
   ApiError,
   call,
@@ -37,7 +37,7 @@ export function versionOf(kv: KeyValue, isDeleted = false): Version {
   };
 }
 
-/** No key is empty: the least one stands for the beginning. */
+/** Keys cannot be empty, so "\0" denotes the start of the key space. */
 const rangeFrom = (key: string): string => toBase64(key === "" ? "\0" : key);
 
 export async function getKey(key: string, revision = 0): Promise<Version | undefined> {
@@ -50,11 +50,14 @@ interface TxnResponse {
 }
 
 interface PutOptions {
-  /** The id of a lease, "0" for none; or the key stays with the lease that it has. */
+  /** A lease ID, "0" for no lease, or "keep" to retain the key's current lease. */
   readonly lease: string;
 }
 
-/** Puts unless somebody else has changed the key since `modRevision` (0: it must not exist). */
+/**
+ * Writes the key only if its mod revision is still `modRevision`. Pass 0 to require that the key does not
+ * exist.
+ */
 export async function putIfUnchanged(
   key: string,
   value: string,
@@ -85,9 +88,9 @@ export async function deleteIfUnchanged(key: string, modRevision: number): Promi
 export interface WatchOptions {
   readonly key: string;
   readonly isPrefix: boolean;
-  /** 0 is from now on. */
+  /** 0 starts at the current revision. */
   readonly startRevision: number;
-  /** It ends with what has happened until now. */
+  /** Stop after all past events have been delivered. */
   readonly isPast?: boolean;
   readonly signal?: AbortSignal;
 }
@@ -99,20 +102,20 @@ export interface WatchAnswer {
   readonly isPart: boolean;
 }
 
-/** Events as they happen. A start that is compacted away is moved to where history begins. */
+/** Yields watch events. If the start revision has been compacted, restarts at the compaction revision. */
 export async function* watch(options: WatchOptions): AsyncGenerator<WatchAnswer> {
   const { key, isPrefix, isPast = false, signal } = options;
   let startRevision = options.startRevision;
   const rangeEnd = isPrefix ? { rangeEnd: toBase64(prefixEnd(key)) } : {};
   for (;;) {
-    // An answer of all that one transaction has changed may be larger than the server makes them in JSON.
+    // Request fragments, because one transaction's events may exceed the server's limit for JSON responses.
     const createRequest = {
       key: rangeFrom(key),
       ...rangeEnd,
       startRevision: String(startRevision),
       fragment: true,
     };
-    // The server tells its progress once all events until then are out.
+    // The server sends the progress notification after all earlier events.
     const requests = [{ createRequest }, ...(isPast ? [{ progressRequest: {} }] : [])];
     let compacted = 0;
     for await (const answer of stream<WatchResponse>("Watch/Watch", requests, signal)) {
@@ -133,7 +136,7 @@ export async function* watch(options: WatchOptions): AsyncGenerator<WatchAnswer>
   }
 }
 
-/** What is kept of a key's versions, the newest first. `onRead` hears how many have come. */
+/** Returns the retained versions of a key, latest first. `onRead` receives the number read so far. */
 export async function historyOf(key: string, onRead = (_count: number) => {}): Promise<Version[]> {
   const versions: Version[] = [];
   for await (const { events } of watch({ key, isPrefix: false, startRevision: 1, isPast: true })) {
@@ -141,7 +144,7 @@ export async function historyOf(key: string, onRead = (_count: number) => {}): P
     onRead(versions.length);
   }
   const [oldest] = versions;
-  // A compaction leaves the version that was the newest then, and no event of it.
+  // Compaction keeps the version that was current at the compaction revision, but not its event.
   if (oldest?.version !== 1) {
     const kept = await getKey(key, oldest && oldest.modRevision - 1).catch((error: unknown) => {
       if (oldest && error instanceof ApiError && error.isCompacted) return undefined;
@@ -152,14 +155,14 @@ export async function historyOf(key: string, onRead = (_count: number) => {}): P
   return versions.reverse();
 }
 
-/** A time that a member knows of a revision. */
+/** A revision's timestamp as recorded by a member. */
 export interface RevisionTime {
   readonly revision?: string;
   readonly timeMs?: string;
   readonly isUncertain?: boolean;
 }
 
-/** When revisions were made, as far as the member knows it. */
+/** Returns the timestamps of those revisions for which the member has one. */
 export async function timesOf(revisions: readonly number[]): Promise<ReadonlyMap<number, RevisionTime>> {
   const { times = [] } = await read<{ times?: RevisionTime[] }>("etclitepb.Explore/TimesOf", {
     revisions: revisions.map(String),
@@ -173,17 +176,20 @@ interface AuditLine {
   readonly user?: string;
   readonly certificate?: string;
   readonly address?: string;
-  /** Why a member did it by itself. */
+  /** Set if the member made the change itself; gives the reason. */
   readonly cause?: string;
 }
 
 export interface Author {
   readonly name: string;
-  /** Milliseconds since 1970: when the change was made. */
+  /** When the change was made, in Unix milliseconds. */
   readonly timeMs: number;
 }
 
-/** Who made revisions, as far as there are audit logs that know it, and the user may. */
+/**
+ * Looks up the authors of revisions in the audit logs. Requires audit logging and permission to read the
+ * logs.
+ */
 export async function authorsOf(revisions: readonly number[]): Promise<ReadonlyMap<number, Author>> {
   const { lines = [] } = await call<{ lines?: string[] }>(
     "etclitepb.Explore/AuditLines",
@@ -199,10 +205,10 @@ export async function authorsOf(revisions: readonly number[]): Promise<ReadonlyM
   );
 }
 
-/** What the user who is logged in may see: everything, or these ranges. */
+/** A key range that the logged-in user may access. */
 export interface Permission {
   readonly key: string;
-  /** Empty: this key alone. */
+  /** Empty for a single key. */
   readonly rangeEnd: string;
   readonly mayRead: boolean;
   readonly mayWrite: boolean;
@@ -216,7 +222,7 @@ interface RoleResponse {
   }[];
 }
 
-/** Undefined: everything. */
+/** Returns the current user's permissions, or undefined if access is unrestricted. */
 export async function ownPermissions(): Promise<readonly Permission[] | undefined> {
   if (session.user === null) return undefined;
   try {
@@ -243,7 +249,7 @@ async function readPermissions(user: string): Promise<Permission[] | undefined> 
   );
 }
 
-/** Whether `key` lies in a range that may be written. */
+/** Whether `key` is in a writable range. */
 export function mayWrite(permissions: readonly Permission[] | undefined, key: string): boolean {
   if (permissions === undefined) return true;
   return permissions.some(

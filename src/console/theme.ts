@@ -1,10 +1,10 @@
-/** Light, dark, or as the system has it; the browser remembers what was chosen. */
+/** The light, dark or system theme. The choice is stored in the browser. */
 const themes = ["auto", "light", "dark"] as const;
 type Theme = (typeof themes)[number];
 
 const storageName = "etclite-theme";
 
-/** Where nothing may be stored, the choice lasts as long as the page. */
+/** If localStorage is unavailable, the choice lasts until the page is closed. */
 let chosen = readChoice();
 
 function readChoice(): Theme {

@@ -1,6 +1,6 @@
-/** Times as people say them. */
+/** Human-readable times and durations. */
 
-/** A length of time, in its largest unit. */
+/** Formats a duration in a single unit. */
 export function humanSeconds(seconds: number): string {
   if (seconds < 120) return `${Math.ceil(seconds)} s`;
   if (seconds < 7_200) return `${Math.round(seconds / 60)} min`;
@@ -9,7 +9,7 @@ export function humanSeconds(seconds: number): string {
 
 const pad = (number: number): string => String(number).padStart(2, "0");
 
-/** The time of day, with the date if that is not today's. */
+/** Formats the time of day, with the date unless it is today. */
 export function clockTime(ms: number, now = Date.now()): string {
   const date = new Date(ms);
   const time = `${pad(date.getHours())}:${pad(date.getMinutes())}:${pad(date.getSeconds())}`;

@@ -1,7 +1,7 @@
 /**
- * The tree of keys: a level is read when it is opened, a page of it at a time, and the next page when its end comes into
- * view. The browser lays out only what is in view (style.css). Keys that were looked for stand in it as a list. While people
- * select, each key and folder has a box.
+ * The key tree. A level is loaded when it is expanded, one page at a time; the next page loads when the end
+ * scrolls into view. The browser lays out only the visible items (see style.css). Search results are shown as
+ * a flat list. In selection mode, each key and directory has a checkbox.
  */
 import { displayKey, prefixEnd } from "./bytes.ts";
 import { h, messageOf, notify } from "./dom.ts";
@@ -10,32 +10,35 @@ import { type Entry, type Level, type LevelRange, nameOf, readLevel } from "./le
 import type { Selected } from "./selection.ts";
 import type { Permission } from "./store.ts";
 
-/** Entries of a level that are read at a time. */
+/** Entries loaded per page. */
 const pageEntries = 200;
 
 interface TreeRange extends Omit<LevelRange, "limit"> {
   readonly depth: number;
-  /** The range begins somewhere in the tree: its entries are shown with all of their names. */
+  /**
+   * The range is shown at the top level although it starts deeper in the tree, so its entries show their full
+   * keys.
+   */
   readonly isRoot?: boolean;
 }
 
-/** So many found keys are listed before somebody asks for more. */
+/** Search results listed before the user must request more. */
 const foundPerPage = 500;
 
 const dirOf = (key: string): string => key.slice(0, key.lastIndexOf("/") + 1);
 
 interface TreeOptions {
   readonly onOpen: (key: string) => void;
-  /** What is selected has changed. */
+  /** Called when the selection changes. */
   readonly onCheck: () => void;
 }
 
 export class KeyTree {
   readonly element = h("ul", { class: "tree", role: "tree", "aria-label": "Keys" });
   readonly #options: TreeOptions;
-  /** Ends what nobody waits for any more: something else is to be shown. */
+  /** Aborts the current listing or search when another one starts. */
   #search = new AbortController();
-  /** Who scrolls to the end of a page gets the next. */
+  /** Loads the next page when the end of a page scrolls into view. */
   readonly #ends = new IntersectionObserver((seen) => {
     for (const { isIntersecting, target } of seen) {
       if (isIntersecting) target.querySelector("button")?.click();
@@ -47,7 +50,7 @@ export class KeyTree {
     this.element.addEventListener("keydown", (event) => this.#onKey(event));
   }
 
-  /** What is selected, without what lies in a selected folder. */
+  /** The selected items, excluding those inside a selected directory. */
   get selected(): Selected[] {
     const items = this.element.querySelectorAll<HTMLElement>('[aria-checked="true"]');
     return [...items].map((item) => ({
@@ -56,7 +59,7 @@ export class KeyTree {
     }));
   }
 
-  /** Whether keys and folders have boxes. */
+  /** Shows or hides the checkboxes. */
   set isSelecting(isSelecting: boolean) {
     this.element.classList.toggle("selecting", isSelecting);
     this.element.setAttribute("aria-multiselectable", String(isSelecting));
@@ -70,7 +73,7 @@ export class KeyTree {
     return this.element.classList.contains("selecting");
   }
 
-  /** Selects all that is listed on the first level, or none of it if all is selected. */
+  /** Selects all top-level items, or clears the selection if all are already selected. */
   toggleAll(): void {
     const items = [...this.element.children].filter((item) => item.hasAttribute("aria-checked"));
     const isAll = items.every((item) => item.getAttribute("aria-checked") === "true");
@@ -78,7 +81,7 @@ export class KeyTree {
     this.#options.onCheck();
   }
 
-  /** What lies in a folder is selected with it, and not by itself. */
+  /** Sets an item's state and clears that of its descendants, which a directory's selection implies. */
   #check(item: Element, isChecked: boolean): void {
     item.setAttribute("aria-checked", String(isChecked));
     for (const inner of item.querySelectorAll('ul [aria-checked="true"]')) {
@@ -92,7 +95,7 @@ export class KeyTree {
     this.#options.onCheck();
   }
 
-  /** Lists keys that have `part` anywhere in them. `tell` hears how far the search is. */
+  /** Lists the keys that contain `part`. `onProgress` receives status messages. */
   async find(
     part: string,
     permissions: readonly Permission[] | undefined,
@@ -123,14 +126,14 @@ export class KeyTree {
     if (listed === 0) this.#offerDeleted(part);
   }
 
-  /** A key that was deleted still has a history, and no place in the tree. */
+  /** Offers to open `key` directly, since a deleted key has a history but is not in the tree. */
   #offerDeleted(key: string): void {
     const open = () => this.#options.onOpen(key);
     const button = h("button", { class: "quiet", onclick: open }, "Was there a key of this name?");
     this.element.append(h("li", { class: "more", role: "none" }, button));
   }
 
-  /** Resolves when somebody wants to see more, or nobody wants anything of the search. */
+  /** Resolves when the user requests more results or the search is aborted. */
   #moreWanted(search: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const more = h("li", { class: "more", role: "none" }, h("button", { class: "quiet" }, "Show more"));
@@ -156,7 +159,7 @@ export class KeyTree {
     if (first && !this.element.querySelector('[tabindex="0"]')) first.tabIndex = 0;
   }
 
-  /** Shows all keys, or what a user may see of them. */
+  /** Shows all keys that the user may read. */
   async show(permissions: readonly Permission[] | undefined): Promise<void> {
     const shown = this.#begin();
     if (permissions === undefined) {
@@ -184,12 +187,12 @@ export class KeyTree {
     }
     this.#makeFocusable();
     const items = this.element.querySelectorAll<HTMLElement>("[role=treeitem]");
-    // A folder alone, as the "/" that all keys begin with, is in the way.
+    // Expand a sole top-level directory, such as a "/" that prefixes all keys.
     if (items.length === 1 && items[0]?.hasAttribute("aria-expanded"))
       this.#open(items[0], items[0].dataset["key"]!, 1);
   }
 
-  /** Marks the key that is shown beside the tree. */
+  /** Highlights the key that is shown in the detail pane. */
   mark(key: string | undefined): void {
     for (const item of this.element.querySelectorAll<HTMLElement>("[role=treeitem]")) {
       item.setAttribute("aria-selected", String(item.dataset["key"] === key));
@@ -203,7 +206,7 @@ export class KeyTree {
     let level: Level;
     try {
       level = await readLevel(asked);
-      // Something else is shown by now.
+      // Another listing has replaced this one.
       if (signal.aborted) return;
     } catch (error) {
       if (signal.aborted) return;
@@ -262,7 +265,9 @@ export class KeyTree {
 
   #counting: Promise<void> = Promise.resolve();
 
-  /** Counts follow what people wait for, one page after the other. */
+  /**
+   * Loads the directory counts in the background, one page at a time, so that they do not delay the listing.
+   */
   #countLater(range: LevelRange, items: readonly HTMLElement[]): void {
     this.#counting = this.#counting.then(async () => {
       if (!items.some(({ isConnected }) => isConnected)) return;
@@ -310,7 +315,7 @@ export class KeyTree {
     item.focus();
   }
 
-  /** The keys of the ARIA pattern for trees. */
+  /** Keyboard handling as specified by the ARIA tree pattern. */
   #onKey(event: KeyboardEvent): void {
     const item = (event.target as HTMLElement).closest<HTMLElement>("[role=treeitem]");
     if (!item || event.target instanceof HTMLButtonElement) return;

@@ -11,7 +11,7 @@ describe("a value that is saved", () => {
     assert.equal(await kindOfProblem("/a", "[1, 2]", "[1]"), undefined);
     assert.equal(await kindOfProblem("/a", "a: 1\nb: [\n", "a: 1\nb: 2\n"), "YAML");
     assert.equal(await kindOfProblem("/a", "a: 1\nb: [1]\n", "a: 1\nb: 2\n"), undefined);
-    // It was neither before.
+    // The previous value was neither JSON nor YAML.
     assert.equal(await kindOfProblem("/a", "{{ other }}", "{{ template }}"), undefined);
     assert.equal(await kindOfProblem("/a", "anything [", "some text"), undefined);
     assert.equal(await kindOfProblem("/a", "key: [", "key: ]\nbroken: before\n"), undefined);
@@ -34,7 +34,7 @@ describe("a value that is saved", () => {
     const started = performance.now();
     assert.equal(await kindOfProblem("/a", `${"\n".repeat(100_000)}!`), undefined);
     assert.equal(await kindOfProblem("/a", `${" \n#\n".repeat(50_000)}!`), undefined);
-    // It takes a few milliseconds.
+    // This takes a few milliseconds.
     assert.ok(performance.now() - started < 5_000);
   });
 

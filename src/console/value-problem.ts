@@ -1,11 +1,13 @@
-/** Whether a value is still what it was meant to be: JSON or YAML. */
+/** Validates values that are meant to be JSON or YAML. */
 
 type Kind = "JSON" | "YAML" | undefined;
 
-/** After comments and empty lines: a document's mark, a key of a mapping, or an item of a list. */
+/** Matches a document marker, mapping key or list item after any comments and blank lines. */
 const yamlBegin = /^(?:[ \t\r]*(?:#.*)?\n)*(?:---|[\w.-]+:(?:\s|$)|- )/;
 
-/** What the key's name says, or what the value was before; of a new one, what it looks like. */
+/**
+ * Infers the intended format from the key's extension, else from the previous value, else from the new value.
+ */
 async function kindOf(key: string, value: string, before?: string): Promise<Kind> {
   const [, suffix] = /\.(json|ya?ml)$/i.exec(key) ?? [];
   if (suffix) return suffix.toLowerCase() === "json" ? "JSON" : "YAML";
@@ -26,13 +28,16 @@ function jsonProblem(text: string): string | undefined {
   }
 }
 
-/** The library is only loaded for those who save YAML. */
+/** The YAML library is loaded on demand. */
 async function yamlProblem(text: string): Promise<string | undefined> {
   const { problemInYaml } = await import("./yaml/problem-in-yaml.ts");
   return problemInYaml(text);
 }
 
-/** What is wrong with a value that was meant to be JSON or YAML; undefined if nothing is, or if it is neither. */
+/**
+ * Returns the syntax error in a value that is meant to be JSON or YAML, or undefined if it is valid or is
+ * neither.
+ */
 export async function problemOf(
   key: string,
   value: string,

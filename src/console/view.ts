@@ -1,16 +1,16 @@
-/** What a view is to the frame around it. */
+/** The interface between a view and the application shell. */
 import type { Permission } from "./store.ts";
 
 export interface Shared {
-  /** What the user may do; undefined: everything. */
+  /** The user's permissions, or undefined if access is unrestricted. */
   readonly permissions: readonly Permission[] | undefined;
 }
 
 export interface View {
   readonly element: HTMLElement;
-  /** The rest of the address has changed. */
+  /** Called with the part of the URL fragment after the view's name whenever it changes. */
   show(path: string): void;
-  /** The view is left: what runs on its behalf ends. */
+  /** Called when the user navigates away. Stops the view's background work. */
   leave(): void;
 }
 

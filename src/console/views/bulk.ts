@@ -1,4 +1,4 @@
-/** What is done with several keys at once: export, delete, import. */
+/** Bulk actions on keys: export, delete and import. */
 import { displayKey } from "../bytes.ts";
 import { ask, notify } from "../dom.ts";
 import { chooseFile, download } from "../files.ts";
@@ -15,7 +15,7 @@ export async function exportSelected(selected: readonly Selected[]): Promise<voi
   notify(`Exported ${keysText(lines.length)}.`);
 }
 
-/** Names that a question lists. */
+/** Maximum number of names listed in the confirmation dialog. */
 const namesMax = 5;
 
 export async function deleteSelected(selected: readonly Selected[], onDone: () => void): Promise<void> {

@@ -1,4 +1,4 @@
-/** The first page: whether all is well, and what is not. */
+/** The cluster overview, which is the console's start page. */
 import { call } from "../api.ts";
 import { humanBytes } from "../bytes.ts";
 import { careFacts, isDiskFull } from "../care.ts";
@@ -79,7 +79,7 @@ function headline({ members = [], leader = "0", alarms = [] }: ClusterState): HT
 const votersOf = (members: readonly MemberState[]) => members.filter(({ member }) => !member.isLearner);
 const quorumOf = (voters: readonly MemberState[]): number => Math.floor(voters.length / 2) + 1;
 
-/** What the next failure would mean. */
+/** Describes whether the cluster can tolerate another failure. */
 function spareText(members: readonly MemberState[]): string {
   const voters = votersOf(members);
   const spare = voters.filter(({ status }) => status !== undefined).length - quorumOf(voters);
@@ -88,7 +88,7 @@ function spareText(members: readonly MemberState[]): string {
     : "The others answer all calls. If one more of them fails, nothing can be written.";
 }
 
-/** Without a leader no member is healthy. What helps is to know how many are missing. */
+/** Without a leader no member is healthy, so report how many are reachable instead. */
 function withoutLeader(members: readonly MemberState[]): HTMLElement[] {
   const voters = votersOf(members);
   const needed = quorumOf(voters);
@@ -109,7 +109,7 @@ function clusterFacts({ members = [], leader = "0", alarms = [] }: ClusterState)
   const leading = members.find(({ member }) => member.ID === leader);
   const seconds = (Date.now() - cluster.leaderSince) / 1_000;
   const versions = [...new Set(statuses.flatMap(({ version }) => version ?? []))].sort();
-  // An etcd tells its version and no more.
+  // An etcd member reports only its version.
   const fullest = statuses
     .filter(({ dbSize }) => dbSize !== undefined)
     .map(({ dbSize = "0", dbSizeQuota = "0" }) => [Number(dbSize), Number(dbSizeQuota)] as const)
@@ -128,7 +128,7 @@ function clusterFacts({ members = [], leader = "0", alarms = [] }: ClusterState)
   ];
 }
 
-/** From this part of the quota on it is time to do something. */
+/** Database sizes at or above this fraction of the quota are flagged. */
 const nearlyFull = 0.8;
 
 function quotaFact(size: number, quota: number): Fact {
@@ -205,7 +205,7 @@ function cardOf(state: MemberState, { header, leader, members = [] }: ClusterSta
 
 const isLeaderless = (complaint: string): boolean => complaint === "etcdserver: no leader";
 
-/** Only a member that answers, and follows somebody, wears its role. */
+/** Shows the member's role only if it responds and has a leader. */
 function tagOf({ status, problem = "" }: MemberState, role: string): HTMLElement {
   if (status === undefined) {
     return problem === ""

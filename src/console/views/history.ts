@@ -1,4 +1,4 @@
-/** The past of a key: its versions with their times, what differs between two of them, and a way back to each. */
+/** A key's history: its versions with timestamps, a diff of any two, and a way to restore each. */
 import { textOf } from "../bytes.ts";
 import { indentJson, toHex } from "../decode-value.ts";
 import { diffLines, foldLines } from "../diff-lines.ts";
@@ -6,12 +6,12 @@ import { h, replace, tableHead } from "../dom.ts";
 import { type Author, authorsOf, historyOf, type RevisionTime, timesOf, type Version } from "../store.ts";
 import { clockTime } from "../times.ts";
 
-/** More versions than these are not listed. */
+/** Maximum number of versions listed. */
 const versionsMax = 200;
 
 interface HistoryOptions {
   readonly key: string;
-  /** Somebody wants to see a version; `time` says when it was made. */
+  /** Called when the user opens a version. `time` is its formatted timestamp. */
   readonly onOpen: (version: Version, time: string) => void;
 }
 
@@ -36,7 +36,7 @@ export async function fillHistory(section: HTMLElement, options: HistoryOptions)
     if (!box.checked) chosen.delete(version);
     else {
       chosen.add(version);
-      // Two are compared: the one chosen first makes room.
+      // At most two can be selected, so deselect the one chosen first.
       const [oldest] = chosen;
       if (chosen.size > 2 && oldest) {
         chosen.delete(oldest);
@@ -83,7 +83,10 @@ export async function fillHistory(section: HTMLElement, options: HistoryOptions)
   section.scrollIntoView({ block: "nearest" });
 }
 
-/** A member that was away when a revision was made knows only that it was there at some time. */
+/**
+ * Formats a revision's timestamp. A member that was offline when the revision was made knows only an upper
+ * bound.
+ */
 export function timeText({ timeMs = "0", isUncertain }: RevisionTime = {}): string {
   if (timeMs === "0") return "";
   return `${isUncertain ? "before " : ""}${clockTime(Number(timeMs))}`;

@@ -1,4 +1,4 @@
-/** One key: its value, what can be done with it, and its past. */
+/** The detail pane for one key: its value, actions and history. */
 import { displayKey, fromText, textOf, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
 import { guessFormat, toHex } from "../decode-value.ts";
@@ -11,7 +11,7 @@ import { fillHistory } from "./history.ts";
 import { valuePane } from "./value-pane.ts";
 
 interface Options extends Shared {
-  /** A key has come or gone. */
+  /** Called when a key is created or deleted. */
   readonly onChanged: () => void;
 }
 
@@ -21,7 +21,7 @@ export async function showKey(pane: HTMLElement, key: string, options: Options):
   let version: Version | undefined;
   try {
     version = await getKey(key);
-    // By now the pane shows something else.
+    // The pane has been replaced in the meantime.
     if (!reading.isConnected) return;
   } catch (error) {
     if (!reading.isConnected) return;
@@ -56,11 +56,11 @@ function factsOf(version: Version): HTMLElement {
 class KeyPane {
   readonly #pane: HTMLElement;
   readonly #key: string;
-  /** Undefined: there is no such key now. */
+  /** Undefined if the key does not currently exist. */
   readonly #version: Version | undefined;
   readonly #options: Options;
   readonly #canWrite: boolean;
-  /** The newest version, or one that was opened from the history. */
+  /** Holds the latest version, or one opened from the history. */
   readonly #shown = h("div", {});
   readonly #history = h("section", { "aria-label": "History" });
 
@@ -177,7 +177,7 @@ class KeyPane {
   }
 }
 
-/** A text field would change what is no plain text, and turn line ends of Windows into others. */
+/** Whether a textarea preserves the value. It would corrupt binary data and normalize CRLF line endings. */
 function isSafeToType(value: string): boolean {
   return ["text", "json"].includes(guessFormat(value)) && !value.includes("\r");
 }

@@ -1,4 +1,4 @@
-/** What is stored: the tree beside one key. */
+/** The Keys view: the key tree next to the detail pane. */
 import { displayKey, fromUrl, parseKey, toUrl } from "../bytes.ts";
 import { action, h, messageOf, notify, replace } from "../dom.ts";
 import type { Permission } from "../store.ts";
@@ -36,7 +36,7 @@ class KeysView implements View {
     { class: "danger", onclick: action(() => this.#deleteSelected()) },
     "Delete",
   );
-  /** Where the key lies that is shown: a new one may belong there as well. */
+  /** The directory of the displayed key, used as the default prefix for a new key. */
   #dir = "";
 
   constructor(permissions: readonly Permission[] | undefined) {
@@ -45,7 +45,7 @@ class KeysView implements View {
       event.preventDefault();
       this.#load();
     };
-    // The small cross in the field, and emptying it, bring the tree back.
+    // Clearing the search field restores the tree.
     this.#search.addEventListener("input", () => this.#search.value === "" && this.#load());
     const side = h(
       "section",

@@ -1,4 +1,4 @@
-/** Leases, with the time that each has left. */
+/** The Leases view, which shows each lease's remaining TTL. */
 import { call } from "../api.ts";
 import { displayKey, fromBase64, toUrl } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
@@ -6,7 +6,7 @@ import { action, ask, h, messageOf, notify, replace, tableHead } from "../dom.ts
 import { humanSeconds } from "../times.ts";
 import type { MakeView, View } from "../view.ts";
 
-/** The time left is asked for so many leases; of others the id is shown. */
+/** Maximum number of leases whose TTL is fetched. The rest show only their ID. */
 const detailedMax = 200;
 const askedAtOnce = 8;
 const refreshMs = 15_000;
@@ -15,7 +15,7 @@ const tickMs = 500;
 interface Lease {
   readonly id: string;
   readonly grantedTtl: number;
-  /** `performance.now()` at which it ends; undefined if it was not asked for. */
+  /** The expiry in `performance.now()` time, or undefined if the TTL was not fetched. */
   readonly endsAt: number | undefined;
   readonly keys: readonly string[];
 }
@@ -43,7 +43,7 @@ async function readLeases(): Promise<Lease[]> {
     {},
     { isLocal: true },
   );
-  // Only a leader knows the time that they have left.
+  // Only the leader knows the remaining TTLs.
   const detailed = cluster.hasLeader ? detailedMax : 0;
   const ids = leases.map(({ ID }) => ID);
   const found: Lease[] = [];

@@ -1,4 +1,4 @@
-/** Plots of this member, from what it tells Prometheus. */
+/** The Metrics view, which plots the local member's Prometheus metrics. */
 import { humanBytes } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
 import { h, messageOf, replace } from "../dom.ts";
@@ -7,9 +7,9 @@ import { type Line, Plot } from "../plot.ts";
 import type { MakeView, View } from "../view.ts";
 
 const everyMs = 2_000;
-/** Between the first look and the second: there are no rates before that. */
+/** A shorter delay before the second scrape, since rates need two samples. */
 const firstMs = 500;
-/** What of time the plots show, at most and at first. */
+/** The maximum and the initial time range of the plots. */
 const spanMs = 300_000;
 const spanMinMs = 60_000;
 
@@ -23,7 +23,7 @@ const seconds = (value: number): string =>
       : `${value.toFixed(1)} s`;
 const whole = (value: number): string => Math.round(value).toLocaleString("en");
 
-/** A line's next value from two looks at the metrics. */
+/** Computes a line's next value from two consecutive scrapes. */
 type Measure = (before: Samples, now: Samples, elapsedSeconds: number) => number | undefined;
 
 interface Chart {
@@ -107,7 +107,7 @@ class MetricsView implements View {
       values: [],
     })),
   }));
-  /** Of all values. */
+  /** The timestamps shared by all lines. */
   readonly #times: number[] = [];
   #before: { at: number; samples: Samples } | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -135,7 +135,10 @@ class MetricsView implements View {
     clearTimeout(this.#timer);
   }
 
-  /** Members do not tell each other their metrics, so a page has one member's. */
+  /**
+   * Names the member whose metrics are shown and links to the others, since members do not share these
+   * metrics.
+   */
   #showWhose(): void {
     const { header, members = [] } = cluster.state ?? {};
     const others = members.filter(({ member }) => member.ID !== header?.memberId);
@@ -174,7 +177,7 @@ class MetricsView implements View {
     this.#times.push(now.at);
     const isOver = this.#times[0]! < fromMs;
     if (isOver) this.#times.shift();
-    // The lines come in from the right, and have all of the plot after a while.
+    // The lines enter from the right and gradually fill the plot.
     const span = { fromMs: Math.max(fromMs, Math.min(this.#times[0]!, now.at - spanMinMs)), toMs: now.at };
     for (const { chart, lines, plot } of this.#shown) {
       Object.values(chart.lines).forEach((measure, i) => {

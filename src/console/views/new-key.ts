@@ -1,15 +1,15 @@
-/** A new key, with a lease if somebody wants one. */
+/** The dialog for creating a key, optionally with a lease. */
 import { call } from "../api.ts";
 import { fromText, parseKey, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
 import { ask, notify } from "../dom.ts";
 import { putIfUnchanged } from "../store.ts";
 
-/** Leases to choose from. */
+/** Maximum number of existing leases offered. */
 const leasesMax = 100;
 const [none, another] = ["none", "a new one"];
 
-/** `dir` is where the name begins. */
+/** `dir` is the initial content of the key field. */
 export async function newKey(dir: string, onDone: () => void): Promise<void> {
   const leases = await existingLeases();
   await ask({
@@ -37,7 +37,10 @@ export async function newKey(dir: string, onDone: () => void): Promise<void> {
   });
 }
 
-/** In hexadecimal, as everywhere. Without a leader there are none to be had, and a new key cannot be put either. */
+/**
+ * Returns lease IDs in hexadecimal. Returns none without a leader, in which case the key cannot be created
+ * anyway.
+ */
 async function existingLeases(): Promise<string[]> {
   const { leases = [] } = await call<{ leases?: { ID: string }[] }>("Lease/LeaseLeases").catch(() => ({
     leases: [],
@@ -45,7 +48,7 @@ async function existingLeases(): Promise<string[]> {
   return leases.slice(0, leasesMax).map(({ ID }) => BigInt(ID).toString(16));
 }
 
-/** A lease that was granted for nothing is taken back. */
+/** Calls `put` with the chosen lease's ID. A newly granted lease is revoked if `put` fails. */
 async function withLease(lease: string, seconds: string, put: (id: string) => Promise<void>): Promise<void> {
   if (lease === none) return put("0");
   if (lease !== another) return put(String(BigInt(`0x${lease}`)));

@@ -1,4 +1,4 @@
-/** Users, roles and what they may do. */
+/** The Users view: users, roles and permissions. */
 import { call } from "../api.ts";
 import { displayKey, fromBase64, parseKey, prefixEnd, toBase64 } from "../bytes.ts";
 import { action, ask, h, messageOf, notify, replace } from "../dom.ts";
@@ -46,7 +46,7 @@ export const usersView: MakeView = () => {
       replace(body, h("p", { class: "problem", role: "alert" }, messageOf(error))),
     );
   };
-  /** Does something, says so, and shows how things are then. */
+  /** Makes a call, shows a confirmation and reloads the view. */
   const change: Change = async (method, request, done) => {
     await call(method, request);
     notify(done);

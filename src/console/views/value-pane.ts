@@ -1,4 +1,4 @@
-/** A value as text, JSON, hex, or what Kubernetes stored. */
+/** Displays a value as text, JSON, hex or a Kubernetes object. */
 import { bytesOf, humanBytes, textOf } from "../bytes.ts";
 import { decodeKubernetes, type Format, guessFormat, hexDump, indentJson } from "../decode-value.ts";
 import { h, replace } from "../dom.ts";
@@ -12,10 +12,10 @@ const names: Readonly<Record<Format, string>> = {
   kubernetes: "Kubernetes",
 };
 
-/** What is shown of a long text. */
+/** Longer text is truncated for display. */
 const charactersMax = 512 * 1024;
 
-/** `key` names the file that the value can be saved as. */
+/** `key` determines the file name for downloads. */
 export function valuePane(key: string, value: string): HTMLElement {
   const body = h("div", { class: "value" });
   const guessed = guessFormat(value);
@@ -41,7 +41,7 @@ export function valuePane(key: string, value: string): HTMLElement {
   };
   show(guessed);
   const size = h("span", { class: "dim grow" }, humanBytes(value.length));
-  // What is no text is copied as it is shown.
+  // Binary values are copied as displayed.
   const copy = () => copyText(text ?? body.textContent ?? "");
   const save = () => download(textOf(key.split("/").at(-1)!) || "value", [bytesOf(value)]);
   return h(

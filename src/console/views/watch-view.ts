@@ -1,4 +1,4 @@
-/** Events as they happen. */
+/** The Watch view, which shows events live. */
 import { displayKey, fromUrl, parseKey, toUrl } from "../bytes.ts";
 import { h, messageOf, replace, tableHead } from "../dom.ts";
 import { timesOf, type Version, watch } from "../store.ts";
@@ -6,9 +6,9 @@ import { clockTime } from "../times.ts";
 import type { MakeView, View } from "../view.ts";
 import { preview, timeText } from "./history.ts";
 
-/** The newest so many are kept. */
+/** Maximum number of rows kept; the oldest are dropped. */
 const rowsMax = 500;
-/** After a connection is lost, so long until the next try. */
+/** Delay before reconnecting. */
 const retryMs = 1_000;
 
 export const watchView: MakeView = () => new WatchView();
@@ -25,7 +25,7 @@ class WatchView implements View {
   readonly #body = h("tbody", {});
   #controller: AbortController | undefined;
   #seen = 0;
-  /** Rows that the next picture will show, the newest last. */
+  /** Rows to add in the next animation frame, oldest first. */
   #undrawn: Row[] = [];
 
   constructor() {
@@ -87,7 +87,8 @@ class WatchView implements View {
     this.#state.textContent = "Connecting…";
     let startRevision = Number(this.#from.value || 0);
     const what = { key: parseKey(this.#prefix.value), isPrefix: !this.#exact.checked, signal };
-    // Over plain HTTP a browser has six connections to a server, for all of its tabs: only those in view take one.
+    // Over HTTP/1.1 a browser has six connections per server across all tabs, so only visible tabs keep a
+    // watch open.
     let connection = new AbortController();
     document.addEventListener("visibilitychange", () => connection.abort(), { signal });
     while (!signal.aborted) {
@@ -102,7 +103,7 @@ class WatchView implements View {
         for await (const { events, header, isPart } of watch({ ...what, startRevision, signal: end })) {
           connectedAt ??= Number(header.revision ?? 0);
           this.#add(events, connectedAt);
-          // The header may be ahead of events that are still on their way.
+          // The header's revision may be ahead of events that have not arrived yet.
           const last = events.at(-1)?.modRevision;
           if (last !== undefined) startRevision = isPart ? last : last + 1;
           else if (startRevision === 0) startRevision = Number(header.revision ?? 0) + 1;
@@ -121,7 +122,10 @@ class WatchView implements View {
     return this.#seen === 1 ? "1 event" : `${this.#seen} events`;
   }
 
-  /** What was before revision `connectedAt` is told now, and has happened at another time. */
+  /**
+   * Adds rows for `events`. Events up to revision `connectedAt` are replayed history, so the current time
+   * does not apply to them.
+   */
   #add(events: readonly Version[], connectedAt: number): void {
     this.#seen += events.length;
     if (events.length === 0) return;
@@ -151,11 +155,11 @@ class WatchView implements View {
 
 interface Row {
   readonly event: Version;
-  /** Undefined: the server has to be asked. */
+  /** Undefined if the timestamp must be fetched from the server. */
   readonly time: string | undefined;
 }
 
-/** Whoever may not ask, or asks in vain, sees no times. */
+/** Fetches timestamps for replayed events. The cells stay empty if the request is denied or fails. */
 async function fillTimes(cells: ReadonlyMap<number, readonly HTMLElement[]>): Promise<void> {
   const times = await timesOf([...cells.keys()]).catch(() => undefined);
   for (const [revision, some] of cells) {

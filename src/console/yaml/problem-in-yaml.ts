@@ -1,11 +1,11 @@
-/** Part of the page that is only loaded when YAML is saved: see .ci/make/console.ts. */
+/** A separate bundle that is loaded only when YAML is saved. See .ci/make/console.ts. */
 import { parseAllDocuments } from "yaml";
 
-/** What is wrong with a text as YAML, and where; undefined if nothing is. */
+/** Returns the first YAML syntax error with its position, or undefined if the text is valid. */
 export function problemInYaml(text: string): string | undefined {
   const documents = parseAllDocuments(text);
   if (!Array.isArray(documents)) return undefined;
-  // The lines after the first show the place, for those with a terminal.
+  // Drop the source excerpt after the first line, which is formatted for a terminal.
   return documents
     .flatMap(({ errors }) => errors)[0]
     ?.message.split("\n")[0]

@@ -1,4 +1,7 @@
-/** Chromium, driven by playwright-core. It is not downloaded: the system's is used (`ETCLITE_CHROMIUM`, or the usual path). */
+/**
+ * Launches the system's Chromium (`ETCLITE_CHROMIUM` or a standard path) through playwright-core. Nothing is
+ * downloaded.
+ */
 import { existsSync } from "node:fs";
 import { type Browser, chromium } from "playwright-core";
 

@@ -1,4 +1,4 @@
-/** The console in a browser, for the checks of it. */
+/** Helpers for opening and inspecting the console in a browser. */
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import type { BrowserSuite } from "./protocols.ts";
@@ -13,25 +13,25 @@ export const screens = [
 export const colorSchemes = ["light", "dark"] as const;
 
 export interface ConsoleSuite extends BrowserSuite {
-  /** Where pictures of each view go. */
+  /** Directory for screenshots. */
   readonly pictures: string;
 }
 
 export interface OpenOptions {
   readonly viewport?: { readonly width: number; readonly height: number };
   readonly colorScheme?: "light" | "dark";
-  /** Which view to begin with. */
+  /** The view to open first. */
   readonly at?: string;
 }
 
 export interface OpenPage {
   readonly page: Page;
-  /** What the browser complains of: errors of scripts, and what the security policy has blocked. */
+  /** Script errors and Content Security Policy violations reported by the browser. */
   readonly problems: string[];
   close(): Promise<void>;
 }
 
-/** `url` is a server's. */
+/** Opens the console of the server at `url`. */
 export async function openConsole(
   { browser }: BrowserSuite,
   url: string,
@@ -43,7 +43,7 @@ export async function openConsole(
   const problems: string[] = [];
   page.on("pageerror", (error) => problems.push(error.message));
   page.on("console", (message) => {
-    // What a call was refused with is for the page to show; the browser reports it besides.
+    // The browser also logs failed calls, which the page handles itself.
     const isRefusal = /^Failed to load resource: the server responded with a status of/.test(message.text());
     if (message.type() === "error" && !isRefusal) problems.push(message.text());
   });
@@ -57,7 +57,7 @@ export const node = (page: Page, name: string) =>
 export const picture = ({ pictures }: ConsoleSuite, page: Page, name: string) =>
   page.screenshot({ path: join(pictures, `${name}.png`) });
 
-/** Tables and lists that have to be moved sideways. */
+/** Returns the containers that overflow horizontally. */
 export const tooWide = (page: Page): Promise<string[]> =>
   page.evaluate(`
     [...document.querySelectorAll("main, .scroll, .pane")]
@@ -65,7 +65,7 @@ export const tooWide = (page: Page): Promise<string[]> =>
       .map((box) => box.className + ": " + box.scrollWidth + " of " + box.clientWidth)
   `);
 
-/** Texts and buttons in view with something else on top of their middle. */
+/** Returns the visible texts and controls whose center is covered by another element. */
 export const covered = (page: Page): Promise<string[]> =>
   page.evaluate(`
     [...document.querySelectorAll("button, a, input, select, h1, h2, p, td, dd, .name")].filter((element) => {

@@ -1,4 +1,4 @@
-/** The console, used as a person would: each view, on a desk and on a phone, in light and dark. */
+/** Exercises every console view as a user would, on desktop and phone screens, in light and dark themes. */
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -114,7 +114,7 @@ async function editing(suite: ConsoleSuite, server: ServerProcess): Promise<void
   await page.locator("pre", { hasText: "<b>first</b>" }).waitFor();
   await page.getByRole("button", { name: "Edit" }).click();
   await page.getByRole("textbox", { name: "Value" }).fill("second");
-  // Somebody else is quicker.
+  // Another client modifies the key first.
   await postJson(server.clientPort, "/v3/kv/put", { key: base64("/edit/me"), value: base64("theirs") });
   await page.getByRole("button", { name: "Save" }).click();
   await page.getByText("somebody has changed the key meanwhile").waitFor();
@@ -155,7 +155,7 @@ async function byKeyboard(suite: ConsoleSuite, server: ServerProcess): Promise<v
   await page.keyboard.press("Enter");
   await page.getByRole("button", { name: "Was there a key of this name?" }).click();
   await page.locator("p", { hasText: "There is no such key now." }).waitFor();
-  // Everything that can be pressed has a name.
+  // Every control has an accessible name.
   const nameless = await page.evaluate(`
     [...document.querySelectorAll("button, a, input, select, textarea")].filter((element) => {
       const label = element.labels?.[0]?.textContent ?? "";
@@ -178,7 +178,7 @@ async function manyKeys(suite: ConsoleSuite, server: ServerProcess): Promise<voi
   await node(page, "03/").click();
   await node(page, "050/").waitFor();
   const took = `${Math.round(performance.now() - started)} ms, ${calls} calls`;
-  // Without a machine of its own the suite cannot say much of time. Two levels, and what is counted in them.
+  // The time limit is loose because the host is shared. The calls list two levels and count their keys.
   assert.ok(calls <= 5 && performance.now() - started < 5_000, took);
   console.log(`     ${took}`);
   await page.getByRole("treeitem", { name: "199/", exact: true }).scrollIntoViewIfNeeded();
@@ -233,7 +233,7 @@ async function permissions(suite: ConsoleSuite, server: ServerProcess): Promise<
   await page.locator("pre", { hasText: /^(on|off)$/ }).waitFor();
   assert.equal(await page.getByRole("button", { name: "Edit" }).count(), 0);
   assert.equal(await node(page, "services/").count(), 0);
-  // A search passes over what she may not read.
+  // The search skips keys that the user may not read.
   await page.getByRole("searchbox").fill("e");
   await page.keyboard.press("Enter");
   await page.getByText("2 keys found").waitFor();
@@ -245,7 +245,7 @@ async function permissions(suite: ConsoleSuite, server: ServerProcess): Promise<
   await page.goto(`${server.url}/console#/users`);
   await page.getByText("alice").waitFor();
   await page.screenshot({ path: join(suite.pictures, "users.png") });
-  // The session ends while somebody writes: what is saved after the next login is shown.
+  // The session expires during an edit. The value saved after logging in again must be shown.
   await page.goto(`${server.url}/console#/keys/${toUrl("/features/dark-mode")}`);
   await page.getByRole("button", { name: "Edit" }).click();
   await page.getByRole("textbox", { name: "Value" }).fill("saved late");

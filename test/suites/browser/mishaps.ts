@@ -1,11 +1,11 @@
-/** The console while something is late, large, or does not answer. */
+/** Tests the console with delayed responses, large event bursts and an unresponsive server. */
 import assert from "node:assert/strict";
 import { httpGet, postJson } from "../../support/http.ts";
 import { eventually } from "../../support/report.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
 import { base64, type ConsoleSuite, openConsole, picture, toUrl } from "./console-page.ts";
 
-/** `manyPrefix` is that of very many keys, which are deleted here. */
+/** `manyPrefix` is the prefix of a large set of keys, which these checks delete. */
 export async function tryMishaps(
   suite: ConsoleSuite,
   server: ServerProcess,
@@ -74,7 +74,7 @@ export async function tryMishaps(
     await put("/unseen", "");
     await beSeen(true);
     const row = page.getByRole("row").filter({ has: page.getByRole("link", { name: "/unseen" }) });
-    // When it was put, as the server knows it.
+    // The timestamp of the put, fetched from the server.
     await row.getByText(/\d\d:\d\d:\d\d/).waitFor();
     assert.deepEqual(problems, []);
     await close();

@@ -1,5 +1,5 @@
 /**
- * Runs in the browser: what a page does with connect-web, on a server of another origin. `run.ts` bundles it, and calls
+ * Browser-side code that calls a cross-origin server with connect-web. `protocols.ts` bundles it and calls
  * `window.tryProtocol`.
  */
 import { create, type DescMethodServerStreaming } from "@bufbuild/protobuf";
@@ -23,7 +23,7 @@ export interface Trial {
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (value: Uint8Array | undefined): string => new TextDecoder().decode(value);
 
-/** A browser sends one request and listens: on the wire that is what Watch takes. */
+/** Browsers cannot stream requests. A Watch call with a single request is server-streaming on the wire. */
 const watchMethod = {
   ...Watch.method.watch,
   methodKind: "server_streaming",

@@ -1,4 +1,4 @@
-/** gRPC-web and Connect from a page of another origin, over HTTP/1.1 and, by TLS, HTTP/2. */
+/** Tests gRPC-web and Connect from a cross-origin page, over HTTP/1.1 and over HTTP/2 with TLS. */
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { join } from "node:path";
@@ -50,7 +50,7 @@ export async function tryProtocols(suite: BrowserSuite): Promise<void> {
     });
   }
   await suite.report.check("TLS connections speak HTTP/2", async () => {
-    // A page is told how it came itself, not how calls to other origins go.
+    // A page can see the protocol only of same-origin requests.
     const context = await suite.browser.newContext({ ignoreHTTPSErrors: true });
     const console = await context.newPage();
     await console.goto(`${secure.baseUrl}/console`);
@@ -88,7 +88,7 @@ export async function tryProtocols(suite: BrowserSuite): Promise<void> {
   await Promise.all([plain.stop(), secure.stop()]);
 }
 
-/** The source of what a page does: watches, puts, and closes when it has seen the put. */
+/** Returns a page script that opens a watch, puts a key, and closes the socket on receiving the event. */
 function watchBySocket(baseUrl: string, protocols: readonly string[]): string {
   const [, token] = protocols;
   return `new Promise((resolve, reject) => {
@@ -116,7 +116,7 @@ function watchBySocket(baseUrl: string, protocols: readonly string[]): string {
   })`;
 }
 
-/** Makes the user that there must be before users have to log in. */
+/** Creates the root user, which must exist before authentication can be enabled. */
 export async function makeRoot(port: number): Promise<void> {
   const { status } = await httpPost(port, "/v3/auth/role/add", JSON.stringify({ name: "root" }));
   if (status === 501) skip("this server has no users and roles");
@@ -134,7 +134,7 @@ async function startPlain({ program, folder: dir }: BrowserSuite) {
   };
 }
 
-/** With a certificate that the server makes for itself, which the browser is told to take. */
+/** Starts a server with a self-signed certificate, which the browser is configured to accept. */
 async function startSecure({ program, folder: dir }: BrowserSuite) {
   const clientPort = await freePort();
   const baseUrl = `https://127.0.0.1:${clientPort}`;
@@ -146,7 +146,7 @@ async function startSecure({ program, folder: dir }: BrowserSuite) {
   return { baseUrl, version: "HTTP/2", stop: () => server.stop() };
 }
 
-/** A page of an origin of its own, with the script in it. */
+/** Opens a page on a separate origin with the bundled script loaded. */
 async function openPage({ browser, folder: dir }: BrowserSuite) {
   const script = join(dir, "page.js");
   const source = join(repository, "test", "suites", "browser", "page.ts");

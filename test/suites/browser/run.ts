@@ -1,4 +1,4 @@
-/** `npm run suite -- browser`: a real Chromium against the server, with no proxy between them. */
+/** `npm run suite -- browser` runs a real Chromium directly against the server, without a proxy. */
 import { join } from "node:path";
 import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";

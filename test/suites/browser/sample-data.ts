@@ -1,4 +1,4 @@
-/** Something to look at: written by the JSON gateway. */
+/** Sample data, written through the JSON gateway. */
 import { postJson } from "../../support/http.ts";
 
 const base64 = (text: string | Uint8Array): string => Buffer.from(text).toString("base64");
@@ -6,7 +6,7 @@ const base64 = (text: string | Uint8Array): string => Buffer.from(text).toString
 const delimited = (field: number, bytes: Uint8Array): Uint8Array =>
   Buffer.concat([Buffer.from([(field << 3) | 2, bytes.length]), bytes]);
 
-/** A pod as Kubernetes stores it: a mark, the type, and the object with its metadata. */
+/** Encodes a pod as Kubernetes stores it: magic prefix, type, and the object with its metadata. */
 function pod(namespace: string, name: string): Uint8Array {
   const metadata = Buffer.concat([
     delimited(1, Buffer.from(name)),
@@ -51,7 +51,7 @@ export async function writeSampleData(port: number): Promise<void> {
   }
 }
 
-/** Many keys, in folders: by transactions of a hundred. */
+/** Writes `count` keys in nested directories, 100 per transaction. */
 export async function writeManyKeys(port: number, count: number): Promise<void> {
   for (let at = 0; at < count; at += 100) {
     const success = Array.from({ length: Math.min(100, count - at) }, (_, i) => {

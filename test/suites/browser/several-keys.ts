@@ -1,4 +1,4 @@
-/** Many keys in the console: found by any part, selected, exported, deleted and brought back. */
+/** Tests searching, selecting, exporting, deleting and importing multiple keys in the console. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { postJson } from "../../support/http.ts";
@@ -34,7 +34,7 @@ export async function tryManyAtOnce(suite: ConsoleSuite, server: ServerProcess):
     const boxOf = (name: string) => page.getByRole("treeitem", { name, exact: true }).locator(".box").first();
     await boxOf("shop/").click();
     await page.getByText("1 selected").waitFor();
-    // What lies in a selected folder counts once.
+    // Items inside a selected directory are not counted separately.
     await boxOf("/").click();
     await page.getByText("1 selected").waitFor();
     await boxOf("/").click();
@@ -51,7 +51,7 @@ export async function tryManyAtOnce(suite: ConsoleSuite, server: ServerProcess):
     assert.equal((JSON.parse(readFileSync(file, "utf8")) as unknown[]).length, 252);
     await node(page, "shopping").waitFor();
 
-    // Meanwhile one of them is there again, with another value.
+    // Recreate one of the keys with a different value before the import.
     await put("/shop/text", "newer");
     const chooser = page.waitForEvent("filechooser");
     await page.getByRole("button", { name: "Import" }).click();
@@ -83,7 +83,7 @@ export async function tryManyAtOnce(suite: ConsoleSuite, server: ServerProcess):
     await dialog.getByText("/shop/item/24, /shop/item/240").waitFor();
     await page.keyboard.press("Escape");
     await dialog.waitFor({ state: "detached" });
-    // Without a text the tree is back.
+    // Clearing the search restores the tree.
     await page.getByRole("searchbox").fill("");
     await node(page, "shop/").waitFor();
     await close();

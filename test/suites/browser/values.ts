@@ -1,4 +1,4 @@
-/** One value in the console: copied, downloaded, put back, given a lease, and saved although it is broken. */
+/** Tests copying, downloading and restoring a value, attaching a lease, and saving invalid JSON or YAML. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
@@ -44,7 +44,7 @@ export async function tryValues(suite: ConsoleSuite, server: ServerProcess): Pro
     const { page, close } = await openConsole(suite, server.url, { at: `keys/${toUrl("/values/past")}` });
     await page.getByRole("button", { name: "History" }).click();
     const row = page.getByRole("row", { name: "one" });
-    // It was written a moment ago, from here.
+    // The audit log attributes the write to this host.
     await row.getByText("127.0.0.1").waitFor();
     assert.match((await row.textContent()) ?? "", /\d\d:\d\d:\d\d/);
     await row.getByRole("button", { name: "Open" }).click();
@@ -76,11 +76,11 @@ export async function tryValues(suite: ConsoleSuite, server: ServerProcess): Pro
       await page.getByRole("button", { name: "Save" }).click();
       await question.getByRole("button", { name: "Save it all the same" }).click();
       await question.waitFor({ state: "detached" });
-      // The notice of the first key may still be there: the dialog closes once this one is saved.
+      // The previous key's notification may still be visible, so wait for the dialog to close instead.
       await page.getByRole("dialog").waitFor({ state: "detached" });
       assert.equal(await storedAt(key), broken);
     }
-    // What is well is saved without a question.
+    // A valid value is saved without confirmation.
     await page.goto(`${server.url}/console#/keys/${toUrl("/values/list.yaml")}`);
     await edit(page, "a: 1\nb: [2]\n");
     await page.getByRole("dialog").waitFor({ state: "detached" });

@@ -1,4 +1,4 @@
-/** The console of a cluster that loses its quorum, behind a tunnel: the browser reaches one member only. */
+/** Tests the console of a cluster that loses quorum, through a tunnel that reaches only one member. */
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { connect, createServer } from "node:net";
@@ -20,7 +20,7 @@ import {
 import { makeRoot } from "./protocols.ts";
 import { writeSampleData } from "./sample-data.ts";
 
-/** A call that waits for a leader takes seven seconds. */
+/** A call that waits for a leader takes 7 s, so this limit detects one. */
 const waitedMs = 5_000;
 
 const longestCallMs = (page: Page): Promise<number> =>
@@ -30,7 +30,7 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
   const { program, folder: dir, report } = suite;
   const backups = join(dir, "backups");
   mkdirSync(backups);
-  // Names that no browser can look up.
+  // Advertise a host name that the browser cannot resolve.
   const settings = { "advertise-client-urls": "http://member.invalid:2379", "backup-to": backups };
   const cluster = await ProcessCluster.start({ program, dir: join(dir, "quorum"), size: 3, settings });
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
@@ -42,7 +42,7 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
     for (const { name, viewport } of screens) {
       const { page, problems, close } = await openConsole(suite, url, { at: "", viewport });
       await page.getByRole("heading", { name: "3 of 3 members healthy" }).waitFor();
-      // Only the leader knows of it, and the page may come from another member.
+      // Only the leader reports the backup, and another member may be serving the page.
       await page
         .getByRole("region", { name: "Summary" })
         .getByText(/Newest backup.* ago/)
@@ -88,7 +88,7 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
         await fresh.close();
       }
     }
-    // What needs a leader says so, and at once.
+    // A view that needs a leader reports that immediately.
     await page.goto(`${url}/console#/users`);
     await page.locator("main").getByText("this needs one").waitFor();
     await cluster.startMember(second);
@@ -149,7 +149,7 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
 
 type ClusterMember = ProcessCluster["members"][number];
 
-/** Hands bytes on to a port, as `kubectl port-forward` does. */
+/** Forwards TCP connections to a port, like `kubectl port-forward`. */
 async function openTunnel(to: number): Promise<{ readonly url: string; close(): void }> {
   const server = createServer((socket) => {
     const far = connect(to, "127.0.0.1");
