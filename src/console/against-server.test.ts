@@ -50,7 +50,7 @@ const told = async (key: string) =>
   (await historyOf(key)).map(({ value, isDeleted }) => (isDeleted ? "deleted" : value));
 
 describe("the history of a key", () => {
-  it("is whole, however large its versions are", async () => {
+  it("is complete even with large versions", async () => {
     const values = ["a", "b", "c", "d", "e"].map((letter) => letter.repeat(1_000_000));
     for (const value of values) {
       await putIfUnchanged("/large", value, (await getKey("/large"))?.modRevision ?? 0, { lease: "0" });
@@ -58,7 +58,7 @@ describe("the history of a key", () => {
     assert.deepEqual(await told("/large"), values.toReversed());
   });
 
-  it("ends with a delete, and has what a compaction has left", async () => {
+  it("includes a deletion and the versions that survive compaction", async () => {
     const revisions: number[] = [];
     for (const value of ["one", "two", "three"]) {
       await putIfUnchanged("/short", value, revisions.at(-1) ?? 0, { lease: "0" });
@@ -81,8 +81,8 @@ describe("the history of a key", () => {
   });
 });
 
-describe("a folder of large values", () => {
-  it("is exported and compared whole", async () => {
+describe("a directory of large values", () => {
+  it("is exported and compared completely", async () => {
     const keys = Array.from({ length: 40 }, (_, i) => {
       return {
         key: `/folder/${String(i).padStart(2, "0")}`,
@@ -99,8 +99,8 @@ describe("a folder of large values", () => {
   });
 });
 
-describe("a member that hangs", () => {
-  it("is noticed by who reads and who watches", async () => {
+describe("an unresponsive member", () => {
+  it("fails pending reads and watches", async () => {
     const limits: number[] = [];
     const quickly = (ms: number) => {
       limits.push(ms);
@@ -110,7 +110,7 @@ describe("a member that hangs", () => {
     assert.deepEqual((await events.next()).value?.events, []);
     AbortSignal.timeout = quickly;
     hangs = true;
-    const silent = /the server does not answer/;
+    const silent = /the server is not responding/;
     try {
       await Promise.all([assert.rejects(getKey("/watched"), silent), assert.rejects(events.next(), silent)]);
       assert.ok(cluster.silentSince !== undefined);

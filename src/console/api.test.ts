@@ -3,7 +3,7 @@ import { it } from "node:test";
 import { errors, goStatusText } from "../errors/table.ts";
 import { failure, loginWanted } from "./api.ts";
 
-it("asks for a login when the one before it has ended, and not for a right that is missing", () => {
+it("prompts for a login when the token is missing or invalid, but not when permission is denied", () => {
   let asked = 0;
   loginWanted.handle = () => asked++;
   const { userEmpty, invalidAuthToken, authOldRevision, permissionDenied } = errors;

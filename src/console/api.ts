@@ -4,7 +4,7 @@
  */
 
 /** Shown to the user in place of etcd's "no leader" error. */
-const leaderless = "The cluster has no leader now, and this needs one.";
+const leaderless = "This operation requires a leader, and the cluster has none.";
 
 /** A failed call. `code` is the Connect name of the gRPC status code. */
 export class ApiError extends Error {
@@ -125,7 +125,7 @@ let waiting = new AbortController();
  * responding.
  */
 export function giveUp(): void {
-  waiting.abort(new ApiError("unavailable", "the server does not answer"));
+  waiting.abort(new ApiError("unavailable", "the server is not responding"));
   waiting = new AbortController();
 }
 
@@ -152,7 +152,7 @@ function headers(type: string, isLocal: boolean): Record<string, string> {
 
 /** Converts an error response to an ApiError, and prompts for a login if the error calls for one. */
 export function failure(error: { code?: string; message?: string }): ApiError {
-  const { code = "unknown", message = "the server did not say why" } = error;
+  const { code = "unknown", message = "the server gave no reason" } = error;
   const failed = new ApiError(code, message === "etcdserver: no leader" ? leaderless : message);
   if (failed.wantsLogin) loginWanted.handle();
   return failed;
@@ -160,7 +160,7 @@ export function failure(error: { code?: string; message?: string }): ApiError {
 
 /** Converts a failed HTTP response. One that comes from a proxy carries only a status code. */
 const refusalOf = async (response: Response): Promise<ApiError> =>
-  failure(await response.json().catch(() => ({ message: `a proxy has answered ${response.status}` })));
+  failure(await response.json().catch(() => ({ message: `a proxy returned HTTP ${response.status}` })));
 
 /** Normalizes network errors, whose messages differ between browsers. */
 function unreachable(error: unknown, signal: AbortSignal | null | undefined): never {

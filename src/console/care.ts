@@ -17,7 +17,7 @@ const backupSecondsMax = 3_600;
 
 export function careFacts(members: readonly MemberState[], now = Date.now()): Fact[] {
   const samples = members.flatMap(({ member, metrics = "" }) =>
-    [...samplesIn(metrics)].map((sample) => ({ ...sample, member: member.name || "one" })),
+    [...samplesIn(metrics)].map((sample) => ({ ...sample, member: member.name || "(unnamed)" })),
   );
   const of = (name: string) => samples.filter((sample) => sample.name === name);
   const nameOf = (id = "") =>
@@ -40,7 +40,7 @@ function certificateFact(samples: readonly MemberSample[]): Fact | undefined {
   const { value: days, labels, member } = first;
   return {
     name: "Certificates",
-    text: days < 0 ? "one has ended" : `good for ${humanSeconds(days * 86_400)}`,
+    text: days < 0 ? "expired" : `valid for ${humanSeconds(days * 86_400)}`,
     more: `${labels["use"]}, ${labels["endpoint"]} port of ${member}`,
     isBad: days < certificateDaysMin,
   };
@@ -68,9 +68,9 @@ export const isDiskFull = ({ metrics = "" }: MemberState): boolean =>
 function backupFact(samples: readonly MemberSample[], now: number): Fact | undefined {
   if (samples.length === 0) return undefined;
   const newest = Math.max(...samples.map(({ value }) => value));
-  if (newest === 0) return { name: "Newest backup", text: "none yet", isBad: true };
+  if (newest === 0) return { name: "Latest backup", text: "none yet", isBad: true };
   const seconds = Math.max(0, now / 1_000 - newest);
-  return { name: "Newest backup", text: `${humanSeconds(seconds)} ago`, isBad: seconds > backupSecondsMax };
+  return { name: "Latest backup", text: `${humanSeconds(seconds)} ago`, isBad: seconds > backupSecondsMax };
 }
 
 function diskFact(available: readonly MemberSample[], full: readonly MemberState[]): Fact | undefined {
@@ -78,10 +78,10 @@ function diskFact(available: readonly MemberSample[], full: readonly MemberState
     return {
       name: "Disk",
       text: "full",
-      more: `of ${full.map(({ member }) => member.name || "one").join(", ")}`,
+      more: `on ${full.map(({ member }) => member.name || "(unnamed)").join(", ")}`,
       isBad: true,
     };
   }
   const [least] = [...available].sort((a, b) => a.value - b.value);
-  return least && { name: "Free disk", text: humanBytes(least.value), more: `of ${least.member}` };
+  return least && { name: "Free disk space", text: humanBytes(least.value), more: `on ${least.member}` };
 }

@@ -9,9 +9,9 @@ export async function checkBeforeSaving(key: string, value: string, before?: str
   const { kind, text } = problem;
   let isWanted = false;
   await ask({
-    title: `This is no valid ${kind}`,
+    title: `Invalid ${kind}`,
     text,
-    button: "Save it all the same",
+    button: "Save anyway",
     danger: true,
     submit: async () => {
       isWanted = true;

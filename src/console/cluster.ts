@@ -161,7 +161,7 @@ export function complaintsOf(state: MemberState): string[] {
     const [, id, alarm] = /^(?:memberID:(\d+) )?alarm:(\w+)$/.exec(text) ?? [];
     if (alarm === undefined) return text;
     if (id !== member.ID) return "";
-    return isDiskFull(state) ? "its disk is full" : `has raised the alarm ${alarm}`;
+    return isDiskFull(state) ? "disk is full" : `raised the ${alarm} alarm`;
   });
   return [problem, ...told].filter((text) => text !== "");
 }

@@ -26,13 +26,13 @@ describe("keys as binary strings", () => {
     "\\x41",
   ];
 
-  it("are shown so that they can be typed", () => {
+  it("round-trip through their display form", () => {
     for (const key of keys) assert.equal(parseKey(displayKey(key)), key, JSON.stringify(key));
     assert.equal(displayKey("\x00\xff"), "\\x00\\xff");
     assert.equal(displayKey(fromText("é")), "é");
   });
 
-  it("go into addresses and bytes, and come back", () => {
+  it("round-trip through URLs and byte arrays", () => {
     for (const key of keys) {
       assert.equal(fromUrl(toUrl(key)), key);
       assert.equal(binaryOf(bytesOf(key)), key);
@@ -40,7 +40,7 @@ describe("keys as binary strings", () => {
     assert.equal(textOf("\xff"), undefined);
   });
 
-  it("have prefixes that end", () => {
+  it("have correct prefix range ends", () => {
     assert.equal(prefixEnd("a"), "b");
     assert.equal(prefixEnd("a\xff\xff"), "b");
     assert.equal(prefixEnd("\xff"), "\0");
@@ -49,7 +49,7 @@ describe("keys as binary strings", () => {
 });
 
 describe("values", () => {
-  it("are what they look like", () => {
+  it("have their format detected", () => {
     assert.equal(guessFormat("plain"), "text");
     assert.equal(guessFormat('{"a": 1}'), "json");
     assert.equal(guessFormat("{not json"), "text");
@@ -59,7 +59,7 @@ describe("values", () => {
     assert.equal(guessFormat(""), "text");
   });
 
-  it("show JSON with all digits", () => {
+  it("are indented as JSON without losing precision", () => {
     assert.equal(
       indentJson('{"a":[1,{}],"n":9007199254740993}'),
       '{\n  "a": [\n    1,\n    {}\n  ],\n  "n": 9007199254740993\n}',
@@ -69,7 +69,7 @@ describe("values", () => {
     assert.equal(indentJson('[[],{"a":{}},[1]]'), '[\n  [],\n  {\n    "a": {}\n  },\n  [\n    1\n  ]\n]');
   });
 
-  it("show large JSON at once", () => {
+  it("are indented quickly when large", () => {
     const large = JSON.stringify(Array.from({ length: 20_000 }, (_, id) => ({ id, tags: [] })));
     const started = performance.now();
     assert.deepEqual(JSON.parse(indentJson(large)!), JSON.parse(large));
@@ -77,7 +77,7 @@ describe("values", () => {
     assert.ok(performance.now() - started < 5_000);
   });
 
-  it("name what Kubernetes stored", () => {
+  it("are decoded as Kubernetes objects", () => {
     const field = (number: number, bytes: string) =>
       String.fromCharCode((number << 3) | 2, bytes.length) + bytes;
     const metadata = field(1, "web-1") + field(3, "default");
@@ -96,25 +96,25 @@ describe("values", () => {
       "00000000  30 31 32 33 34 35 36 37  38 39 61 62 63 64 65 66  0123456789abcdef\n" +
         "00000010  00 ff                                             ..",
     );
-    assert.match(hexDump("x".repeat(100), 32), /\.\.\. 68 bytes more$/);
+    assert.match(hexDump("x".repeat(100), 32), /\.\.\. 68 more bytes$/);
   });
 });
 
-describe("a comparison", () => {
-  it("keeps what is the same", () => {
+describe("a diff", () => {
+  it("keeps unchanged lines", () => {
     const lines = diffLines("a\nb\nc\nd", "a\nx\nc\nd\ne").map(({ kind, text }) => `${kind} ${text}`);
     assert.deepEqual(lines, ["same a", "removed b", "added x", "same c", "same d", "added e"]);
   });
 
-  it("folds what is far from a difference, and what is too much", () => {
+  it("folds distant context and truncates long output", () => {
     const many = Array.from({ length: 100 }, (_, i) => `line ${i}`);
     const changed = many.with(50, "x".repeat(5_000));
     const shown = foldLines(diffLines(many.join("\n"), changed.join("\n")));
     assert.equal(shown.length, 10);
-    assert.deepEqual(shown[0], { kind: "folded", text: "… 47 lines the same" });
+    assert.deepEqual(shown[0], { kind: "folded", text: "… 47 lines unchanged" });
     assert.deepEqual(shown[4], { kind: "removed", text: "line 50" });
     assert.deepEqual(shown[5], { kind: "added", text: `${"x".repeat(2_000)}…` });
-    assert.deepEqual(shown[9], { kind: "folded", text: "… 46 lines the same" });
+    assert.deepEqual(shown[9], { kind: "folded", text: "… 46 lines unchanged" });
     const all = Array.from({ length: 50_000 }, (_, i) => ({ kind: "added" as const, text: String(i) }));
     assert.deepEqual(foldLines(all).at(-1), { kind: "folded", text: "… 48000 lines more" });
   });
@@ -134,7 +134,7 @@ describe("metrics", () => {
     assert.equal(rate(first, second, "none", 2), undefined);
   });
 
-  it("give quantiles of what has come between", () => {
+  it("give quantiles of the observations between two scrapes", () => {
     assert.equal(quantile(first, second, "t", 0.5), 0.1);
     assert.ok(Math.abs(quantile(first, second, "t", 0.75)! - 0.55) < 1e-9);
     assert.equal(quantile(second, second, "t", 0.5), undefined);

@@ -18,7 +18,7 @@ const kubernetesMark = "k8s\0";
 export function guessFormat(value: string): Format {
   if (value.startsWith(kubernetesMark) && decodeKubernetes(value)) return "kubernetes";
   const text = textOf(value);
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: exactly these make it binary
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: these control characters mark a value as binary
   if (text === undefined || /[\u0000-\u0008\u000e-\u001f]/.test(text)) return "hex";
   return /^\s*[[{]/.test(text) && indentJson(text) !== undefined ? "json" : "text";
 }
@@ -64,7 +64,7 @@ export function hexDump(value: string, bytesMax = 64 * 1024): string {
     const ascii = row.map((c) => (c >= " " && c <= "~" ? c : ".")).join("");
     lines.push(`${at.toString(16).padStart(8, "0")}  ${halves}  ${ascii}`);
   }
-  if (value.length > bytesMax) lines.push(`... ${value.length - bytesMax} bytes more`);
+  if (value.length > bytesMax) lines.push(`... ${value.length - bytesMax} more bytes`);
   return lines.join("\n");
 }
 

@@ -42,7 +42,7 @@ export function foldLines(lines: readonly DiffLine[]): ShownLine[] {
   const shown: ShownLine[] = [];
   let folded = 0;
   const endFold = () => {
-    if (folded > 0) shown.push({ kind: "folded", text: `… ${count(folded)} the same` });
+    if (folded > 0) shown.push({ kind: "folded", text: `… ${count(folded)} unchanged` });
     folded = 0;
   };
   for (const [at, { kind, text }] of lines.entries()) {

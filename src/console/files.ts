@@ -21,7 +21,7 @@ export async function copyText(text: string): Promise<void> {
     else copyBySelection(text);
     notify("Copied.");
   } catch {
-    notify("The browser did not allow it.", "bad");
+    notify("The browser denied clipboard access.", "bad");
   }
 }
 
@@ -32,7 +32,7 @@ function copyBySelection(text: string): void {
   field.select();
   const isCopied = document.execCommand("copy");
   field.remove();
-  if (!isCopied) throw new Error("refused");
+  if (!isCopied) throw new Error("copy command failed");
 }
 
 /** Opens a file picker. Resolves to the chosen file, or undefined if it was cancelled. */

@@ -33,17 +33,19 @@ export function parseKeyFile(text: string): KeyAndValue[] {
   try {
     parsed = JSON.parse(text);
   } catch (error) {
-    throw new Error(`this is no JSON: ${(error as Error).message}`, { cause: error });
+    throw new Error(`invalid JSON: ${(error as Error).message}`, { cause: error });
   }
   const printed = (parsed as { kvs?: unknown } | null)?.kvs;
   const lines = printed ?? parsed;
   if (!Array.isArray(lines)) {
-    throw new Error('expected a list as [{"key": "/a", "value": "b"}], or what etcdctl get -w json prints');
+    throw new Error(
+      'expected a list like [{"key": "/a", "value": "b"}] or the output of etcdctl get -w json',
+    );
   }
   const seen = new Set<string>();
   return lines.map((line: Partial<Line> | null, i) => {
     const found = keyIn(line, i + 1, printed !== undefined);
-    if (seen.has(found.key)) throw new Error(`entry ${i + 1} has the key of an earlier one`);
+    if (seen.has(found.key)) throw new Error(`entry ${i + 1} has a duplicate key`);
     seen.add(found.key);
     return found;
   });
@@ -52,7 +54,7 @@ export function parseKeyFile(text: string): KeyAndValue[] {
 function keyIn(line: Partial<Line> | null, number: number, isPrinted: boolean): KeyAndValue {
   const { key, value = isPrinted ? "" : undefined, encoding } = line ?? {};
   if (typeof key !== "string" || key === "" || typeof value !== "string") {
-    throw new Error(`entry ${number} needs a "key" and a "value", both of them text`);
+    throw new Error(`entry ${number} needs a "key" and a "value", both strings`);
   }
   if (encoding !== undefined && encoding !== "base64") {
     throw new Error(
@@ -63,6 +65,6 @@ function keyIn(line: Partial<Line> | null, number: number, isPrinted: boolean): 
   try {
     return { key: fromBase64(key), value: fromBase64(value) };
   } catch (error) {
-    throw new Error(`entry ${number} is not in base64`, { cause: error });
+    throw new Error(`entry ${number} is not valid base64`, { cause: error });
   }
 }

@@ -54,7 +54,7 @@ function frame(): void {
     themeButton.textContent = `Theme: ${nextTheme()}`;
   });
   document.body.append(
-    h("a", { class: "skip", href: "#main", onclick: skipToMain }, "Skip to the content"),
+    h("a", { class: "skip", href: "#main", onclick: skipToMain }, "Skip to content"),
     h(
       "header",
       { class: "bar" },
@@ -90,7 +90,11 @@ function route(): void {
     const view = tabs[known]!.make({ permissions });
     current = { name: known, view };
     // The cluster view has its own visible heading.
-    replace(main, known !== "cluster" && h("h1", { class: "unseen" }, tabs[known]!.title), view.element);
+    replace(
+      main,
+      known !== "cluster" && h("h1", { class: "visually-hidden" }, tabs[known]!.title),
+      view.element,
+    );
   }
   current.view.show(path);
 }
@@ -110,7 +114,7 @@ async function logIn(): Promise<void> {
   session.end();
   showAccount();
   const text = (await isLeaderless())
-    ? "The cluster has no leader: nobody can log in until it has one."
+    ? "The cluster has no leader. Logging in is not possible until one is elected."
     : undefined;
   await ask({
     title: "Log in",

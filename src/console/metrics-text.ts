@@ -29,7 +29,7 @@ export interface Samples {
 /** Scrapes /metrics from the member that serves the page. */
 export async function readMetrics(): Promise<Samples> {
   const response = await fetchHere("metrics");
-  if (!response.ok) throw new Error(`/metrics answered ${response.status}`);
+  if (!response.ok) throw new Error(`/metrics returned HTTP ${response.status}`);
   return parseMetrics(await response.text());
 }
 

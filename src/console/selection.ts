@@ -161,7 +161,7 @@ export async function writeKeys(
       })),
       success: some.map(({ key, value }) => ({ requestPut: { key: toBase64(key), value: toBase64(value) } })),
     });
-    if (!succeeded) throw new Error("somebody has changed these keys meanwhile");
+    if (!succeeded) throw new Error("these keys were modified concurrently");
     at += some.length;
     onWritten(at);
   }

@@ -31,7 +31,7 @@ export function stateBar(reload: () => void): HTMLElement {
       clearTimeout(relieved);
       const { title, text } = trouble;
       relief = trouble.relief;
-      show("bad", title, text, h("a", { class: "button small", href: "#/cluster" }, "See the members"));
+      show("bad", title, text, h("a", { class: "button small", href: "#/cluster" }, "View members"));
     } else if (relief !== "") {
       relieved = setTimeout(hide, relievedMs);
       const again = () => {
@@ -39,7 +39,7 @@ export function stateBar(reload: () => void): HTMLElement {
         reload();
       };
       const button = h("button", { class: "small", onclick: again }, "Reload");
-      show("good", relief, "What you see may be from before.", button);
+      show("good", relief, "The data shown may be stale.", button);
       relief = "";
     }
   });
@@ -57,25 +57,25 @@ function troubleNow(): Trouble | undefined {
   const { silentSince, hasLeader, leaderSince, ownName, state } = cluster;
   if (silentSince !== undefined) {
     return {
-      title: `There is no answer from ${ownName}`,
-      text: `since ${clockTime(silentSince)}. What you see is from before.`,
-      relief: `${ownName} answers again.`,
+      title: `No response from ${ownName}`,
+      text: `since ${clockTime(silentSince)}. The data shown is stale.`,
+      relief: `${ownName} is responding again.`,
     };
   }
   if (!hasLeader) {
     return {
       title: "The cluster has no leader",
-      text: `since ${clockTime(leaderSince)}. Nothing can be written. What you see is what ${ownName} has itself, and may be old.`,
-      relief: "There is a leader again.",
+      text: `since ${clockTime(leaderSince)}. Writes are unavailable. The data shown is local to ${ownName} and may be stale.`,
+      relief: "A leader has been elected.",
     };
   }
   const { alarms: raised = [], members = [] } = state ?? {};
   const alarms = raised.map(({ alarm }) => alarm);
-  const relief = "The alarm is over.";
+  const relief = "The alarm has been cleared.";
   if (alarms.includes("CORRUPT")) {
     return {
-      title: "Members hold different data.",
-      text: "Nothing can be written until that is mended.",
+      title: "Members have inconsistent data.",
+      text: "Writes are rejected until the corruption is repaired.",
       relief,
     };
   }
@@ -83,7 +83,11 @@ function troubleNow(): Trouble | undefined {
   const full = members.find((member) => isDiskFull(member));
   if (full && raised.every(({ memberID }) => memberID === full.member.ID)) {
     const title = `The disk of ${full.member.name || "this member"} is full.`;
-    return { title, text: "Through it, keys can be read and deleted, and not be written.", relief };
+    return { title, text: "This member accepts reads and deletes but rejects other writes.", relief };
   }
-  return { title: "The store is full.", text: "Keys can be read and deleted, and not be written.", relief };
+  return {
+    title: "The database has reached its quota.",
+    text: "Reads and deletes are accepted; other writes are rejected.",
+    relief,
+  };
 }

@@ -71,9 +71,7 @@ export async function putIfUnchanged(
     success: [{ requestPut: { key: encoded, value: toBase64(value), ...leased } }],
   });
   if (succeeded) return;
-  throw new Error(
-    modRevision === 0 ? "there is such a key already" : "somebody has changed the key meanwhile",
-  );
+  throw new Error(modRevision === 0 ? "the key already exists" : "the key was modified concurrently");
 }
 
 export async function deleteIfUnchanged(key: string, modRevision: number): Promise<void> {
@@ -82,7 +80,7 @@ export async function deleteIfUnchanged(key: string, modRevision: number): Promi
     compare: [{ key: encoded, target: "MOD", result: "EQUAL", modRevision: String(modRevision) }],
     success: [{ requestDeleteRange: { key: encoded } }],
   });
-  if (!succeeded) throw new Error("somebody has changed the key meanwhile");
+  if (!succeeded) throw new Error("the key was modified concurrently");
 }
 
 export interface WatchOptions {
@@ -122,7 +120,7 @@ export async function* watch(options: WatchOptions): AsyncGenerator<WatchAnswer>
       if (answer.canceled) {
         compacted = Number(answer.compactRevision ?? 0);
         if (compacted === 0)
-          throw failure({ message: answer.cancelReason ?? "the server has ended the watch" });
+          throw failure({ message: answer.cancelReason ?? "the server canceled the watch" });
         break;
       }
       if (answer.watchId === "-1") return;

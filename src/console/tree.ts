@@ -115,21 +115,21 @@ export class KeyTree {
       this.#makeFocusable();
       if (listed >= wanted) {
         wanted = listed + foundPerPage;
-        tell(`${count()}, and maybe more`);
+        tell(`${count()}, possibly more`);
         await this.#moreWanted(search);
         if (search.aborted) return;
       }
-      tell(`${count()}, looked at ${lookedAt.toLocaleString("en")}…`);
+      tell(`${count()}, scanned ${lookedAt.toLocaleString("en")}…`);
     }
     if (search.aborted) return;
-    tell(listed === 0 ? "No key has this in it." : `${count()} found`);
+    tell(listed === 0 ? "No matching keys." : `${count()} found`);
     if (listed === 0) this.#offerDeleted(part);
   }
 
   /** Offers to open `key` directly, since a deleted key has a history but is not in the tree. */
   #offerDeleted(key: string): void {
     const open = () => this.#options.onOpen(key);
-    const button = h("button", { class: "quiet", onclick: open }, "Was there a key of this name?");
+    const button = h("button", { class: "quiet", onclick: open }, "Look up a deleted key with this name");
     this.element.append(h("li", { class: "more", role: "none" }, button));
   }
 
@@ -182,7 +182,7 @@ export class KeyTree {
     if (shown.aborted) return;
     if (this.element.childElementCount === 0) {
       const mayRead = permissions?.some((permission) => permission.mayRead) ?? true;
-      const text = mayRead ? "There are no keys yet." : "You have no role that may read keys.";
+      const text = mayRead ? "There are no keys yet." : "None of your roles has read permission.";
       this.element.append(h("li", { class: "empty", role: "none" }, text));
     }
     this.#makeFocusable();

@@ -5,8 +5,8 @@ import { problemOf } from "./value-problem.ts";
 const kindOfProblem = async (key: string, value: string, before?: string) =>
   (await problemOf(key, value, before))?.kind;
 
-describe("a value that is saved", () => {
-  it("has a problem when it is no longer what it was", async () => {
+describe("a value being saved", () => {
+  it("is validated in the format of its previous value", async () => {
     assert.equal(await kindOfProblem("/a", '{"a": 1', '{"a": 1}'), "JSON");
     assert.equal(await kindOfProblem("/a", "[1, 2]", "[1]"), undefined);
     assert.equal(await kindOfProblem("/a", "a: 1\nb: [\n", "a: 1\nb: 2\n"), "YAML");
@@ -17,20 +17,20 @@ describe("a value that is saved", () => {
     assert.equal(await kindOfProblem("/a", "key: [", "key: ]\nbroken: before\n"), undefined);
   });
 
-  it("is what its key says", async () => {
+  it("is validated in the format of its key's extension", async () => {
     assert.equal(await kindOfProblem("/config.json", "text", "text"), "JSON");
     assert.equal(await kindOfProblem("/config.yml", "a: [", ""), "YAML");
     assert.equal(await kindOfProblem("/config.yaml", "just text"), undefined);
   });
 
-  it("is what it looks like when it is new", async () => {
+  it("is validated in its apparent format when it is new", async () => {
     assert.equal(await kindOfProblem("/a", '{"a": }'), "JSON");
     assert.equal(await kindOfProblem("/a", "# settings\nname: x\nlist:\n  - [1\n"), "YAML");
     assert.equal(await kindOfProblem("/a", "10.0.0.1:8080"), undefined);
     assert.equal(await kindOfProblem("/a", "Dear all,\nnothing: [ to see"), undefined);
   });
 
-  it("is looked at quickly, whatever it is", async () => {
+  it("is checked quickly even for pathological input", async () => {
     const started = performance.now();
     assert.equal(await kindOfProblem("/a", `${"\n".repeat(100_000)}!`), undefined);
     assert.equal(await kindOfProblem("/a", `${" \n#\n".repeat(50_000)}!`), undefined);
@@ -38,7 +38,7 @@ describe("a value that is saved", () => {
     assert.ok(performance.now() - started < 5_000);
   });
 
-  it("has a problem with a place", async () => {
+  it("reports the position of a syntax error", async () => {
     const problem = await problemOf("/a.yaml", "a: 1\nb: [2\n");
     assert.match(problem!.text, /at line \d+, column \d+$/);
   });

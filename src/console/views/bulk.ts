@@ -44,14 +44,14 @@ export async function importKeys(onDone: () => void): Promise<void> {
   const different = [...existing.values()].filter(({ isSame }) => !isSame).length;
   await ask({
     title: `Import ${keysText(keys.length)}?`,
-    text: `${file.name}: ${keys.length - existing.size} new, ${existing.size - different} as they are already, ${different} with another value now.`,
+    text: `${file.name}: ${keys.length - existing.size} new, ${existing.size - different} unchanged, ${different} with a different value.`,
     fields:
       different === 0
         ? []
         : [
             {
               name: "overwrite",
-              label: `Overwrite ${different === 1 ? "the one" : `the ${different}`} with another value`,
+              label: `Overwrite ${keysText(different)} with a different value`,
               type: "checkbox",
             },
           ],
@@ -69,7 +69,7 @@ export async function importKeys(onDone: () => void): Promise<void> {
       } catch (error) {
         if (written === 0) throw error;
         const { message } = error as Error;
-        throw new Error(`${written} of ${keysText(wanted.length)} were written, then: ${message}`, {
+        throw new Error(`failed after writing ${written} of ${keysText(wanted.length)}: ${message}`, {
           cause: error,
         });
       }

@@ -24,7 +24,7 @@ export const clusterView: MakeView = () => {
     if (!state) {
       replace(
         summary,
-        h("p", { class: "dim" }, cluster.silentSince === undefined ? "Reading…" : "No answer yet."),
+        h("p", { class: "dim" }, cluster.silentSince === undefined ? "Loading…" : "No response yet."),
       );
       return;
     }
@@ -66,13 +66,13 @@ function headline({ members = [], leader = "0", alarms = [] }: ClusterState): HT
   const known = members.map(isWell);
   const all = members.length;
   const head = (kind: string, text: string) => h("h1", { class: `headline ${kind}` }, text);
-  if (cluster.silentSince !== undefined) return [head("worried", `No answer from ${cluster.ownName}`)];
-  if (known.includes(undefined)) return [head("asking", `Asking ${all} members…`)];
+  if (cluster.silentSince !== undefined) return [head("degraded", `No response from ${cluster.ownName}`)];
+  if (known.includes(undefined)) return [head("pending", `Querying ${all} members…`)];
   if (leader === "0") return withoutLeader(members);
   const healthy = known.filter((well) => well === true).length;
   const text = `${healthy} of ${all} members healthy`;
   if (alarms.length > 0) return [head("bad", text)];
-  if (healthy < all) return [head("worried", text), h("p", {}, spareText(members))];
+  if (healthy < all) return [head("degraded", text), h("p", {}, spareText(members))];
   return [head("good", all === 1 ? "1 member, healthy" : text)];
 }
 
@@ -84,8 +84,8 @@ function spareText(members: readonly MemberState[]): string {
   const voters = votersOf(members);
   const spare = voters.filter(({ status }) => status !== undefined).length - quorumOf(voters);
   return spare > 0
-    ? "The others answer all calls."
-    : "The others answer all calls. If one more of them fails, nothing can be written.";
+    ? "The remaining members are serving all requests."
+    : "The remaining members are serving all requests. One more failure would lose quorum and stop writes.";
 }
 
 /** Without a leader no member is healthy, so report how many are reachable instead. */
@@ -94,13 +94,13 @@ function withoutLeader(members: readonly MemberState[]): HTMLElement[] {
   const needed = quorumOf(voters);
   const missing = voters
     .filter(({ status }) => status === undefined)
-    .map(({ member }) => member.name || "one");
+    .map(({ member }) => member.name || "(unnamed)");
   const answering = voters.length - missing.length;
-  const text = `${answering} of ${voters.length} members ${answering === 1 ? "answers" : "answer"}`;
+  const text = `${answering} of ${voters.length} members responding`;
   const advice =
     answering < needed
-      ? `A leader needs ${needed} of them. ${cluster.ownName} does not reach ${missing.join(" and ")}.`
-      : "That is enough for a leader: there should be one soon.";
+      ? `A quorum requires ${needed}. ${cluster.ownName} cannot reach ${missing.join(" and ")}.`
+      : "That is a quorum, so a leader should be elected soon.";
   return [h("h1", { class: "headline bad" }, text), h("p", {}, advice)];
 }
 
@@ -138,21 +138,22 @@ function quotaFact(size: number, quota: number): Fact {
   return {
     name: "Data",
     text: humanBytes(size),
-    more: `${percent} of the quota of ${humanBytes(quota)}`,
+    more: `${percent} of the ${humanBytes(quota)} quota`,
     isBad: part >= nearlyFull,
   };
 }
 
 const advice: Readonly<Record<string, string>> = {
-  NOSPACE: "The quota is reached: keys can only be read and deleted. Delete some, compact and defragment.",
-  CORRUPT: "Its data differ from the other members'.",
+  NOSPACE:
+    "The quota has been reached: only reads and deletes are accepted. Delete keys, then compact and defragment.",
+  CORRUPT: "Its data differs from that of the other members.",
 };
 
 function alarmNotice({ memberID = "0", alarm = "" }: Alarm, members: readonly MemberState[]): HTMLElement {
   const state = members.find(({ member }) => member.ID === memberID);
   const name = state?.member.name ?? memberID;
   if (state && alarm === "NOSPACE" && isDiskFull(state)) {
-    const text = "Only deletes are taken there. Make room, and it goes on by itself.";
+    const text = "It accepts no writes except deletes. Free disk space and it will resume automatically.";
     return h(
       "div",
       { class: "card alarm", role: "alert" },
@@ -162,8 +163,11 @@ function alarmNotice({ memberID = "0", alarm = "" }: Alarm, members: readonly Me
   }
   const disarm = action(() =>
     ask({
-      title: "Take the alarm back?",
-      text: alarm === "NOSPACE" ? "Make room first, or it will come again." : "Only once the cause is gone.",
+      title: "Disarm the alarm?",
+      text:
+        alarm === "NOSPACE"
+          ? "Free space first, or the alarm will be raised again."
+          : "Disarm it only after the cause has been fixed.",
       button: "Disarm",
       danger: true,
       submit: async () => {
@@ -188,7 +192,7 @@ function cardOf(state: MemberState, { header, leader, members = [] }: ClusterSta
   const complaints = complaintsOf(state).filter((text) => !isLeaderless(text));
   return h(
     "article",
-    { class: well === false ? "card wrong" : "card" },
+    { class: well === false ? "card unhealthy" : "card" },
     h("header", { class: "row" }, h("h2", {}, member.name || "(not started)"), tagOf(state, role)),
     h(
       "p",
@@ -197,7 +201,7 @@ function cardOf(state: MemberState, { header, leader, members = [] }: ClusterSta
       " ",
       (member.clientURLs ?? []).join(" "),
     ),
-    member.ID === header?.memberId && h("p", { class: "dim" }, "This page comes from here."),
+    member.ID === header?.memberId && h("p", { class: "dim" }, "This member serves the console."),
     complaints.map((text) => h("p", { class: "problem" }, text)),
     status?.dbSize !== undefined && memberFacts(status, members),
   );
@@ -209,8 +213,8 @@ const isLeaderless = (complaint: string): boolean => complaint === "etcdserver: 
 function tagOf({ status, problem = "" }: MemberState, role: string): HTMLElement {
   if (status === undefined) {
     return problem === ""
-      ? h("span", { class: "tag" }, "asking…")
-      : h("span", { class: "tag delete" }, "no answer");
+      ? h("span", { class: "tag" }, "querying…")
+      : h("span", { class: "tag delete" }, "no response");
   }
   const lacksLeader = (status.errors ?? []).some(isLeaderless);
   return h("span", { class: `tag ${lacksLeader ? "delete" : role}` }, lacksLeader ? "no leader" : role);
@@ -231,6 +235,6 @@ function memberFacts(
       more: `${humanBytes(Number(status.dbSizeInUse ?? 0))} in use`,
     },
     { name: "Term", text: status.raftTerm ?? "0" },
-    { name: "Behind", text: behind === 1 ? "1 entry" : `${behind.toLocaleString("en")} entries` },
+    { name: "Apply lag", text: behind === 1 ? "1 entry" : `${behind.toLocaleString("en")} entries` },
   ]);
 }

@@ -17,10 +17,10 @@ interface HistoryOptions {
 
 export async function fillHistory(section: HTMLElement, options: HistoryOptions): Promise<void> {
   const { key, onOpen } = options;
-  const reading = h("p", { class: "dim" }, "Reading…");
+  const reading = h("p", { class: "dim" }, "Loading…");
   replace(section, h("h3", {}, "History"), reading);
   const all = await historyOf(key, (count) => {
-    reading.textContent = `Reading… ${count} versions`;
+    reading.textContent = `Loading… ${count} versions`;
   });
   const versions = all.slice(0, versionsMax);
   const revisions = versions.map(({ modRevision }) => modRevision);
@@ -75,7 +75,7 @@ export async function fillHistory(section: HTMLElement, options: HistoryOptions)
   replace(
     section,
     h("h3", {}, "History"),
-    all.length > versionsMax && h("p", {}, `The newest ${versionsMax} of ${all.length} versions:`),
+    all.length > versionsMax && h("p", {}, `The latest ${versionsMax} of ${all.length} versions:`),
     h("div", { class: "scroll" }, h("table", { class: "history" }, head, h("tbody", {}, rows))),
     comparison,
   );

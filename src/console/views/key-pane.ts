@@ -16,7 +16,7 @@ interface Options extends Shared {
 }
 
 export async function showKey(pane: HTMLElement, key: string, options: Options): Promise<void> {
-  const reading = h("p", { class: "dim" }, "Reading…");
+  const reading = h("p", { class: "dim" }, "Loading…");
   replace(pane, reading);
   let version: Version | undefined;
   try {
@@ -47,7 +47,7 @@ function factsOf(version: Version): HTMLElement {
   const id = lease !== "0" && h("a", { href: "#/leases", class: "mono" }, BigInt(lease).toString(16));
   return factList([
     { name: "Version", text: String(version.version) },
-    { name: "Changed at", text: `revision ${version.modRevision}` },
+    { name: "Modified at", text: `revision ${version.modRevision}` },
     { name: "Created at", text: `revision ${version.createRevision}` },
     ...(id ? [{ name: "Lease", text: id }] : []),
   ]);
@@ -81,7 +81,7 @@ class KeyPane {
   #showNewest(): void {
     const version = this.#version;
     if (version) replace(this.#shown, factsOf(version), this.#buttons(), valuePane(this.#key, version.value));
-    else replace(this.#shown, h("p", {}, "There is no such key now."), this.#buttons());
+    else replace(this.#shown, h("p", {}, "This key does not currently exist."), this.#buttons());
   }
 
   #buttons(): HTMLElement {
@@ -107,15 +107,15 @@ class KeyPane {
       await this.#save(old.value);
       await this.#again();
     });
-    const text = `This is how it was at revision ${old.modRevision}${time === "" ? "" : `, ${time}`}.`;
+    const text = `Value at revision ${old.modRevision}${time === "" ? "" : `, ${time}`}.`;
     replace(
       this.#shown,
       h(
         "div",
         { class: "card old row wrap" },
         h("p", { class: "grow" }, text),
-        this.#canWrite && h("button", { class: "primary", onclick: putBack }, "Put it back"),
-        h("button", { onclick: () => this.#showNewest() }, "Show the newest"),
+        this.#canWrite && h("button", { class: "primary", onclick: putBack }, "Restore this version"),
+        h("button", { onclick: () => this.#showNewest() }, "Show latest"),
       ),
       valuePane(this.#key, old.value),
     );
@@ -147,7 +147,7 @@ class KeyPane {
   #editText(before: string): Promise<void> {
     const version = this.#version;
     return ask({
-      title: version ? "Edit the value" : "Put the key",
+      title: version ? "Edit the value" : "Create the key",
       text: displayKey(this.#key),
       fields: [{ name: "value", label: "Value", type: "textarea", value: before }],
       button: "Save",
@@ -162,7 +162,7 @@ class KeyPane {
     return ask({
       title: "Edit the bytes",
       text: displayKey(this.#key),
-      fields: [{ name: "hex", label: "Value, in hexadecimal", type: "textarea", value: toHex(value) }],
+      fields: [{ name: "hex", label: "Value (hexadecimal)", type: "textarea", value: toHex(value) }],
       button: "Save",
       submit: ({ hex = "" }) => this.#save(fromHex(hex)),
     });
@@ -184,6 +184,6 @@ function isSafeToType(value: string): boolean {
 
 function fromHex(text: string): string {
   const digits = text.replaceAll(/\s/g, "");
-  if (!/^([0-9a-fA-F]{2})*$/.test(digits)) throw new Error("a byte is two digits from 0 to f");
+  if (!/^([0-9a-fA-F]{2})*$/.test(digits)) throw new Error("expected two hexadecimal digits per byte");
   return digits.replaceAll(/../g, (pair) => String.fromCharCode(Number.parseInt(pair, 16)));
 }

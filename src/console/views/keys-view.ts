@@ -22,8 +22,8 @@ class KeysView implements View {
   });
   readonly #search = h("input", {
     type: "search",
-    placeholder: "Find by any part of a key",
-    "aria-label": "Part of a key",
+    placeholder: "Search keys by substring",
+    "aria-label": "Key substring",
     spellcheck: "false",
     autocapitalize: "off",
   });
@@ -66,7 +66,7 @@ class KeysView implements View {
     this.#tree.mark(key);
     this.#dir = displayKey(key?.slice(0, key.lastIndexOf("/") + 1) ?? "");
     if (key === undefined) {
-      const text = "Choose a key to see its value, its history and its lease.";
+      const text = "Select a key to see its value, history and lease.";
       replace(this.#pane, h("p", { class: "placeholder" }, text));
       return;
     }
@@ -115,7 +115,7 @@ class KeysView implements View {
 
   #showSelection(): void {
     const { length } = this.#tree.selected;
-    this.#count.textContent = length === 0 ? "Select keys and folders" : `${length} selected`;
+    this.#count.textContent = length === 0 ? "Select keys and directories" : `${length} selected`;
     this.#export.disabled = length === 0;
     this.#delete.disabled = length === 0;
   }

@@ -60,7 +60,7 @@ export const leasesView: MakeView = () => new LeasesView();
 
 class LeasesView implements View {
   readonly element: HTMLElement;
-  readonly #list = h("div", { class: "card scroll" }, h("p", { class: "dim" }, "Reading…"));
+  readonly #list = h("div", { class: "card scroll" }, h("p", { class: "dim" }, "Loading…"));
   #updates: (() => void)[] = [];
   readonly #tick = setInterval(() => {
     for (const update of this.#updates) update();
@@ -138,7 +138,7 @@ class LeasesView implements View {
   #revoke(lease: Lease): Promise<void> {
     return ask({
       title: "Revoke this lease?",
-      text: `Its ${lease.keys.length === 1 ? "key goes" : `${lease.keys.length} keys go`} with it.`,
+      text: `This also deletes its ${lease.keys.length === 1 ? "key" : `${lease.keys.length} keys`}.`,
       button: "Revoke",
       danger: true,
       submit: async () => {
@@ -152,7 +152,7 @@ class LeasesView implements View {
   #grant(): Promise<void> {
     return ask({
       title: "Grant a lease",
-      fields: [{ name: "ttl", label: "Seconds to live", type: "number", value: "60", required: true }],
+      fields: [{ name: "ttl", label: "TTL in seconds", type: "number", value: "60", required: true }],
       button: "Grant",
       submit: async ({ ttl = "60" }) => {
         const { ID } = await call<{ ID: string }>("Lease/LeaseGrant", { TTL: ttl });

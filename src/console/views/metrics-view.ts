@@ -52,7 +52,7 @@ const charts: readonly Chart[] = [
     lines: { puts: rateOf("etcd_mvcc_put_total"), gets: rateOf("etcd_mvcc_range_total") },
   },
   {
-    title: "Syncing the log",
+    title: "WAL fsync duration",
     format: seconds,
     lines: {
       median: quantileOf("etcd_disk_wal_fsync_duration_seconds", 0.5),
@@ -80,7 +80,7 @@ const charts: readonly Chart[] = [
     format: humanBytes,
     lines: {
       resident: gaugeOf("process_resident_memory_bytes"),
-      "store, unsaved": gaugeOf("etclite_store_overlay_bytes"),
+      "unflushed writes": gaugeOf("etclite_store_overlay_bytes"),
     },
   },
   {
@@ -143,12 +143,12 @@ class MetricsView implements View {
     const { header, members = [] } = cluster.state ?? {};
     const others = members.filter(({ member }) => member.ID !== header?.memberId);
     const links = others.flatMap(({ member }, i) => [
-      i === 0 ? " For the others see " : ", ",
+      i === 0 ? " Other members: " : ", ",
       h("a", { href: `${member.clientURLs?.[0] ?? ""}/console#/metrics` }, member.name || "(not started)"),
     ]);
     replace(
       this.#whose,
-      "These are the numbers of ",
+      "Showing metrics for ",
       h("strong", {}, cluster.ownName),
       ".",
       links,

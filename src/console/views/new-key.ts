@@ -7,7 +7,7 @@ import { putIfUnchanged } from "../store.ts";
 
 /** Maximum number of existing leases offered. */
 const leasesMax = 100;
-const [none, another] = ["none", "a new one"];
+const [none, another] = ["none", "new lease"];
 
 /** `dir` is the initial content of the key field. */
 export async function newKey(dir: string, onDone: () => void): Promise<void> {
@@ -21,9 +21,9 @@ export async function newKey(dir: string, onDone: () => void): Promise<void> {
         name: "lease",
         label: "Lease",
         choices: [none, another, ...leases],
-        hint: "The key goes when its lease ends.",
+        hint: "The key is deleted when its lease expires.",
       },
-      { name: "seconds", label: "Seconds that a new lease lives", type: "number", value: "60" },
+      { name: "seconds", label: "TTL of the new lease in seconds", type: "number", value: "60" },
     ],
     button: "Put",
     submit: async ({ key: typed = "", value = "", lease = none, seconds = "" }) => {
@@ -52,7 +52,7 @@ async function existingLeases(): Promise<string[]> {
 async function withLease(lease: string, seconds: string, put: (id: string) => Promise<void>): Promise<void> {
   if (lease === none) return put("0");
   if (lease !== another) return put(String(BigInt(`0x${lease}`)));
-  if (!/^[1-9]\d*$/.test(seconds)) throw new Error("a lease lives for a whole number of seconds, at least 1");
+  if (!/^[1-9]\d*$/.test(seconds)) throw new Error("the TTL must be a positive integer number of seconds");
   const { ID } = await call<{ ID: string }>("Lease/LeaseGrant", { TTL: seconds });
   try {
     await put(ID);

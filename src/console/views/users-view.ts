@@ -36,7 +36,7 @@ async function read(): Promise<{ isEnabled: boolean; users: User[]; roles: Role[
 }
 
 export const usersView: MakeView = () => {
-  const body = h("div", {}, h("p", { class: "dim" }, "Reading…"));
+  const body = h("div", {}, h("p", { class: "dim" }, "Loading…"));
   const load = async (): Promise<void> => {
     const { isEnabled, users, roles } = await read();
     replace(body, switchCard(isEnabled, change), usersCard(users, roles, change), rolesCard(roles, change));
@@ -63,8 +63,8 @@ function switchCard(isEnabled: boolean, change: Change): HTMLElement {
     ask({
       title: isEnabled ? "Turn authentication off?" : "Turn authentication on?",
       text: isEnabled
-        ? "Everybody may do everything then."
-        : "There must be a user root with the role root. Then everybody has to log in.",
+        ? "All clients will have unrestricted access."
+        : "Requires a user named root with the role root. All clients will have to authenticate.",
       button: isEnabled ? "Turn off" : "Turn on",
       danger: isEnabled,
       submit: () =>
@@ -93,7 +93,7 @@ function usersCard(users: readonly User[], roles: readonly Role[], change: Chang
           name: "password",
           label: "Password",
           type: "password",
-          hint: "None: the user can only log in by a certificate.",
+          hint: "If empty, the user can authenticate only with a client certificate.",
         },
       ],
       button: "Add",
@@ -123,7 +123,7 @@ function userRow({ name, roles: own }: User, roles: readonly Role[], change: Cha
   const others = roles.map((role) => role.name).filter((role) => !own.includes(role));
   const grant = action(() =>
     ask({
-      title: `A role for ${name}`,
+      title: `Grant a role to ${name}`,
       fields: [{ name: "role", label: "Role", choices: others }],
       button: "Grant",
       submit: ({ role = "" }) => change("Auth/UserGrantRole", { user: name, role }, "Granted."),
@@ -131,7 +131,7 @@ function userRow({ name, roles: own }: User, roles: readonly Role[], change: Cha
   );
   const password = action(() =>
     ask({
-      title: `A new password for ${name}`,
+      title: `Change the password of ${name}`,
       fields: [{ name: "password", label: "Password", type: "password", required: true }],
       button: "Change",
       submit: ({ password = "" }) => change("Auth/UserChangePassword", { name, password }, "Changed."),
@@ -146,7 +146,7 @@ function userRow({ name, roles: own }: User, roles: readonly Role[], change: Cha
     }),
   );
   const tags = own.map((role) =>
-    removableTag(role, `Take the role ${role} from ${name}`, () =>
+    removableTag(role, `Revoke the role ${role} from ${name}`, () =>
       change("Auth/UserRevokeRole", { name, role }, "Revoked."),
     ),
   );
@@ -196,11 +196,11 @@ function rolesCard(roles: readonly Role[], change: Change): HTMLElement {
 function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
   const grant = action(() =>
     ask({
-      title: `What may ${name} do?`,
+      title: `Grant a permission to ${name}`,
       fields: [
         { name: "permType", label: "Permission", choices: ["READ", "WRITE", "READWRITE"] },
-        { name: "key", label: "Key or prefix", hint: "Empty, with the box below: all keys." },
-        { name: "isPrefix", label: "all keys that begin so", type: "checkbox", value: "true" },
+        { name: "key", label: "Key or prefix", hint: "An empty prefix matches all keys." },
+        { name: "isPrefix", label: "treat as a prefix", type: "checkbox", value: "true" },
       ],
       button: "Grant",
       submit: ({ permType = "READ", key = "", isPrefix }) => {
@@ -241,6 +241,6 @@ function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
 
 function rangeText(key: string, end: string): string {
   if (end === "") return displayKey(key);
-  if (end === "\0") return key === "\0" ? "all keys" : `from ${displayKey(key)} on`;
+  if (end === "\0") return key === "\0" ? "all keys" : `${displayKey(key)} and later keys`;
   return end === prefixEnd(key) ? `${displayKey(key)}*` : `${displayKey(key)} to ${displayKey(end)}`;
 }

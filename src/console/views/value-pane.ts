@@ -75,7 +75,7 @@ function render(format: Format, value: string, text: string | undefined): HTMLEl
   let shown = hexDump(value);
   if (format === "text") shown = text ?? "";
   else if (format === "json") shown = indentJson(text ?? "") ?? "";
-  const cut = shown.length > charactersMax ? `${shown.slice(0, charactersMax)}\n... cut off` : shown;
+  const cut = shown.length > charactersMax ? `${shown.slice(0, charactersMax)}\n... truncated` : shown;
   return h(
     "pre",
     { tabindex: "0", class: format },

@@ -112,7 +112,7 @@ class WatchView implements View {
       } catch (error) {
         if (signal.aborted) return;
         if (end.aborted) continue;
-        this.#state.textContent = `${messageOf(error)}. Trying again…`;
+        this.#state.textContent = `${messageOf(error)}. Retrying…`;
       }
       await new Promise((resolve) => setTimeout(resolve, retryMs));
     }

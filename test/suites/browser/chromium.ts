@@ -10,7 +10,7 @@ const candidates = [process.env["ETCLITE_CHROMIUM"], "/usr/bin/chromium", "/usr/
 export async function launchChromium(): Promise<Browser> {
   const executablePath = candidates.find((path) => path !== undefined && existsSync(path));
   if (executablePath === undefined) {
-    throw new Error("there is no Chromium: install the package chromium, or set ETCLITE_CHROMIUM");
+    throw new Error("Chromium not found: install the chromium package, or set ETCLITE_CHROMIUM");
   }
   return chromium.launch({
     executablePath,

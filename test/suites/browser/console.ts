@@ -52,18 +52,18 @@ export async function tryConsole(suite: ConsoleSuite): Promise<void> {
       );
     }
   }
-  await report.check("edits, conflicts, deletes", () => editing(suite, server));
+  await report.check("edits, detects conflicts and deletes", () => editing(suite, server));
   await tryValues(suite, server);
   await tryManyAtOnce(suite, server);
-  await report.check("is used by keyboard alone", () => byKeyboard(suite, server));
+  await report.check("is usable by keyboard alone", () => byKeyboard(suite, server));
   await report.check(
     "opens levels of a tree of 100,000 keys quickly",
     () => manyKeys(suite, server),
     120_000,
   );
   await tryMishaps(suite, server, "/many");
-  await report.check("tells of an alarm everywhere, until it is taken back", () => alarm(suite, server));
-  await report.check("logs in, and obeys the user's permissions", () => permissions(suite, server));
+  await report.check("shows an alarm in every view until it is disarmed", () => alarm(suite, server));
+  await report.check("logs in and respects the user's permissions", () => permissions(suite, server));
   await server.stop();
 }
 
@@ -117,7 +117,7 @@ async function editing(suite: ConsoleSuite, server: ServerProcess): Promise<void
   // Another client modifies the key first.
   await postJson(server.clientPort, "/v3/kv/put", { key: base64("/edit/me"), value: base64("theirs") });
   await page.getByRole("button", { name: "Save" }).click();
-  await page.getByText("somebody has changed the key meanwhile").waitFor();
+  await page.getByText("the key was modified concurrently").waitFor();
   await page.getByRole("button", { name: "Cancel" }).click();
   await page
     .getByRole("region", { name: "Key", exact: true })
@@ -126,7 +126,7 @@ async function editing(suite: ConsoleSuite, server: ServerProcess): Promise<void
   await page.locator("pre", { hasText: "theirs" }).waitFor();
   await page.getByRole("button", { name: "Delete" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
-  await page.getByText("There is no such key now.").waitFor();
+  await page.getByText("This key does not currently exist.").waitFor();
   await page.getByRole("button", { name: "History" }).click();
   await page.getByRole("cell", { name: "deleted" }).waitFor();
   assert.deepEqual(problems, []);
@@ -153,8 +153,8 @@ async function byKeyboard(suite: ConsoleSuite, server: ServerProcess): Promise<v
   await node(page, "/services/scheduler/address").waitFor();
   await page.getByRole("searchbox").fill("deleted long ago");
   await page.keyboard.press("Enter");
-  await page.getByRole("button", { name: "Was there a key of this name?" }).click();
-  await page.locator("p", { hasText: "There is no such key now." }).waitFor();
+  await page.getByRole("button", { name: "Look up a deleted key with this name" }).click();
+  await page.locator("p", { hasText: "This key does not currently exist." }).waitFor();
   // Every control has an accessible name.
   const nameless = await page.evaluate(`
     [...document.querySelectorAll("button, a, input, select, textarea")].filter((element) => {
@@ -197,14 +197,14 @@ async function alarm(suite: ConsoleSuite, server: ServerProcess): Promise<void> 
   const request = { action: "ACTIVATE", memberID: header.member_id, alarm: "NOSPACE" };
   await postJson(server.clientPort, "/v3/maintenance/alarm", request);
   const { page, problems, close } = await openConsole(suite, server.url);
-  await page.getByText("The store is full.").waitFor();
-  await page.getByRole("link", { name: "See the members" }).click();
+  await page.getByText("The database has reached its quota.").waitFor();
+  await page.getByRole("link", { name: "View members" }).click();
   await page.getByText("NOSPACE, raised by suite.").waitFor();
   await picture(suite, page, "alarm");
   await page.getByRole("button", { name: "Disarm" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Disarm" }).click();
   await page.getByRole("heading", { name: "1 member, healthy" }).waitFor();
-  await page.getByText("The alarm is over.").waitFor();
+  await page.getByText("The alarm has been cleared.").waitFor();
   assert.deepEqual(problems, []);
   await close();
 }

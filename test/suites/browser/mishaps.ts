@@ -15,7 +15,7 @@ export async function tryMishaps(
   const put = (key: string, value: string) =>
     postJson(server.clientPort, "/v3/kv/put", { key: base64(key), value: base64(value) });
 
-  await report.check("shows the key that was opened last, whichever comes last", async () => {
+  await report.check("shows the most recently opened key even if responses arrive out of order", async () => {
     await put("/late/first", "one");
     await put("/late/second", "two");
     const { page, problems, close } = await openConsole(suite, server.url);
@@ -42,7 +42,7 @@ export async function tryMishaps(
     await close();
   });
 
-  await report.check("watches how very many keys are deleted at once", async () => {
+  await report.check("watches a bulk deletion", async () => {
     const { page, problems, close } = await openConsole(suite, server.url, { at: "watch" });
     await page.getByRole("button", { name: "Watch" }).click();
     await page.getByText("Watching: 0 events").waitFor();
@@ -55,7 +55,7 @@ export async function tryMishaps(
     await close();
   });
 
-  await report.check("does not watch while nobody sees the page, and misses nothing", async () => {
+  await report.check("suspends the watch while the page is hidden and misses no events", async () => {
     const { page, problems, close } = await openConsole(suite, server.url, { at: "watch" });
     const beSeen = (isSeen: boolean) =>
       page.evaluate(`
@@ -80,19 +80,19 @@ export async function tryMishaps(
     await close();
   });
 
-  await report.check("says that a member hangs, and goes on when it does", async () => {
+  await report.check("reports an unresponsive member and resumes when it recovers", async () => {
     const { page, close } = await openConsole(suite, server.url, { at: "watch" });
     await page.getByRole("button", { name: "Watch" }).click();
     await page.getByText("Watching: 0 events").waitFor();
     server.signal("SIGSTOP");
     try {
-      await page.getByText("There is no answer from suite").waitFor();
-      await page.getByText("the server does not answer. Trying again…").waitFor();
+      await page.getByText("No response from suite").waitFor();
+      await page.getByText("the server is not responding. Retrying…").waitFor();
       await picture(suite, page, "hanging");
     } finally {
       server.signal("SIGCONT");
     }
-    await page.getByText("suite answers again.").waitFor();
+    await page.getByText("suite is responding again.").waitFor();
     await put("/after", "");
     await page.getByRole("link", { name: "/after" }).waitFor();
     await close();

@@ -44,12 +44,12 @@ export async function tryProtocols(suite: BrowserSuite): Promise<void> {
     }
   }
   for (const { baseUrl, version } of [plain, secure]) {
-    await suite.report.check(`a WebSocket beside ${version}: a live watch`, async () => {
+    await suite.report.check(`a WebSocket alongside ${version}: a live watch`, async () => {
       const watched = await page.page.evaluate(watchBySocket(baseUrl, []));
       assert.deepEqual(watched, ["created", "one", "closed 1000"]);
     });
   }
-  await suite.report.check("TLS connections speak HTTP/2", async () => {
+  await suite.report.check("TLS connections use HTTP/2", async () => {
     // A page can see the protocol only of same-origin requests.
     const context = await suite.browser.newContext({ ignoreHTTPSErrors: true });
     const console = await context.newPage();
@@ -62,7 +62,7 @@ export async function tryProtocols(suite: BrowserSuite): Promise<void> {
     assert.deepEqual([...new Set(spoken)], ["h2"]);
     await context.close();
   });
-  await suite.report.check("users log in from a page, and only then may write", async () => {
+  await suite.report.check("a page can write only after logging in", async () => {
     await makeRoot(plain.port);
     await postJson(plain.port, "/v3/auth/enable", {});
     for (const protocol of protocols) {
@@ -73,7 +73,7 @@ export async function tryProtocols(suite: BrowserSuite): Promise<void> {
       assert.deepEqual(watched, ["two", "three"]);
     }
   });
-  await suite.report.check("a WebSocket brings its token as a subprotocol", async () => {
+  await suite.report.check("a WebSocket passes its token as a subprotocol", async () => {
     const { status, body } = await httpPost(
       plain.port,
       "/v3/auth/authenticate",

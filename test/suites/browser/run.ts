@@ -12,7 +12,7 @@ const { options, program, dir } = setUpSuite(
   "browser",
   { only: { type: "string" }, pictures: { type: "string" } },
   `  --only REGEX    run the checks whose names match
-  --pictures PATH where pictures of the console go (default: the temporary folder)`,
+  --pictures PATH directory for screenshots (default: the temporary directory)`,
 );
 
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });

@@ -22,7 +22,7 @@ export async function tryManyAtOnce(suite: ConsoleSuite, server: ServerProcess):
     return kvs.map(({ key, value }) => [key, value]);
   };
 
-  await report.check("deletes a folder after an export, and imports it again", async () => {
+  await report.check("exports and deletes a directory, then imports it again", async () => {
     for (let i = 0; i < 250; i++) await put(`/shop/item/${i}`, `value ${i}`);
     await put("/shop/binary", new Uint8Array([0, 0xff, 0x80]));
     await put("/shop/text", 'grüße "👋"\n');
@@ -38,7 +38,7 @@ export async function tryManyAtOnce(suite: ConsoleSuite, server: ServerProcess):
     await boxOf("/").click();
     await page.getByText("1 selected").waitFor();
     await boxOf("/").click();
-    await page.getByText("Select keys and folders").waitFor();
+    await page.getByText("Select keys and directories").waitFor();
     await boxOf("shop/").click();
     await picture(suite, page, "selected");
     await page.getByRole("button", { name: "Delete" }).click();
@@ -56,7 +56,7 @@ export async function tryManyAtOnce(suite: ConsoleSuite, server: ServerProcess):
     const chooser = page.waitForEvent("filechooser");
     await page.getByRole("button", { name: "Import" }).click();
     await (await chooser).setFiles(file);
-    await page.getByText("251 new, 0 as they are already, 1 with another value now.").waitFor();
+    await page.getByText("251 new, 0 unchanged, 1 with a different value.").waitFor();
     await picture(suite, page, "import");
     await page.getByLabel("Overwrite").check();
     await page.getByRole("dialog").getByRole("button", { name: "Import" }).click();
@@ -66,7 +66,7 @@ export async function tryManyAtOnce(suite: ConsoleSuite, server: ServerProcess):
     await close();
   });
 
-  await report.check("finds keys by any part, and selects them by keyboard", async () => {
+  await report.check("finds keys by substring and selects them by keyboard", async () => {
     const { page, close } = await openConsole(suite, server.url);
     await page.getByRole("searchbox").fill("M/24");
     await page.keyboard.press("Enter");

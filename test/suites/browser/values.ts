@@ -39,7 +39,7 @@ export async function tryValues(suite: ConsoleSuite, server: ServerProcess): Pro
     await close();
   });
 
-  await report.check("opens an old version, and puts it back", async () => {
+  await report.check("opens an old version and restores it", async () => {
     for (const value of ["one", "two", "three"]) await put("/values/past", value);
     const { page, close } = await openConsole(suite, server.url, { at: `keys/${toUrl("/values/past")}` });
     await page.getByRole("button", { name: "History" }).click();
@@ -48,15 +48,15 @@ export async function tryValues(suite: ConsoleSuite, server: ServerProcess): Pro
     await row.getByText("127.0.0.1").waitFor();
     assert.match((await row.textContent()) ?? "", /\d\d:\d\d:\d\d/);
     await row.getByRole("button", { name: "Open" }).click();
-    await page.getByText("This is how it was").waitFor();
+    await page.getByText("Value at revision").waitFor();
     await picture(suite, page, "old-version");
-    await page.getByRole("button", { name: "Put it back" }).click();
+    await page.getByRole("button", { name: "Restore this version" }).click();
     await page.getByRole("button", { name: "Edit" }).waitFor();
     assert.equal(await storedAt("/values/past"), "one");
     await close();
   });
 
-  await report.check("saves broken JSON and YAML only after a question", async () => {
+  await report.check("saves invalid JSON and YAML only after confirmation", async () => {
     await put("/values/config", '{"a": 1}');
     await put("/values/list.yaml", "a: 1\nb:\n  - 2\n");
     const { page, problems, close } = await openConsole(suite, server.url);
@@ -67,14 +67,14 @@ export async function tryValues(suite: ConsoleSuite, server: ServerProcess): Pro
       await page.goto(`${server.url}/console#/keys/${toUrl(key)}`);
       const before = await storedAt(key);
       await edit(page, broken);
-      const question = page.getByRole("dialog", { name: `This is no valid ${kind}` });
+      const question = page.getByRole("dialog", { name: `Invalid ${kind}` });
       await question.waitFor();
       await picture(suite, page, `broken-${kind}`);
       await question.getByRole("button", { name: "Cancel" }).click();
       await page.getByText("not saved:").waitFor();
       assert.equal(await storedAt(key), before);
       await page.getByRole("button", { name: "Save" }).click();
-      await question.getByRole("button", { name: "Save it all the same" }).click();
+      await question.getByRole("button", { name: "Save anyway" }).click();
       await question.waitFor({ state: "detached" });
       // The previous key's notification may still be visible, so wait for the dialog to close instead.
       await page.getByRole("dialog").waitFor({ state: "detached" });
@@ -93,9 +93,9 @@ export async function tryValues(suite: ConsoleSuite, server: ServerProcess): Pro
     const { page, close } = await openConsole(suite, server.url);
     await page.getByRole("button", { name: "New key" }).click();
     await page.getByRole("textbox", { name: "Key" }).fill("/values/leased");
-    assert.equal(await page.getByLabel("Seconds that a new lease lives").isVisible(), false);
-    await page.getByRole("combobox", { name: "Lease" }).selectOption("a new one");
-    await page.getByLabel("Seconds that a new lease lives").fill("3");
+    assert.equal(await page.getByLabel("TTL of the new lease in seconds").isVisible(), false);
+    await page.getByRole("combobox", { name: "Lease" }).selectOption("new lease");
+    await page.getByLabel("TTL of the new lease in seconds").fill("3");
     await picture(suite, page, "new-key");
     await page.getByRole("button", { name: "Put" }).click();
     await page

@@ -38,14 +38,14 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
   const tunnel = await openTunnel(first.address.clientPort);
   const { url } = tunnel;
 
-  await report.check("tells through a tunnel that all members are healthy", async () => {
+  await report.check("shows through a tunnel that all members are healthy", async () => {
     for (const { name, viewport } of screens) {
       const { page, problems, close } = await openConsole(suite, url, { at: "", viewport });
       await page.getByRole("heading", { name: "3 of 3 members healthy" }).waitFor();
       // Only the leader reports the backup, and another member may be serving the page.
       await page
         .getByRole("region", { name: "Summary" })
-        .getByText(/Newest backup.* ago/)
+        .getByText(/Latest backup.* ago/)
         .waitFor();
       await picture(suite, page, `first-page-${name}`);
       assert.deepEqual(problems, []);
@@ -53,18 +53,18 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
     }
   });
 
-  await report.check("gives a member that does not answer no calm badge", async () => {
+  await report.check("shows no role for an unresponsive member", async () => {
     await third.kill();
     const { page, close } = await openConsole(suite, url, { at: "" });
     await page.getByRole("heading", { name: "2 of 3 members healthy" }).waitFor();
     const card = page.getByRole("article").filter({ has: page.getByRole("heading", { name: third.name }) });
-    await card.getByText("no answer", { exact: true }).waitFor();
+    await card.getByText("no response", { exact: true }).waitFor();
     assert.equal(await card.getByText(/leader|follower/).count(), 0);
     await picture(suite, page, "one-member-gone");
     await close();
   });
 
-  await report.check("shows keys and members at once without a leader", async () => {
+  await report.check("shows keys and members promptly without a leader", async () => {
     await Promise.all([second.kill(), third.kill()]);
     const { page, problems, close } = await openConsole(suite, url);
     const bar = page.getByText(/The cluster has no leader since \d\d:\d\d:\d\d/);
@@ -82,7 +82,7 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
         assert.ok((await longestCallMs(fresh.page)) < waitedMs);
         await picture(suite, fresh.page, `no-leader-keys-${name}-${colorScheme}`);
         await fresh.page.goto(`${url}/console#/cluster`);
-        await fresh.page.getByRole("heading", { name: "1 of 3 members answers" }).waitFor();
+        await fresh.page.getByRole("heading", { name: "1 of 3 members responding" }).waitFor();
         assert.deepEqual(await covered(fresh.page), []);
         await picture(suite, fresh.page, `no-leader-${name}-${colorScheme}`);
         await fresh.close();
@@ -90,16 +90,16 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
     }
     // A view that needs a leader reports that immediately.
     await page.goto(`${url}/console#/users`);
-    await page.locator("main").getByText("this needs one").waitFor();
+    await page.locator("main").getByText("requires a leader").waitFor();
     await cluster.startMember(second);
-    await page.getByText("There is a leader again").waitFor();
+    await page.getByText("A leader has been elected").waitFor();
     await page.getByRole("button", { name: "Reload" }).click();
     await page.getByText("Authentication is off").waitFor();
     assert.deepEqual(problems, []);
     await close();
   });
 
-  await report.check("shows what a member has that comes back alone", async () => {
+  await report.check("shows the local data of a member that restarts without its peers", async () => {
     await Promise.all([first.kill(), second.kill(), third.kill()]);
     await cluster.startMember(first);
     const answers = () =>
@@ -107,7 +107,7 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
         ({ status }) => status === 200,
         () => false,
       );
-    await eventually("the member answers", answers);
+    await eventually("the member responds", answers);
     const { page, problems, close } = await openConsole(suite, url);
     await page.getByText("The cluster has no leader").waitFor();
     await node(page, "features/").waitFor();
@@ -116,7 +116,7 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
   });
 
   await report.check(
-    "lets people who are logged in read on without a leader, and tells others why not",
+    "lets logged-in users keep reading without a leader, and explains why others cannot log in",
     async () => {
       if (!second.isUp) await cluster.startMember(second);
       await second.server!.ready();
@@ -135,9 +135,9 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
       await page.reload();
       await node(page, "features/").waitFor();
       const other = await openConsole(suite, url);
-      await other.page.getByText("nobody can log in until it has one").waitFor();
+      await other.page.getByText("Logging in is not possible until one is elected").waitFor();
       await logIn(other.page);
-      await other.page.getByText("this needs one").waitFor();
+      await other.page.getByText("requires a leader").waitFor();
       await other.close();
       assert.deepEqual(problems, []);
       await close();
