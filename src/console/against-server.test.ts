@@ -14,8 +14,8 @@ let app: TestApp;
 let hangs = false;
 /** Stubs for the browser globals. */
 const page = { document: { hidden: false, addEventListener() {} }, sessionStorage: { getItem: () => null } };
-const { fetch: fetchPlainly } = globalThis;
-const { timeout: timeoutPlainly } = AbortSignal;
+const { fetch: originalFetch } = globalThis;
+const { timeout: originalTimeout } = AbortSignal;
 
 before(async () => {
   app = await startTestApp({
@@ -29,14 +29,14 @@ before(async () => {
   const fromPage = (path: string, request?: RequestInit) => {
     const { pathname } = new URL(path, "http://proxy/etcd/console");
     assert.match(pathname, /^\/etcd\//);
-    return fetchPlainly(`${app.url}${pathname.slice("/etcd".length)}`, request);
+    return originalFetch(`${app.url}${pathname.slice("/etcd".length)}`, request);
   };
   Object.assign(globalThis, { fetch: fromPage });
 });
 after(async () => {
   // Hiding the page stops cluster polling.
   page.document.hidden = true;
-  Object.assign(globalThis, { fetch: fetchPlainly });
+  Object.assign(globalThis, { fetch: originalFetch });
   await app.stop();
 });
 
@@ -46,7 +46,7 @@ function hanging(handler: GrpcHandler): GrpcHandler {
 }
 
 const compact = (revision: number) => call("KV/Compact", { revision: String(revision) });
-const told = async (key: string) =>
+const historyValues = async (key: string) =>
   (await historyOf(key)).map(({ value, isDeleted }) => (isDeleted ? "deleted" : value));
 
 describe("the history of a key", () => {
@@ -55,7 +55,7 @@ describe("the history of a key", () => {
     for (const value of values) {
       await putIfUnchanged("/large", value, (await getKey("/large"))?.modRevision ?? 0, { lease: "0" });
     }
-    assert.deepEqual(await told("/large"), values.toReversed());
+    assert.deepEqual(await historyValues("/large"), values.toReversed());
   });
 
   it("includes a deletion and the versions that survive compaction", async () => {
@@ -67,17 +67,17 @@ describe("the history of a key", () => {
       await putIfUnchanged(`/between/${value}`, "", 0, { lease: "0" });
     }
     await deleteIfUnchanged("/short", revisions.at(-1)!);
-    assert.deepEqual(await told("/short"), ["deleted", "three", "two", "one"]);
+    assert.deepEqual(await historyValues("/short"), ["deleted", "three", "two", "one"]);
     await compact(revisions[1]!);
-    assert.deepEqual(await told("/short"), ["deleted", "three", "two"]);
+    assert.deepEqual(await historyValues("/short"), ["deleted", "three", "two"]);
     await compact(revisions[1]! + 1);
-    assert.deepEqual(await told("/short"), ["deleted", "three", "two"]);
+    assert.deepEqual(await historyValues("/short"), ["deleted", "three", "two"]);
     await compact(revisions[2]! + 2);
-    assert.deepEqual(await told("/short"), ["deleted"]);
+    assert.deepEqual(await historyValues("/short"), ["deleted"]);
     await putIfUnchanged("/last", "", 0, { lease: "0" });
     await compact((await getKey("/last"))!.modRevision);
-    assert.deepEqual(await told("/short"), []);
-    assert.deepEqual(await told("/between/one"), [""]);
+    assert.deepEqual(await historyValues("/short"), []);
+    assert.deepEqual(await historyValues("/between/one"), [""]);
   });
 });
 
@@ -91,7 +91,7 @@ describe("a directory of large values", () => {
     });
     await writeKeys(keys, new Map(), () => {});
     const read: KeyAndValue[] = [];
-    for await (const some of readKeys([{ key: "/folder/", isFolder: true }])) read.push(...some);
+    for await (const some of readKeys([{ key: "/folder/", isDirectory: true }])) read.push(...some);
     assert.deepEqual(read, keys);
     const existing = await findExisting([{ key: "/folder/new", value: "" }, ...keys]);
     assert.equal(existing.size, keys.length);
@@ -104,7 +104,7 @@ describe("an unresponsive member", () => {
     const limits: number[] = [];
     const quickly = (ms: number) => {
       limits.push(ms);
-      return timeoutPlainly.call(AbortSignal, 10);
+      return originalTimeout.call(AbortSignal, 10);
     };
     const events = watch({ key: "/watched", isPrefix: false, startRevision: 0 });
     assert.deepEqual((await events.next()).value?.events, []);
@@ -113,14 +113,14 @@ describe("an unresponsive member", () => {
     const silent = /the server is not responding/;
     try {
       await Promise.all([assert.rejects(getKey("/watched"), silent), assert.rejects(events.next(), silent)]);
-      assert.ok(cluster.silentSince !== undefined);
+      assert.ok(cluster.unresponsiveSince !== undefined);
       assert.ok(limits.length > 0 && limits.every((ms) => ms <= 10_000), String(limits));
     } finally {
-      AbortSignal.timeout = timeoutPlainly;
+      AbortSignal.timeout = originalTimeout;
       hangs = false;
     }
-    await cluster.look(true);
-    assert.equal(cluster.silentSince, undefined);
+    await cluster.poll(true);
+    assert.equal(cluster.unresponsiveSince, undefined);
     assert.equal(await getKey("/watched"), undefined);
   });
 });

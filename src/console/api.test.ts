@@ -1,20 +1,20 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { errors, goStatusText } from "../errors/table.ts";
-import { failure, loginWanted } from "./api.ts";
+import { failure, loginRequired } from "./api.ts";
 
 it("prompts for a login when the token is missing or invalid, but not when permission is denied", () => {
-  let asked = 0;
-  loginWanted.handle = () => asked++;
+  let prompts = 0;
+  loginRequired.handle = () => prompts++;
   const { userEmpty, invalidAuthToken, authOldRevision, permissionDenied } = errors;
-  for (const refusal of [userEmpty, invalidAuthToken, authOldRevision]) {
-    asked = 0;
-    failure({ code: "invalid_argument", message: refusal.text });
+  for (const error of [userEmpty, invalidAuthToken, authOldRevision]) {
+    prompts = 0;
+    failure({ code: "invalid_argument", message: error.text });
     // A watch reports its error in this format.
-    failure({ message: goStatusText(refusal()) });
-    assert.equal(asked, 2, refusal.text);
+    failure({ message: goStatusText(error()) });
+    assert.equal(prompts, 2, error.text);
   }
-  asked = 0;
+  prompts = 0;
   failure({ code: "permission_denied", message: permissionDenied.text });
-  assert.equal(asked, 0);
+  assert.equal(prompts, 0);
 });

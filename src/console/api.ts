@@ -30,7 +30,7 @@ export class ApiError extends Error {
   }
 
   /** The user is not logged in, or the token is no longer valid. */
-  get wantsLogin(): boolean {
+  get requiresLogin(): boolean {
     return (
       this.code === "unauthenticated" ||
       /user name is empty|invalid auth token|revision of auth store is old/.test(this.message)
@@ -93,7 +93,7 @@ export const session = {
   set permissions(text: string) {
     sessionStorage.setItem(permissionsName, text);
   },
-  begin(user: string, token: string): void {
+  start(user: string, token: string): void {
     sessionStorage.setItem(tokenName, token);
     sessionStorage.setItem(userName, user);
   },
@@ -105,7 +105,7 @@ export const session = {
 };
 
 /** Called when the server requires authentication. */
-export const loginWanted: { handle: () => void } = { handle: () => {} };
+export const loginRequired: { handle: () => void } = { handle: () => {} };
 
 interface CallOptions {
   readonly signal?: AbortSignal;
@@ -124,7 +124,7 @@ let waiting = new AbortController();
  * Aborts all pending calls that have no timeout. They cannot otherwise detect that the server has stopped
  * responding.
  */
-export function giveUp(): void {
+export function abortPendingCalls(): void {
   waiting.abort(new ApiError("unavailable", "the server is not responding"));
   waiting = new AbortController();
 }
@@ -133,7 +133,7 @@ export function giveUp(): void {
  * Fetches a path relative to the page. The server may be mounted under any URL prefix; the API paths are
  * siblings of `console`.
  */
-export async function fetchHere(
+export async function fetchRelative(
   path: string,
   request: RequestInit = {},
   timeoutMs?: number,
@@ -154,12 +154,12 @@ function headers(type: string, isLocal: boolean): Record<string, string> {
 export function failure(error: { code?: string; message?: string }): ApiError {
   const { code = "unknown", message = "the server gave no reason" } = error;
   const failed = new ApiError(code, message === "etcdserver: no leader" ? leaderless : message);
-  if (failed.wantsLogin) loginWanted.handle();
+  if (failed.requiresLogin) loginRequired.handle();
   return failed;
 }
 
 /** Converts a failed HTTP response. One that comes from a proxy carries only a status code. */
-const refusalOf = async (response: Response): Promise<ApiError> =>
+const errorFromResponse = async (response: Response): Promise<ApiError> =>
   failure(await response.json().catch(() => ({ message: `a proxy returned HTTP ${response.status}` })));
 
 /** Normalizes network errors, whose messages differ between browsers. */
@@ -172,11 +172,11 @@ function unreachable(error: unknown, signal: AbortSignal | null | undefined): ne
  * Makes a unary call to `Service/Method`.
  * @throws ApiError if the call fails.
  */
-export async function call<Answer>(
+export async function call<Result>(
   method: string,
   request: unknown = {},
   options: CallOptions = {},
-): Promise<Answer> {
+): Promise<Result> {
   const { signal, isLocal = false, timeoutMs } = options;
   const sent: RequestInit = {
     method: "POST",
@@ -184,9 +184,9 @@ export async function call<Answer>(
     body: JSON.stringify(request),
     ...(signal && { signal }),
   };
-  const response = await fetchHere(fullName(method), sent, timeoutMs);
-  if (!response.ok) throw await refusalOf(response);
-  return (await response.json().catch((error: unknown) => unreachable(error, signal))) as Answer;
+  const response = await fetchRelative(fullName(method), sent, timeoutMs);
+  if (!response.ok) throw await errorFromResponse(response);
+  return (await response.json().catch((error: unknown) => unreachable(error, signal))) as Result;
 }
 
 /** Wraps a message in a Connect streaming envelope. */
@@ -199,31 +199,31 @@ function envelopeOf(message: unknown): Uint8Array<ArrayBuffer> {
 }
 
 /** Sends `requests` to `Service/Method` and yields responses until the stream ends or `signal` aborts. */
-export async function* stream<Answer>(
+export async function* stream<Result>(
   method: string,
   requests: readonly unknown[],
   signal?: AbortSignal,
-): AsyncGenerator<Answer> {
-  const response = await fetchHere(fullName(method), {
+): AsyncGenerator<Result> {
+  const response = await fetchRelative(fullName(method), {
     method: "POST",
     headers: headers("application/connect+json", true),
     body: new Blob(requests.map(envelopeOf)),
     ...(signal && { signal }),
   });
-  if (!response.ok || response.body === null) throw await refusalOf(response);
+  if (!response.ok || response.body === null) throw await errorFromResponse(response);
   const reader = response.body.getReader();
   try {
-    yield* answersIn<Answer>(reader, signal);
+    yield* readMessages<Result>(reader, signal);
   } finally {
     // Cancel the stream so that the server stops sending.
     reader.cancel().catch(() => {});
   }
 }
 
-async function* answersIn<Answer>(
+async function* readMessages<Result>(
   reader: ReadableStreamDefaultReader<Uint8Array>,
   signal: AbortSignal | undefined,
-): AsyncGenerator<Answer> {
+): AsyncGenerator<Result> {
   let held = new Uint8Array(0);
   const decoder = new TextDecoder();
   for (;;) {
@@ -233,7 +233,7 @@ async function* answersIn<Answer>(
       const message = JSON.parse(decoder.decode(held.subarray(5, 5 + length)));
       const isEnd = (held[0]! & 2) !== 0;
       held = held.subarray(5 + length);
-      if (!isEnd) yield message as Answer;
+      if (!isEnd) yield message as Result;
       else if (message.error) throw failure(message.error);
       else return;
     }

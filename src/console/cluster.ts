@@ -2,8 +2,8 @@
  * Polls the cluster state from the member that serves the page. That member queries its peers, because a
  * browser behind a tunnel or proxy can reach only one member.
  */
-import { ApiError, call, giveUp, type Header } from "./api.ts";
-import { isDiskFull } from "./care.ts";
+import { ApiError, abortPendingCalls, call, type Header } from "./api.ts";
+import { isDiskFull } from "./health-summary.ts";
 
 export interface Member {
   readonly ID: string;
@@ -43,26 +43,26 @@ export interface ClusterState {
   readonly alarms?: Alarm[];
 }
 
-const lookMs = 5_000;
+const pollIntervalMs = 5_000;
 /** Poll interval while the cluster is unhealthy. */
-const worriedMs = 2_000;
+const unhealthyPollIntervalMs = 2_000;
 /** Leader timestamps that differ by less than this are treated as equal. */
-const sameMs = 2_000;
+const leaderJitterMs = 2_000;
 /** A read slower than this may be waiting for a leader that has failed. */
-const doubtMs = 1_000;
+const slowReadMs = 1_000;
 /** Timeout for a poll of the local member only. */
-const aloneMsMax = 4_000;
+const localPollTimeoutMs = 4_000;
 /** Timeout for a poll of all members. The member waits up to 5 s for each peer. */
-const allMsMax = 8_000;
+const fullPollTimeoutMs = 8_000;
 
-export class ClusterWatch {
+export class ClusterPoller {
   state: ClusterState | undefined;
   /** When the current leader was elected or the last one was lost, in `Date.now()` time. */
   leaderSince = 0;
   /** When the local member stopped responding, in `Date.now()` time. */
-  silentSince: number | undefined;
+  unresponsiveSince: number | undefined;
   /** Whether to poll the peers too. Set while the cluster view is open. */
-  asksAll = false;
+  pollsPeers = false;
   readonly #listeners = new Set<() => void>();
   #timer: ReturnType<typeof setTimeout> | undefined;
 
@@ -83,69 +83,72 @@ export class ClusterWatch {
   }
 
   /** Polls now and schedules the next poll. Rejects only if the user must log in. */
-  async look(alone = !this.asksAll): Promise<void> {
+  async poll(alone = !this.pollsPeers): Promise<void> {
     clearTimeout(this.#timer);
-    const began = Date.now();
+    const startedAt = Date.now();
     try {
-      const limits = { isLocal: true, timeoutMs: alone ? aloneMsMax : allMsMax };
+      const limits = { isLocal: true, timeoutMs: alone ? localPollTimeoutMs : fullPollTimeoutMs };
       const state = await call<ClusterState>("etclitepb.Explore/ClusterState", { alone }, limits);
-      this.state = alone ? this.#withFormerReports(state) : state;
-      this.silentSince = undefined;
+      this.state = alone ? this.#withPreviousReports(state) : state;
+      this.unresponsiveSince = undefined;
       const leaderSince = Date.now() - Number(state.leaderMs ?? 0);
       // Ignore jitter caused by response latency.
-      if (Math.abs(leaderSince - this.leaderSince) > sameMs) this.leaderSince = leaderSince;
+      if (Math.abs(leaderSince - this.leaderSince) > leaderJitterMs) this.leaderSince = leaderSince;
     } catch (error) {
-      if (error instanceof ApiError && error.wantsLogin) throw error;
-      this.silentSince ??= began;
-      giveUp();
+      if (error instanceof ApiError && error.requiresLogin) throw error;
+      this.unresponsiveSince ??= startedAt;
+      abortPendingCalls();
     }
     clearTimeout(this.#timer);
-    const isWell = this.hasLeader && this.silentSince === undefined;
-    this.#timer = setTimeout(() => this.#lookAgain(), isWell ? lookMs : worriedMs);
+    const isHealthy = this.hasLeader && this.unresponsiveSince === undefined;
+    this.#timer = setTimeout(
+      () => this.#pollWhenVisible(),
+      isHealthy ? pollIntervalMs : unhealthyPollIntervalMs,
+    );
     for (const listener of this.#listeners) listener();
   }
 
   /** Keeps the peers' last reports until they are polled again. */
-  #withFormerReports(state: ClusterState): ClusterState {
-    const former = new Map(this.state?.members?.map((known) => [known.member.ID, known]));
+  #withPreviousReports(state: ClusterState): ClusterState {
+    const previous = new Map(this.state?.members?.map((known) => [known.member.ID, known]));
     const members = (state.members ?? []).map((now) =>
-      now.status || now.problem ? now : { ...former.get(now.member.ID), member: now.member },
+      now.status || now.problem ? now : { ...previous.get(now.member.ID), member: now.member },
     );
     return { ...state, members };
   }
 
-  #lookAgain(): void {
+  #pollWhenVisible(): void {
     if (document.hidden)
-      document.addEventListener("visibilitychange", () => this.#lookAgain(), { once: true });
-    else this.look().catch(() => {});
+      document.addEventListener("visibilitychange", () => this.#pollWhenVisible(), { once: true });
+    else this.poll().catch(() => {});
   }
 }
 
-export const cluster = new ClusterWatch();
+export const cluster = new ClusterPoller();
 
 /**
  * Calls a method that reads keys. Without a leader, falls back to a serializable read from the local member;
  * the state bar then warns that the data may be stale.
  */
-export async function read<Answer>(method: string, request: object): Promise<Answer> {
-  const readHere = () => call<Answer>(method, { ...request, serializable: true }, { isLocal: true });
-  if (!cluster.hasLeader) return readHere();
-  const doubt = new AbortController();
-  let isLooking = false;
-  const lookForLeader = async () => {
-    if (isLooking) return;
-    isLooking = true;
-    await cluster.look(true).catch(() => {});
-    isLooking = false;
-    if (!cluster.hasLeader) doubt.abort();
+export async function read<Result>(method: string, request: object): Promise<Result> {
+  const readLocally = () => call<Result>(method, { ...request, serializable: true }, { isLocal: true });
+  if (!cluster.hasLeader) return readLocally();
+  const leaderLost = new AbortController();
+  let isChecking = false;
+  const checkLeader = async () => {
+    if (isChecking) return;
+    isChecking = true;
+    await cluster.poll(true).catch(() => {});
+    isChecking = false;
+    if (!cluster.hasLeader) leaderLost.abort();
   };
-  const timer = setInterval(lookForLeader, doubtMs);
+  const timer = setInterval(checkLeader, slowReadMs);
   try {
-    return await call<Answer>(method, request, { signal: doubt.signal });
+    return await call<Result>(method, request, { signal: leaderLost.signal });
   } catch (error) {
-    if (!doubt.signal.aborted && !(error instanceof ApiError && error.isLeaderless)) throw error;
-    void lookForLeader();
-    return await readHere();
+    if (!leaderLost.signal.aborted && !(error instanceof ApiError && error.isLeaderless)) throw error;
+    void checkLeader();
+    return await readLocally();
   } finally {
     clearInterval(timer);
   }
@@ -155,19 +158,19 @@ export async function read<Answer>(method: string, request: object): Promise<Ans
  * Returns a member's problems. Every member reports all alarms, so only those raised by this member are
  * included.
  */
-export function complaintsOf(state: MemberState): string[] {
+export function problemsOf(state: MemberState): string[] {
   const { member, status, problem = "" } = state;
-  const told = (status?.errors ?? []).map((text) => {
+  const reported = (status?.errors ?? []).map((text) => {
     const [, id, alarm] = /^(?:memberID:(\d+) )?alarm:(\w+)$/.exec(text) ?? [];
     if (alarm === undefined) return text;
     if (id !== member.ID) return "";
     return isDiskFull(state) ? "disk is full" : `raised the ${alarm} alarm`;
   });
-  return [problem, ...told].filter((text) => text !== "");
+  return [problem, ...reported].filter((text) => text !== "");
 }
 
 /** Whether a member is healthy, or undefined if it has not been polled yet. */
-export function isWell(state: MemberState): boolean | undefined {
-  if (complaintsOf(state).length > 0) return false;
+export function isHealthy(state: MemberState): boolean | undefined {
+  if (problemsOf(state).length > 0) return false;
   return state.status === undefined ? undefined : true;
 }

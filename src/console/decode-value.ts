@@ -13,10 +13,10 @@ export interface KubernetesObject {
 }
 
 /** The magic prefix of objects that Kubernetes stores as protobuf. */
-const kubernetesMark = "k8s\0";
+const kubernetesMagic = "k8s\0";
 
 export function guessFormat(value: string): Format {
-  if (value.startsWith(kubernetesMark) && decodeKubernetes(value)) return "kubernetes";
+  if (value.startsWith(kubernetesMagic) && decodeKubernetes(value)) return "kubernetes";
   const text = textOf(value);
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these control characters mark a value as binary
   if (text === undefined || /[\u0000-\u0008\u000e-\u001f]/.test(text)) return "hex";
@@ -106,7 +106,7 @@ const decoder = new TextDecoder();
 
 /** Extracts the type and any metadata from an object that Kubernetes stored as protobuf. */
 export function decodeKubernetes(value: string): KubernetesObject | undefined {
-  const unknown = delimitedFields(bytesOf(value.slice(kubernetesMark.length)));
+  const unknown = delimitedFields(bytesOf(value.slice(kubernetesMagic.length)));
   const type = delimitedFields(unknown?.get(1) ?? new Uint8Array(0));
   if (!unknown?.has(1) || !type) return undefined;
   const raw = unknown.get(2) ?? new Uint8Array(0);

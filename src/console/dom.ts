@@ -92,10 +92,10 @@ export interface Field {
 /**
  * Called when a dialog closes after its view was replaced, which happens if the user had to log in meanwhile.
  */
-export const viewWanted: { handle: () => void } = { handle: () => {} };
+export const viewStale: { handle: () => void } = { handle: () => {} };
 
 /** Shows a modal form. Resolves when `submit` has succeeded or the user has cancelled. */
-export function ask(options: {
+export function showDialog(options: {
   readonly title: string;
   readonly text?: string;
   readonly fields?: readonly Field[];
@@ -150,7 +150,7 @@ export function ask(options: {
     dialog.addEventListener("close", () => {
       dialog.remove();
       resolve();
-      if (view?.isConnected === false) viewWanted.handle();
+      if (view?.isConnected === false) viewStale.handle();
     });
     document.body.append(dialog);
     dialog.showModal();

@@ -21,12 +21,12 @@ export async function* findKeys(
     let next: string | undefined = mayRead ? toBase64(key === "" ? "\0" : key) : undefined;
     while (next !== undefined) {
       const range = { key: next, ...(rangeEnd !== "" && { rangeEnd: toBase64(rangeEnd) }) };
-      const answer: FindKeysResponse = await read("etclitepb.Explore/FindKeys", {
+      const result: FindKeysResponse = await read("etclitepb.Explore/FindKeys", {
         part: toBase64(part),
         ...range,
       });
-      yield { keys: (answer.keys ?? []).map(fromBase64), lookedAt: Number(answer.lookedAt ?? 0) };
-      next = answer.next;
+      yield { keys: (result.keys ?? []).map(fromBase64), lookedAt: Number(result.lookedAt ?? 0) };
+      next = result.next;
     }
   }
 }

@@ -8,7 +8,7 @@ import { read } from "./cluster.ts";
 export interface Entry {
   /** The key or, for a directory, its prefix including the trailing `/`. */
   readonly key: string;
-  readonly isFolder: boolean;
+  readonly isDirectory: boolean;
   /** The number of keys in a directory, if counting was requested. */
   readonly count: number;
 }
@@ -54,7 +54,7 @@ export async function readLevel({ prefix, from, end, limit }: LevelRange, count 
   return {
     entries: entries.map((entry) => ({
       key: fromBase64(entry.key),
-      isFolder: entry.isBranch ?? false,
+      isDirectory: entry.isBranch ?? false,
       count: Number(entry.count ?? 0),
     })),
     next: next === undefined ? undefined : fromBase64(next),

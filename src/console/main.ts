@@ -1,11 +1,11 @@
 /** The application shell: navigation, login, theme and the current view. */
-import { ApiError, call, fetchHere, loginWanted, session } from "./api.ts";
+import { ApiError, call, fetchRelative, loginRequired, session } from "./api.ts";
 import { cluster } from "./cluster.ts";
-import { ask, h, messageOf, notices, notify, replace, svg, viewWanted } from "./dom.ts";
+import { h, messageOf, notices, notify, replace, showDialog, svg, viewStale } from "./dom.ts";
 import { stateBar } from "./state-bar.ts";
 import { ownPermissions, type Permission } from "./store.ts";
 import { nextTheme, showTheme, theme } from "./theme.ts";
-import type { MakeView, View } from "./view.ts";
+import type { View, ViewFactory } from "./view.ts";
 import { clusterView } from "./views/cluster-view.ts";
 import { keysView } from "./views/keys-view.ts";
 import { leasesView } from "./views/leases-view.ts";
@@ -17,24 +17,24 @@ interface Tab {
   readonly title: string;
   /** SVG path data for a 24 by 24 icon. */
   readonly icon: string;
-  readonly make: MakeView;
+  readonly create: ViewFactory;
 }
 
 const tabs: Readonly<Record<string, Tab>> = {
-  cluster: { title: "Cluster", icon: "M5 4h14v6H5zM5 14h14v6H5zM8 7h.1M8 17h.1", make: clusterView },
-  keys: { title: "Keys", icon: "M5 5h6v5H5zM13 14h6v5h-6zM8 10v6.5h5", make: keysView },
+  cluster: { title: "Cluster", icon: "M5 4h14v6H5zM5 14h14v6H5zM8 7h.1M8 17h.1", create: clusterView },
+  keys: { title: "Keys", icon: "M5 5h6v5H5zM13 14h6v5h-6zM8 10v6.5h5", create: keysView },
   watch: {
     title: "Watch",
     icon: "M3 12s3.5-6 9-6 9 6 9 6-3.5 6-9 6-9-6-9-6M12 9.5a2.5 2.5 0 1 0 0 5 2.5 2.5 0 0 0 0-5",
-    make: watchView,
+    create: watchView,
   },
-  leases: { title: "Leases", icon: "M12 4a8 8 0 1 0 0 16 8 8 0 0 0 0-16M12 8v4.5l3 2", make: leasesView },
+  leases: { title: "Leases", icon: "M12 4a8 8 0 1 0 0 16 8 8 0 0 0 0-16M12 8v4.5l3 2", create: leasesView },
   users: {
     title: "Users",
     icon: "M12 4a4 4 0 1 0 0 8 4 4 0 0 0 0-8M4.5 20c.8-4 3.8-5.5 7.500-5.500s6.700 1.500 7.500 5.500",
-    make: usersView,
+    create: usersView,
   },
-  metrics: { title: "Metrics", icon: "M4 19h16M5 15l4-5 4 3 6-8", make: metricsView },
+  metrics: { title: "Metrics", icon: "M4 19h16M5 15l4-5 4 3 6-8", create: metricsView },
 };
 
 let current: { name: string; view: View } | undefined;
@@ -66,7 +66,7 @@ function frame(): void {
       ),
       h("div", { class: "tools row end grow" }, themeButton, account),
     ),
-    stateBar(again),
+    stateBar(recreateView),
     main,
     notices,
   );
@@ -87,7 +87,7 @@ function route(): void {
   document.title = `${tabs[known]!.title} · etclite`;
   if (current?.name !== known) {
     current?.view.leave();
-    const view = tabs[known]!.make({ permissions });
+    const view = tabs[known]!.create({ permissions });
     current = { name: known, view };
     // The cluster view has its own visible heading.
     replace(
@@ -100,23 +100,23 @@ function route(): void {
 }
 
 /** Recreates the current view, after a change of user or when a leader is available again. */
-function again(): void {
+function recreateView(): void {
   current?.view.leave();
   current = undefined;
   route();
 }
 
-let isAsking = false;
+let isPrompting = false;
 
 async function logIn(): Promise<void> {
-  if (isAsking) return;
-  isAsking = true;
+  if (isPrompting) return;
+  isPrompting = true;
   session.end();
   showAccount();
   const text = (await isLeaderless())
     ? "The cluster has no leader. Logging in is not possible until one is elected."
     : undefined;
-  await ask({
+  await showDialog({
     title: "Log in",
     ...(text && { text }),
     fields: [
@@ -127,23 +127,23 @@ async function logIn(): Promise<void> {
     mandatory: true,
     submit: async ({ name = "", password = "" }) => {
       const { token = "" } = await call<{ token?: string }>("Auth/Authenticate", { name, password });
-      session.begin(name, token);
+      session.start(name, token);
     },
   });
-  isAsking = false;
-  await begin();
+  isPrompting = false;
+  await start();
 }
 
 /** Checks for a leader through /health, which needs no authentication. */
 async function isLeaderless(): Promise<boolean> {
-  const response = await fetchHere("health", {}, 1_000).catch(() => undefined);
+  const response = await fetchRelative("health", {}, 1_000).catch(() => undefined);
   return /NO LEADER/.test((await response?.text()) ?? "");
 }
 
 function showAccount(): void {
   const out = () => {
     session.end();
-    void begin();
+    void start();
   };
   replace(
     account,
@@ -154,24 +154,24 @@ function showAccount(): void {
   );
 }
 
-async function begin(): Promise<void> {
+async function start(): Promise<void> {
   permissions = undefined;
   try {
-    await cluster.look(true);
+    await cluster.poll(true);
     if (cluster.state && !cluster.state.authEnabled) session.end();
     permissions = await ownPermissions();
   } catch (error) {
     // The login dialog is already open.
-    if (isAsking || (error instanceof ApiError && error.wantsLogin)) return;
+    if (isPrompting || (error instanceof ApiError && error.requiresLogin)) return;
     notify(messageOf(error), "bad");
   }
   showAccount();
-  again();
+  recreateView();
 }
 
-loginWanted.handle = () => void logIn();
-viewWanted.handle = again;
+loginRequired.handle = () => void logIn();
+viewStale.handle = recreateView;
 showTheme();
 frame();
 window.addEventListener("hashchange", route);
-void begin();
+void start();

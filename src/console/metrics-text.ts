@@ -1,5 +1,5 @@
 /** Parses the subset of the Prometheus text format that the plots and the cluster view need. */
-import { fetchHere } from "./api.ts";
+import { fetchRelative } from "./api.ts";
 
 export interface Sample {
   readonly name: string;
@@ -28,7 +28,7 @@ export interface Samples {
 
 /** Scrapes /metrics from the member that serves the page. */
 export async function readMetrics(): Promise<Samples> {
-  const response = await fetchHere("metrics");
+  const response = await fetchRelative("metrics");
   if (!response.ok) throw new Error(`/metrics returned HTTP ${response.status}`);
   return parseMetrics(await response.text());
 }

@@ -24,7 +24,7 @@ export interface TimeSpan {
 export class Plot {
   readonly element: HTMLElement;
   readonly #options: PlotOptions;
-  readonly #picture = svg("svg", {
+  readonly #svg = svg("svg", {
     viewBox: `0 0 ${width} ${height}`,
     role: "img",
     preserveAspectRatio: "none",
@@ -40,7 +40,7 @@ export class Plot {
       { class: "card plot" },
       h("figcaption", {}, options.title),
       this.#legend,
-      h("div", { class: "picture" }, this.#top, this.#picture),
+      h("div", { class: "picture" }, this.#top, this.#svg),
       this.#axis,
     );
   }
@@ -51,17 +51,17 @@ export class Plot {
     const all = lines.flatMap(({ values }) => values.filter((value) => value !== undefined));
     const top = niceAbove(Math.max(0, ...all));
     this.#top.textContent = all.length === 0 ? "" : format(top);
-    const newest = lines.map(({ name, values }) => {
+    const latest = lines.map(({ name, values }) => {
       const last = values.at(-1);
       return [name, last === undefined ? "–" : format(last)] as const;
     });
     replace(
       this.#legend,
-      newest.map(([name, text], i) => h("span", { class: `line-${i}` }, name, " ", h("strong", {}, text))),
+      latest.map(([name, text], i) => h("span", { class: `line-${i}` }, name, " ", h("strong", {}, text))),
     );
-    this.#picture.setAttribute(
+    this.#svg.setAttribute(
       "aria-label",
-      `${title}: ${newest.map(([name, text]) => `${name} ${text}`).join(", ")}`,
+      `${title}: ${latest.map(([name, text]) => `${name} ${text}`).join(", ")}`,
     );
     const part = (ms: number) => (ms - span.fromMs) / (span.toMs - span.fromMs);
     const ticks = ticksIn(span);
@@ -77,7 +77,7 @@ export class Plot {
       const d = pathOf(values, (at) => width * part(times[at]!), top);
       return svg("path", { class: `line line-${i}`, d, "vector-effect": "non-scaling-stroke" });
     });
-    this.#picture.replaceChildren(...grid, ...paths);
+    this.#svg.replaceChildren(...grid, ...paths);
     const labels = ticks.map(({ ms, text }) => {
       const label = h("span", {}, text);
       label.style.left = `${100 * part(ms)}%`;

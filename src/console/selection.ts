@@ -6,7 +6,7 @@ import { read } from "./cluster.ts";
 /** A single key, or a directory (all keys with a prefix). */
 export interface Selected {
   readonly key: string;
-  readonly isFolder: boolean;
+  readonly isDirectory: boolean;
 }
 
 /** The current state of a key that is about to be written. */
@@ -25,7 +25,7 @@ const keysPerRead = 1_000;
 const keysPerTxn = 100;
 
 /** Adapts the number of keys per read to the size of their values, which is only known from the responses. */
-class Portion {
+class AdaptiveBatchSize {
   readonly #max: number;
   #count = keysPerTxn;
 
@@ -37,12 +37,12 @@ class Portion {
    * Calls `fetchBatch` with the current batch size. Retries with a smaller size if the response is too large,
    * and grows the size after each success.
    */
-  async read<Answer>(ask: (count: number) => Promise<Answer>): Promise<Answer> {
+  async read<Result>(fetchBatch: (count: number) => Promise<Result>): Promise<Result> {
     for (;;) {
       try {
-        const answer = await ask(this.#count);
+        const result = await fetchBatch(this.#count);
         this.#count = Math.min(this.#max, Math.ceil(this.#count * 1.25));
-        return answer;
+        return result;
       } catch (error) {
         if (!(error instanceof ApiError && error.isTooLarge) || this.#count === 1) throw error;
         this.#count = Math.ceil(this.#count / 3);
@@ -51,7 +51,7 @@ class Portion {
   }
 }
 
-const rangeOf = ({ key, isFolder: isDir }: Selected) => ({
+const rangeOf = ({ key, isDirectory: isDir }: Selected) => ({
   key: toBase64(key),
   ...(isDir && { rangeEnd: toBase64(prefixEnd(key)) }),
 });
@@ -59,7 +59,7 @@ const rangeOf = ({ key, isFolder: isDir }: Selected) => ({
 export async function countKeys(selected: readonly Selected[]): Promise<number> {
   let count = 0;
   for (const one of selected) {
-    if (!one.isFolder) count++;
+    if (!one.isDirectory) count++;
     else
       count += Number(
         (await read<RangeResponse>("KV/Range", { ...rangeOf(one), countOnly: true })).count ?? 0,
@@ -71,7 +71,7 @@ export async function countKeys(selected: readonly Selected[]): Promise<number> 
 /** Reads all selected keys at a single revision. */
 export async function* readKeys(selected: readonly Selected[]): AsyncGenerator<KeyAndValue[]> {
   let revision = "0";
-  const portion = new Portion(keysPerRead);
+  const batchSize = new AdaptiveBatchSize(keysPerRead);
   for (const one of selected) {
     let range: object | undefined = rangeOf(one);
     while (range !== undefined) {
@@ -80,7 +80,7 @@ export async function* readKeys(selected: readonly Selected[]): AsyncGenerator<K
         header,
         kvs = [],
         more,
-      }: RangeResponse = await portion.read((limit) =>
+      }: RangeResponse = await batchSize.read((limit) =>
         read<RangeResponse>("KV/Range", { ...request, limit }),
       );
       if (revision === "0") revision = header?.revision ?? "0";
@@ -113,9 +113,9 @@ export async function findExisting(keys: readonly KeyAndValue[]): Promise<Readon
     readonly responses?: readonly { readonly responseRange?: RangeResponse }[];
   }
   const existing = new Map<string, Existing>();
-  const portion = new Portion(keysPerTxn);
+  const batchSize = new AdaptiveBatchSize(keysPerTxn);
   for (let at = 0; at < keys.length; ) {
-    const { responses = [] } = await portion.read((count) =>
+    const { responses = [] } = await batchSize.read((count) =>
       call<Response>("KV/Txn", {
         success: keys.slice(at, at + count).map(({ key }) => ({ requestRange: { key: toBase64(key) } })),
       }),

@@ -1,17 +1,18 @@
 /** The banner below the header, which warns about cluster problems and is hidden otherwise. */
-import { isDiskFull } from "./care.ts";
+
 import { cluster } from "./cluster.ts";
 import { h, replace } from "./dom.ts";
+import { isDiskFull } from "./health-summary.ts";
 import { clockTime } from "./times.ts";
 
 /** How long the recovery message stays visible. */
-const relievedMs = 30_000;
+const recoveryNoticeMs = 30_000;
 
 export function stateBar(reload: () => void): HTMLElement {
   const bar = h("div", { class: "state", role: "status", hidden: true });
   /** The message to show on recovery; empty if there has been no problem. */
-  let relief = "";
-  let relieved: ReturnType<typeof setTimeout> | undefined;
+  let recoveryMessage = "";
+  let hideTimer: ReturnType<typeof setTimeout> | undefined;
   let shown = "";
   const show = (kind: "bad" | "good", title: string, text: string, ...more: Node[]) => {
     // Update only on change, because screen readers announce every update.
@@ -26,68 +27,72 @@ export function stateBar(reload: () => void): HTMLElement {
     shown = "";
   };
   cluster.listen(() => {
-    const trouble = troubleNow();
-    if (trouble) {
-      clearTimeout(relieved);
-      const { title, text } = trouble;
-      relief = trouble.relief;
+    const problem = currentProblem();
+    if (problem) {
+      clearTimeout(hideTimer);
+      const { title, text } = problem;
+      recoveryMessage = problem.recoveryMessage;
       show("bad", title, text, h("a", { class: "button small", href: "#/cluster" }, "View members"));
-    } else if (relief !== "") {
-      relieved = setTimeout(hide, relievedMs);
+    } else if (recoveryMessage !== "") {
+      hideTimer = setTimeout(hide, recoveryNoticeMs);
       const again = () => {
         hide();
         reload();
       };
       const button = h("button", { class: "small", onclick: again }, "Reload");
-      show("good", relief, "The data shown may be stale.", button);
-      relief = "";
+      show("good", recoveryMessage, "The data shown may be stale.", button);
+      recoveryMessage = "";
     }
   });
   return bar;
 }
 
-interface Trouble {
+interface ClusterProblem {
   readonly title: string;
   readonly text: string;
   /** The message to show on recovery. */
-  readonly relief: string;
+  readonly recoveryMessage: string;
 }
 
-function troubleNow(): Trouble | undefined {
-  const { silentSince, hasLeader, leaderSince, ownName, state } = cluster;
-  if (silentSince !== undefined) {
+function currentProblem(): ClusterProblem | undefined {
+  const { unresponsiveSince, hasLeader, leaderSince, ownName, state } = cluster;
+  if (unresponsiveSince !== undefined) {
     return {
       title: `No response from ${ownName}`,
-      text: `since ${clockTime(silentSince)}. The data shown is stale.`,
-      relief: `${ownName} is responding again.`,
+      text: `since ${clockTime(unresponsiveSince)}. The data shown is stale.`,
+      recoveryMessage: `${ownName} is responding again.`,
     };
   }
   if (!hasLeader) {
     return {
       title: "The cluster has no leader",
       text: `since ${clockTime(leaderSince)}. Writes are unavailable. The data shown is local to ${ownName} and may be stale.`,
-      relief: "A leader has been elected.",
+      recoveryMessage: "A leader has been elected.",
     };
   }
   const { alarms: raised = [], members = [] } = state ?? {};
   const alarms = raised.map(({ alarm }) => alarm);
-  const relief = "The alarm has been cleared.";
+  const recoveryMessage = "The alarm has been cleared.";
   if (alarms.includes("CORRUPT")) {
     return {
       title: "Members have inconsistent data.",
       text: "Writes are rejected until the corruption is repaired.",
-      relief,
+      recoveryMessage,
     };
   }
   if (!alarms.includes("NOSPACE")) return undefined;
   const full = members.find((member) => isDiskFull(member));
   if (full && raised.every(({ memberID }) => memberID === full.member.ID)) {
     const title = `The disk of ${full.member.name || "this member"} is full.`;
-    return { title, text: "This member accepts reads and deletes but rejects other writes.", relief };
+    return {
+      title,
+      text: "This member accepts reads and deletes but rejects other writes.",
+      recoveryMessage,
+    };
   }
   return {
     title: "The database has reached its quota.",
     text: "Reads and deletes are accepted; other writes are rejected.",
-    relief,
+    recoveryMessage,
   };
 }

@@ -93,15 +93,15 @@ export interface WatchOptions {
   readonly signal?: AbortSignal;
 }
 
-export interface WatchAnswer {
+export interface WatchBatch {
   readonly events: Version[];
   readonly header: Header;
   /** More events of the last revision follow. */
-  readonly isPart: boolean;
+  readonly isFragment: boolean;
 }
 
 /** Yields watch events. If the start revision has been compacted, restarts at the compaction revision. */
-export async function* watch(options: WatchOptions): AsyncGenerator<WatchAnswer> {
+export async function* watch(options: WatchOptions): AsyncGenerator<WatchBatch> {
   const { key, isPrefix, isPast = false, signal } = options;
   let startRevision = options.startRevision;
   const rangeEnd = isPrefix ? { rangeEnd: toBase64(prefixEnd(key)) } : {};
@@ -116,18 +116,18 @@ export async function* watch(options: WatchOptions): AsyncGenerator<WatchAnswer>
     // The server sends the progress notification after all earlier events.
     const requests = [{ createRequest }, ...(isPast ? [{ progressRequest: {} }] : [])];
     let compacted = 0;
-    for await (const answer of stream<WatchResponse>("Watch/Watch", requests, signal)) {
-      if (answer.canceled) {
-        compacted = Number(answer.compactRevision ?? 0);
+    for await (const result of stream<WatchResponse>("Watch/Watch", requests, signal)) {
+      if (result.canceled) {
+        compacted = Number(result.compactRevision ?? 0);
         if (compacted === 0)
-          throw failure({ message: answer.cancelReason ?? "the server canceled the watch" });
+          throw failure({ message: result.cancelReason ?? "the server canceled the watch" });
         break;
       }
-      if (answer.watchId === "-1") return;
-      const events = (answer.events ?? []).map((event: WatchEvent) =>
+      if (result.watchId === "-1") return;
+      const events = (result.events ?? []).map((event: WatchEvent) =>
         versionOf(event.kv ?? {}, event.type === "DELETE"),
       );
-      yield { events, header: answer.header ?? {}, isPart: answer.fragment ?? false };
+      yield { events, header: result.header ?? {}, isFragment: result.fragment ?? false };
     }
     if (compacted === 0) return;
     startRevision = compacted;

@@ -39,7 +39,7 @@ export class KeyTree {
   /** Aborts the current listing or search when another one starts. */
   #search = new AbortController();
   /** Loads the next page when the end of a page scrolls into view. */
-  readonly #ends = new IntersectionObserver((seen) => {
+  readonly #pageEndObserver = new IntersectionObserver((seen) => {
     for (const { isIntersecting, target } of seen) {
       if (isIntersecting) target.querySelector("button")?.click();
     }
@@ -55,7 +55,7 @@ export class KeyTree {
     const items = this.element.querySelectorAll<HTMLElement>('[aria-checked="true"]');
     return [...items].map((item) => ({
       key: item.dataset["key"]!,
-      isFolder: item.hasAttribute("aria-expanded"),
+      isDirectory: item.hasAttribute("aria-expanded"),
     }));
   }
 
@@ -99,30 +99,32 @@ export class KeyTree {
   async find(
     part: string,
     permissions: readonly Permission[] | undefined,
-    tell: (text: string) => void,
+    onProgress: (text: string) => void,
   ): Promise<void> {
-    const search = this.#begin();
+    const search = this.#reset();
     let listed = 0;
-    let lookedAt = 0;
+    let scanned = 0;
     let wanted = foundPerPage;
     const count = () => (listed === 1 ? "1 key" : `${listed.toLocaleString("en")} keys`);
-    tell("Searching…");
+    onProgress("Searching…");
     for await (const found of findKeys(part, permissions)) {
       if (search.aborted) return;
-      lookedAt += found.lookedAt;
+      scanned += found.lookedAt;
       listed += found.keys.length;
-      this.element.append(...found.keys.map((key) => this.#item({ key, isFolder: false, count: 1 }, "", 1)));
+      this.element.append(
+        ...found.keys.map((key) => this.#item({ key, isDirectory: false, count: 1 }, "", 1)),
+      );
       this.#makeFocusable();
       if (listed >= wanted) {
         wanted = listed + foundPerPage;
-        tell(`${count()}, possibly more`);
-        await this.#moreWanted(search);
+        onProgress(`${count()}, possibly more`);
+        await this.#waitForMore(search);
         if (search.aborted) return;
       }
-      tell(`${count()}, scanned ${lookedAt.toLocaleString("en")}…`);
+      onProgress(`${count()}, scanned ${scanned.toLocaleString("en")}…`);
     }
     if (search.aborted) return;
-    tell(listed === 0 ? "No matching keys." : `${count()} found`);
+    onProgress(listed === 0 ? "No matching keys." : `${count()} found`);
     if (listed === 0) this.#offerDeleted(part);
   }
 
@@ -134,7 +136,7 @@ export class KeyTree {
   }
 
   /** Resolves when the user requests more results or the search is aborted. */
-  #moreWanted(search: AbortSignal): Promise<void> {
+  #waitForMore(search: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const more = h("li", { class: "more", role: "none" }, h("button", { class: "quiet" }, "Show more"));
       const end = () => {
@@ -147,7 +149,7 @@ export class KeyTree {
     });
   }
 
-  #begin(): AbortSignal {
+  #reset(): AbortSignal {
     this.#search.abort();
     this.#search = new AbortController();
     this.element.replaceChildren();
@@ -161,13 +163,13 @@ export class KeyTree {
 
   /** Shows all keys that the user may read. */
   async show(permissions: readonly Permission[] | undefined): Promise<void> {
-    const shown = this.#begin();
+    const shown = this.#reset();
     if (permissions === undefined) {
       await this.#fill(this.element, { prefix: "", from: "", end: prefixEnd(""), depth: 1 });
     } else {
       for (const { key, rangeEnd, mayRead } of permissions) {
         if (!mayRead || shown.aborted) continue;
-        if (rangeEnd === "") this.element.append(this.#item({ key, isFolder: false, count: 1 }, "", 1));
+        if (rangeEnd === "") this.element.append(this.#item({ key, isDirectory: false, count: 1 }, "", 1));
         else {
           await this.#fill(this.element, {
             prefix: dirOf(key),
@@ -201,11 +203,11 @@ export class KeyTree {
 
   async #fill(list: HTMLElement, range: TreeRange): Promise<void> {
     const { prefix, depth } = range;
-    const asked: LevelRange = { ...range, limit: pageEntries };
+    const request: LevelRange = { ...range, limit: pageEntries };
     const { signal } = this.#search;
     let level: Level;
     try {
-      level = await readLevel(asked);
+      level = await readLevel(request);
       // Another listing has replaced this one.
       if (signal.aborted) return;
     } catch (error) {
@@ -216,7 +218,7 @@ export class KeyTree {
     const shownPrefix = range.isRoot ? "" : prefix;
     const items = level.entries.map((entry) => this.#item(entry, shownPrefix, depth));
     list.append(...items);
-    if (level.entries.some(({ isFolder: isDir }) => isDir)) this.#countLater(asked, items);
+    if (level.entries.some(({ isDirectory: isDir }) => isDir)) this.#countLater(request, items);
     const { next } = level;
     if (next === undefined) return;
     const more = h(
@@ -229,11 +231,11 @@ export class KeyTree {
       ),
     );
     list.append(more);
-    this.#ends.observe(more);
+    this.#pageEndObserver.observe(more);
   }
 
   #more(more: Element, list: HTMLElement, range: TreeRange): void {
-    this.#ends.unobserve(more);
+    this.#pageEndObserver.unobserve(more);
     more.remove();
     this.#fill(list, range).catch((error: unknown) => notify(messageOf(error), "bad"));
   }
@@ -246,7 +248,7 @@ export class KeyTree {
       "aria-level": depth,
       "aria-selected": "false",
       "aria-label": name,
-      "aria-expanded": entry.isFolder ? "false" : undefined,
+      "aria-expanded": entry.isDirectory ? "false" : undefined,
       "aria-checked": this.isSelecting ? "false" : undefined,
     });
     item.dataset["key"] = entry.key;
@@ -255,7 +257,7 @@ export class KeyTree {
       "div",
       { class: "node", onclick: () => this.#activate(item, entry, depth) },
       h("span", { class: "box", "aria-hidden": "true", onclick: (event: Event) => this.#onBox(event, item) }),
-      h("span", { class: entry.isFolder ? "twist" : "leaf", "aria-hidden": "true" }),
+      h("span", { class: entry.isDirectory ? "twist" : "leaf", "aria-hidden": "true" }),
       h("span", { class: "name" }, name),
       h("span", { class: "count" }),
     );
@@ -273,7 +275,7 @@ export class KeyTree {
       if (!items.some(({ isConnected }) => isConnected)) return;
       const { entries } = await readLevel(range, true).catch((): Level => ({ entries: [], next: undefined }));
       const counts = new Map(
-        entries.map(({ key, isFolder: isDir, count }) => [key, isDir ? count : undefined]),
+        entries.map(({ key, isDirectory: isDir, count }) => [key, isDir ? count : undefined]),
       );
       for (const item of items) {
         const count = counts.get(item.dataset["key"]!);
@@ -290,8 +292,8 @@ export class KeyTree {
 
   #activate(item: HTMLElement, entry: Entry, depth: number): void {
     this.#focus(item);
-    if (!entry.isFolder && this.isSelecting) this.#toggle(item);
-    else if (!entry.isFolder) this.#options.onOpen(entry.key);
+    if (!entry.isDirectory && this.isSelecting) this.#toggle(item);
+    else if (!entry.isDirectory) this.#options.onOpen(entry.key);
     else if (item.getAttribute("aria-expanded") === "true") this.#close(item);
     else this.#open(item, entry.key, depth);
   }

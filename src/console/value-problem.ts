@@ -3,7 +3,7 @@
 type Kind = "JSON" | "YAML" | undefined;
 
 /** Matches a document marker, mapping key or list item after any comments and blank lines. */
-const yamlBegin = /^(?:[ \t\r]*(?:#.*)?\n)*(?:---|[\w.-]+:(?:\s|$)|- )/;
+const yamlStart = /^(?:[ \t\r]*(?:#.*)?\n)*(?:---|[\w.-]+:(?:\s|$)|- )/;
 
 /**
  * Infers the intended format from the key's extension, else from the previous value, else from the new value.
@@ -14,7 +14,7 @@ async function kindOf(key: string, value: string, before?: string): Promise<Kind
   const known = before ?? value;
   if (/^\s*[[{]/.test(known))
     return before === undefined || jsonProblem(before) === undefined ? "JSON" : undefined;
-  const looksLikeYaml = yamlBegin.test(known) && known.trim().includes("\n");
+  const looksLikeYaml = yamlStart.test(known) && known.trim().includes("\n");
   if (!looksLikeYaml) return undefined;
   return before === undefined || (await yamlProblem(before)) === undefined ? "YAML" : undefined;
 }

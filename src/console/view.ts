@@ -14,4 +14,4 @@ export interface View {
   leave(): void;
 }
 
-export type MakeView = (shared: Shared) => View;
+export type ViewFactory = (shared: Shared) => View;

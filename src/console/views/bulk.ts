@@ -1,6 +1,6 @@
 /** Bulk actions on keys: export, delete and import. */
 import { displayKey } from "../bytes.ts";
-import { ask, notify } from "../dom.ts";
+import { notify, showDialog } from "../dom.ts";
 import { chooseFile, download } from "../files.ts";
 import { fileLines, parseKeyFile } from "../key-file.ts";
 import { countKeys, deleteKeys, findExisting, readKeys, type Selected, writeKeys } from "../selection.ts";
@@ -22,7 +22,7 @@ export async function deleteSelected(selected: readonly Selected[], onDone: () =
   const count = await countKeys(selected);
   const names = selected.slice(0, namesMax).map(({ key }) => displayKey(key));
   const rest = selected.length - names.length;
-  await ask({
+  await showDialog({
     title: `Delete ${keysText(count)}?`,
     text: `${names.join(", ")}${rest > 0 ? ` and ${rest} more` : ""}`,
     fields: [{ name: "save", label: "Export them to a file first", type: "checkbox", value: "true" }],
@@ -42,7 +42,7 @@ export async function importKeys(onDone: () => void): Promise<void> {
   const keys = parseKeyFile(await file.text());
   const existing = await findExisting(keys);
   const different = [...existing.values()].filter(({ isSame }) => !isSame).length;
-  await ask({
+  await showDialog({
     title: `Import ${keysText(keys.length)}?`,
     text: `${file.name}: ${keys.length - existing.size} new, ${existing.size - different} unchanged, ${different} with a different value.`,
     fields:

@@ -1,21 +1,21 @@
 /** The cluster overview, which is the console's start page. */
 import { call } from "../api.ts";
 import { humanBytes } from "../bytes.ts";
-import { careFacts, isDiskFull } from "../care.ts";
 import {
   type Alarm,
   type ClusterState,
   cluster,
-  complaintsOf,
-  isWell,
+  isHealthy,
   type MemberState,
+  problemsOf,
 } from "../cluster.ts";
-import { action, ask, h, notify, replace } from "../dom.ts";
+import { action, h, notify, replace, showDialog } from "../dom.ts";
 import { type Fact, factList } from "../facts.ts";
+import { healthFacts, isDiskFull } from "../health-summary.ts";
 import { humanSeconds } from "../times.ts";
-import type { MakeView } from "../view.ts";
+import type { ViewFactory } from "../view.ts";
 
-export const clusterView: MakeView = () => {
+export const clusterView: ViewFactory = () => {
   const summary = h("section", { class: "card summary", "aria-label": "Summary" });
   const alarms = h("div", {});
   const list = h("div", { class: "cards" });
@@ -24,7 +24,7 @@ export const clusterView: MakeView = () => {
     if (!state) {
       replace(
         summary,
-        h("p", { class: "dim" }, cluster.silentSince === undefined ? "Loading…" : "No response yet."),
+        h("p", { class: "dim" }, cluster.unresponsiveSince === undefined ? "Loading…" : "No response yet."),
       );
       return;
     }
@@ -34,7 +34,7 @@ export const clusterView: MakeView = () => {
     replace(
       summary,
       ...headline({ ...state, members }),
-      factList([...clusterFacts(state), ...careFacts(members)]),
+      factList([...clusterFacts(state), ...healthFacts(members)]),
     );
     replace(
       alarms,
@@ -45,16 +45,16 @@ export const clusterView: MakeView = () => {
       members.map((member) => cardOf(member, state)),
     );
   };
-  const look = () => cluster.look().catch(() => {});
-  cluster.asksAll = true;
+  const poll = () => cluster.poll().catch(() => {});
+  cluster.pollsPeers = true;
   const unlisten = cluster.listen(draw);
   draw();
-  void look();
+  void poll();
   return {
     element: h("div", { class: "page" }, summary, alarms, list),
     show() {},
     leave() {
-      cluster.asksAll = false;
+      cluster.pollsPeers = false;
       unlisten();
     },
   };
@@ -63,13 +63,14 @@ export const clusterView: MakeView = () => {
 const nameOf = ({ member }: MemberState): string => member.name ?? "";
 
 function headline({ members = [], leader = "0", alarms = [] }: ClusterState): HTMLElement[] {
-  const known = members.map(isWell);
+  const known = members.map(isHealthy);
   const all = members.length;
   const head = (kind: string, text: string) => h("h1", { class: `headline ${kind}` }, text);
-  if (cluster.silentSince !== undefined) return [head("degraded", `No response from ${cluster.ownName}`)];
+  if (cluster.unresponsiveSince !== undefined)
+    return [head("degraded", `No response from ${cluster.ownName}`)];
   if (known.includes(undefined)) return [head("pending", `Querying ${all} members…`)];
   if (leader === "0") return withoutLeader(members);
-  const healthy = known.filter((well) => well === true).length;
+  const healthy = known.filter((health) => health === true).length;
   const text = `${healthy} of ${all} members healthy`;
   if (alarms.length > 0) return [head("bad", text)];
   if (healthy < all) return [head("degraded", text), h("p", {}, spareText(members))];
@@ -95,10 +96,10 @@ function withoutLeader(members: readonly MemberState[]): HTMLElement[] {
   const missing = voters
     .filter(({ status }) => status === undefined)
     .map(({ member }) => member.name || "(unnamed)");
-  const answering = voters.length - missing.length;
-  const text = `${answering} of ${voters.length} members responding`;
+  const responding = voters.length - missing.length;
+  const text = `${responding} of ${voters.length} members responding`;
   const advice =
-    answering < needed
+    responding < needed
       ? `A quorum requires ${needed}. ${cluster.ownName} cannot reach ${missing.join(" and ")}.`
       : "That is a quorum, so a leader should be elected soon.";
   return [h("h1", { class: "headline bad" }, text), h("p", {}, advice)];
@@ -162,7 +163,7 @@ function alarmNotice({ memberID = "0", alarm = "" }: Alarm, members: readonly Me
     );
   }
   const disarm = action(() =>
-    ask({
+    showDialog({
       title: "Disarm the alarm?",
       text:
         alarm === "NOSPACE"
@@ -173,7 +174,7 @@ function alarmNotice({ memberID = "0", alarm = "" }: Alarm, members: readonly Me
       submit: async () => {
         await call("Maintenance/Alarm", { action: "DEACTIVATE", memberID, alarm });
         notify("Disarmed.");
-        await cluster.look();
+        await cluster.poll();
       },
     }),
   );
@@ -187,12 +188,12 @@ function alarmNotice({ memberID = "0", alarm = "" }: Alarm, members: readonly Me
 
 function cardOf(state: MemberState, { header, leader, members = [] }: ClusterState): HTMLElement {
   const { member, status } = state;
-  const well = isWell(state);
+  const health = isHealthy(state);
   const role = member.ID === leader ? "leader" : member.isLearner ? "learner" : "follower";
-  const complaints = complaintsOf(state).filter((text) => !isLeaderless(text));
+  const problems = problemsOf(state).filter((text) => !isLeaderless(text));
   return h(
     "article",
-    { class: well === false ? "card unhealthy" : "card" },
+    { class: health === false ? "card unhealthy" : "card" },
     h("header", { class: "row" }, h("h2", {}, member.name || "(not started)"), tagOf(state, role)),
     h(
       "p",
@@ -202,12 +203,12 @@ function cardOf(state: MemberState, { header, leader, members = [] }: ClusterSta
       (member.clientURLs ?? []).join(" "),
     ),
     member.ID === header?.memberId && h("p", { class: "dim" }, "This member serves the console."),
-    complaints.map((text) => h("p", { class: "problem" }, text)),
+    problems.map((text) => h("p", { class: "problem" }, text)),
     status?.dbSize !== undefined && memberFacts(status, members),
   );
 }
 
-const isLeaderless = (complaint: string): boolean => complaint === "etcdserver: no leader";
+const isLeaderless = (problem: string): boolean => problem === "etcdserver: no leader";
 
 /** Shows the member's role only if it responds and has a leader. */
 function tagOf({ status, problem = "" }: MemberState, role: string): HTMLElement {
@@ -225,8 +226,8 @@ function memberFacts(
   members: readonly MemberState[],
 ): HTMLElement {
   const applied = Number(status.raftAppliedIndex ?? 0);
-  const newest = Math.max(...members.map((other) => Number(other.status?.raftIndex ?? 0)));
-  const behind = Math.max(0, newest - applied);
+  const latest = Math.max(...members.map((other) => Number(other.status?.raftIndex ?? 0)));
+  const behind = Math.max(0, latest - applied);
   return factList([
     { name: "Version", text: status.version ?? "" },
     {

@@ -2,7 +2,7 @@
 import { displayKey, fromText, textOf, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
 import { guessFormat, toHex } from "../decode-value.ts";
-import { action, ask, h, messageOf, notify, replace } from "../dom.ts";
+import { action, h, messageOf, notify, replace, showDialog } from "../dom.ts";
 import { factList } from "../facts.ts";
 import { copyText } from "../files.ts";
 import { deleteIfUnchanged, getKey, mayWrite, putIfUnchanged, type Version } from "../store.ts";
@@ -71,14 +71,14 @@ class KeyPane {
     this.#options = options;
     this.#canWrite = mayWrite(options.permissions, key);
     replace(pane, heading(key), this.#shown, this.#history);
-    this.#showNewest();
+    this.#showLatest();
   }
 
-  #again(): Promise<void> {
+  #reload(): Promise<void> {
     return showKey(this.#pane, this.#key, this.#options);
   }
 
-  #showNewest(): void {
+  #showLatest(): void {
     const version = this.#version;
     if (version) replace(this.#shown, factsOf(version), this.#buttons(), valuePane(this.#key, version.value));
     else replace(this.#shown, h("p", {}, "This key does not currently exist."), this.#buttons());
@@ -98,14 +98,14 @@ class KeyPane {
         h("button", { class: "danger", onclick: action(() => this.#remove()) }, "Delete"),
       h("button", { onclick: action(showHistory) }, "History"),
       h("a", { class: "button", href: `#/watch/${toUrl(this.#key)}` }, "Watch"),
-      h("button", { onclick: action(() => this.#again()) }, "Reload"),
+      h("button", { onclick: action(() => this.#reload()) }, "Reload"),
     );
   }
 
   #open(old: Version, time: string): void {
-    const putBack = action(async () => {
+    const restore = action(async () => {
       await this.#save(old.value);
-      await this.#again();
+      await this.#reload();
     });
     const text = `Value at revision ${old.modRevision}${time === "" ? "" : `, ${time}`}.`;
     replace(
@@ -114,8 +114,8 @@ class KeyPane {
         "div",
         { class: "card old row wrap" },
         h("p", { class: "grow" }, text),
-        this.#canWrite && h("button", { class: "primary", onclick: putBack }, "Restore this version"),
-        h("button", { onclick: () => this.#showNewest() }, "Show latest"),
+        this.#canWrite && h("button", { class: "primary", onclick: restore }, "Restore this version"),
+        h("button", { onclick: () => this.#showLatest() }, "Show latest"),
       ),
       valuePane(this.#key, old.value),
     );
@@ -123,7 +123,7 @@ class KeyPane {
   }
 
   #remove(): Promise<void> {
-    return ask({
+    return showDialog({
       title: "Delete this key?",
       text: displayKey(this.#key),
       button: "Delete",
@@ -131,7 +131,7 @@ class KeyPane {
       submit: async () => {
         await deleteIfUnchanged(this.#key, this.#version!.modRevision);
         notify("Deleted.");
-        await this.#again();
+        await this.#reload();
         this.#options.onChanged();
       },
     });
@@ -141,12 +141,12 @@ class KeyPane {
     const value = this.#version?.value ?? "";
     if (isSafeToType(value)) await this.#editText(textOf(value) ?? "");
     else await this.#editBytes(value);
-    await this.#again();
+    await this.#reload();
   }
 
   #editText(before: string): Promise<void> {
     const version = this.#version;
-    return ask({
+    return showDialog({
       title: version ? "Edit the value" : "Create the key",
       text: displayKey(this.#key),
       fields: [{ name: "value", label: "Value", type: "textarea", value: before }],
@@ -159,7 +159,7 @@ class KeyPane {
   }
 
   #editBytes(value: string): Promise<void> {
-    return ask({
+    return showDialog({
       title: "Edit the bytes",
       text: displayKey(this.#key),
       fields: [{ name: "hex", label: "Value (hexadecimal)", type: "textarea", value: toHex(value) }],

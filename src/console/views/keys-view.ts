@@ -3,12 +3,12 @@ import { displayKey, fromUrl, parseKey, toUrl } from "../bytes.ts";
 import { action, h, messageOf, notify, replace } from "../dom.ts";
 import type { Permission } from "../store.ts";
 import { KeyTree } from "../tree.ts";
-import type { MakeView, View } from "../view.ts";
+import type { View, ViewFactory } from "../view.ts";
 import { deleteSelected, exportSelected, importKeys } from "./bulk.ts";
 import { showKey } from "./key-pane.ts";
 import { newKey } from "./new-key.ts";
 
-export const keysView: MakeView = ({ permissions }) => new KeysView(permissions);
+export const keysView: ViewFactory = ({ permissions }) => new KeysView(permissions);
 
 class KeysView implements View {
   readonly element: HTMLElement;
@@ -79,15 +79,15 @@ class KeysView implements View {
 
   #load(): void {
     const part = parseKey(this.#search.value);
-    const tell = (text: string) => {
+    const onProgress = (text: string) => {
       this.#found.textContent = text;
     };
-    tell("");
+    onProgress("");
     const shown =
-      part === "" ? this.#tree.show(this.#permissions) : this.#tree.find(part, this.#permissions, tell);
+      part === "" ? this.#tree.show(this.#permissions) : this.#tree.find(part, this.#permissions, onProgress);
     this.#showSelection();
     shown.catch((error: unknown) => {
-      tell("");
+      onProgress("");
       notify(messageOf(error), "bad");
     });
   }

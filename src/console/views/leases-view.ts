@@ -2,13 +2,13 @@
 import { call } from "../api.ts";
 import { displayKey, fromBase64, toUrl } from "../bytes.ts";
 import { cluster } from "../cluster.ts";
-import { action, ask, h, messageOf, notify, replace, tableHead } from "../dom.ts";
+import { action, h, messageOf, notify, replace, showDialog, tableHead } from "../dom.ts";
 import { humanSeconds } from "../times.ts";
-import type { MakeView, View } from "../view.ts";
+import type { View, ViewFactory } from "../view.ts";
 
 /** Maximum number of leases whose TTL is fetched. The rest show only their ID. */
 const detailedMax = 200;
-const askedAtOnce = 8;
+const maxConcurrentRequests = 8;
 const refreshMs = 15_000;
 const tickMs = 500;
 
@@ -47,8 +47,10 @@ async function readLeases(): Promise<Lease[]> {
   const detailed = cluster.hasLeader ? detailedMax : 0;
   const ids = leases.map(({ ID }) => ID);
   const found: Lease[] = [];
-  for (let at = 0; at < Math.min(ids.length, detailed); at += askedAtOnce) {
-    const some = await Promise.all(ids.slice(at, Math.min(at + askedAtOnce, detailed)).map(readLease));
+  for (let at = 0; at < Math.min(ids.length, detailed); at += maxConcurrentRequests) {
+    const some = await Promise.all(
+      ids.slice(at, Math.min(at + maxConcurrentRequests, detailed)).map(readLease),
+    );
     found.push(...some.filter((lease) => lease !== undefined));
   }
   found.sort((a, b) => a.endsAt! - b.endsAt!);
@@ -56,7 +58,7 @@ async function readLeases(): Promise<Lease[]> {
   return [...found, ...rest];
 }
 
-export const leasesView: MakeView = () => new LeasesView();
+export const leasesView: ViewFactory = () => new LeasesView();
 
 class LeasesView implements View {
   readonly element: HTMLElement;
@@ -136,7 +138,7 @@ class LeasesView implements View {
   }
 
   #revoke(lease: Lease): Promise<void> {
-    return ask({
+    return showDialog({
       title: "Revoke this lease?",
       text: `This also deletes its ${lease.keys.length === 1 ? "key" : `${lease.keys.length} keys`}.`,
       button: "Revoke",
@@ -150,7 +152,7 @@ class LeasesView implements View {
   }
 
   #grant(): Promise<void> {
-    return ask({
+    return showDialog({
       title: "Grant a lease",
       fields: [{ name: "ttl", label: "TTL in seconds", type: "number", value: "60", required: true }],
       button: "Grant",

@@ -4,9 +4,9 @@ import { cluster } from "../cluster.ts";
 import { h, messageOf, replace } from "../dom.ts";
 import { quantile, rate, readMetrics, type Samples } from "../metrics-text.ts";
 import { type Line, Plot } from "../plot.ts";
-import type { MakeView, View } from "../view.ts";
+import type { View, ViewFactory } from "../view.ts";
 
-const everyMs = 2_000;
+const scrapeIntervalMs = 2_000;
 /** A shorter delay before the second scrape, since rates need two samples. */
 const firstMs = 500;
 /** The maximum and the initial time range of the plots. */
@@ -21,7 +21,7 @@ const seconds = (value: number): string =>
     : value < 1
       ? `${(value * 1e3).toPrecision(3)} ms`
       : `${value.toFixed(1)} s`;
-const whole = (value: number): string => Math.round(value).toLocaleString("en");
+const integer = (value: number): string => Math.round(value).toLocaleString("en");
 
 /** Computes a line's next value from two consecutive scrapes. */
 type Measure = (before: Samples, now: Samples, elapsedSeconds: number) => number | undefined;
@@ -85,7 +85,7 @@ const charts: readonly Chart[] = [
   },
   {
     title: "Clients",
-    format: whole,
+    format: integer,
     lines: {
       connections: gaugeOf("etclite_open_connections"),
       watches: gaugeOf("etcd_debugging_mvcc_watcher_total"),
@@ -93,12 +93,12 @@ const charts: readonly Chart[] = [
   },
 ];
 
-export const metricsView: MakeView = () => new MetricsView();
+export const metricsView: ViewFactory = () => new MetricsView();
 
 class MetricsView implements View {
   readonly element: HTMLElement;
   readonly #problem = h("p", { class: "problem", role: "alert" });
-  readonly #whose = h("p", { class: "dim" });
+  readonly #source = h("p", { class: "dim" });
   readonly #shown = charts.map((chart) => ({
     chart,
     plot: new Plot(chart),
@@ -111,26 +111,26 @@ class MetricsView implements View {
   readonly #times: number[] = [];
   #before: { at: number; samples: Samples } | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
-  #isLeft = false;
-  readonly #unlisten = cluster.listen(() => this.#showWhose());
+  #isClosed = false;
+  readonly #unlisten = cluster.listen(() => this.#showSource());
 
   constructor() {
     const plots = this.#shown.map(({ plot }) => plot.element);
     this.element = h(
       "div",
       { class: "page" },
-      this.#whose,
+      this.#source,
       this.#problem,
       h("div", { class: "plots" }, plots),
     );
-    this.#showWhose();
+    this.#showSource();
     this.#loop(firstMs);
   }
 
   show(): void {}
 
   leave(): void {
-    this.#isLeft = true;
+    this.#isClosed = true;
     this.#unlisten();
     clearTimeout(this.#timer);
   }
@@ -139,7 +139,7 @@ class MetricsView implements View {
    * Names the member whose metrics are shown and links to the others, since members do not share these
    * metrics.
    */
-  #showWhose(): void {
+  #showSource(): void {
     const { header, members = [] } = cluster.state ?? {};
     const others = members.filter(({ member }) => member.ID !== header?.memberId);
     const links = others.flatMap(({ member }, i) => [
@@ -147,7 +147,7 @@ class MetricsView implements View {
       h("a", { href: `${member.clientURLs?.[0] ?? ""}/console#/metrics` }, member.name || "(not started)"),
     ]);
     replace(
-      this.#whose,
+      this.#source,
       "Showing metrics for ",
       h("strong", {}, cluster.ownName),
       ".",
@@ -157,18 +157,18 @@ class MetricsView implements View {
   }
 
   #loop(delayMs: number): void {
-    this.#look()
+    this.#scrape()
       .then(
         () => "",
         (error: unknown) => messageOf(error),
       )
       .then((problem) => {
         this.#problem.textContent = problem;
-        if (!this.#isLeft) this.#timer = setTimeout(() => this.#loop(everyMs), delayMs);
+        if (!this.#isClosed) this.#timer = setTimeout(() => this.#loop(scrapeIntervalMs), delayMs);
       });
   }
 
-  async #look(): Promise<void> {
+  async #scrape(): Promise<void> {
     const now = { at: Date.now(), samples: await readMetrics() };
     const before = this.#before;
     this.#before = now;

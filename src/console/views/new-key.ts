@@ -2,7 +2,7 @@
 import { call } from "../api.ts";
 import { fromText, parseKey, toUrl } from "../bytes.ts";
 import { checkBeforeSaving } from "../check-value.ts";
-import { ask, notify } from "../dom.ts";
+import { notify, showDialog } from "../dom.ts";
 import { putIfUnchanged } from "../store.ts";
 
 /** Maximum number of existing leases offered. */
@@ -12,7 +12,7 @@ const [none, another] = ["none", "new lease"];
 /** `dir` is the initial content of the key field. */
 export async function newKey(dir: string, onDone: () => void): Promise<void> {
   const leases = await existingLeases();
-  await ask({
+  await showDialog({
     title: "New key",
     fields: [
       { name: "key", label: "Key", value: dir, required: true },

@@ -1,8 +1,8 @@
 /** The Users view: users, roles and permissions. */
 import { call } from "../api.ts";
 import { displayKey, fromBase64, parseKey, prefixEnd, toBase64 } from "../bytes.ts";
-import { action, ask, h, messageOf, notify, replace } from "../dom.ts";
-import type { MakeView } from "../view.ts";
+import { action, h, messageOf, notify, replace, showDialog } from "../dom.ts";
+import type { ViewFactory } from "../view.ts";
 
 interface PermissionMessage {
   readonly permType?: "WRITE" | "READWRITE";
@@ -35,7 +35,7 @@ async function read(): Promise<{ isEnabled: boolean; users: User[]; roles: Role[
   };
 }
 
-export const usersView: MakeView = () => {
+export const usersView: ViewFactory = () => {
   const body = h("div", {}, h("p", { class: "dim" }, "Loading…"));
   const load = async (): Promise<void> => {
     const { isEnabled, users, roles } = await read();
@@ -60,7 +60,7 @@ type Change = (method: string, request: unknown, done: string) => Promise<void>;
 
 function switchCard(isEnabled: boolean, change: Change): HTMLElement {
   const turn = action(() =>
-    ask({
+    showDialog({
       title: isEnabled ? "Turn authentication off?" : "Turn authentication on?",
       text: isEnabled
         ? "All clients will have unrestricted access."
@@ -85,7 +85,7 @@ function switchCard(isEnabled: boolean, change: Change): HTMLElement {
 
 function usersCard(users: readonly User[], roles: readonly Role[], change: Change): HTMLElement {
   const add = action(() =>
-    ask({
+    showDialog({
       title: "New user",
       fields: [
         { name: "name", label: "Name", required: true },
@@ -122,7 +122,7 @@ function usersCard(users: readonly User[], roles: readonly Role[], change: Chang
 function userRow({ name, roles: own }: User, roles: readonly Role[], change: Change): HTMLElement {
   const others = roles.map((role) => role.name).filter((role) => !own.includes(role));
   const grant = action(() =>
-    ask({
+    showDialog({
       title: `Grant a role to ${name}`,
       fields: [{ name: "role", label: "Role", choices: others }],
       button: "Grant",
@@ -130,7 +130,7 @@ function userRow({ name, roles: own }: User, roles: readonly Role[], change: Cha
     }),
   );
   const password = action(() =>
-    ask({
+    showDialog({
       title: `Change the password of ${name}`,
       fields: [{ name: "password", label: "Password", type: "password", required: true }],
       button: "Change",
@@ -138,7 +138,7 @@ function userRow({ name, roles: own }: User, roles: readonly Role[], change: Cha
     }),
   );
   const remove = action(() =>
-    ask({
+    showDialog({
       title: `Delete the user ${name}?`,
       button: "Delete",
       danger: true,
@@ -172,7 +172,7 @@ function removableTag(text: string, label: string, remove: () => Promise<void>):
 
 function rolesCard(roles: readonly Role[], change: Change): HTMLElement {
   const add = action(() =>
-    ask({
+    showDialog({
       title: "New role",
       fields: [{ name: "name", label: "Name", required: true }],
       button: "Add",
@@ -195,7 +195,7 @@ function rolesCard(roles: readonly Role[], change: Change): HTMLElement {
 
 function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
   const grant = action(() =>
-    ask({
+    showDialog({
       title: `Grant a permission to ${name}`,
       fields: [
         { name: "permType", label: "Permission", choices: ["READ", "WRITE", "READWRITE"] },
@@ -214,7 +214,7 @@ function roleRow({ name, permissions }: Role, change: Change): HTMLElement {
     }),
   );
   const remove = action(() =>
-    ask({
+    showDialog({
       title: `Delete the role ${name}?`,
       button: "Delete",
       danger: true,

@@ -3,7 +3,7 @@ import { displayKey, fromUrl, parseKey, toUrl } from "../bytes.ts";
 import { h, messageOf, replace, tableHead } from "../dom.ts";
 import { timesOf, type Version, watch } from "../store.ts";
 import { clockTime } from "../times.ts";
-import type { MakeView, View } from "../view.ts";
+import type { View, ViewFactory } from "../view.ts";
 import { preview, timeText } from "./history.ts";
 
 /** Maximum number of rows kept; the oldest are dropped. */
@@ -11,7 +11,7 @@ const rowsMax = 500;
 /** Delay before reconnecting. */
 const retryMs = 1_000;
 
-export const watchView: MakeView = () => new WatchView();
+export const watchView: ViewFactory = () => new WatchView();
 
 const plain = { spellcheck: "false", autocapitalize: "off" };
 
@@ -100,12 +100,12 @@ class WatchView implements View {
       const end = AbortSignal.any([signal, connection.signal]);
       let connectedAt: number | undefined;
       try {
-        for await (const { events, header, isPart } of watch({ ...what, startRevision, signal: end })) {
+        for await (const { events, header, isFragment } of watch({ ...what, startRevision, signal: end })) {
           connectedAt ??= Number(header.revision ?? 0);
           this.#add(events, connectedAt);
           // The header's revision may be ahead of events that have not arrived yet.
           const last = events.at(-1)?.modRevision;
-          if (last !== undefined) startRevision = isPart ? last : last + 1;
+          if (last !== undefined) startRevision = isFragment ? last : last + 1;
           else if (startRevision === 0) startRevision = Number(header.revision ?? 0) + 1;
           this.#state.textContent = `Watching: ${this.#eventsSeen}, revision ${header.revision ?? 0}.`;
         }

@@ -44,8 +44,10 @@ export async function openConsole(
   page.on("pageerror", (error) => problems.push(error.message));
   page.on("console", (message) => {
     // The browser also logs failed calls, which the page handles itself.
-    const isRefusal = /^Failed to load resource: the server responded with a status of/.test(message.text());
-    if (message.type() === "error" && !isRefusal) problems.push(message.text());
+    const isHttpError = /^Failed to load resource: the server responded with a status of/.test(
+      message.text(),
+    );
+    if (message.type() === "error" && !isHttpError) problems.push(message.text());
   });
   await page.goto(`${url}/console#/${at}`);
   return { page, problems, close: () => context.close() };
@@ -54,7 +56,7 @@ export async function openConsole(
 export const node = (page: Page, name: string) =>
   page.getByRole("treeitem", { name, exact: true }).locator(".node").first();
 
-export const picture = ({ pictures }: ConsoleSuite, page: Page, name: string) =>
+export const screenshot = ({ pictures }: ConsoleSuite, page: Page, name: string) =>
   page.screenshot({ path: join(pictures, `${name}.png`) });
 
 /** Returns the containers that overflow horizontally. */

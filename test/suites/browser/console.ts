@@ -5,6 +5,7 @@ import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { postJson } from "../../support/http.ts";
 import { ServerProcess } from "../../support/server-process.ts";
+import { checkBulkActions } from "./bulk-actions.ts";
 import {
   base64,
   type ConsoleSuite,
@@ -12,20 +13,19 @@ import {
   covered,
   node,
   openConsole,
-  picture,
   screens,
+  screenshot,
   tooWide,
   toUrl,
 } from "./console-page.ts";
-import { tryMishaps } from "./mishaps.ts";
-import { makeRoot } from "./protocols.ts";
+import { checkFailureHandling } from "./failure-handling.ts";
+import { createRootUser } from "./protocols.ts";
 import { writeManyKeys, writeSampleData } from "./sample-data.ts";
-import { tryManyAtOnce } from "./several-keys.ts";
-import { tryValues } from "./values.ts";
+import { checkValues } from "./values.ts";
 
-export async function tryConsole(suite: ConsoleSuite): Promise<void> {
+export async function checkConsole(suite: ConsoleSuite): Promise<void> {
   mkdirSync(suite.pictures, { recursive: true });
-  const { program, folder: dir, report } = suite;
+  const { program, dir, report } = suite;
   const server = await ServerProcess.ready({
     program,
     dir: join(dir, "console"),
@@ -37,14 +37,14 @@ export async function tryConsole(suite: ConsoleSuite): Promise<void> {
       await report.check(
         `every view on a ${screen.name}, ${colorScheme}`,
         async () => {
-          const look = { viewport: screen.viewport, colorScheme };
-          const { page, problems, close } = await openConsole(suite, server.url, look);
+          const appearance = { viewport: screen.viewport, colorScheme };
+          const { page, problems, close } = await openConsole(suite, server.url, appearance);
           const take = async (name: string) => {
             assert.deepEqual(await covered(page), [], `covered in ${name}`);
             assert.deepEqual(await tooWide(page), [], `too wide in ${name}`);
-            await picture(suite, page, `${name}-${screen.name}-${colorScheme}`);
+            await screenshot(suite, page, `${name}-${screen.name}-${colorScheme}`);
           };
-          await lookAround(page, server, take);
+          await visitAllViews(page, server, take);
           assert.deepEqual(problems, []);
           await close();
         },
@@ -53,21 +53,21 @@ export async function tryConsole(suite: ConsoleSuite): Promise<void> {
     }
   }
   await report.check("edits, detects conflicts and deletes", () => editing(suite, server));
-  await tryValues(suite, server);
-  await tryManyAtOnce(suite, server);
+  await checkValues(suite, server);
+  await checkBulkActions(suite, server);
   await report.check("is usable by keyboard alone", () => byKeyboard(suite, server));
   await report.check(
     "opens levels of a tree of 100,000 keys quickly",
     () => manyKeys(suite, server),
     120_000,
   );
-  await tryMishaps(suite, server, "/many");
+  await checkFailureHandling(suite, server, "/many");
   await report.check("shows an alarm in every view until it is disarmed", () => alarm(suite, server));
   await report.check("logs in and respects the user's permissions", () => permissions(suite, server));
   await server.stop();
 }
 
-async function lookAround(
+async function visitAllViews(
   page: Page,
   server: ServerProcess,
   take: (name: string) => Promise<unknown>,
@@ -200,7 +200,7 @@ async function alarm(suite: ConsoleSuite, server: ServerProcess): Promise<void> 
   await page.getByText("The database has reached its quota.").waitFor();
   await page.getByRole("link", { name: "View members" }).click();
   await page.getByText("NOSPACE, raised by suite.").waitFor();
-  await picture(suite, page, "alarm");
+  await screenshot(suite, page, "alarm");
   await page.getByRole("button", { name: "Disarm" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Disarm" }).click();
   await page.getByRole("heading", { name: "1 member, healthy" }).waitFor();
@@ -210,14 +210,14 @@ async function alarm(suite: ConsoleSuite, server: ServerProcess): Promise<void> 
 }
 
 async function permissions(suite: ConsoleSuite, server: ServerProcess): Promise<void> {
-  await makeRoot(server.clientPort);
-  const ask = (path: string, body: unknown) => postJson(server.clientPort, `/v3/auth/${path}`, body);
-  await ask("role/add", { name: "features" });
+  await createRootUser(server.clientPort);
+  const authCall = (path: string, body: unknown) => postJson(server.clientPort, `/v3/auth/${path}`, body);
+  await authCall("role/add", { name: "features" });
   const perm = { permType: "READ", key: base64("/features/"), range_end: base64("/features0") };
-  await ask("role/grant", { name: "features", perm });
-  await ask("user/add", { name: "alice", password: "wonder" });
-  await ask("user/grant", { user: "alice", role: "features" });
-  await ask("enable", {});
+  await authCall("role/grant", { name: "features", perm });
+  await authCall("user/add", { name: "alice", password: "wonder" });
+  await authCall("user/grant", { user: "alice", role: "features" });
+  await authCall("enable", {});
   const { page, close } = await openConsole(suite, server.url);
   const logIn = async (name: string, password: string) => {
     const dialog = page.getByRole("dialog", { name: "Log in" });

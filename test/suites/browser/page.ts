@@ -29,7 +29,7 @@ const watchMethod = {
   methodKind: "server_streaming",
 } as unknown as DescMethodServerStreaming<typeof WatchRequestSchema, typeof Watch.method.watch.output>;
 
-function makeTransport({ baseUrl, protocol }: Trial, interceptors: Interceptor[]) {
+function createTransport({ baseUrl, protocol }: Trial, interceptors: Interceptor[]) {
   if (protocol === "gRPC-web") return createGrpcWebTransport({ baseUrl, interceptors });
   return createConnectTransport({ baseUrl, interceptors, useBinaryFormat: protocol === "Connect" });
 }
@@ -40,10 +40,10 @@ async function tryProtocol(trial: Trial): Promise<Record<string, unknown>> {
     if (token !== undefined) request.header.set("Authorization", token);
     return next(request);
   };
-  const transport = makeTransport(trial, [withToken]);
+  const transport = createTransport(trial, [withToken]);
   const kv = createClient(KV, transport);
   const key = bytes(`browser/${trial.protocol}`);
-  const refused = await kv.put({ key, value: bytes("no") }).then(
+  const anonymousResult = await kv.put({ key, value: bytes("no") }).then(
     () => "allowed",
     (error: unknown) => ConnectError.from(error).rawMessage,
   );
@@ -63,14 +63,14 @@ async function tryProtocol(trial: Trial): Promise<Record<string, unknown>> {
   })();
   const stream = await transport.stream(watchMethod, leave.signal, undefined, undefined, input);
   const watched: string[] = [];
-  for await (const answer of stream.message) {
-    if (answer.created) await kv.put({ key, value: bytes("two") });
-    for (const event of answer.events) watched.push(text(event.kv?.value));
+  for await (const response of stream.message) {
+    if (response.created) await kv.put({ key, value: bytes("two") });
+    for (const event of response.events) watched.push(text(event.kv?.value));
     if (watched.length === 1) await kv.put({ key, value: bytes("three") });
     if (watched.length === 2) break;
   }
   leave.abort();
-  return { refused, got, error, watched };
+  return { refused: anonymousResult, got, error, watched };
 }
 
 (globalThis as unknown as { tryProtocol: typeof tryProtocol }).tryProtocol = tryProtocol;

@@ -13,22 +13,22 @@ import type { Trial } from "./page.ts";
 
 type TryProtocol = (
   trial: Trial,
-) => Promise<{ refused: string; got: string; error: string; watched: string[] }>;
+) => Promise<{ anonymousResult: string; got: string; error: string; watched: string[] }>;
 
 const protocols: readonly Trial["protocol"][] = ["gRPC-web", "Connect", "Connect, JSON"];
 
 export interface BrowserSuite {
   readonly browser: Browser;
   readonly program: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly report: Report;
 }
 
-export async function tryProtocols(suite: BrowserSuite): Promise<void> {
+export async function checkProtocols(suite: BrowserSuite): Promise<void> {
   const page = await openPage(suite);
   const attempt = (trial: Trial) =>
     page.page.evaluate(
-      (asked) => (globalThis as unknown as { tryProtocol: TryProtocol }).tryProtocol(asked),
+      (argument) => (globalThis as unknown as { tryProtocol: TryProtocol }).tryProtocol(argument),
       trial,
     );
   const plain = await startPlain(suite);
@@ -54,21 +54,21 @@ export async function tryProtocols(suite: BrowserSuite): Promise<void> {
     const context = await suite.browser.newContext({ ignoreHTTPSErrors: true });
     const console = await context.newPage();
     await console.goto(`${secure.baseUrl}/console`);
-    const spoken = (await console.evaluate(`
+    const negotiated = (await console.evaluate(`
       ["navigation", "resource"].flatMap((type) =>
         performance.getEntriesByType(type).map(({ nextHopProtocol }) => nextHopProtocol))
     `)) as string[];
-    assert.ok(spoken.length >= 3);
-    assert.deepEqual([...new Set(spoken)], ["h2"]);
+    assert.ok(negotiated.length >= 3);
+    assert.deepEqual([...new Set(negotiated)], ["h2"]);
     await context.close();
   });
   await suite.report.check("a page can write only after logging in", async () => {
-    await makeRoot(plain.port);
+    await createRootUser(plain.port);
     await postJson(plain.port, "/v3/auth/enable", {});
     for (const protocol of protocols) {
       const user = { name: "root", password: "secret" };
-      const { refused, got, watched } = await attempt({ baseUrl: plain.baseUrl, protocol, user });
-      assert.equal(refused, "etcdserver: user name is empty");
+      const { anonymousResult, got, watched } = await attempt({ baseUrl: plain.baseUrl, protocol, user });
+      assert.equal(anonymousResult, "etcdserver: user name is empty");
       assert.equal(got, "one");
       assert.deepEqual(watched, ["two", "three"]);
     }
@@ -117,14 +117,14 @@ function watchBySocket(baseUrl: string, protocols: readonly string[]): string {
 }
 
 /** Creates the root user, which must exist before authentication can be enabled. */
-export async function makeRoot(port: number): Promise<void> {
+export async function createRootUser(port: number): Promise<void> {
   const { status } = await httpPost(port, "/v3/auth/role/add", JSON.stringify({ name: "root" }));
   if (status === 501) skip("this server has no users and roles");
   await postJson(port, "/v3/auth/user/add", { name: "root", password: "secret" });
   await postJson(port, "/v3/auth/user/grant", { user: "root", role: "root" });
 }
 
-async function startPlain({ program, folder: dir }: BrowserSuite) {
+async function startPlain({ program, dir }: BrowserSuite) {
   const server = await ServerProcess.ready({ program, dir: join(dir, "plain") });
   return {
     baseUrl: server.url,
@@ -135,7 +135,7 @@ async function startPlain({ program, folder: dir }: BrowserSuite) {
 }
 
 /** Starts a server with a self-signed certificate, which the browser is configured to accept. */
-async function startSecure({ program, folder: dir }: BrowserSuite) {
+async function startSecure({ program, dir }: BrowserSuite) {
   const clientPort = await freePort();
   const baseUrl = `https://127.0.0.1:${clientPort}`;
   const flags = ["--auto-tls", `--listen-client-urls=${baseUrl}`, `--advertise-client-urls=${baseUrl}`];
@@ -147,7 +147,7 @@ async function startSecure({ program, folder: dir }: BrowserSuite) {
 }
 
 /** Opens a page on a separate origin with the bundled script loaded. */
-async function openPage({ browser, folder: dir }: BrowserSuite) {
+async function openPage({ browser, dir }: BrowserSuite) {
   const script = join(dir, "page.js");
   const source = join(repository, "test", "suites", "browser", "page.ts");
   await mustExec(process.execPath, ["build", "--target=browser", "--outfile", script, source]);

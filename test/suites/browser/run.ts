@@ -4,9 +4,9 @@ import { Report } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { launchChromium } from "./chromium.ts";
-import { tryConsole } from "./console.ts";
-import { tryProtocols } from "./protocols.ts";
-import { tryWithoutQuorum } from "./without-quorum.ts";
+import { checkConsole } from "./console.ts";
+import { checkProtocols } from "./protocols.ts";
+import { checkWithoutQuorum } from "./without-quorum.ts";
 
 const { options, program, dir } = setUpSuite(
   "browser",
@@ -17,11 +17,11 @@ const { options, program, dir } = setUpSuite(
 
 const report = new Report({ filter: options.only === undefined ? undefined : new RegExp(options.only) });
 const browser = await launchChromium();
-const suite = { browser, program, folder: dir, report };
-await tryProtocols(suite);
+const suite = { browser, program, dir, report };
+await checkProtocols(suite);
 const pictures = options.pictures ?? join(dir, "pictures");
-await tryConsole({ ...suite, pictures });
-await tryWithoutQuorum({ ...suite, pictures });
+await checkConsole({ ...suite, pictures });
+await checkWithoutQuorum({ ...suite, pictures });
 await browser.close();
 if (report.failures.length > 0) keepScratchDirs();
 report.finish();

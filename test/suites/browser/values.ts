@@ -4,9 +4,9 @@ import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
 import { postJson } from "../../support/http.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
-import { base64, type ConsoleSuite, openConsole, picture, toUrl } from "./console-page.ts";
+import { base64, type ConsoleSuite, openConsole, screenshot, toUrl } from "./console-page.ts";
 
-export async function tryValues(suite: ConsoleSuite, server: ServerProcess): Promise<void> {
+export async function checkValues(suite: ConsoleSuite, server: ServerProcess): Promise<void> {
   const { report } = suite;
   const put = (key: string, value: string) =>
     postJson(server.clientPort, "/v3/kv/put", { key: base64(key), value: base64(value) });
@@ -49,7 +49,7 @@ export async function tryValues(suite: ConsoleSuite, server: ServerProcess): Pro
     assert.match((await row.textContent()) ?? "", /\d\d:\d\d:\d\d/);
     await row.getByRole("button", { name: "Open" }).click();
     await page.getByText("Value at revision").waitFor();
-    await picture(suite, page, "old-version");
+    await screenshot(suite, page, "old-version");
     await page.getByRole("button", { name: "Restore this version" }).click();
     await page.getByRole("button", { name: "Edit" }).waitFor();
     assert.equal(await storedAt("/values/past"), "one");
@@ -69,7 +69,7 @@ export async function tryValues(suite: ConsoleSuite, server: ServerProcess): Pro
       await edit(page, broken);
       const question = page.getByRole("dialog", { name: `Invalid ${kind}` });
       await question.waitFor();
-      await picture(suite, page, `broken-${kind}`);
+      await screenshot(suite, page, `broken-${kind}`);
       await question.getByRole("button", { name: "Cancel" }).click();
       await page.getByText("not saved:").waitFor();
       assert.equal(await storedAt(key), before);
@@ -96,7 +96,7 @@ export async function tryValues(suite: ConsoleSuite, server: ServerProcess): Pro
     assert.equal(await page.getByLabel("TTL of the new lease in seconds").isVisible(), false);
     await page.getByRole("combobox", { name: "Lease" }).selectOption("new lease");
     await page.getByLabel("TTL of the new lease in seconds").fill("3");
-    await picture(suite, page, "new-key");
+    await screenshot(suite, page, "new-key");
     await page.getByRole("button", { name: "Put" }).click();
     await page
       .getByRole("region", { name: "Key", exact: true })

@@ -14,10 +14,10 @@ import {
   covered,
   node,
   openConsole,
-  picture,
   screens,
+  screenshot,
 } from "./console-page.ts";
-import { makeRoot } from "./protocols.ts";
+import { createRootUser } from "./protocols.ts";
 import { writeSampleData } from "./sample-data.ts";
 
 /** A call that waits for a leader takes 7 s, so this limit detects one. */
@@ -26,8 +26,8 @@ const waitedMs = 5_000;
 const longestCallMs = (page: Page): Promise<number> =>
   page.evaluate(`Math.max(...performance.getEntriesByType("resource").map(({ duration }) => duration))`);
 
-export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
-  const { program, folder: dir, report } = suite;
+export async function checkWithoutQuorum(suite: ConsoleSuite): Promise<void> {
+  const { program, dir, report } = suite;
   const backups = join(dir, "backups");
   mkdirSync(backups);
   // Advertise a host name that the browser cannot resolve.
@@ -47,7 +47,7 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
         .getByRole("region", { name: "Summary" })
         .getByText(/Latest backup.* ago/)
         .waitFor();
-      await picture(suite, page, `first-page-${name}`);
+      await screenshot(suite, page, `first-page-${name}`);
       assert.deepEqual(problems, []);
       await close();
     }
@@ -60,7 +60,7 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
     const card = page.getByRole("article").filter({ has: page.getByRole("heading", { name: third.name }) });
     await card.getByText("no response", { exact: true }).waitFor();
     assert.equal(await card.getByText(/leader|follower/).count(), 0);
-    await picture(suite, page, "one-member-gone");
+    await screenshot(suite, page, "one-member-gone");
     await close();
   });
 
@@ -80,11 +80,11 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
         const tookMs = performance.now() - startedMs;
         console.log(`     ${Math.round(tookMs)} ms from opening the page to a value`);
         assert.ok((await longestCallMs(fresh.page)) < waitedMs);
-        await picture(suite, fresh.page, `no-leader-keys-${name}-${colorScheme}`);
+        await screenshot(suite, fresh.page, `no-leader-keys-${name}-${colorScheme}`);
         await fresh.page.goto(`${url}/console#/cluster`);
         await fresh.page.getByRole("heading", { name: "1 of 3 members responding" }).waitFor();
         assert.deepEqual(await covered(fresh.page), []);
-        await picture(suite, fresh.page, `no-leader-${name}-${colorScheme}`);
+        await screenshot(suite, fresh.page, `no-leader-${name}-${colorScheme}`);
         await fresh.close();
       }
     }
@@ -102,12 +102,12 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
   await report.check("shows the local data of a member that restarts without its peers", async () => {
     await Promise.all([first.kill(), second.kill(), third.kill()]);
     await cluster.startMember(first);
-    const answers = () =>
+    const responds = () =>
       httpGet(first.address.clientPort, "/version", 1_000).then(
         ({ status }) => status === 200,
         () => false,
       );
-    await eventually("the member responds", answers);
+    await eventually("the member responds", responds);
     const { page, problems, close } = await openConsole(suite, url);
     await page.getByText("The cluster has no leader").waitFor();
     await node(page, "features/").waitFor();
@@ -120,7 +120,7 @@ export async function tryWithoutQuorum(suite: ConsoleSuite): Promise<void> {
     async () => {
       if (!second.isUp) await cluster.startMember(second);
       await second.server!.ready();
-      await makeRoot(first.address.clientPort);
+      await createRootUser(first.address.clientPort);
       await postJson(first.address.clientPort, "/v3/auth/enable", {});
       const { page, problems, close } = await openConsole(suite, url);
       const logIn = async (on: Page) => {

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { httpGet, postJson } from "../../support/http.ts";
 import { eventually } from "../../support/report.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
-import { base64, type ConsoleSuite, openConsole, picture, toUrl } from "./console-page.ts";
+import { base64, type ConsoleSuite, openConsole, screenshot, toUrl } from "./console-page.ts";
 
 /** `manyPrefix` is the prefix of a large set of keys, which these checks delete. */
-export async function tryMishaps(
+export async function checkFailureHandling(
   suite: ConsoleSuite,
   server: ServerProcess,
   manyPrefix: string,
@@ -19,21 +19,21 @@ export async function tryMishaps(
     await put("/late/first", "one");
     await put("/late/second", "two");
     const { page, problems, close } = await openConsole(suite, server.url);
-    const asked = Promise.withResolvers<void>();
-    const wanted = Promise.withResolvers<void>();
+    const requested = Promise.withResolvers<void>();
+    const released = Promise.withResolvers<void>();
     await page.route("**/etcdserverpb.KV/Range", async (route) => {
       if (route.request().postDataJSON().key === base64("/late/first")) {
-        asked.resolve();
-        await wanted.promise;
+        requested.resolve();
+        await released.promise;
       }
       await route.continue();
     });
     await page.goto(`${server.url}/console#/keys/${toUrl("/late/first")}`);
-    await asked.promise;
+    await requested.promise;
     await page.goto(`${server.url}/console#/keys/${toUrl("/late/second")}`);
     await page.locator("pre", { hasText: "two" }).waitFor();
     const late = page.waitForEvent("requestfinished");
-    wanted.resolve();
+    released.resolve();
     await late;
     await page.getByRole("button", { name: "History" }).click();
     await page.getByRole("cell", { name: "two" }).waitFor();
@@ -57,9 +57,9 @@ export async function tryMishaps(
 
   await report.check("suspends the watch while the page is hidden and misses no events", async () => {
     const { page, problems, close } = await openConsole(suite, server.url, { at: "watch" });
-    const beSeen = (isSeen: boolean) =>
+    const setVisible = (isVisible: boolean) =>
       page.evaluate(`
-        Object.defineProperty(document, "hidden", { value: ${!isSeen}, configurable: true });
+        Object.defineProperty(document, "hidden", { value: ${!isVisible}, configurable: true });
         document.dispatchEvent(new Event("visibilitychange"));
       `);
     const watchers = async () => {
@@ -69,10 +69,10 @@ export async function tryMishaps(
     await page.getByRole("button", { name: "Watch" }).click();
     await page.getByText("Watching: 0 events").waitFor();
     assert.equal(await watchers(), "1");
-    await beSeen(false);
+    await setVisible(false);
     await eventually("the watch ends", async () => (await watchers()) === "0");
     await put("/unseen", "");
-    await beSeen(true);
+    await setVisible(true);
     const row = page.getByRole("row").filter({ has: page.getByRole("link", { name: "/unseen" }) });
     // The timestamp of the put, fetched from the server.
     await row.getByText(/\d\d:\d\d:\d\d/).waitFor();
@@ -88,7 +88,7 @@ export async function tryMishaps(
     try {
       await page.getByText("No response from suite").waitFor();
       await page.getByText("the server is not responding. Retrying…").waitFor();
-      await picture(suite, page, "hanging");
+      await screenshot(suite, page, "hanging");
     } finally {
       server.signal("SIGCONT");
     }

@@ -15,7 +15,7 @@ interface MemberSample extends Sample {
 /** A backup older than this is flagged as stale. */
 const backupSecondsMax = 3_600;
 
-export function careFacts(members: readonly MemberState[], now = Date.now()): Fact[] {
+export function healthFacts(members: readonly MemberState[], now = Date.now()): Fact[] {
   const samples = members.flatMap(({ member, metrics = "" }) =>
     [...samplesIn(metrics)].map((sample) => ({ ...sample, member: member.name || "(unnamed)" })),
   );
@@ -67,9 +67,9 @@ export const isDiskFull = ({ metrics = "" }: MemberState): boolean =>
 /** Only the member that writes the backup exports this metric. */
 function backupFact(samples: readonly MemberSample[], now: number): Fact | undefined {
   if (samples.length === 0) return undefined;
-  const newest = Math.max(...samples.map(({ value }) => value));
-  if (newest === 0) return { name: "Latest backup", text: "none yet", isBad: true };
-  const seconds = Math.max(0, now / 1_000 - newest);
+  const latest = Math.max(...samples.map(({ value }) => value));
+  if (latest === 0) return { name: "Latest backup", text: "none yet", isBad: true };
+  const seconds = Math.max(0, now / 1_000 - latest);
   return { name: "Latest backup", text: `${humanSeconds(seconds)} ago`, isBad: seconds > backupSecondsMax };
 }
 

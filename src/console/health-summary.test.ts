@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { careFacts } from "./care.ts";
 import type { MemberState } from "./cluster.ts";
+import { healthFacts } from "./health-summary.ts";
 
 describe("health summary", () => {
   const now = Date.UTC(2026, 0, 1);
   const member = (name: string, metrics: string): MemberState => ({ member: { ID: "1", name }, metrics });
-  const told = (...members: MemberState[]) =>
-    careFacts(members, now).map(({ name, text, isBad }) => `${name}: ${text}${isBad ? "!" : ""}`);
+  const summarize = (...members: MemberState[]) =>
+    healthFacts(members, now).map(({ name, text, isBad }) => `${name}: ${text}${isBad ? "!" : ""}`);
 
   it("is empty without metrics", () => {
-    assert.deepEqual(told(member("a", ""), { member: { ID: "2" } }), []);
+    assert.deepEqual(summarize(member("a", ""), { member: { ID: "2" } }), []);
   });
 
   it("reports the earliest certificate expiry and clock skew", () => {
@@ -19,9 +19,9 @@ describe("health summary", () => {
     const clock = (to: string, seconds: number) =>
       `etclite_peer_clock_difference_seconds{To="${to}"} ${seconds}\n`;
     const far = certificate("authority", 3650) + certificate("server", 89.5);
-    assert.deepEqual(told(member("a", far + clock("1", 0.2))), ["Certificates: valid for 90 days"]);
+    assert.deepEqual(summarize(member("a", far + clock("1", 0.2))), ["Certificates: valid for 90 days"]);
     const soon = certificate("client", 12);
-    const [first, second] = careFacts([member("a", far), member("b", soon + clock("1", -90))], now);
+    const [first, second] = healthFacts([member("a", far), member("b", soon + clock("1", -90))], now);
     assert.deepEqual(first, {
       name: "Certificates",
       text: "valid for 12 days",
@@ -29,20 +29,20 @@ describe("health summary", () => {
       isBad: true,
     });
     assert.deepEqual(second, { name: "Clocks", text: "90 s apart", more: "b and a", isBad: true });
-    assert.deepEqual(told(member("a", certificate("server", -1))), ["Certificates: expired!"]);
+    assert.deepEqual(summarize(member("a", certificate("server", -1))), ["Certificates: expired!"]);
   });
 
   it("reports the latest backup and the lowest free disk space across members", () => {
     const backup = (ms: number) => `etclite_backup_newest_timestamp_seconds ${ms / 1000}\n`;
     const disk = (bytes: number) => `# HELP x\netclite_disk_available_bytes{dir="/data"} ${bytes}\n`;
-    assert.deepEqual(told(member("a", disk(5e9)), member("b", backup(now - 30_000) + disk(2e9))), [
+    assert.deepEqual(summarize(member("a", disk(5e9)), member("b", backup(now - 30_000) + disk(2e9))), [
       "Latest backup: 30 s ago",
       "Free disk space: 2.0 GB",
     ]);
-    assert.deepEqual(told(member("a", backup(0)), member("b", "etclite_disk_full 1")), [
+    assert.deepEqual(summarize(member("a", backup(0)), member("b", "etclite_disk_full 1")), [
       "Latest backup: none yet!",
       "Disk: full!",
     ]);
-    assert.deepEqual(told(member("a", backup(now - 5 * 3_600_000))), ["Latest backup: 5 h ago!"]);
+    assert.deepEqual(summarize(member("a", backup(now - 5 * 3_600_000))), ["Latest backup: 5 h ago!"]);
   });
 });

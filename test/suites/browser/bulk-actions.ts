@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { postJson } from "../../support/http.ts";
 import type { ServerProcess } from "../../support/server-process.ts";
-import { base64, type ConsoleSuite, node, openConsole, picture } from "./console-page.ts";
+import { base64, type ConsoleSuite, node, openConsole, screenshot } from "./console-page.ts";
 
 interface Range {
   readonly kvs?: readonly { readonly key: string; readonly value: string }[];
 }
 
-export async function tryManyAtOnce(suite: ConsoleSuite, server: ServerProcess): Promise<void> {
+export async function checkBulkActions(suite: ConsoleSuite, server: ServerProcess): Promise<void> {
   const { report } = suite;
   const put = (key: string, value: string | Uint8Array) =>
     postJson(server.clientPort, "/v3/kv/put", {
@@ -40,7 +40,7 @@ export async function tryManyAtOnce(suite: ConsoleSuite, server: ServerProcess):
     await boxOf("/").click();
     await page.getByText("Select keys and directories").waitFor();
     await boxOf("shop/").click();
-    await picture(suite, page, "selected");
+    await screenshot(suite, page, "selected");
     await page.getByRole("button", { name: "Delete" }).click();
     const dialog = page.getByRole("dialog", { name: "Delete 252 keys?" });
     const download = page.waitForEvent("download");
@@ -57,7 +57,7 @@ export async function tryManyAtOnce(suite: ConsoleSuite, server: ServerProcess):
     await page.getByRole("button", { name: "Import" }).click();
     await (await chooser).setFiles(file);
     await page.getByText("251 new, 0 unchanged, 1 with a different value.").waitFor();
-    await picture(suite, page, "import");
+    await screenshot(suite, page, "import");
     await page.getByLabel("Overwrite").check();
     await page.getByRole("dialog").getByRole("button", { name: "Import" }).click();
     await page.getByText("Imported 252 keys.").waitFor();
