@@ -1,6 +1,6 @@
 /**
- * Removes credentials from log entries on their way into a backup. The reader of a backup must not be able to act on the
- * running cluster, and a restore needs neither auth tokens nor plaintext passwords.
+ * Removes credentials from log entries before they are backed up. Read access to a backup must not grant
+ * access to the running cluster, and a restore needs neither auth tokens nor plaintext passwords.
  */
 
 import { DecodeError } from "../codec/protowire-read.ts";

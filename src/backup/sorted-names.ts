@@ -9,7 +9,7 @@ export interface NameQuery {
   readonly prefix: string;
   /** Only names that sort after this one are listed. */
   readonly after: string;
-  /** The most names that one pass over a large directory selects. */
+  /** Maximum number of names selected per pass over a large directory. */
   readonly passNames: number;
 }
 
@@ -37,7 +37,10 @@ export async function* sortedNames(
   }
 }
 
-/** Bun and Deno read a directory in one piece even through `opendir`, so a large one is read by a worker (sorted-names-worker.ts). */
+/**
+ * Bun and Deno read an entire directory at once even with `opendir`, so large directories are read in a
+ * worker (sorted-names-worker.ts).
+ */
 export async function* sortedNamesInWorker(
   query: NameQuery,
 ): AsyncGenerator<readonly string[], void, undefined> {

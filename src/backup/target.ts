@@ -45,9 +45,9 @@ export interface ListedFile {
   readonly bytes: number;
 }
 
-/** A target refused something or did not answer. The message names the target and the file, and says what the target said. */
+/** The target rejected a request or did not respond. The message names the target, the file and the cause. */
 export class BackupTargetError extends Error {
-  /** There is no file of this name. */
+  /** The file does not exist. */
   readonly isMissing: boolean;
   /** The file is in an archive storage class. Reads fail until an operator restores it, so a retry does not help. */
   readonly isArchived: boolean;
@@ -63,7 +63,7 @@ export class BackupTargetError extends Error {
   }
 }
 
-/** There is a file of this name already: somebody else made it, or this member did before it was stopped. */
+/** The file already exists. Another writer created it, or this member did before a restart. */
 export class NameTakenError extends BackupTargetError {
   constructor(location: string, name: string) {
     super(`${location}: there is a file ${name} already`);
@@ -71,7 +71,10 @@ export class NameTakenError extends BackupTargetError {
   }
 }
 
-/** The pieces of what `create` is given. Throws if they are longer or shorter than was said, or the signal's reason. */
+/**
+ * Yields the chunks of `content`.
+ * @throws Error if their total size differs from `totalBytes`, or the reason of `signal`.
+ */
 export async function* checkedContent(
   content: BackupContent,
   totalBytes: number,
@@ -91,7 +94,7 @@ export async function* checkedContent(
   );
 }
 
-/** The whole of a file that is known to be small. */
+/** Reads a small file into memory. */
 export async function readWhole(target: BackupTarget, name: string): Promise<Uint8Array> {
   const pieces: Uint8Array[] = [];
   for await (const piece of target.read(name)) pieces.push(piece);

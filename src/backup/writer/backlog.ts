@@ -1,10 +1,13 @@
-/** What the log keeps for backups. It is asked from the server's start on, before anybody knows what the backup has. */
+/** Retains WAL entries for the backup. It applies from startup, before the backup's position is known. */
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { LogHold } from "../../wal/wal.ts";
 
 export class Backlog implements LogHold {
   readonly bytesMax: number;
-  /** Only a member in charge knows more: any other may have to go on from here. */
+  /**
+   * Entries after this index are retained. Only the leader advances it; a follower may have to resume from
+   * any point.
+   */
   after = 0 as RaftIndex;
 
   /** `--backup-backlog-bytes`. */

@@ -80,7 +80,7 @@ export class BackupWriter {
     if (timeline?.chain === undefined) {
       const labelMs = timeline?.restorable?.atMs ?? this.#earlierMs;
       const waitingEntries = Math.max(0, server.applied.index - (timeline?.restorable?.index ?? 0));
-      // A label in the future does not tell the age.
+      // A label in the future gives no usable age.
       return { newestMs: labelMs <= wallMs ? labelMs : 0, waitingEntries };
     }
     const waitingEntries = Math.max(0, server.applied.index - timeline.sentIndex);
@@ -91,7 +91,7 @@ export class BackupWriter {
     };
   }
 
-  /** For how long the entry after `index` has been waiting, at most. */
+  /** Upper bound of the time that the entry after `index` has been waiting. */
   #waitedMs(index: RaftIndex): number {
     const { clock } = this.#deps;
     const first = this.#points.after(index);

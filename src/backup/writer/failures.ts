@@ -1,4 +1,4 @@
-/** A target that fails: is left alone for a while, longer each time, and mentioned in the log ever less often. */
+/** Tracks consecutive target failures, with exponential backoff for both retries and log messages. */
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Counter } from "../../lib/metrics.ts";
@@ -23,12 +23,12 @@ export class Failures {
     this.#counter = counter;
   }
 
-  /** Whether it is too early to try again. */
+  /** Whether the next retry is not due yet. */
   get isPause(): boolean {
     return this.#clock.monotonicMs() < this.#retryAtMs;
   }
 
-  /** The same error counts once. */
+  /** Records a failure. Repeated reports of the same error object count once. */
   failed(error: unknown): void {
     if (error === this.#last) return;
     this.#last = error;

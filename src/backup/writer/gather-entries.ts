@@ -1,4 +1,4 @@
-/** Makes files of entries from the log, one at a time. */
+/** Builds entries files from the WAL, one at a time. */
 
 import type { LogFollower } from "../../wal/log-follower.ts";
 import { type EntriesFile, EntriesWriter } from "../entries-file.ts";
@@ -6,9 +6,9 @@ import type { RecoveryPoint } from "../names.ts";
 import type { IsRejected } from "../redact-entries.ts";
 import type { RecoveryPointIndex } from "./recovery-points.ts";
 
-/** Looks without anything new after which the memory of large files is given back. */
+/** Number of idle polls after which large buffers are released. */
 const idleLooksMax = 10;
-/** A file that is as long is sent at once. It is in memory until it is sent. */
+/** A file that reaches this size is uploaded immediately. It stays in memory until then. */
 const fileBytesMax = 16 * 1024 * 1024;
 
 export class EntriesGatherer {
@@ -16,16 +16,16 @@ export class EntriesGatherer {
   readonly #points: RecoveryPointIndex;
   readonly #isRejected: IsRejected | undefined;
   #writer = new EntriesWriter();
-  /** The writer's file was taken, and is gone with the next call of `gather`. */
+  /** The current file was taken; the next `gather` reuses its buffers. */
   #isTaken = false;
   #idleLooks = 0;
-  /** The last point of what was gathered; to begin with, of what is in the backup already. */
+  /** The last recovery point collected; initially the last one in the backup. */
   #last: RecoveryPoint;
-  /** Of the first point of the file that is being made. */
+  /** When the first recovery point of the current file was recorded. */
   #sinceMs: number | undefined;
   #failure: unknown;
 
-  /** `reader` begins behind `last`. */
+  /** `reader` must be positioned immediately after `last`. */
   constructor(reader: LogFollower, last: RecoveryPoint, points: RecoveryPointIndex, isRejected?: IsRejected) {
     this.#isRejected = isRejected;
     this.#reader = reader;
@@ -33,19 +33,20 @@ export class EntriesGatherer {
     this.#points = points;
   }
 
-  /** Since when the oldest entry waits, in milliseconds of the monotonic clock; undefined if none does. */
+  /** When the oldest pending entry started waiting, in monotonic milliseconds; undefined if there is none. */
   get sinceMs(): number | undefined {
     return this.#sinceMs;
   }
 
-  /** Whether nothing more comes into this file. */
+  /** Whether the current file accepts no more entries. */
   get isFull(): boolean {
     return this.#writer.bytes >= fileBytesMax || this.#failure !== undefined;
   }
 
   /**
-   * Takes what was applied until the last point that was noted, or until the file is full. Rejects if the log cannot be read on,
-   * though not before what was gathered is taken. The file that was taken last must not be needed any more.
+   * Collects entries up to the latest recovery point, or until the file is full. Invalidates the file last
+   * returned by `take`. A WAL read error is thrown only after the entries collected before it have been
+   * taken.
    */
   async gather(): Promise<void> {
     if (this.#isTaken) this.#writer.begin();
@@ -63,7 +64,7 @@ export class EntriesGatherer {
     }
   }
 
-  /** False if there is nothing more. */
+  /** Returns false if there is no further recovery point. */
   async #readToNextPoint(): Promise<boolean> {
     const reader = this.#reader;
     const writer = this.#writer;
@@ -74,17 +75,18 @@ export class EntriesGatherer {
     } finally {
       const { index } = reader;
       if (index > this.#last.index) {
-        // Cut between two points: by the time of the next one it was applied, and nobody knows how many revisions later.
+        // If the file ends between two recovery points, use the later one's time and the earlier one's
+        // revision, since the exact revision is unknown.
         this.#last = index === point.index ? point : { ...this.#last, index, atMs: point.atMs };
         writer.addRecoveryPoint(this.#last);
-        // What was there before a restart has waited already.
+        // Entries from before a restart are due immediately.
         this.#sinceMs ??= point.notedMs ?? Number.NEGATIVE_INFINITY;
       }
     }
     return true;
   }
 
-  /** The file so far; undefined if there is none. The next one begins behind it. */
+  /** Finishes and returns the current file, or undefined if it is empty. */
   take(): EntriesFile | undefined {
     if (this.#sinceMs === undefined) return undefined;
     this.#isTaken = true;
