@@ -60,10 +60,10 @@ describe("a file of entries", () => {
   });
 
   it("refuses entries with a hole, and an end without a moment", () => {
-    assert.throws(() => fileOf([entry(1, 1), entry(3, 1)]), /index 3 behind one of index 1/);
-    assert.throws(() => fileOf([entry(1, 1), moment(2)]), /index 2 behind an entry of index 1/);
-    assert.throws(() => fileOf([entry(1, 1), moment(1), entry(2, 1)]), /its moment/);
-    assert.throws(() => fileOf([]), /its moment/);
+    assert.throws(() => fileOf([entry(1, 1), entry(3, 1)]), /expected entry 2, got entry 3/);
+    assert.throws(() => fileOf([entry(1, 1), moment(2)]), /index 2 does not match the last entry, 1/);
+    assert.throws(() => fileOf([entry(1, 1), moment(1), entry(2, 1)]), /its recovery point/);
+    assert.throws(() => fileOf([]), /its recovery point/);
   });
 
   it("is refused with any bit changed, or shortened", () => {

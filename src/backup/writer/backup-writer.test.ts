@@ -63,7 +63,7 @@ const momentsIn = ({ files }: MemoryTarget) =>
   [...files]
     .filter(([name]) => name.includes("/entries-"))
     .flatMap(([name, bytes]) => [...readEntriesFile(name, bytes)])
-    .flatMap((record) => ("moment" in record ? [record.recoveryPoint] : []));
+    .flatMap((record) => ("recoveryPoint" in record ? [record.recoveryPoint] : []));
 
 const numbered = (salt: string, first: number, last: number) =>
   Array.from({ length: last - first + 1 }, (_, i) => `${salt}${first + i}`);

@@ -35,7 +35,7 @@ describe("--backup-to", () => {
     for (const place of ["ftp://host/folder", "s3:/bucket/folder"]) {
       const config = configFromObject({ backupTo: place });
       await assert.rejects(openBackups(config), {
-        message: new RegExp(`^"${place}" is no place for backups`),
+        message: new RegExp(`^invalid backup target "${place}"`),
       });
     }
   });
