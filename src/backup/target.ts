@@ -81,11 +81,11 @@ export async function* checkedContent(
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   let bytes = 0;
-  for await (const piece of content) {
+  for await (const chunk of content) {
     signal?.throwIfAborted();
-    bytes += piece.length;
+    bytes += chunk.length;
     if (bytes > totalBytes) break;
-    yield piece;
+    yield chunk;
   }
   signal?.throwIfAborted();
   if (bytes === totalBytes) return;
@@ -95,8 +95,8 @@ export async function* checkedContent(
 }
 
 /** Reads a small file into memory. */
-export async function readWhole(target: BackupTarget, name: string): Promise<Uint8Array> {
-  const pieces: Uint8Array[] = [];
-  for await (const piece of target.read(name)) pieces.push(piece);
-  return joined(pieces);
+export async function readAll(target: BackupTarget, name: string): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of target.read(name)) chunks.push(chunk);
+  return joined(chunks);
 }

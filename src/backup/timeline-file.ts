@@ -1,7 +1,7 @@
 /** A timeline's metadata, stored as `branch.json`: its writer, its parent and its retention settings. Written before its other files. */
 import type { RaftIndex } from "../lib/ids.ts";
 import { formatName, isTimelineId } from "./names.ts";
-import { type BackupTarget, readWhole } from "./target.ts";
+import { type BackupTarget, readAll } from "./target.ts";
 
 /** A log position in another timeline. */
 export interface TimelineLink {
@@ -64,7 +64,7 @@ export function encodeTimelineFile({ beginMs, ...info }: TimelineInfo): Uint8Arr
 /** @throws BackupTargetError if the file cannot be read, or an Error if its content is invalid. */
 export async function readTimelineFile(target: BackupTarget, timeline: string): Promise<TimelineInfo> {
   const name = formatName({ kind: "metadata", timeline });
-  const info = decode(new TextDecoder().decode(await readWhole(target, name)));
+  const info = decode(new TextDecoder().decode(await readAll(target, name)));
   if (info !== undefined) return info;
   throw new Error(`${name}: the timeline's metadata is corrupt or was written by a later version`);
 }

@@ -6,7 +6,7 @@ import { after, before, beforeEach, describe, it } from "node:test";
 import { inspect } from "node:util";
 import { TestAuthority } from "../../transport/testing/make-certificates.ts";
 import { openTarget } from "../open-target.ts";
-import { type BackupTarget, readWhole } from "../target.ts";
+import { type BackupTarget, readAll } from "../target.ts";
 import { setS3Variables, TestProxy, webIdentityResponse } from "../testing/aws-environment.ts";
 import { errorResponse, SmallS3 } from "../testing/small-s3.ts";
 import { listAll } from "../testing/target-suite.ts";
@@ -52,7 +52,7 @@ describe("S3 client settings", () => {
   async function roundTrip(target: BackupTarget): Promise<void> {
     const [name, content] = [`file-${++count}`, Buffer.alloc(200_000, count)];
     await target.create(name, [content], content.length);
-    assert.ok(content.equals(await readWhole(target, name)));
+    assert.ok(content.equals(await readAll(target, name)));
   }
 
   const failureOf = (target: Promise<BackupTarget>): Promise<string> =>

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, it } from "node:test";
 import { openTarget } from "../open-target.ts";
-import { type BackupTarget, BackupTargetError, NameTakenError, readWhole } from "../target.ts";
+import { type BackupTarget, BackupTargetError, NameTakenError, readAll } from "../target.ts";
 import { setS3Variables } from "../testing/aws-environment.ts";
 import { errorResponse, type S3Fault, SmallS3 } from "../testing/small-s3.ts";
 import { listAll, targetSuite } from "../testing/target-suite.ts";
@@ -14,7 +14,7 @@ const create = (target: BackupTarget, name: string, bytes: number): Promise<void
   target.create(name, [contentOf(bytes)], bytes);
 
 async function assertContent(target: BackupTarget, name: string, bytes: number): Promise<void> {
-  assert.ok(contentOf(bytes).equals(await readWhole(target, name)), `${name} has other content`);
+  assert.ok(contentOf(bytes).equals(await readAll(target, name)), `${name} has other content`);
 }
 
 describe("S3 target", () => {
@@ -171,11 +171,11 @@ describe("S3 target", () => {
     await create(target, "a", fileBytes);
     const truncated = { status: 200, headers: unframed, body: contentOf(1000) };
     s3.fault = ({ method }) => (method === "GET" ? truncated : undefined);
-    await assert.rejects(readWhole(target, "a"), /could not read a: received 1000 of 300000 bytes/);
+    await assert.rejects(readAll(target, "a"), /could not read a: received 1000 of 300000 bytes/);
     let responses = 0;
     s3.fault = ({ method }) =>
       method === "GET" ? { ...truncated, headers: { ...unframed, etag: `"${responses++}"` } } : undefined;
-    await assert.rejects(readWhole(target, "a"), /replaced during the download/);
+    await assert.rejects(readAll(target, "a"), /replaced during the download/);
   });
 
   it("distinguishes an archived object from a missing one and from other errors", async () => {
@@ -185,7 +185,7 @@ describe("S3 target", () => {
       ["AccessDenied", false],
     ] as const) {
       s3.fault = () => errorResponse(403, code);
-      const error = await readWhole(target, "a").catch((error: unknown) => error);
+      const error = await readAll(target, "a").catch((error: unknown) => error);
       assert.ok(error instanceof BackupTargetError);
       assert.deepEqual([error.isArchived, error.isMissing], [isArchived, false]);
     }

@@ -1,13 +1,7 @@
 /** What every target has to do. Each kind of target runs this against a place of its own. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import {
-  type BackupTarget,
-  BackupTargetError,
-  type ListedFile,
-  NameTakenError,
-  readWhole,
-} from "../target.ts";
+import { type BackupTarget, BackupTargetError, type ListedFile, NameTakenError, readAll } from "../target.ts";
 
 export interface TargetSubject {
   /** A target without any file. */
@@ -36,7 +30,7 @@ async function create(target: BackupTarget, name: string, text: string): Promise
 }
 
 const textOf = async (target: BackupTarget, name: string): Promise<string> =>
-  new TextDecoder().decode(await readWhole(target, name));
+  new TextDecoder().decode(await readAll(target, name));
 
 /** Each byte depends on its place, so that pieces in a wrong order are noticed. */
 function* largeContent(totalBytes: number): Generator<Uint8Array> {
@@ -117,7 +111,7 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
     const target = await fresh();
     await target.create("a/large", largeContent(largeBytes), largeBytes);
     assert.equal((await listAll(target))[0]!.bytes, largeBytes);
-    const found = Buffer.from(await readWhole(target, "a/large"));
+    const found = Buffer.from(await readAll(target, "a/large"));
     assert.ok(found.equals(Buffer.concat([...largeContent(largeBytes)])));
     const again = target.create("a/large", largeContent(largeBytes), largeBytes);
     await assert.rejects(again, NameTakenError);
@@ -148,7 +142,7 @@ export function targetSuite({ fresh, largeBytes }: TargetSubject): void {
 
   it("says that a file is missing", async () => {
     const target = await fresh();
-    await assert.rejects(readWhole(target, "a/none"), (error) => {
+    await assert.rejects(readAll(target, "a/none"), (error) => {
       assert.ok(error instanceof BackupTargetError && error.isMissing, String(error));
       assert.match(error.message, /a\/none/);
       return true;

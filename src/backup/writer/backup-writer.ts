@@ -159,7 +159,7 @@ export class BackupWriter {
       void this.#followLeader();
       return;
     }
-    if (this.#failures.isPause) return;
+    if (this.#failures.isBackingOff) return;
     try {
       await this.#backUp();
     } catch (error) {

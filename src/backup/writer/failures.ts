@@ -3,8 +3,8 @@ import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Counter } from "../../lib/metrics.ts";
 
-const pauseMsMax = 60_000;
-const silenceMsMax = 60 * 60_000;
+const backoffMsMax = 60_000;
+const logIntervalMsMax = 60 * 60_000;
 
 export class Failures {
   readonly #clock: Clock;
@@ -13,8 +13,8 @@ export class Failures {
   #count = 0;
   #sinceMs = 0;
   #retryAtMs = 0;
-  #speakAtMs = 0;
-  #silenceMs = 0;
+  #logAtMs = 0;
+  #logIntervalMs = 0;
   #last: unknown;
 
   constructor(clock: Clock, logger: Logger, counter: Counter) {
@@ -24,7 +24,7 @@ export class Failures {
   }
 
   /** Whether the next retry is not due yet. */
-  get isPause(): boolean {
+  get isBackingOff(): boolean {
     return this.#clock.monotonicMs() < this.#retryAtMs;
   }
 
@@ -35,10 +35,10 @@ export class Failures {
     const nowMs = this.#clock.monotonicMs();
     if (this.#count++ === 0) this.#sinceMs = nowMs;
     this.#counter.inc();
-    this.#retryAtMs = nowMs + Math.min(1000 * 2 ** (this.#count - 1), pauseMsMax);
-    if (nowMs < this.#speakAtMs) return;
-    this.#silenceMs = Math.min(Math.max(this.#silenceMs * 2, pauseMsMax), silenceMsMax);
-    this.#speakAtMs = nowMs + this.#silenceMs;
+    this.#retryAtMs = nowMs + Math.min(1000 * 2 ** (this.#count - 1), backoffMsMax);
+    if (nowMs < this.#logAtMs) return;
+    this.#logIntervalMs = Math.min(Math.max(this.#logIntervalMs * 2, backoffMsMax), logIntervalMsMax);
+    this.#logAtMs = nowMs + this.#logIntervalMs;
     this.#logger.warn("failed to back up; trying again", {
       error: error instanceof Error ? error.message : String(error),
       failures: this.#count,
@@ -51,8 +51,8 @@ export class Failures {
     this.#logger.info("backing up again", { failures: this.#count, "after-seconds": seconds });
     this.#count = 0;
     this.#retryAtMs = 0;
-    this.#speakAtMs = 0;
-    this.#silenceMs = 0;
+    this.#logAtMs = 0;
+    this.#logIntervalMs = 0;
     this.#last = undefined;
   }
 }

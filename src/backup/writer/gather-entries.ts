@@ -7,7 +7,7 @@ import type { IsRejected } from "../redact-entries.ts";
 import type { RecoveryPointIndex } from "./recovery-points.ts";
 
 /** Number of idle polls after which large buffers are released. */
-const idleLooksMax = 10;
+const idlePollsMax = 10;
 /** A file that reaches this size is uploaded immediately. It stays in memory until then. */
 const fileBytesMax = 16 * 1024 * 1024;
 
@@ -18,7 +18,7 @@ export class EntriesGatherer {
   #writer = new EntriesWriter();
   /** The current file was taken; the next `gather` reuses its buffers. */
   #isTaken = false;
-  #idleLooks = 0;
+  #idlePolls = 0;
   /** The last recovery point collected; initially the last one in the backup. */
   #last: RecoveryPoint;
   /** When the first recovery point of the current file was recorded. */
@@ -56,9 +56,9 @@ export class EntriesGatherer {
     } catch (error) {
       this.#failure = error;
     }
-    if (this.#sinceMs !== undefined) this.#idleLooks = 0;
+    if (this.#sinceMs !== undefined) this.#idlePolls = 0;
     else if (this.#failure !== undefined) throw this.#failure;
-    else if (++this.#idleLooks === idleLooksMax) {
+    else if (++this.#idlePolls === idlePollsMax) {
       this.#writer = new EntriesWriter();
       this.#reader.rest();
     }

@@ -12,7 +12,7 @@ import {
   runAhead,
   type SnapshotFile,
 } from "../../backup/read-files.ts";
-import { type BackupTarget, BackupTargetError, readWhole } from "../../backup/target.ts";
+import { type BackupTarget, BackupTargetError, readAll } from "../../backup/target.ts";
 import { DecodeError } from "../../codec/protowire-read.ts";
 import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { type Entry, EntryType } from "../../lib/raft-entry.ts";
@@ -64,7 +64,7 @@ export async function applyEntries(
   let garbageBytes = 0;
   let fileName = "";
   const files = logFiles(target, sourcesAfter(history, snapshot.index), snapshot.index, window.to.index);
-  const read = ({ name }: LogFile) => readWhole(target, name);
+  const read = ({ name }: LogFile) => readAll(target, name);
   try {
     for await (const { item: file, result } of runAhead(files, read, ({ bytes }) => bytes)) {
       // The entries between two recovery points. Only the second one tells whether they precede the goal.

@@ -14,7 +14,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { DirectoryTarget } from "../../backup/directory-target.ts";
-import { readWhole } from "../../backup/target.ts";
+import { readAll } from "../../backup/target.ts";
 import { encodeTimelineFile } from "../../backup/timeline-file.ts";
 import { encode } from "../../codec/messages.ts";
 import { DeleteRangeRequestSchema, PutRequestSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
@@ -60,7 +60,7 @@ async function makeBackups(dir: string): Promise<void> {
   await server.endFile();
   const target = new DirectoryTarget(dir);
   for (const { name, bytes } of await server.target.list()) {
-    await target.create(name, [await readWhole(server.target, name)], bytes);
+    await target.create(name, [await readAll(server.target, name)], bytes);
   }
   const info = { clusterId: "1", memberId: "2", memberName: "m", beginMs: 0, parent: undefined };
   const metadata = encodeTimelineFile(info);

@@ -8,7 +8,7 @@ import {
   S3Client,
 } from "@aws-sdk/client-s3";
 import { openTarget } from "../../../src/backup/open-target.ts";
-import { readWhole } from "../../../src/backup/target.ts";
+import { readAll } from "../../../src/backup/target.ts";
 import { targetSuite } from "../../../src/backup/testing/target-suite.ts";
 
 const Bucket = new URL(process.env["BACKUP_PLACE"]!).hostname;
@@ -53,6 +53,6 @@ describe("a real S3 server", () => {
   it("reports an archived object", async () => {
     const Key = `${prefix}/archive/a`;
     await client.send(new PutObjectCommand({ Bucket, Key, Body: "a", StorageClass: "GLACIER" }));
-    await assert.rejects(readWhole(await open("archive"), "a"), { isArchived: true, isMissing: false });
+    await assert.rejects(readAll(await open("archive"), "a"), { isArchived: true, isMissing: false });
   });
 });
