@@ -25,8 +25,8 @@ export class ClientRequests {
   }
 
   /** Counts a call. Internal calls made for a lock or an election are not counted. */
-  count({ metadata, madeFor }: GrpcCall & { readonly madeFor?: string | undefined }, kind: Kind): void {
-    if (madeFor !== undefined) return;
+  count({ metadata, parentPath }: GrpcCall & { readonly parentPath?: string | undefined }, kind: Kind): void {
+    if (parentPath !== undefined) return;
     if (metadata !== this.#lastMetadata || kind !== this.#lastKind) {
       this.#last = this.#counterFor(metadata, kind);
       this.#lastMetadata = metadata;

@@ -134,7 +134,7 @@ describe("--root-password-file", () => {
 
 describe("a root user without a password", () => {
   it("ends a start with --enable-authorization, with what to do", async () => {
-    const options = { startsEnabled: true, takesOnlyPasswords: true };
+    const options = { startsEnabled: true, isPasswordOnly: true };
     const test = await startTestServer({ authentication: fakeAuthentication(undefined, options) });
     const root = { name: "root", hashedPassword: "", options: { noPassword: true } };
     test.server.propose({ ...proposalOf(authUserAdd, root), caller: undefined }, () => {});

@@ -50,8 +50,8 @@ export class InternalClient {
     { path, request: input, response: output }: Method<MethodKind, Request, Response>,
     request: PlainInit<Request>,
   ): Promise<Response> {
-    const { path: madeFor, metadata, peer } = this.#caller;
-    const call = new LocalCall(this.#routes, { path, madeFor, metadata, peer, actsFor: this.#actsFor });
+    const { path: parentPath, metadata, peer } = this.#caller;
+    const call = new LocalCall(this.#routes, { path, parentPath, metadata, peer, actsFor: this.#actsFor });
     try {
       await call.send(encode(input, request));
       call.halfClose();

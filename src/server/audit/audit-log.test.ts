@@ -17,7 +17,7 @@ function setUp() {
   const lines: string[] = [];
   const log = new AuditLog({ write: (line) => void lines.push(line), wallMs: () => 0 });
   const bytes = encode(PutRequestSchema, { key: Buffer.from("k"), value: Buffer.from("secret") });
-  const proposal = { kind: put, request: put.decode(bytes), bytes, by: origin } as unknown as ProposedRequest;
+  const proposal = { kind: put, request: put.decode(bytes), bytes, origin } as unknown as ProposedRequest;
   return { log, proposal, records: () => lines.map((line) => JSON.parse(line)) };
 }
 

@@ -198,14 +198,14 @@ describe("enable-authorization", () => {
   });
 
   it("rejects a root user without a password if only passwords are accepted", async () => {
-    for (const takesOnlyPasswords of [true, false]) {
-      const options = { startsEnabled: true, takesOnlyPasswords };
+    for (const isPasswordOnly of [true, false]) {
+      const options = { startsEnabled: true, isPasswordOnly };
       const test = await startTestServer({ authentication: fakeAuthentication(new FakeTokens(), options) });
       const root = { name: "root", hashedPassword: "", options: { noPassword: true } };
       await propose(test, requestKinds.authUserAdd, root);
-      if (takesOnlyPasswords) await assert.rejects(enable(test), RootWithoutPasswordError);
+      if (isPasswordOnly) await assert.rejects(enable(test), RootWithoutPasswordError);
       else await enable(test);
-      assert.equal(test.server.auth.enabled, !takesOnlyPasswords);
+      assert.equal(test.server.auth.enabled, !isPasswordOnly);
     }
   });
 });

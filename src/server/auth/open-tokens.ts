@@ -39,9 +39,9 @@ export async function openTokens(options: OpenTokensOptions): Promise<TokenProvi
       const tokens = await JwtTokens.open({ ...options, tokenOptions });
       return () => tokens;
     }
-    const { KeptLogins: PersistentTokens } = await import("./persistent-tokens.ts");
+    const { PersistentTokens } = await import("./persistent-tokens.ts");
     const tokens = await JwtTokens.open({ ...options, tokenOptions, ttlMs: ttlMsOf(options) });
-    return (host, users) => new KeptLogins(tokens, users, host);
+    return (host, users) => new PersistentTokens(tokens, users, host);
   }
   const secret = await PresharedSecret.open({ ...options, text: authToken });
   return (host) => new PresharedToken(secret, simple(host));

@@ -35,7 +35,7 @@ export interface LocalCallOptions {
   /** The user in whose name one of our services makes the call, if that is known already; otherwise the metadata tell. */
   readonly actsFor?: string | undefined;
   /** The path of the call that one of our services makes this one for. */
-  readonly madeFor?: string | undefined;
+  readonly parentPath?: string | undefined;
 }
 
 export class LocalCall implements GrpcCall {
@@ -43,7 +43,7 @@ export class LocalCall implements GrpcCall {
   readonly metadata: Metadata;
   readonly peer: Peer;
   readonly actsFor: string | undefined;
-  readonly madeFor: string | undefined;
+  readonly parentPath: string | undefined;
   cancelled = false;
   pendingBytes = 0;
 
@@ -79,7 +79,7 @@ export class LocalCall implements GrpcCall {
     this.metadata = options.metadata;
     this.peer = options.peer;
     this.actsFor = options.actsFor;
-    this.madeFor = options.madeFor;
+    this.parentPath = options.parentPath;
     this.#record = options.records?.begin(options.path);
     this.#handler = routes.get(options.path) ?? notServed(routes, options.path);
     const { timeoutMs } = options;

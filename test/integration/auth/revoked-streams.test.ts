@@ -154,7 +154,7 @@ describe("a stream", () => {
     const { name, token } = await newUser();
     const { call, messages } = open(Watch.method.watch, [watchOf(`${name}/key`), watchOf("shared")], token);
     await waitFor("responses", () => messages.length === 2);
-    server.tokens.forgetUser(name);
+    server.tokens.invalidateUser(name);
     await server.addRole("unrelated", root);
     await admin("role", "revoke-permission", name, `${name}/`, "--prefix");
     await admin("put", `${name}/key`, "hidden");

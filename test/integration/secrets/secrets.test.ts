@@ -118,7 +118,7 @@ it("ctl --debug prints no credential", async () => {
 it("a signing key given in place of its path is not in the error", async () => {
   const settings = { method: "HS256", publicPath: undefined, privatePath: secret("signing-key") };
   await assert.rejects(loadJwtKeys(settings, { read: readFile, watch: watchFiles }), {
-    message: "cannot read the file that priv-key names: no such file or directory",
+    message: "cannot read the priv-key file: no such file or directory",
   });
 });
 
