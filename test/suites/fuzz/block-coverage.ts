@@ -1,6 +1,6 @@
 /**
- * Which blocks of code have run. The runtime's own profiler counts them, so nothing has to be instrumented: node:inspector
- * has it on Bun (JavaScriptCore) as on Node (V8).
+ * Block coverage from the runtime's built-in profiler, so no instrumentation is needed. node:inspector
+ * exposes it on both Bun (JavaScriptCore) and Node (V8).
  */
 import { Session } from "node:inspector";
 
@@ -15,15 +15,15 @@ interface Script {
   readonly functions: readonly { readonly ranges: readonly Range[] }[];
 }
 
-/** The functions that ran since the last look, by script and place, with their blocks. */
+/** The functions that ran since the last sample, keyed by script and offsets, with their blocks. */
 export type Ran = ReadonlyMap<string, readonly Range[]>;
 
 interface Seen {
-  /** 1 for each character of the function that has run. */
+  /** 1 for each source character of the function that has been executed. */
   readonly ran: Uint8Array;
-  /** Where its blocks begin. */
+  /** Start offsets of the function's blocks. */
   readonly starts: Set<number>;
-  /** The ways through it that were seen: most come again and again, and then there is nothing to look at. */
+  /** Paths through the function seen so far. Most recur, and can then be skipped. */
   readonly ways: Set<string>;
 }
 
@@ -36,7 +36,7 @@ export class BlockCoverage {
     this.#covers = covers;
   }
 
-  /** To be called before the code is loaded. `covers` says which scripts count, by URL or path. */
+  /** Must be called before the covered code is loaded. `covers` selects scripts by URL or path. */
   static async start(covers: (url: string) => boolean): Promise<BlockCoverage> {
     const coverage = new BlockCoverage(covers);
     coverage.#session.connect();
@@ -49,7 +49,7 @@ export class BlockCoverage {
     this.#session.disconnect();
   }
 
-  /** What ran since the last call. */
+  /** Returns the coverage since the last call. */
   async take(): Promise<Ran> {
     const { result } = (await this.#post("Profiler.takePreciseCoverage")) as { result: readonly Script[] };
     const ran = new Map<string, readonly Range[]>();
@@ -63,7 +63,7 @@ export class BlockCoverage {
     return ran;
   }
 
-  /** Whether some of it had never run before. */
+  /** Whether the sample includes code that has not run before. */
   isNew(ran: Ran): boolean {
     for (const [place, ranges] of ran) {
       const seen = this.#seen.get(place);
@@ -90,7 +90,7 @@ export class BlockCoverage {
     }
   }
 
-  /** How many blocks have run, in all functions that were entered. */
+  /** Total number of executed blocks. */
   get blocks(): number {
     let count = 0;
     for (const { ran, starts } of this.#seen.values()) for (const at of starts) count += ran[at] ?? 0;
@@ -123,7 +123,10 @@ function hasNew(now: Uint8Array, before: Uint8Array): boolean {
   return false;
 }
 
-/** 1 for each character of a function that ran. Inner ranges come after those around them, and say more. */
+/**
+ * Returns 1 for each executed source character of a function. Inner ranges follow, and override, their
+ * enclosing ranges.
+ */
 function painted(ranges: readonly Range[]): Uint8Array {
   const { startOffset: start, endOffset: end } = ranges[0]!;
   const ran = new Uint8Array(end - start);

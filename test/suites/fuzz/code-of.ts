@@ -1,14 +1,14 @@
-/** Which code a target tests: what was found out about it holds for as long as that code is the same. */
+/** Identifies the code that a target tests. Fuzzing results stay valid while that code is unchanged. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repository } from "../../support/paths.ts";
 import { importsOf } from "../../tidy/imports.ts";
 
-/** The target's file, all that it imports, and the file with the versions of packages. */
+/** Returns the target's file, its transitive imports and the package lock file. */
 export function filesOf(target: string): string[] {
   const paths = new Set([`test/suites/fuzz/targets/${target}.ts`]);
-  // A Set also gives what is added while it is walked through.
+  // Iterating over a Set also visits elements added during the iteration.
   for (const path of paths) {
     if (!path.endsWith(".ts")) continue;
     for (const { target: imported, isTypeOnly } of importsOf({ path, text: textOf(path) })) {
@@ -18,7 +18,7 @@ export function filesOf(target: string): string[] {
   return ["package-lock.json", ...paths];
 }
 
-/** A checksum over these files. */
+/** Returns a hash of the target's files. */
 export function codeOf(target: string): string {
   const hash = createHash("sha256");
   for (const path of filesOf(target)) hash.update(textOf(path));

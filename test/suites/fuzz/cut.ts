@@ -1,11 +1,13 @@
-/** Two pieces of an input, as a socket might bring it: what a decoder makes of them must not depend on the place. */
+/**
+ * Splits an input into two chunks, as a socket might. A decoder's output must not depend on the split point.
+ */
 export function cutInTwo(bytes: Uint8Array, place: number): Uint8Array[] {
   const at = place % (bytes.length + 1);
-  // Copies, as a socket's chunks are: nothing may depend on what lies behind one.
+  // Copy the chunks, as a socket does, so that a decoder cannot read past the end of one.
   return [bytes.slice(0, at), bytes.slice(at)];
 }
 
-/** What `run` gives, or the message of the refusal that it throws. */
+/** Returns the result of `run`, or the error message if it throws the expected error type. */
 export function outcome<T>(refusal: abstract new (...args: never[]) => Error, run: () => T): T | string {
   try {
     return run();

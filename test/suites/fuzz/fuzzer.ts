@@ -1,27 +1,27 @@
 /**
- * Runs a target with one changed input after the other. Inputs that reach code which none reached before are kept, and
- * changed in their turn: so the inputs find their way into the code.
+ * A coverage-guided fuzzer. It runs a target on mutated inputs and adds those that reach new code to the
+ * corpus.
  */
 import type { Random } from "../../support/random.ts";
 import type { BlockCoverage, Ran } from "./block-coverage.ts";
 import { Mutator } from "./mutator.ts";
 import type { Target } from "./target.ts";
 
-/** Looking at what ran costs some milliseconds, so it is done once for many inputs. */
+/** Sampling coverage takes milliseconds, so inputs run in batches. */
 const batchMsMax = 500;
 const batchMsMin = 10;
 const minimizeMs = 5_000;
-/** An input that takes no time cannot have taken much memory either. */
+/** An input that runs faster than this cannot have allocated much memory. */
 const suspiciousMs = 5;
 const inputMemoryBytesMax = 256 * 1024 * 1024;
 
-/** Of this thread alone, where the runtime can tell: others collect garbage and compile. */
+/** CPU usage of this thread only, if the runtime supports it, to exclude GC and JIT threads. */
 const threadCpuUsage: () => NodeJS.CpuUsage =
   (process as { threadCpuUsage?: () => NodeJS.CpuUsage }).threadCpuUsage ?? process.cpuUsage;
 
 export interface Fault {
   readonly error: Error;
-  /** As short as it could be made. */
+  /** The minimized input. */
   readonly input: Uint8Array;
 }
 
@@ -29,21 +29,21 @@ export interface FuzzerOptions {
   readonly target: Target;
   readonly coverage: BlockCoverage;
   readonly random: Random;
-  /** Called with each input before it runs: whoever outlives this process can tell which was the last. */
+  /** Called before each input runs, so that the last input can be identified if this process dies. */
   readonly onInput?: (input: Uint8Array) => void;
   readonly onFault?: (fault: Fault) => void;
-  /** A process that grows beyond this has a leak: that is a fault, and ends the run. Default: no limit. */
+  /** RSS above which the run ends with a memory leak failure. Default: no limit. */
   readonly memoryBytesMax?: number;
-  /** What an earlier run kept. */
+  /** The corpus from an earlier run. */
   readonly corpus?: readonly Uint8Array[];
-  /** Called with each input that is kept. */
+  /** Called for each input added to the corpus. */
   readonly onNew?: (input: Uint8Array) => void;
 }
 
 export class Fuzzer {
   executions = 0;
   slowestMs = 0;
-  /** When an input last reached new code, in `seconds`. */
+  /** The value of `seconds` when an input last reached new code. */
   lastNewSeconds = 0;
   readonly faults = new Map<string, Fault>();
   readonly #options: FuzzerOptions;
@@ -56,7 +56,7 @@ export class Fuzzer {
     this.#mutator = new Mutator(random, target.words ?? [], target.inputBytesMax ?? 4096);
   }
 
-  /** Processor time so far: on a busy machine, other processes have the rest. */
+  /** CPU time used so far, which unlike wall time is unaffected by other processes. */
   get seconds(): number {
     const { user, system } = threadCpuUsage();
     return (user + system) / 1e6;
@@ -66,10 +66,10 @@ export class Fuzzer {
     return this.#corpus.length;
   }
 
-  /** Runs until `isOver` says so, which is asked now and then. */
+  /** Runs until `isOver`, which is polled after each batch, returns true. */
   async run(isOver: () => boolean): Promise<void> {
     const { coverage, target, corpus = [], memoryBytesMax = Number.POSITIVE_INFINITY } = this.#options;
-    // The shortest that reach all that is reached: the others cost time, and lead nowhere else.
+    // Keep only the shortest inputs that give the same coverage. The rest cost time and add nothing.
     for (const input of corpus.toSorted((a, b) => a.length - b.length)) {
       await this.#try(input);
       const ran = await coverage.take();
@@ -99,12 +99,13 @@ export class Fuzzer {
         await this.#findNew(batch);
         batchMs = Math.max(batchMs / 2, batchMsMin);
       } else batchMs = Math.min(batchMs * 2, batchMsMax);
-      // Code that a second run does not reach depends on more than the input. It is not looked for again.
+      // Code that a rerun does not reach depends on more than the input. Mark it as covered so that it is not
+      // searched for again.
       coverage.add(ran);
     }
   }
 
-  /** Keeps the inputs among these that reach new code, which it finds by halves. */
+  /** Bisects a batch to find and keep the inputs that reach new code. */
   async #findNew(inputs: readonly Uint8Array[]): Promise<void> {
     const ran = await this.#newCodeOf(inputs);
     if (ran === undefined) return;
@@ -117,7 +118,7 @@ export class Fuzzer {
     await this.#findNew(inputs.slice(middle));
   }
 
-  /** What ran with these inputs; undefined if all of it had run before. */
+  /** Runs the inputs and returns their coverage, or undefined if none of it is new. */
   async #newCodeOf(inputs: readonly Uint8Array[]): Promise<Ran | undefined> {
     const { coverage } = this.#options;
     for (const input of inputs) await this.#try(input);
@@ -125,7 +126,10 @@ export class Fuzzer {
     return coverage.isNew(ran) ? ran : undefined;
   }
 
-  /** Only its beginning, if that is enough: changes rarely meet what matters in a long input. */
+  /**
+   * Adds an input to the corpus, or only a prefix if that reaches new code: mutations rarely hit the relevant
+   * bytes of a long input.
+   */
   async #keep(input: Uint8Array, ran: Ran): Promise<void> {
     if (input.length > 1) {
       const half = input.subarray(0, input.length >> 1);
@@ -141,14 +145,16 @@ export class Fuzzer {
   #next(): Uint8Array {
     const { random, target } = this.#options;
     const corpus = this.#corpus;
-    // The newest lead on: half of all inputs come from them.
+    // Favour recent finds: half of all inputs derive from the last 20.
     const from = random.chance(0.5) ? Math.max(0, corpus.length - 20) : 0;
     const input = corpus[random.between(from, corpus.length - 1)] ?? new Uint8Array(0);
     const changed = this.#mutator.mutate(input, random.pick(corpus) ?? input);
     return target.repair && random.chance(0.9) ? target.repair(changed) : changed;
   }
 
-  /** Gives a promise only if the target does: most do not, and waiting for nothing takes time. */
+  /**
+   * Returns a promise only if the target does. Most targets are synchronous, and a needless await is slow.
+   */
   #try(input: Uint8Array): Promise<void> | undefined {
     this.executions++;
     this.#options.onInput?.(input);
@@ -173,7 +179,7 @@ export class Fuzzer {
     return this.#lookAgain(input, tookMs);
   }
 
-  /** Another process may have held this one up, so what counts is processor time, and only if it is taken again. */
+  /** Reruns a slow input. Another process may have delayed it, so only reproducible CPU time counts. */
   async #lookAgain(input: Uint8Array, firstMs: number): Promise<void> {
     const { target } = this.#options;
     let leastMs = firstMs;
@@ -186,7 +192,7 @@ export class Fuzzer {
       leastMs = Math.min(leastMs, (user + system) / 1000);
       leastBytes = Math.min(leastBytes, process.memoryUsage.rss() - startBytes);
     }
-    // What takes longer than anything before may lead to what takes too long.
+    // Keep the slowest input so far: mutating it may produce one that exceeds the limit.
     if (leastMs > 1.2 * this.slowestMs) this.#corpus.push(input);
     this.slowestMs = Math.max(this.slowestMs, leastMs);
     const { slowMs = 250 } = target;
@@ -200,14 +206,14 @@ export class Fuzzer {
     const error = thrown instanceof Error ? thrown : new Error(String(thrown));
     const kind = kindOf(error);
     if (this.faults.has(kind)) return;
-    // Noted at once, because the same may fail again while it is being shortened.
+    // Record the failure first, because it may recur during minimization.
     this.faults.set(kind, { error, input });
     const fault = { error, input: await this.#minimize(input, kind) };
     this.faults.set(kind, fault);
     this.#options.onFault?.(fault);
   }
 
-  /** Leaves out whatever the fault does not need. */
+  /** Removes the bytes that are not needed to reproduce the failure. */
   async #minimize(input: Uint8Array, kind: string): Promise<Uint8Array> {
     const endMs = performance.now() + minimizeMs;
     let least = input;
@@ -231,7 +237,7 @@ export class Fuzzer {
   }
 }
 
-/** Faults of one kind say the same, but for numbers and ids. */
+/** Returns a deduplication key: the first line of the error, ignoring numbers and IDs. */
 function kindOf({ name, message }: Error): string {
   const [line = ""] = message.split("\n", 1);
   return `${name}: ${line.replaceAll(/\b[\da-f]+\b/g, "0").slice(0, 100)}`;

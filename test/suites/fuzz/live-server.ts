@@ -1,4 +1,4 @@
-/** A whole server in this process, without a socket, which must go on answering whatever it is sent. */
+/** A complete in-process server without a socket. It must keep responding whatever it receives. */
 import assert from "node:assert/strict";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { create, toBinary } from "@bufbuild/protobuf";
@@ -15,16 +15,19 @@ import { LocalCall } from "../../../src/transport/local/local-call.ts";
 import { MemoryWal } from "../../../src/wal/memory-wal.ts";
 import { withTimeout } from "../../support/report.ts";
 
-/** All that was put stays in memory. */
+/** Restart after this many requests, because all written data stays in memory. */
 const requestsMax = 20_000;
-/** Longer than any timeout of the server's. */
+/** Longer than any server timeout. */
 const hangMs = 60_000;
 const alarmCodes: readonly GrpcCode[] = [GrpcCode.resourceExhausted, GrpcCode.dataLoss];
 const putRequest = toBinary(PutRequestSchema, create(PutRequestSchema, { key: Uint8Array.of(1) }));
 
 export const peer: Peer = { address: "fuzz", secure: false };
 
-/** After these a server of one member may have no quorum, or want to know who asks: a new one takes its place. */
+/**
+ * These methods can make a single-member server lose quorum or require authentication, so it is replaced
+ * afterwards.
+ */
 const lastRequests = /\/(?:MemberAdd|MemberRemove|MemberPromote|MemberUpdate|AuthEnable|Downgrade)$/;
 
 export class LiveServer {
@@ -53,7 +56,7 @@ export class LiveServer {
     });
   }
 
-  /** To be called after each request, with the method it was for. */
+  /** Asserts that the server still responds. Call after each request, with its method path. */
   async mustAnswer(path: string): Promise<void> {
     if (lastRequests.test(path) || ++this.#requests > requestsMax) await this.#restart();
     const call = new LocalCall(this.routes, { path: "/etcdserverpb.KV/Put", metadata: noMetadata, peer });
@@ -62,7 +65,7 @@ export class LiveServer {
       await withTimeout(call.next(), hangMs, "a put after it");
     } catch (error) {
       if (!(error instanceof EtcdError) || !alarmCodes.includes(error.code)) throw error;
-      // An alarm, raised by such a request, would keep everything out from now on.
+      // The request raised an alarm, which would reject all later writes. Force a restart.
       this.#requests = requestsMax;
     }
     assert.deepEqual(this.#running?.fatal, [], "the server cannot go on");
@@ -75,24 +78,29 @@ export class LiveServer {
 
 export const noMetadata = { get: () => undefined, entries: () => [] };
 
-/** These wait for what other clients do. */
+/** Methods that may block on other clients. */
 const mayWait = /\/(?:Watch|Observe|Lock|Campaign)$/;
 
-/** The answer of a method. Undefined if the method may wait and does; rejects if any other method hangs. */
+/**
+ * Awaits a method's response. Resolves to undefined if a blocking method blocks, and rejects if any other
+ * method hangs.
+ */
 export function answerOf<T>(path: string, answer: Promise<T>): Promise<T | undefined> {
   return mayWait.test(path) ? Promise.race([answer, aWhile()]) : withTimeout(answer, hangMs, path);
 }
 
-/** Some turns of the event loop: enough for any answer that needs no timer. */
+/** Waits for enough event-loop iterations for any response that needs no timer. */
 async function aWhile(): Promise<undefined> {
   for (let turns = 0; turns < 20; turns++) await nextTurn();
   return undefined;
 }
 
-/** How texts of etcd's begin that have no code of their own. */
+/** Prefixes of etcd errors that have no gRPC code of their own. */
 const knownTexts = /^(?:etcdserver|lease|auth|context|grpc|EOF|raft|mvcc|election|"leader" field)/;
 
-/** Fails for an error that is no answer of etcd's: then something of ours has failed, and its text became the answer. */
+/**
+ * Fails on an error that etcd does not define, which means that an internal error leaked into the response.
+ */
 export function checkStatus(code: number, message: string): void {
   assert.ok(code !== GrpcCode.unknown || knownTexts.test(message), `answered with ${message}`);
 }

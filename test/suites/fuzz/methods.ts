@@ -1,4 +1,4 @@
-/** Every method that the server has, as described by @bufbuild/protobuf. */
+/** All gRPC methods of the server, with their @bufbuild/protobuf descriptors. */
 import assert from "node:assert/strict";
 import * as pb from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Explore } from "../../../src/gen/etclitepb/explore_pb.ts";

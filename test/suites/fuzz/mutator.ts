@@ -1,4 +1,7 @@
-/** Changes inputs in the ways that find faults in parsers: bits, numbers at their limits, parts doubled, moved or left out. */
+/**
+ * Mutations that tend to expose parser bugs: bit flips, boundary values, and duplicated, moved or deleted
+ * ranges.
+ */
 import type { Random } from "../../support/random.ts";
 
 const edges = [
@@ -27,7 +30,7 @@ export class Mutator {
     this.#bytesMax = bytesMax;
   }
 
-  /** A changed copy; `other` is another input, of which a part may be taken. */
+  /** Returns a mutated copy of `input`, possibly spliced with part of `other`. */
   mutate(input: Uint8Array, other: Uint8Array): Uint8Array {
     const random = this.#random;
     let bytes: Uint8Array = input.slice();
@@ -63,7 +66,7 @@ export class Mutator {
         return spliced(bytes, at, random.chance(0.5) ? at : at + part.length, part);
       }
       case 8: {
-        // What takes long only when there is much of it.
+        // Repeat a short range, to expose code that is slow only on large inputs.
         const part = bytes.slice(at, at + random.between(1, 3));
         const times = Math.floor((this.#bytesMax - bytes.length) / Math.max(part.length, 1));
         return random.chance(0.3) && times > 0 ? spliced(bytes, at, at, repeated(part, times)) : bytes;
@@ -76,14 +79,14 @@ export class Mutator {
     }
   }
 
-  /** Anywhere, but rather where something is: files are full of zeros that nobody reads. */
+  /** Picks a random offset, preferring non-zero bytes because files contain a lot of unread padding. */
   #place(bytes: Uint8Array): number {
     let at = this.#random.below(bytes.length + 1);
     for (let tries = 0; tries < 10 && bytes[at] === 0; tries++) at = this.#random.below(bytes.length + 1);
     return at;
   }
 
-  /** Mostly short: a long part changes everything at once. */
+  /** Picks a length, usually a short one, because a long range changes too much at once. */
   #length(most: number): number {
     return Math.min(
       most,
@@ -91,7 +94,7 @@ export class Mutator {
     );
   }
 
-  /** A number at a limit, or near it, of 1, 2, 4 or 8 bytes in either order. */
+  /** Writes a 1, 2, 4 or 8-byte number at or near a boundary value, in either byte order. */
   #number(bytes: Uint8Array, at: number): Uint8Array {
     const random = this.#random;
     const number = new Uint8Array(8);

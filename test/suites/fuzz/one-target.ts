@@ -1,6 +1,6 @@
 /**
- * One target in a process of its own, which `run.ts` starts: an input that ends the process, or that never ends, is found in
- * the file to which each is written before it runs. Prints a line of JSON a second.
+ * Fuzzes one target in a child process of `run.ts` and prints one JSON line per second. Each input is written
+ * to a file before it runs, so that one that crashes or hangs the process can be recovered.
  */
 import { createHash } from "node:crypto";
 import { mkdirSync, openSync, readdirSync, readFileSync, writeFileSync, writevSync } from "node:fs";
@@ -34,7 +34,7 @@ const { values } = parseArgs({
   },
 });
 
-/** Ours, and the package that reads configuration files for us. */
+/** Coverage includes etclite's sources and the YAML parser used for configuration files. */
 const covered = [`${repository}/src/`, `${repository}/node_modules/yaml/`];
 const coverage = await BlockCoverage.start(
   (url) => covered.some((dir) => url.includes(dir)) && !url.includes("/testing/"),
@@ -42,7 +42,10 @@ const coverage = await BlockCoverage.start(
 const random = new Random(Number(values.seed));
 const target = await openTarget(values.target, random.fork());
 
-/** Not the Buffer that is read: what is decoded from one has Buffers in it too, and does not equal the same bytes elsewhere. */
+/**
+ * Convert to a plain Uint8Array: values decoded from a Buffer contain Buffers, which do not deep-equal
+ * Uint8Arrays with the same bytes.
+ */
 const inputIn = (file: string): Uint8Array => new Uint8Array(readFileSync(file));
 
 if (values.replay !== undefined) {

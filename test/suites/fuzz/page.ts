@@ -1,17 +1,17 @@
-/** The table of broken input in docs/reliability.md, which is also the record of what was done on any machine. */
+/** Reads and writes the fuzzing table in docs/reliability.md, which also records results across hosts. */
 import type { Progress } from "./progress.ts";
 
 export const heading = "## Broken input\n";
 
-/** A target that came to its end without a fault. */
+/** The result of a target that reached its goal without a failure. */
 export interface Proof {
   readonly progress: Pick<Progress, "seconds" | "executions" | "lastNewSeconds" | "slowestMs" | "memoryMiB">;
-  /** `2026-12-23` */
+  /** ISO date, such as `2026-12-23`. */
   readonly date: string;
   readonly commit: string;
 }
 
-/** `targets` says of each what it reads. */
+/** Renders the table. `targets` maps each target to a description of its input. */
 export function tableOf(
   targets: Readonly<Record<string, string>>,
   proofs: ReadonlyMap<string, Proof>,
@@ -35,7 +35,7 @@ function cellsOf({ progress, date, commit }: Proof): string[] {
 
 const minutes = (seconds: number): number => Math.round(seconds / 60);
 
-/** What the document says of a target; undefined if it is not shown. */
+/** Parses a target's result from the document. Returns undefined if none is recorded. */
 export function proofIn(document: string, target: string): Proof | undefined {
   const row = document.split("\n").find((line) => line.startsWith(`| \`${target}\` |`));
   const [, , , ...cells] = row?.split(/ ?\| ?/) ?? [];

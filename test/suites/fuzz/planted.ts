@@ -1,15 +1,15 @@
-/** A parser with a fault in it, which no input reaches by chance: the fuzzer has to be led there by what it has covered. */
+/** A parser with an injected bug that random inputs are unlikely to reach without coverage guidance. */
 import { type Target, unlessRefused } from "./target.ts";
 
 class Refusal extends Error {}
 
-/** Reads "KV", a length and so many bytes. */
+/** Parses "KV", a length byte and that many bytes. */
 function parse(bytes: Uint8Array): number {
   if (bytes[0] !== 0x4b) throw new Refusal("no K");
   if (bytes[1] !== 0x56) throw new Refusal("no V");
   const length = bytes[2] ?? 0;
   if (length <= 200) return length;
-  // Planted: what is not there is read all the same.
+  // Injected bug: reads past the end of the input.
   return [...new Uint8Array(length - 100)].map((_, at) => bytes[3 + at]!.toString()).length;
 }
 

@@ -1,17 +1,17 @@
-/** What a target has done so far, in this run and in those that it continues. */
+/** A target's cumulative progress, including the runs that this one continues. */
 export interface Progress {
-  /** Processor time. */
+  /** CPU time. */
   readonly seconds: number;
   readonly executions: number;
   readonly blocks: number;
   readonly corpus: number;
-  /** When an input last reached new code. */
+  /** The value of `seconds` when an input last reached new code. */
   readonly lastNewSeconds: number;
   readonly slowestMs: number;
   readonly memoryMiB: number;
 }
 
-/** A target runs for `seconds`, and on until it has reached no new code for `quietSeconds`. */
+/** A target runs for at least `seconds`, and until it has reached no new code for `quietSeconds`. */
 export interface Goal {
   readonly seconds: number;
   readonly quietSeconds: number;

@@ -1,6 +1,6 @@
 import { metaBytes, pageBytes, pageHeaderBytes, writeMeta } from "../../../src/bbolt/format.ts";
 
-/** Gives both meta pages of a bbolt file the checksum, the magic number and the version that they should have. */
+/** Restores the checksum, magic number and version in both meta pages of a bbolt file. */
 export function repairMetaPages(input: Uint8Array): Uint8Array {
   const bytes = input.slice();
   const view = new DataView(bytes.buffer);

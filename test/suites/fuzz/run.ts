@@ -1,7 +1,4 @@
-/**
- * `npm run suite -- fuzz`: sends changed inputs to whatever reads bytes from outside, one target after the other, and keeps
- * those that reach new code. DESIGN.md beside this says how.
- */
+/** `npm run suite -- fuzz`: coverage-guided fuzzing of every parser of external input. See DESIGN.md. */
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
@@ -19,7 +16,10 @@ import { heading, proofIn, tableOf } from "./page.ts";
 import { isOver, type Progress } from "./progress.ts";
 import { aboutTargets, targetNames } from "./targets.ts";
 
-/** A target tells of itself every second, or as often as a busy machine lets it. One that is silent for so long hangs. */
+/**
+ * A target reports progress every second, or less often on a busy host. After this much silence it is
+ * considered hung.
+ */
 const silenceMsMax = 300_000;
 
 const { values } = parseArgs({
@@ -90,7 +90,7 @@ report.finish();
 
 type Line = Progress | { readonly fault: string; readonly file: string };
 
-/** What earlier runs did, and with which code. */
+/** Saved progress of earlier runs, with the hash of the code that they tested. */
 interface Kept {
   readonly code: string;
   readonly progress: Progress;
@@ -141,7 +141,7 @@ async function fuzz(target: string): Promise<void> {
     const line = JSON.parse(text) as Line;
     if ("fault" in line) {
       faults.push(`${line.fault}\nthe input is in ${line.file}`);
-      // The same fault is not told twice, so what comes after it proves nothing.
+      // Duplicate failures are not reported, so the rest of the run would prove nothing.
       if (values.continue) child.kill("SIGKILL");
       return;
     }
@@ -165,11 +165,11 @@ async function fuzz(target: string): Promise<void> {
   report.fail(target, [last && describe(last), ...faults].join("\n"));
 }
 
-/** Without a fault. */
+/** Records a target that finished without a failure. */
 function end(target: string, progress: Progress): void {
   executions += progress.executions;
   report.pass(target, describe(progress));
-  // A commit has to say which code the page speaks of.
+  // Record results only for committed code, because the table identifies the code by commit.
   if (!values.continue || haveChanges(filesOf(target))) return;
   proofs.set(target, { progress, date: new Date().toISOString().slice(0, 10), commit: lastCommit() });
   writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(aboutTargets, proofs), heading));
@@ -181,7 +181,7 @@ function describe(progress: Progress): string {
   return `${executions} runs, ${blocks} blocks, ${newest}, slowest input ${slowestMs.toFixed(1)} ms, memory ${memoryMiB} MiB`;
 }
 
-/** The input that ran when the process ended. */
+/** Saves the input that was running when the process died, and returns a note for the report. */
 function keepLastInput(target: string): string {
   const written = join(dir, `${target}.last`);
   if (!existsSync(written)) return "before its first input";

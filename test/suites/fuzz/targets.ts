@@ -1,9 +1,9 @@
-/** What can be fuzzed, by name. Each is loaded only when it runs, so that only its own code counts. */
+/** The fuzz targets by name. Each is loaded on demand, so that coverage includes only its own code. */
 import type { Random } from "../../support/random.ts";
 import type { Target } from "./target.ts";
 
 interface TargetFile {
-  /** `random` is for the inputs to begin with. */
+  /** `random` is used to generate seed inputs. */
   readonly open: (random: Random) => Target | Promise<Target>;
 }
 
@@ -30,7 +30,7 @@ const files: Readonly<Record<string, () => Promise<TargetFile>>> = {
   yaml: () => import("./targets/yaml.ts"),
 };
 
-/** What each target reads. */
+/** Description of each target's input. */
 export const aboutTargets: Readonly<Record<string, string>> = {
   backup: "entries files, timeline metadata and file names of a backup",
   bbolt: "etcd's database file",

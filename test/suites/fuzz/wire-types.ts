@@ -2,8 +2,8 @@ import { type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 
 /**
- * Whether the generated code reads a message as Go does. It does not if a field has another wire type than its schema says: to
- * Go and to us such a field is unknown. Nor does it take tags of more than five bytes.
+ * Whether the generated code decodes a message as Go does. It differs when a field's wire type does not match
+ * the schema, which Go and etclite treat as an unknown field. It also rejects tags longer than five bytes.
  */
 export function isReadAlike(schema: DescMessage, bytes: Uint8Array): boolean {
   try {

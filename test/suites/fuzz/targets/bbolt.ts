@@ -1,4 +1,4 @@
-/** A database file of etcd's. */
+/** etcd's bbolt database file. */
 import assert from "node:assert/strict";
 import { checkFile } from "../../../../src/bbolt/check-file.ts";
 import { BboltCorruptError } from "../../../../src/bbolt/corrupt-error.ts";
@@ -23,7 +23,7 @@ export function open(): Target {
         { name: "a", rows: rows(3, 5) },
         { name: "b", rows: [] },
       ]),
-      // Branches, and a value that takes more than a page.
+      // Includes branch pages and a value that spans several pages.
       databaseBytes([{ name: "key", rows: [...rows(20, 900), row(99, 5000)] }]),
     ],
     words: [Uint8Array.of(1, 0), Uint8Array.of(2, 0), Uint8Array.of(0x10, 0), Uint8Array.of(0xff, 0xff)],
@@ -57,7 +57,7 @@ async function check(input: Uint8Array): Promise<void> {
   assert.ok(reads < 10_000, `${reads} reads for ${input.length} bytes`);
 }
 
-/** The format has no checksums of rows. What can be known is that each key comes once, and in order. */
+/** bbolt has no row checksums, so the only possible check is that keys are unique and sorted. */
 async function readInOrder(file: DatabaseFile, root: BucketRoot): Promise<void> {
   let last: Uint8Array | undefined;
   for await (const { rows } of readLeaves(file, root)) {

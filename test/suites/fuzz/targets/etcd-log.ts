@@ -1,4 +1,6 @@
-/** etcd's own log and snapshot file, from which `utl migrate` makes ours. The first byte of an input chooses one. */
+/**
+ * etcd's WAL and snapshot files, as read by `utl migrate`. The first byte of an input selects the file type.
+ */
 import assert from "node:assert/strict";
 import { DecodeError } from "../../../../src/codec/protowire-read.ts";
 import { EtcdWalError } from "../../../../src/etcd-wal/errors.ts";
@@ -59,7 +61,7 @@ async function checkSnapshot(bytes: Uint8Array): Promise<void> {
   await newestSnapshot(disk, "/snap");
 }
 
-/** Frames with the running checksum that their contents call for, up to the first that cannot be read. */
+/** Recomputes the rolling checksum of each frame, up to the first frame that cannot be decoded. */
 function repairFrames(bytes: Uint8Array): Uint8Array {
   const view = new DataView(bytes.buffer);
   const frames: Uint8Array[] = [];

@@ -1,4 +1,7 @@
-/** The command line and the environment: lines that begin with `ETCD_` are variables, the others are words. */
+/**
+ * The command line and environment. Input lines that start with `ETCD_` are variables; the rest are
+ * arguments.
+ */
 import { entries } from "../../../../src/config/config.ts";
 import { variableOf } from "../../../../src/config/option.ts";
 import { load } from "../../../../src/config/testing/load.ts";

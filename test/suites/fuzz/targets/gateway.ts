@@ -1,4 +1,4 @@
-/** Every path of the JSON gateway: the first byte of an input chooses one, the rest is the body. */
+/** Every path of the JSON gateway. The first byte of an input selects the path; the rest is the body. */
 import assert from "node:assert/strict";
 import { type DescMessage, fromJson, type JsonObject, toJson } from "@bufbuild/protobuf";
 import { randomMessage } from "../../../../src/codec/testing/random-message.ts";
@@ -44,7 +44,7 @@ interface Status {
   readonly message: string;
 }
 
-/** All of a single answer, or the first message of a stream. */
+/** Returns a unary response, or the first message of a stream. */
 async function firstLine(response: Response): Promise<string> {
   const parts: Uint8Array[] = [];
   for await (const part of response.body ?? []) {
@@ -55,9 +55,9 @@ async function firstLine(response: Response): Promise<string> {
 }
 
 function checkAnswer(status: number, text: string, output: DescMessage): void {
-  // A stream without a request has no answer either.
+  // A stream without requests has no responses.
   if (status === 200 && text === "") return;
-  // A stream puts each answer into `result`, and its error into `error`.
+  // Streams wrap each response in `result` and an error in `error`.
   const answer = JSON.parse(text) as JsonObject & Status & { readonly error?: Status | string };
   if (status === 200 && answer.error === undefined) {
     fromJson(output, answer["result"] ?? answer);

@@ -1,4 +1,4 @@
-/** Header blocks of one connection: each begins with its length in a byte. */
+/** HPACK header blocks of one connection, each prefixed with a one-byte length. */
 import assert from "node:assert/strict";
 import { HpackDecoder } from "../../../../src/transport/hpack/decoder.ts";
 import { encodeFields, type Field } from "../../../../src/transport/hpack/encoder.ts";
@@ -16,7 +16,7 @@ function withLength(block: Uint8Array): Uint8Array {
 
 export function open(): Target {
   const call = encodeFields(grpcFields("/etcdserverpb.KV/Range"));
-  // RFC 7541, C.4: Huffman codes, and fields that the table remembers.
+  // RFC 7541, C.4: Huffman coding and the dynamic table.
   const remembered = Buffer.from("828684418cf1e3c2e5f23a6ba0ab90f4ff", "hex");
   const again = Buffer.from("828684be5886a8eb10649cbf", "hex");
   const timeout = encodeFields([...grpcFields("/a/b"), ["grpc-timeout", "5S"], ["authorization", "token"]]);
@@ -46,7 +46,7 @@ export function open(): Target {
   };
 }
 
-/** What was decoded means the same when it is encoded again. */
+/** Checks that decoded fields survive an encoding round trip. */
 function checkEncoder(fields: readonly string[]): void {
   const pairs: Field[] = [];
   for (let at = 0; at < fields.length; at += 2) pairs.push([fields[at]!, fields[at + 1]!]);

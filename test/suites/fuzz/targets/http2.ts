@@ -1,6 +1,6 @@
 /**
- * Frames of an HTTP/2 connection, with gRPC in them. In an input each frame is its type, flags, stream and length, a byte each,
- * and its payload; the type 255 stands for bytes that are sent as they are.
+ * HTTP/2 frames that carry gRPC. In an input, each frame is one byte each of type, flags, stream and length,
+ * followed by the payload. Type 255 sends the payload as raw bytes.
  */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
@@ -18,7 +18,7 @@ import { assertServes } from "../../../../src/transport/testing/with-client.ts";
 import type { Target } from "../target.ts";
 
 const sentAsTheyAre = 255;
-/** The other client keeps all that it is answered. */
+/** The probe client retains all responses, so it is replaced after this many calls. */
 const callsMax = 1000;
 
 const frame = (type: number, flags: number, stream: number, payload: Uint8Array): Uint8Array =>
@@ -46,7 +46,10 @@ const call = (stream: number, method: string, message: string): Uint8Array =>
     frame(0, 1, stream, grpcMessage(Buffer.from(message))),
   ]);
 
-/** A call whose message is compressed, and much larger than any may be: in several frames, since ours are short. */
+/**
+ * A call with a compressed message that expands far beyond the size limit. It spans several frames because
+ * input frames are short.
+ */
 function bomb(): Uint8Array {
   const fields = [...grpcFields("/test.Echo/Unary"), ["grpc-encoding", "gzip"] as const];
   const message = grpcMessage(gzipSync(new Uint8Array(1_000_000)), 1);
@@ -89,7 +92,7 @@ export async function open(): Promise<Target> {
       client.send(
         Buffer.concat([clientPreface as Buffer, frameBytes(4, 0, 0, Buffer.alloc(0)), framesOf(input)]),
       );
-      // The answer comes after the server has read what was sent before it.
+      // The probe's response arrives only after the server has read the earlier input.
       await assertAnswers();
       client.destroy();
       const faults = server.faults.splice(0);

@@ -1,4 +1,7 @@
-/** The JSON gateway's own mapping beside protobuf's: the first byte of an input chooses a message, the rest is text. */
+/**
+ * Compares the JSON gateway's mapping with the protobuf library's. The first byte of an input selects the
+ * message type; the rest is JSON.
+ */
 import assert from "node:assert/strict";
 import { type DescMessage, fromBinary, fromJson, type JsonValue, toBinary, toJson } from "@bufbuild/protobuf";
 import type { MessageTable } from "../../../../src/codec/message-table.ts";
@@ -38,7 +41,7 @@ export function open(random: Random): Target {
     "{}",
     "[]",
   ];
-  // Most of the time goes into comparing.
+  // The comparison takes most of the time.
   return { seeds, words, inputBytesMax: 64 * 1024, slowMs: 500, run: check };
 }
 
@@ -58,12 +61,12 @@ function check(input: Uint8Array): void {
 
 function compare(schema: DescMessage, json: Uint8Array, bytes: Uint8Array): void {
   const message = fromBinary(schema, bytes);
-  // Nobody writes requests, whose lists of numbers come packed.
+  // The server never encodes requests as JSON, and their repeated numeric fields are packed.
   if (schema.name.endsWith("Response")) {
     const text = JSON.stringify(toJson(schema, message, { useProtoFieldName: true }));
     assert.equal([...writeMessage(tableOf(schema), [toBinary(schema, message)])].join(""), text);
   }
-  // The library refuses some of what Go's takes. What it takes must mean the same.
+  // The library rejects some input that Go's accepts. Whatever it accepts must decode to the same value.
   let theirs: unknown;
   try {
     const value = JSON.parse(new TextDecoder().decode(json)) as JsonValue;

@@ -1,4 +1,4 @@
-/** The newest segment of a member's log. */
+/** The last segment of a member's WAL. */
 import assert from "node:assert/strict";
 import { crc32cOfView } from "../../../../src/lib/crc32c.ts";
 import { FaultDisk } from "../../../../src/lib/testing/fault-disk.ts";
@@ -15,7 +15,7 @@ export async function open(): Promise<Target> {
   await log.open(0, { segmentBytes: 4096 });
   await log.save({ entries: entries(1, 3), hardState: hardState(1, 2n, 1) });
   await log.save({ entries: entries(4, 4, 1, 600) });
-  // A later term replaces what was there, and a leader's snapshot all there was.
+  // A later term overwrites entries, and then a leader's snapshot replaces the entire log.
   await log.save({ entries: entries(3, 5, 2), hardState: hardState(2, 0n, 3) });
   const path = `${logDir}/${log.files()[0]}`;
   const early = log.disk.contentOf(path);
@@ -48,7 +48,9 @@ async function check(path: string, input: Uint8Array): Promise<void> {
   await log.close();
 }
 
-/** All checksums, of the head, the frames and what is in them, and the chain that they make. */
+/**
+ * Recomputes the checksums of the segment header, frame headers and payloads, and the chain that links them.
+ */
 function repair(input: Uint8Array): Uint8Array {
   const bytes = input.slice();
   const view = new DataView(bytes.buffer);

@@ -1,4 +1,4 @@
-/** Streams between members: the first byte of an input chooses the kind of stream, the second where its bytes are cut. */
+/** Peer streams. The first byte of an input selects the stream type, and the second the split point. */
 import assert from "node:assert/strict";
 import type { MemberId, RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { type Entry, EntryType } from "../../../../src/lib/raft-entry.ts";
@@ -20,7 +20,7 @@ const limits = { messageBytes: 1024 * 1024, messageEntries: 100 };
 interface Kind {
   readonly decoder: () => FrameDecoder;
   readonly encoder: () => FrameEncoder;
-  /** The part of a message that this kind of stream has to carry. */
+  /** Returns the fields of a message that this stream type must preserve. */
   readonly carried: (message: Message) => Message;
 }
 

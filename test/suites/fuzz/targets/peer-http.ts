@@ -1,4 +1,6 @@
-/** HTTP/1.1 between members: the first byte of an input chooses requests or answers, the second where they are cut. */
+/**
+ * Peer HTTP/1.1. The first byte of an input selects requests or responses, and the second the split point.
+ */
 import assert from "node:assert/strict";
 import {
   HttpError,

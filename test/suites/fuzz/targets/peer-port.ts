@@ -1,6 +1,6 @@
 /**
- * Requests to the port for members. The first byte of an input chooses what is asked for, and the rest is the body; 255 stands
- * for bytes that are sent as they are.
+ * Requests to the peer port. The first byte of an input selects the endpoint and the rest is the body; 255
+ * sends the rest as raw bytes.
  */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
@@ -71,7 +71,7 @@ export async function open(): Promise<Target> {
       socket.write(requestOf(input));
       await assertAnswers(member.port);
       socket.destroy();
-      // They would pile up.
+      // Clear the recorded messages, which would otherwise accumulate.
       for (const list of [member.received, member.unreachable]) list.length = 0;
       member.snapshots.clear();
       const failed = member.log.splice(0).find(({ message }) => message === "a handler failed");
@@ -83,7 +83,7 @@ export async function open(): Promise<Target> {
   };
 }
 
-/** Another connection is answered. By then the request before it has been read. */
+/** Asserts that a second connection gets a response. By then, the earlier request has been read. */
 async function assertAnswers(port: number): Promise<void> {
   const socket = connect(port, "127.0.0.1");
   const answer = new Promise<string>((resolve, reject) => {

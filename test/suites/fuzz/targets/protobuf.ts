@@ -1,4 +1,7 @@
-/** Decoders written by hand: the first byte of an input chooses one, and the generated code has to read the rest alike. */
+/**
+ * The hand-written protobuf decoders. The first byte of an input selects one; it must decode the rest as the
+ * generated code does.
+ */
 import assert from "node:assert/strict";
 import { type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
 import { decodeCompactionRequest } from "../../../../src/codec/compaction.ts";
@@ -48,7 +51,7 @@ import { isReadAlike } from "../wire-types.ts";
 interface Codec {
   readonly schema: DescMessage;
   readonly decode: (bytes: Uint8Array) => unknown;
-  /** What the generated code reads, as `decode` gives it. */
+  /** Converts the generated code's result to the shape that `decode` returns. */
   readonly plain?: (message: never) => unknown;
   readonly encode?: (value: never) => Uint8Array;
 }
@@ -80,7 +83,10 @@ const codecs: readonly Codec[] = [
   codec(raftpb.MessageSchema, decodeMessage, { encode: encodeMessage }),
 ];
 
-/** The nearest double of the largest int64 is none. No request with one is written again: TTLs are refused, and revisions are ours. */
+/**
+ * The largest int64 rounds to a double outside the int64 range. Such a value is never re-encoded: such TTLs
+ * are rejected, and the server assigns revisions.
+ */
 const isTooLarge = (value: unknown): boolean =>
   typeof value === "object" && value !== null && Object.values(value).includes(2 ** 63);
 
@@ -96,7 +102,7 @@ export function open(random: Random): Target {
 
 function check(input: Uint8Array): void {
   const { schema, decode, plain, encode } = codecs[(input[0] ?? 0) % codecs.length]!;
-  // No Buffer: empty fields would be of the one kind or the other.
+  // Avoid Buffer: empty fields would be a mix of Buffer and Uint8Array.
   const bytes = new Uint8Array(input.subarray(1));
   const value = unlessRefused([DecodeError], () => decode(bytes));
   if (value === undefined) return;

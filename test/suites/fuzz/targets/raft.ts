@@ -1,4 +1,4 @@
-/** Messages of another member to a follower, as a stream brings them. */
+/** Raft messages that a follower receives on a peer stream. */
 import assert from "node:assert/strict";
 import { DecodeError } from "../../../../src/codec/protowire-read.ts";
 import { encodeMessage } from "../../../../src/codec/raft-message.ts";
@@ -24,7 +24,10 @@ const entry = (at: number, ofTerm: number): Entry => ({
   data: Uint8Array.of(at),
 });
 
-/** A leader counts on entries that this member does not have, or has otherwise: as in etcd, it must not go on. */
+/**
+ * The leader relies on entries that this member lacks or that conflict with its own. As in etcd, this is
+ * fatal by design.
+ */
 const lostLog = /^raft: (?:commit \d+ is out of range|entry \d+ conflicts with a committed entry)/;
 
 /** Five entries, of which three are committed. */
@@ -97,7 +100,7 @@ function check(input: Uint8Array): void {
   }
 }
 
-/** As a server does: a change that cannot be read or does not fit changes nothing. */
+/** As in the server, an undecodable or invalid configuration change is ignored. */
 function applyConfChange(node: RawNode, committed: Entry): void {
   unlessRefused([ConfChangeError, DecodeError], () => {
     const change = confChangeOf(committed);

@@ -1,4 +1,4 @@
-/** Every method of gRPC: the first byte of an input chooses one, the rest is its request. */
+/** Every gRPC method. The first byte of an input selects the method; the rest is the request. */
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import { randomMessage } from "../../../../src/codec/testing/random-message.ts";
 import { EtcdError } from "../../../../src/errors/etcd-error.ts";

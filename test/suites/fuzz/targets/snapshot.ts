@@ -1,4 +1,4 @@
-/** A snapshot, from which a store is filled: by `utl snapshot restore`, or because a leader sent it. */
+/** A snapshot that is imported into a store, by `utl snapshot restore` or when received from a leader. */
 import assert from "node:assert/strict";
 import { MemoryBackend } from "../../../../src/backend/memory/memory-backend.ts";
 import { HistoryMaker } from "../../../../src/backend/testing/history-maker.ts";
@@ -38,7 +38,7 @@ async function check(input: Uint8Array): Promise<void> {
     if (error instanceof BboltCorruptError || isOfNewerEtcd.test((error as Error).message)) return;
     throw error;
   }
-  // What was taken in is a store like any other: its own snapshot can be taken in as well, and holds the same.
+  // The imported store must be valid: its own snapshot must import with the same result.
   const again = await importDatabase(await openBytes(snapshotOf(backend)), new MemoryBackend());
   const { index, term, revision, versions } = position;
   assert.deepEqual(

@@ -1,4 +1,4 @@
-/** Frames of a WebSocket's client: the first byte of an input says where they are cut. */
+/** WebSocket frames from a client. The first byte of an input selects the split point. */
 import assert from "node:assert/strict";
 import { ClientFrameReader, FrameError } from "../../../../src/transport/fetch/web-socket/frame-reader.ts";
 import { cutInTwo, outcome } from "../cut.ts";
@@ -7,7 +7,7 @@ import type { Target } from "../target.ts";
 const messageBytesMax = 1000;
 const mask = [1, 2, 3, 4];
 
-/** A short frame, masked as a client has to. */
+/** Builds a short frame with the masking required of clients. */
 function frame(first: number, text: string): number[] {
   const payload = [...Buffer.from(text)].map((byte, at) => byte ^ mask[at & 3]!);
   return [first, 0x80 | payload.length, ...mask, ...payload];

@@ -7,7 +7,7 @@ import { repository } from "../../../support/paths.ts";
 import type { Target } from "../target.ts";
 
 export async function open(): Promise<Target> {
-  // The package that reads YAML, the schema and the like are loaded before anything is counted.
+  // Load the YAML parser, the schema and other lazy modules before measuring.
   await load({ args: ["--config-file", "c.yml"], files: { "c.yml": "name: a\n" } });
   const example = readFileSync(join(repository, "etcd-config.example.yml"), "utf8");
   const sections = example.split(/\n(?=[a-z#])/).filter((text) => /^[a-z]/m.test(text));
