@@ -5,7 +5,7 @@ import { BlockCoverage } from "./block-coverage.ts";
 import { Fuzzer } from "./fuzzer.ts";
 
 describe("the fuzzer", () => {
-  it("is led to a planted fault by the code that its inputs reach, and shortens the input", async () => {
+  it("finds an injected bug through coverage guidance and minimizes the input", async () => {
     const coverage = await BlockCoverage.start((url) => url.endsWith("/fuzz/planted.ts"));
     const { planted } = await import("./planted.ts");
     const seed = 1;
@@ -18,10 +18,10 @@ describe("the fuzzer", () => {
     assert.equal(fault.error.name, "TypeError");
     assert.deepEqual([...fault.input.subarray(0, 2)], [...Buffer.from("KV")]);
     assert.equal(fault.input.length, 3);
-    assert.ok(fuzzer.corpusSize >= 3, "inputs on the way were not kept");
+    assert.ok(fuzzer.corpusSize >= 3, "intermediate inputs were not added to the corpus");
   });
 
-  it("tells of an input that takes long each time", async () => {
+  it("reports an input that is reproducibly slow", async () => {
     const coverage = await BlockCoverage.start(() => false);
     const run = (input: Uint8Array) => {
       const start = process.cpuUsage();
@@ -34,7 +34,7 @@ describe("the fuzzer", () => {
     assert.match([...fuzzer.faults.values()][0]!.error.message, /^took \d+ ms$/);
   });
 
-  it("tells of a leak, though no input takes much", async () => {
+  it("reports a leak even though no single input allocates much", async () => {
     const coverage = await BlockCoverage.start(() => false);
     const leaked: Uint8Array[] = [];
     const target = {

@@ -62,13 +62,13 @@ export class LiveServer {
     const call = new LocalCall(this.routes, { path: "/etcdserverpb.KV/Put", metadata: noMetadata, peer });
     await call.send(putRequest);
     try {
-      await withTimeout(call.next(), hangMs, "a put after it");
+      await withTimeout(call.next(), hangMs, "a follow-up put");
     } catch (error) {
       if (!(error instanceof EtcdError) || !alarmCodes.includes(error.code)) throw error;
       // The request raised an alarm, which would reject all later writes. Force a restart.
       this.#requests = requestsMax;
     }
-    assert.deepEqual(this.#running?.fatal, [], "the server cannot go on");
+    assert.deepEqual(this.#running?.fatal, [], "the server hit a fatal error");
   }
 
   async close(): Promise<void> {
@@ -102,5 +102,5 @@ const knownTexts = /^(?:etcdserver|lease|auth|context|grpc|EOF|raft|mvcc|electio
  * Fails on an error that etcd does not define, which means that an internal error leaked into the response.
  */
 export function checkStatus(code: number, message: string): void {
-  assert.ok(code !== GrpcCode.unknown || knownTexts.test(message), `answered with ${message}`);
+  assert.ok(code !== GrpcCode.unknown || knownTexts.test(message), `unexpected error response: ${message}`);
 }

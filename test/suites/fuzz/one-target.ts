@@ -50,7 +50,7 @@ const inputIn = (file: string): Uint8Array => new Uint8Array(readFileSync(file))
 
 if (values.replay !== undefined) {
   await target.run(inputIn(values.replay));
-  console.log("no fault");
+  console.log("no failure");
   process.exit(0);
 }
 

@@ -13,8 +13,8 @@ const proof: Proof = {
   commit: "1234567",
 };
 
-describe("the table of broken input", () => {
-  it("tells again what a target did, in whole minutes", () => {
+describe("the fuzzing table", () => {
+  it("round-trips a target's result, rounded to minutes", () => {
     const table = tableOf({ a: "a file", b: "frames" }, new Map([["a", proof]]));
     const progress = { ...proof.progress, seconds: 1800, lastNewSeconds: 1500 };
     assert.deepEqual(proofIn(table, "a"), { ...proof, progress });

@@ -36,13 +36,13 @@ const { values } = parseArgs({
 });
 if (values.help) {
   console.log(`usage: npm run suite -- fuzz [options]
-  --target NAME   only this one; may be repeated. There are ${targetNames.join(", ")}
-  --minutes N     for how long, each, in processor time (1)
-  --quiet N       and on, until no new code was reached for N minutes (0)
-  --continue      counts what earlier runs did with the same code, and writes what is done into docs/reliability.md
-  --seed N        where chance begins (any)
-  --jobs N        targets side by side (as many as there are processors)
-  --replay FILE   runs one input of --target, as a fault leaves it in .scratch/fuzz`);
+  --target NAME   run only this target; may be repeated. Targets: ${targetNames.join(", ")}
+  --minutes N     CPU minutes per target (1)
+  --quiet N       continue until no new code is reached for N minutes (0)
+  --continue      count earlier runs on the same code, and record results in docs/reliability.md
+  --seed N        random seed (default: random)
+  --jobs N        targets to run in parallel (default: number of CPUs)
+  --replay FILE   run --target on one failing input saved in .scratch/fuzz`);
   process.exit(0);
 }
 const targets = values.target.length > 0 ? values.target : targetNames;
@@ -53,8 +53,8 @@ const unknown = targets.filter((name) => !targetNames.includes(name));
 if (unknown.length > 0 || !(seconds >= 0) || !(quietSeconds >= 0) || !(jobs >= 1)) {
   console.error(
     unknown.length > 0
-      ? `there is no target ${unknown.join(", ")}; there are ${targetNames.join(", ")}`
-      : `--minutes, --quiet and --jobs want numbers, not ${values.minutes}, ${values.quiet} and ${values.jobs}`,
+      ? `unknown target ${unknown.join(", ")}; expected one of ${targetNames.join(", ")}`
+      : `--minutes, --quiet and --jobs must be numbers, got ${values.minutes}, ${values.quiet} and ${values.jobs}`,
   );
   process.exit(2);
 }
@@ -107,7 +107,7 @@ async function fuzz(target: string): Promise<void> {
   const proof = proofs.get(target);
   if (values.continue && proof && isOver(proof.progress, goal)) {
     executions += proof.progress.executions;
-    report.pass(target, `as docs/reliability.md says, on ${proof.date}`);
+    report.pass(target, `recorded in docs/reliability.md on ${proof.date}`);
     return;
   }
   const file = join(dir, `${target}.json`);
@@ -131,7 +131,7 @@ async function fuzz(target: string): Promise<void> {
   let last: Progress | undefined;
   let words = "";
   const hangs = () => {
-    faults.push(`said nothing for ${silenceMsMax / 1000} s\n${keepLastInput(target)}`);
+    faults.push(`no output for ${silenceMsMax / 1000} s\n${keepLastInput(target)}`);
     child.kill("SIGKILL");
   };
   let silence = setTimeout(hangs, silenceMsMax);
@@ -155,7 +155,7 @@ async function fuzz(target: string): Promise<void> {
   const status = await new Promise<number | null>((resolve) => child.once("close", resolve));
   clearTimeout(silence);
   if (status !== 0 && faults.length === 0) {
-    faults.push(`ended with status ${status}\n${words}\n${keepLastInput(target)}`);
+    faults.push(`exited with status ${status}\n${words}\n${keepLastInput(target)}`);
   }
   if (last && faults.length === 0) {
     end(target, last);

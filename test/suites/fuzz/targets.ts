@@ -57,6 +57,7 @@ export const targetNames: readonly string[] = Object.keys(aboutTargets);
 
 export async function openTarget(name: string, random: Random): Promise<Target> {
   const load = files[name];
-  if (load === undefined) throw new Error(`there is no target ${name}, only ${targetNames.join(", ")}`);
+  if (load === undefined)
+    throw new Error(`unknown target ${name}; expected one of ${targetNames.join(", ")}`);
   return (await load()).open(random);
 }

@@ -44,7 +44,7 @@ await report.check(
       program,
       folder: join(dir, "cluster"),
       seed,
-      trouble: nemesis,
+      nemesis,
       settings,
       hasNetwork: false,
       log,

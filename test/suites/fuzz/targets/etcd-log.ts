@@ -47,7 +47,7 @@ async function checkLog(bytes: Uint8Array): Promise<void> {
     try {
       const log = await readEtcdLog(disk, "/wal", from as RaftIndex);
       for (const [at, entry] of log.entries.entries()) {
-        assert.equal(entry.index, log.entries[0]!.index + at, "a hole in the log");
+        assert.equal(entry.index, log.entries[0]!.index + at, "gap in the log");
       }
     } catch (error) {
       if (!(error instanceof EtcdWalError)) throw error;

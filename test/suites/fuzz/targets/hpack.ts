@@ -37,7 +37,7 @@ export function open(): Target {
         if (list === undefined) return;
         at = end;
         const { table } = decoder;
-        assert.ok(table.sizeBytes <= table.limitBytes, "the table is larger than agreed");
+        assert.ok(table.sizeBytes <= table.limitBytes, "the dynamic table exceeds its limit");
         assert.ok(list.fields.every((text) => typeof text === "string"));
         unlessRefused([StreamError], () => parseRequestHead(1, list.fields));
         checkEncoder(list.fields);

@@ -41,10 +41,10 @@ async function check(path: string, input: Uint8Array): Promise<void> {
     throw error;
   }
   for (const [at, entry] of found.entries.entries()) {
-    assert.equal(entry.index, found.entries[0]!.index + at, "a hole in the log");
+    assert.equal(entry.index, found.entries[0]!.index + at, "gap in the log");
   }
   assert.equal(found.entries.at(-1)?.index ?? found.lastIndex, found.lastIndex);
-  assert.deepEqual(await log.reopen(0, anyMetadata), found, "the log is another one when it is opened again");
+  assert.deepEqual(await log.reopen(0, anyMetadata), found, "the WAL has different contents when reopened");
   await log.close();
 }
 

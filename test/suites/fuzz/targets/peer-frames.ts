@@ -61,7 +61,7 @@ function encode(encoder: FrameEncoder, messages: readonly Message[]): Uint8Array
   let size = 0;
   for (const message of messages) size += encoder.add(message);
   const bytes = new Uint8Array(size);
-  assert.equal(encoder.write(bytes, 0), size, "the frames are not as long as they were said to be");
+  assert.equal(encoder.write(bytes, 0), size, "encoded size differs from the computed size");
   return bytes;
 }
 
@@ -86,7 +86,7 @@ export function open(): Target {
       const bytes = input.slice(2);
       const messages = outcome(FrameError, () => decode(kind, [bytes]));
       const cut = outcome(FrameError, () => decode(kind, cutInTwo(bytes, input[1] ?? 0)));
-      assert.deepEqual(cut, messages, "it matters where the bytes are cut");
+      assert.deepEqual(cut, messages, "the result depends on the split point");
       if (typeof messages === "string") return;
       const sent = messages.map(kind.carried);
       assert.deepEqual(decode(kind, [encode(kind.encoder(), sent)]), sent);

@@ -57,7 +57,7 @@ export function open(): Target {
       const bytes = input.slice(2);
       const whole = outcome(HttpError, () => parse(isAnswer, [bytes]));
       const cut = outcome(HttpError, () => parse(isAnswer, cutInTwo(bytes, input[1] ?? 0)));
-      assert.deepEqual(cut, whole, "it matters where the bytes are cut");
+      assert.deepEqual(cut, whole, "the result depends on the split point");
     },
   };
 }

@@ -107,9 +107,13 @@ function check(input: Uint8Array): void {
   const value = unlessRefused([DecodeError], () => decode(bytes));
   if (value === undefined) return;
   if (encode && !isTooLarge(value)) {
-    assert.deepEqual(decode(encode(value as never)), value, "it changes when it is written again");
+    assert.deepEqual(decode(encode(value as never)), value, "value changed in an encoding round trip");
   }
   if (!plain || !isReadAlike(schema, bytes)) return;
   const generated = fromBinary(schema, bytes);
-  assert.deepEqual(value, plain(generated as never), `not as the generated code reads a ${schema.name}`);
+  assert.deepEqual(
+    value,
+    plain(generated as never),
+    `${schema.name} differs from the generated decoder's result`,
+  );
 }

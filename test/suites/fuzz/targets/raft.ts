@@ -96,7 +96,7 @@ function check(input: Uint8Array): void {
       throw error;
     }
     settle(node);
-    assert.ok(node.term >= before && node.commitIndex >= commitIndex, "term or commit index went back");
+    assert.ok(node.term >= before && node.commitIndex >= commitIndex, "term or commit index decreased");
   }
 }
 

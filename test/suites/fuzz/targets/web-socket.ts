@@ -19,7 +19,7 @@ function read(chunks: readonly Uint8Array[]): string[] {
   const sink = {
     onPayload: (bytes: Uint8Array) => {
       message += Buffer.from(bytes).toString("latin1");
-      assert.ok(message.length <= messageBytesMax, "more than a message may have");
+      assert.ok(message.length <= messageBytesMax, "message exceeds the size limit");
     },
     onMessageEnd: () => {
       seen.push(`message ${message}`);
@@ -50,7 +50,7 @@ export function open(): Target {
       const bytes = input.slice(1);
       const whole = outcome(FrameError, () => read([bytes]));
       const cut = outcome(FrameError, () => read(cutInTwo(bytes, input[0] ?? 0)));
-      assert.deepEqual(cut, whole, "it matters where the bytes are cut");
+      assert.deepEqual(cut, whole, "the result depends on the split point");
     },
   };
 }
