@@ -16,21 +16,21 @@ interface Script {
 }
 
 /** The functions that ran since the last sample, keyed by script and offsets, with their blocks. */
-export type Ran = ReadonlyMap<string, readonly Range[]>;
+export type CoverageSample = ReadonlyMap<string, readonly Range[]>;
 
-interface Seen {
+interface FunctionCoverage {
   /** 1 for each source character of the function that has been executed. */
   readonly ran: Uint8Array;
   /** Start offsets of the function's blocks. */
   readonly starts: Set<number>;
   /** Paths through the function seen so far. Most recur, and can then be skipped. */
-  readonly ways: Set<string>;
+  readonly paths: Set<string>;
 }
 
 export class BlockCoverage {
   readonly #session = new Session();
   readonly #covers: (url: string) => boolean;
-  readonly #seen = new Map<string, Seen>();
+  readonly #seen = new Map<string, FunctionCoverage>();
 
   private constructor(covers: (url: string) => boolean) {
     this.#covers = covers;
@@ -50,7 +50,7 @@ export class BlockCoverage {
   }
 
   /** Returns the coverage since the last call. */
-  async take(): Promise<Ran> {
+  async take(): Promise<CoverageSample> {
     const { result } = (await this.#post("Profiler.takePreciseCoverage")) as { result: readonly Script[] };
     const ran = new Map<string, readonly Range[]>();
     for (const { url, functions } of result) {
@@ -64,24 +64,24 @@ export class BlockCoverage {
   }
 
   /** Whether the sample includes code that has not run before. */
-  isNew(ran: Ran): boolean {
+  isNew(ran: CoverageSample): boolean {
     for (const [place, ranges] of ran) {
       const seen = this.#seen.get(place);
       if (seen === undefined) return true;
-      if (!seen.ways.has(wayOf(ranges)) && hasNew(painted(ranges), seen.ran)) return true;
+      if (!seen.paths.has(pathSignature(ranges)) && hasNew(executedMask(ranges), seen.ran)) return true;
     }
     return false;
   }
 
-  add(ran: Ran): void {
+  add(ran: CoverageSample): void {
     for (const [place, ranges] of ran) {
       const { startOffset: start, endOffset: end } = ranges[0]!;
       const seen = this.#seen.get(place) ?? emptySeen(end - start);
       this.#seen.set(place, seen);
-      const way = wayOf(ranges);
-      if (seen.ways.has(way)) continue;
-      seen.ways.add(way);
-      const now = painted(ranges);
+      const signature = pathSignature(ranges);
+      if (seen.paths.has(signature)) continue;
+      seen.paths.add(signature);
+      const now = executedMask(ranges);
       for (let at = 0; at < now.length; at++) seen.ran[at]! |= now[at]!;
       for (const { startOffset, endOffset } of ranges) {
         seen.starts.add(startOffset - start);
@@ -104,18 +104,18 @@ export class BlockCoverage {
   }
 }
 
-const emptySeen = (length: number): Seen => ({
+const emptySeen = (length: number): FunctionCoverage => ({
   ran: new Uint8Array(length),
   starts: new Set(),
-  ways: new Set(),
+  paths: new Set(),
 });
 
-function wayOf(ranges: readonly Range[]): string {
-  let way = "";
+function pathSignature(ranges: readonly Range[]): string {
+  let signature = "";
   for (const { startOffset, endOffset, count } of ranges) {
-    way += `${startOffset}${count > 0 ? "+" : "-"}${endOffset} `;
+    signature += `${startOffset}${count > 0 ? "+" : "-"}${endOffset} `;
   }
-  return way;
+  return signature;
 }
 
 function hasNew(now: Uint8Array, before: Uint8Array): boolean {
@@ -127,7 +127,7 @@ function hasNew(now: Uint8Array, before: Uint8Array): boolean {
  * Returns 1 for each executed source character of a function. Inner ranges follow, and override, their
  * enclosing ranges.
  */
-function painted(ranges: readonly Range[]): Uint8Array {
+function executedMask(ranges: readonly Range[]): Uint8Array {
   const { startOffset: start, endOffset: end } = ranges[0]!;
   const ran = new Uint8Array(end - start);
   for (const { startOffset, endOffset, count } of ranges) {

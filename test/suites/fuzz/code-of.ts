@@ -19,7 +19,7 @@ export function filesOf(target: string): string[] {
 }
 
 /** Returns a hash of the target's files. */
-export function codeOf(target: string): string {
+export function codeHashOf(target: string): string {
   const hash = createHash("sha256");
   for (const path of filesOf(target)) hash.update(textOf(path));
   return hash.digest("hex");

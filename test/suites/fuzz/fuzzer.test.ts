@@ -7,9 +7,9 @@ import { Fuzzer } from "./fuzzer.ts";
 describe("the fuzzer", () => {
   it("finds an injected bug through coverage guidance and minimizes the input", async () => {
     const coverage = await BlockCoverage.start((url) => url.endsWith("/fuzz/planted.ts"));
-    const { planted } = await import("./planted.ts");
+    const { planted: buggyTarget } = await import("./planted.ts");
     const seed = 1;
-    const fuzzer = new Fuzzer({ target: planted, coverage, random: new Random(seed) });
+    const fuzzer = new Fuzzer({ target: buggyTarget, coverage, random: new Random(seed) });
     const end = fuzzer.seconds + 60;
     await fuzzer.run(() => fuzzer.faults.size > 0 || fuzzer.seconds > end);
     coverage.stop();

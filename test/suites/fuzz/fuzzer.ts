@@ -3,7 +3,7 @@
  * corpus.
  */
 import type { Random } from "../../support/random.ts";
-import type { BlockCoverage, Ran } from "./block-coverage.ts";
+import type { BlockCoverage, CoverageSample } from "./block-coverage.ts";
 import { Mutator } from "./mutator.ts";
 import type { Target } from "./target.ts";
 
@@ -19,7 +19,7 @@ const inputMemoryBytesMax = 256 * 1024 * 1024;
 const threadCpuUsage: () => NodeJS.CpuUsage =
   (process as { threadCpuUsage?: () => NodeJS.CpuUsage }).threadCpuUsage ?? process.cpuUsage;
 
-export interface Fault {
+export interface Failure {
   readonly error: Error;
   /** The minimized input. */
   readonly input: Uint8Array;
@@ -31,7 +31,7 @@ export interface FuzzerOptions {
   readonly random: Random;
   /** Called before each input runs, so that the last input can be identified if this process dies. */
   readonly onInput?: (input: Uint8Array) => void;
-  readonly onFault?: (fault: Fault) => void;
+  readonly onFault?: (fault: Failure) => void;
   /** RSS above which the run ends with a memory leak failure. Default: no limit. */
   readonly memoryBytesMax?: number;
   /** The corpus from an earlier run. */
@@ -45,7 +45,7 @@ export class Fuzzer {
   slowestMs = 0;
   /** The value of `seconds` when an input last reached new code. */
   lastNewSeconds = 0;
-  readonly faults = new Map<string, Fault>();
+  readonly faults = new Map<string, Failure>();
   readonly #options: FuzzerOptions;
   readonly #corpus: Uint8Array[] = [];
   readonly #mutator: Mutator;
@@ -119,7 +119,7 @@ export class Fuzzer {
   }
 
   /** Runs the inputs and returns their coverage, or undefined if none of it is new. */
-  async #newCodeOf(inputs: readonly Uint8Array[]): Promise<Ran | undefined> {
+  async #newCodeOf(inputs: readonly Uint8Array[]): Promise<CoverageSample | undefined> {
     const { coverage } = this.#options;
     for (const input of inputs) await this.#try(input);
     const ran = await coverage.take();
@@ -130,7 +130,7 @@ export class Fuzzer {
    * Adds an input to the corpus, or only a prefix if that reaches new code: mutations rarely hit the relevant
    * bytes of a long input.
    */
-  async #keep(input: Uint8Array, ran: Ran): Promise<void> {
+  async #keep(input: Uint8Array, ran: CoverageSample): Promise<void> {
     if (input.length > 1) {
       const half = input.subarray(0, input.length >> 1);
       const ranOfHalf = await this.#newCodeOf([half]);
@@ -176,11 +176,11 @@ export class Fuzzer {
   #ended(input: Uint8Array, startMs: number): Promise<void> | undefined {
     const tookMs = performance.now() - startMs;
     if (tookMs <= suspiciousMs && tookMs <= this.slowestMs) return undefined;
-    return this.#lookAgain(input, tookMs);
+    return this.#remeasure(input, tookMs);
   }
 
   /** Reruns a slow input. Another process may have delayed it, so only reproducible CPU time counts. */
-  async #lookAgain(input: Uint8Array, firstMs: number): Promise<void> {
+  async #remeasure(input: Uint8Array, firstMs: number): Promise<void> {
     const { target } = this.#options;
     let leastMs = firstMs;
     let leastBytes = Number.POSITIVE_INFINITY;

@@ -28,7 +28,7 @@ export const peer: Peer = { address: "fuzz", secure: false };
  * These methods can make a single-member server lose quorum or require authentication, so it is replaced
  * afterwards.
  */
-const lastRequests = /\/(?:MemberAdd|MemberRemove|MemberPromote|MemberUpdate|AuthEnable|Downgrade)$/;
+const disruptiveMethods = /\/(?:MemberAdd|MemberRemove|MemberPromote|MemberUpdate|AuthEnable|Downgrade)$/;
 
 export class LiveServer {
   routes: GrpcRoutes = new Map();
@@ -57,8 +57,8 @@ export class LiveServer {
   }
 
   /** Asserts that the server still responds. Call after each request, with its method path. */
-  async mustAnswer(path: string): Promise<void> {
-    if (lastRequests.test(path) || ++this.#requests > requestsMax) await this.#restart();
+  async assertResponsive(path: string): Promise<void> {
+    if (disruptiveMethods.test(path) || ++this.#requests > requestsMax) await this.#restart();
     const call = new LocalCall(this.routes, { path: "/etcdserverpb.KV/Put", metadata: noMetadata, peer });
     await call.send(putRequest);
     try {
@@ -85,22 +85,27 @@ const mayWait = /\/(?:Watch|Observe|Lock|Campaign)$/;
  * Awaits a method's response. Resolves to undefined if a blocking method blocks, and rejects if any other
  * method hangs.
  */
-export function answerOf<T>(path: string, answer: Promise<T>): Promise<T | undefined> {
-  return mayWait.test(path) ? Promise.race([answer, aWhile()]) : withTimeout(answer, hangMs, path);
+export function awaitResponse<T>(path: string, response: Promise<T>): Promise<T | undefined> {
+  return mayWait.test(path)
+    ? Promise.race([response, drainEventLoop()])
+    : withTimeout(response, hangMs, path);
 }
 
 /** Waits for enough event-loop iterations for any response that needs no timer. */
-async function aWhile(): Promise<undefined> {
+async function drainEventLoop(): Promise<undefined> {
   for (let turns = 0; turns < 20; turns++) await nextTurn();
   return undefined;
 }
 
 /** Prefixes of etcd errors that have no gRPC code of their own. */
-const knownTexts = /^(?:etcdserver|lease|auth|context|grpc|EOF|raft|mvcc|election|"leader" field)/;
+const knownErrorPrefixes = /^(?:etcdserver|lease|auth|context|grpc|EOF|raft|mvcc|election|"leader" field)/;
 
 /**
  * Fails on an error that etcd does not define, which means that an internal error leaked into the response.
  */
 export function checkStatus(code: number, message: string): void {
-  assert.ok(code !== GrpcCode.unknown || knownTexts.test(message), `unexpected error response: ${message}`);
+  assert.ok(
+    code !== GrpcCode.unknown || knownErrorPrefixes.test(message),
+    `unexpected error response: ${message}`,
+  );
 }

@@ -40,7 +40,7 @@ export class Mutator {
 
   #change(bytes: Uint8Array, other: Uint8Array): Uint8Array {
     const random = this.#random;
-    const at = this.#place(bytes);
+    const at = this.#offset(bytes);
     const length = this.#length(bytes.length - at);
     switch (random.below(10)) {
       case 0:
@@ -80,7 +80,7 @@ export class Mutator {
   }
 
   /** Picks a random offset, preferring non-zero bytes because files contain a lot of unread padding. */
-  #place(bytes: Uint8Array): number {
+  #offset(bytes: Uint8Array): number {
     let at = this.#random.below(bytes.length + 1);
     for (let tries = 0; tries < 10 && bytes[at] === 0; tries++) at = this.#random.below(bytes.length + 1);
     return at;

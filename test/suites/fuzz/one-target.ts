@@ -13,7 +13,7 @@ import { Fuzzer } from "./fuzzer.ts";
 import { type Goal, isOver, type Progress } from "./progress.ts";
 import { openTarget } from "./targets.ts";
 
-const nothingYet: Progress = {
+const initialProgress: Progress = {
   seconds: 0,
   executions: 0,
   blocks: 0,
@@ -27,7 +27,7 @@ const { values } = parseArgs({
   options: {
     target: { type: "string", default: "" },
     goal: { type: "string", default: '{"seconds":60,"quietSeconds":0}' },
-    earlier: { type: "string", default: JSON.stringify(nothingYet) },
+    earlier: { type: "string", default: JSON.stringify(initialProgress) },
     seed: { type: "string", default: "1" },
     folder: { type: "string", default: "." },
     replay: { type: "string" },
@@ -80,7 +80,7 @@ const fuzzer = new Fuzzer({
 
 const goal = JSON.parse(values.goal) as Goal;
 const earlier = JSON.parse(values.earlier) as Progress;
-let toldMs = 0;
+let reportedMs = 0;
 let memoryMiB = earlier.memoryMiB;
 
 function progress(): Progress {
@@ -99,8 +99,8 @@ function progress(): Progress {
 
 await fuzzer.run(() => {
   const nowMs = performance.now();
-  if (nowMs - toldMs < 1000) return false;
-  toldMs = nowMs;
+  if (nowMs - reportedMs < 1000) return false;
+  reportedMs = nowMs;
   const now = progress();
   console.log(JSON.stringify(now));
   return isOver(now, goal);

@@ -5,7 +5,7 @@ import { describe, it } from "node:test";
 import { repository } from "../../support/paths.ts";
 import { type Proof, proofIn, tableOf } from "./page.ts";
 import { isOver } from "./progress.ts";
-import { aboutTargets } from "./targets.ts";
+import { targetDescriptions } from "./targets.ts";
 
 const proof: Proof = {
   progress: { executions: 12_345, seconds: 1809, lastNewSeconds: 1509, slowestMs: 12, memoryMiB: 1024 },
@@ -24,7 +24,7 @@ describe("the fuzzing table", () => {
 
   it("is in docs/reliability.md, with all targets", () => {
     const document = readFileSync(join(repository, "docs", "reliability.md"), "utf8");
-    for (const [target, about] of Object.entries(aboutTargets))
+    for (const [target, about] of Object.entries(targetDescriptions))
       assert.ok(document.includes(`| \`${target}\` | ${about} | `), target);
   });
 });

@@ -1,12 +1,12 @@
 /** A parser with an injected bug that random inputs are unlikely to reach without coverage guidance. */
-import { type Target, unlessRefused } from "./target.ts";
+import { catchExpected, type Target } from "./target.ts";
 
-class Refusal extends Error {}
+class ParseError extends Error {}
 
 /** Parses "KV", a length byte and that many bytes. */
 function parse(bytes: Uint8Array): number {
-  if (bytes[0] !== 0x4b) throw new Refusal("no K");
-  if (bytes[1] !== 0x56) throw new Refusal("no V");
+  if (bytes[0] !== 0x4b) throw new ParseError("no K");
+  if (bytes[1] !== 0x56) throw new ParseError("no V");
   const length = bytes[2] ?? 0;
   if (length <= 200) return length;
   // Injected bug: reads past the end of the input.
@@ -16,6 +16,6 @@ function parse(bytes: Uint8Array): number {
 export const planted: Target = {
   seeds: [new Uint8Array(3)],
   run(input) {
-    unlessRefused([Refusal], () => parse(input));
+    catchExpected([ParseError], () => parse(input));
   },
 };

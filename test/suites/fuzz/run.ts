@@ -11,10 +11,10 @@ import { killOnExit, lineSplitter } from "../../support/exec.ts";
 import { repository } from "../../support/paths.ts";
 import { seedFrom } from "../../support/random.ts";
 import { Report } from "../../support/report.ts";
-import { codeOf, filesOf } from "./code-of.ts";
+import { codeHashOf, filesOf } from "./code-of.ts";
 import { heading, proofIn, tableOf } from "./page.ts";
 import { isOver, type Progress } from "./progress.ts";
-import { aboutTargets, targetNames } from "./targets.ts";
+import { targetDescriptions, targetNames } from "./targets.ts";
 
 /**
  * A target reports progress every second, or less often on a busy host. After this much silence it is
@@ -80,25 +80,25 @@ const proofs = new Map(
   }),
 );
 const waiting = [...targets];
-const takeTurns = async () => {
+const runWorker = async () => {
   for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) await fuzz(next);
 };
 let executions = 0;
-await Promise.all(Array.from({ length: jobs }, takeTurns));
+await Promise.all(Array.from({ length: jobs }, runWorker));
 console.log(`${executions} inputs without a fault`);
 report.finish();
 
 type Line = Progress | { readonly fault: string; readonly file: string };
 
 /** Saved progress of earlier runs, with the hash of the code that they tested. */
-interface Kept {
+interface SavedProgress {
   readonly code: string;
   readonly progress: Progress;
 }
 
 function earlier(file: string, code: string): Progress | undefined {
   if (!values.continue || !existsSync(file)) return undefined;
-  const kept = JSON.parse(readFileSync(file, "utf8")) as Kept;
+  const kept = JSON.parse(readFileSync(file, "utf8")) as SavedProgress;
   return kept.code === code ? kept.progress : undefined;
 }
 
@@ -111,7 +111,7 @@ async function fuzz(target: string): Promise<void> {
     return;
   }
   const file = join(dir, `${target}.json`);
-  const code = codeOf(target);
+  const code = codeHashOf(target);
   const before = earlier(file, code);
   if (before && isOver(before, goal)) {
     end(target, before);
@@ -129,7 +129,7 @@ async function fuzz(target: string): Promise<void> {
   killOnExit(child);
   const faults: string[] = [];
   let last: Progress | undefined;
-  let words = "";
+  let stderrTail = "";
   const hangs = () => {
     faults.push(`no output for ${silenceMsMax / 1000} s\n${keepLastInput(target)}`);
     child.kill("SIGKILL");
@@ -146,16 +146,17 @@ async function fuzz(target: string): Promise<void> {
       return;
     }
     last = line;
-    if (faults.length === 0) writeFileSync(file, JSON.stringify({ code, progress: line } satisfies Kept));
+    if (faults.length === 0)
+      writeFileSync(file, JSON.stringify({ code, progress: line } satisfies SavedProgress));
   });
   child.stdout.on("data", (chunk: Buffer) => lines.push(chunk));
   child.stderr.on("data", (chunk: Buffer) => {
-    words = (words + chunk.toString()).slice(-4000);
+    stderrTail = (stderrTail + chunk.toString()).slice(-4000);
   });
   const status = await new Promise<number | null>((resolve) => child.once("close", resolve));
   clearTimeout(silence);
   if (status !== 0 && faults.length === 0) {
-    faults.push(`exited with status ${status}\n${words}\n${keepLastInput(target)}`);
+    faults.push(`exited with status ${status}\n${stderrTail}\n${keepLastInput(target)}`);
   }
   if (last && faults.length === 0) {
     end(target, last);
@@ -172,7 +173,7 @@ function end(target: string, progress: Progress): void {
   // Record results only for committed code, because the table identifies the code by commit.
   if (!values.continue || haveChanges(filesOf(target))) return;
   proofs.set(target, { progress, date: new Date().toISOString().slice(0, 10), commit: lastCommit() });
-  writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(aboutTargets, proofs), heading));
+  writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(targetDescriptions, proofs), heading));
 }
 
 function describe(progress: Progress): string {

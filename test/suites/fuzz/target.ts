@@ -19,14 +19,14 @@ export interface Target {
  * Calls `body` and returns undefined if it throws one of the error types expected for invalid input. Other
  * errors propagate.
  */
-export function unlessRefused<T>(
-  refusals: readonly (abstract new (...args: never[]) => Error)[],
+export function catchExpected<T>(
+  errorTypes: readonly (abstract new (...args: never[]) => Error)[],
   body: () => T,
 ): T | undefined {
   try {
     return body();
   } catch (error) {
-    if (refusals.some((refusal) => error instanceof refusal)) return undefined;
+    if (errorTypes.some((errorType) => error instanceof errorType)) return undefined;
     throw error;
   }
 }

@@ -31,7 +31,7 @@ const files: Readonly<Record<string, () => Promise<TargetFile>>> = {
 };
 
 /** Description of each target's input. */
-export const aboutTargets: Readonly<Record<string, string>> = {
+export const targetDescriptions: Readonly<Record<string, string>> = {
   backup: "entries files, timeline metadata and file names of a backup",
   bbolt: "etcd's database file",
   connect: "every method over Connect and gRPC-web, as protobuf and JSON",
@@ -53,7 +53,7 @@ export const aboutTargets: Readonly<Record<string, string>> = {
   x509: "certificate chains",
   yaml: "a configuration file",
 };
-export const targetNames: readonly string[] = Object.keys(aboutTargets);
+export const targetNames: readonly string[] = Object.keys(targetDescriptions);
 
 export async function openTarget(name: string, random: Random): Promise<Target> {
   const load = files[name];

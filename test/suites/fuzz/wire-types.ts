@@ -5,7 +5,7 @@ import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
  * Whether the generated code decodes a message as Go does. It differs when a field's wire type does not match
  * the schema, which Go and etclite treat as an unknown field. It also rejects tags longer than five bytes.
  */
-export function isReadAlike(schema: DescMessage, bytes: Uint8Array): boolean {
+export function decodesLikeGo(schema: DescMessage, bytes: Uint8Array): boolean {
   try {
     return hasOwnWireTypes(schema, bytes);
   } catch (error) {

@@ -28,7 +28,7 @@ import { openBytes } from "../../../../src/server/snapshot/testing/snapshot-file
 import { applyEntries } from "../../../../src/utl/backup/apply-entries.ts";
 import { BackedUpServer } from "../../../../src/utl/backup/testing/backed-up-server.ts";
 import { verifyBackup } from "../../../../src/utl/backup/verify-backup.ts";
-import { type Target, unlessRefused } from "../target.ts";
+import { catchExpected, type Target } from "../target.ts";
 
 const [entriesContent, metadataContent, entriesName] = [0, 1, 2];
 const checksumBytes = 4;
@@ -90,7 +90,7 @@ export async function open(): Promise<Target> {
         files.delete(name);
         files.set(Buffer.from(bytes).toString("latin1"), entries);
       } else {
-        unlessRefused([EntriesFileError], () => [...readEntriesFile(name, bytes)]);
+        catchExpected([EntriesFileError], () => [...readEntriesFile(name, bytes)]);
         files.set(name, bytes);
       }
       const isRestored = await restore(files);
@@ -105,7 +105,7 @@ async function restore(files: ReadonlyMap<string, Uint8Array>): Promise<boolean>
   for (const [name, bytes] of files) target.files.set(name, bytes);
   const catalog = await readCatalog(target);
   await verifyBackup(target, catalog, () => {});
-  const plan = unlessRefused([NoRecoveryPointError], () => planRestore(catalog.histories, {}));
+  const plan = catchExpected([NoRecoveryPointError], () => planRestore(catalog.histories, {}));
   if (plan === undefined) return false;
   const snapshot = plan.snapshots[0]!;
   const backend = new MemoryBackend();

@@ -5,7 +5,7 @@ import { randomMessage } from "../../../../src/codec/testing/random-message.ts";
 import { GrpcCode } from "../../../../src/errors/etcd-error.ts";
 import { Prng } from "../../../../src/lib/prng.ts";
 import type { Random } from "../../../support/random.ts";
-import { answerOf, checkStatus, LiveServer, peer } from "../live-server.ts";
+import { awaitResponse, checkStatus, LiveServer, peer } from "../live-server.ts";
 import { methods } from "../methods.ts";
 import type { Target } from "../target.ts";
 
@@ -75,11 +75,11 @@ export async function open(random: Random): Promise<Target> {
         body,
         signal: client.signal,
       });
-      const response = await answerOf(path, Promise.resolve(live.fetch(request, peer)));
-      const bytes = response && (await answerOf(path, response.arrayBuffer()));
+      const response = await awaitResponse(path, Promise.resolve(live.fetch(request, peer)));
+      const bytes = response && (await awaitResponse(path, response.arrayBuffer()));
       client.abort();
       if (response && bytes) checkResponse(response, Buffer.from(bytes), format, output);
-      await live.mustAnswer(path);
+      await live.assertResponsive(path);
     },
     close: () => live.close(),
   };

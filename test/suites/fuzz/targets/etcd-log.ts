@@ -19,7 +19,7 @@ import { writeEtcdLog } from "../../../../src/etcd-wal/write-log.ts";
 import type { RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { FaultDisk } from "../../../../src/lib/testing/fault-disk.ts";
 import { entries, hardState, mark } from "../../../../src/wal/testing/small-log.ts";
-import { type Target, unlessRefused } from "../target.ts";
+import { catchExpected, type Target } from "../target.ts";
 
 const logPath = `/wal/${segmentName(0, 0)}`;
 const snapshotPath = "/snap/0000000000000002-0000000000000009.snap";
@@ -72,7 +72,7 @@ function repairFrames(bytes: Uint8Array): Uint8Array {
     const from = at + frameHeadBytes;
     if (length === undefined || from + length.recordBytes + length.paddingBytes > bytes.length) break;
     const body = bytes.subarray(from, from + length.recordBytes);
-    const record = unlessRefused([DecodeError], () => decodeRecord(body));
+    const record = catchExpected([DecodeError], () => decodeRecord(body));
     if (record === undefined) break;
     crc = record.type === RecordType.checksum ? crc : nextCrc(crc, record.data);
     frames.push(encodeFrame(record.type, crc, record.data));

@@ -5,7 +5,7 @@ import { randomMessage } from "../../../../src/codec/testing/random-message.ts";
 import { gatewayPaths } from "../../../../src/http/json/paths.ts";
 import { Prng } from "../../../../src/lib/prng.ts";
 import type { Random } from "../../../support/random.ts";
-import { answerOf, checkStatus, LiveServer, peer } from "../live-server.ts";
+import { awaitResponse, checkStatus, LiveServer, peer } from "../live-server.ts";
 import { methods } from "../methods.ts";
 import type { Target } from "../target.ts";
 
@@ -26,14 +26,14 @@ export async function open(random: Random): Promise<Target> {
     slowMs: 1000,
     async run(input) {
       const { url, path, output } = routes[(input[0] ?? 0) % routes.length]!;
-      const gone = new AbortController();
-      const { signal } = gone;
+      const disconnect = new AbortController();
+      const { signal } = disconnect;
       const request = new Request(`http://a${url}`, { method: "POST", body: input.slice(1), signal });
-      const response = await answerOf(path, Promise.resolve(live.fetch(request, peer)));
-      const text = response && (await answerOf(path, firstLine(response)));
-      gone.abort();
-      if (response && text !== undefined) checkAnswer(response.status, text, output);
-      await live.mustAnswer(path);
+      const response = await awaitResponse(path, Promise.resolve(live.fetch(request, peer)));
+      const text = response && (await awaitResponse(path, firstLine(response)));
+      disconnect.abort();
+      if (response && text !== undefined) checkResponse(response.status, text, output);
+      await live.assertResponsive(path);
     },
     close: () => live.close(),
   };
@@ -54,16 +54,16 @@ async function firstLine(response: Response): Promise<string> {
   return Buffer.concat(parts).toString().split("\n", 1)[0]!;
 }
 
-function checkAnswer(status: number, text: string, output: DescMessage): void {
+function checkResponse(status: number, text: string, output: DescMessage): void {
   // A stream without requests has no responses.
   if (status === 200 && text === "") return;
   // Streams wrap each response in `result` and an error in `error`.
-  const answer = JSON.parse(text) as JsonObject & Status & { readonly error?: Status | string };
-  if (status === 200 && answer.error === undefined) {
-    fromJson(output, answer["result"] ?? answer);
+  const response = JSON.parse(text) as JsonObject & Status & { readonly error?: Status | string };
+  if (status === 200 && response.error === undefined) {
+    fromJson(output, response["result"] ?? response);
     return;
   }
-  const { code, message } = typeof answer.error === "object" ? answer.error : answer;
+  const { code, message } = typeof response.error === "object" ? response.error : response;
   assert.equal(typeof code, "number", `an error without a code: ${text}`);
   checkStatus(code, message);
 }

@@ -6,7 +6,7 @@ import { HpackError } from "../../../../src/transport/hpack/hpack-error.ts";
 import { StreamError } from "../../../../src/transport/http2/protocol.ts";
 import { parseRequestHead } from "../../../../src/transport/http2/request-head.ts";
 import { grpcFields } from "../../../../src/transport/testing/raw-client.ts";
-import { type Target, unlessRefused } from "../target.ts";
+import { catchExpected, type Target } from "../target.ts";
 
 const options = { tableBytes: 4096, maxListBytes: 64 * 1024 };
 
@@ -33,13 +33,13 @@ export function open(): Target {
       const block = Buffer.from(input);
       for (let at = 0; at < block.length; ) {
         const end = Math.min(at + 1 + block[at]!, block.length);
-        const list = unlessRefused([HpackError], () => decoder.decode(block, at + 1, end));
+        const list = catchExpected([HpackError], () => decoder.decode(block, at + 1, end));
         if (list === undefined) return;
         at = end;
         const { table } = decoder;
         assert.ok(table.sizeBytes <= table.limitBytes, "the dynamic table exceeds its limit");
         assert.ok(list.fields.every((text) => typeof text === "string"));
-        unlessRefused([StreamError], () => parseRequestHead(1, list.fields));
+        catchExpected([StreamError], () => parseRequestHead(1, list.fields));
         checkEncoder(list.fields);
       }
     },

@@ -17,7 +17,7 @@ import { TestServer } from "../../../../src/transport/testing/test-server.ts";
 import { assertServes } from "../../../../src/transport/testing/with-client.ts";
 import type { Target } from "../target.ts";
 
-const sentAsTheyAre = 255;
+const rawFrameType = 255;
 /** The probe client retains all responses, so it is replaced after this many calls. */
 const callsMax = 1000;
 
@@ -34,7 +34,7 @@ function framesOf(input: Uint8Array): Buffer {
       number,
     ];
     const payload = input.subarray(at + 4, at + 4 + length);
-    frames.push(type === sentAsTheyAre ? payload : frameBytes(type, flags, stream, payload));
+    frames.push(type === rawFrameType ? payload : frameBytes(type, flags, stream, payload));
     at += 4 + length;
   }
   return Buffer.concat(frames);
@@ -63,7 +63,7 @@ export async function open(): Promise<Target> {
   const server = await TestServer.start({ fetch: async (request) => new Response(await request.text()) });
   let other = await RawClient.open(server.port);
   let calls = 0;
-  const assertAnswers = async () => {
+  const assertResponds = async () => {
     if (++calls > callsMax) {
       other.destroy();
       other = await RawClient.open(server.port);
@@ -83,7 +83,7 @@ export async function open(): Promise<Target> {
         frame(7, 0, 0, Buffer.alloc(8)),
       ]),
       bomb(),
-      frame(sentAsTheyAre, 0, 0, Buffer.of(0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1)),
+      frame(rawFrameType, 0, 0, Buffer.of(0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 1)),
     ],
     words: [settings, call(5, "Parts", "5000"), call(7, "Fail", "x"), uint32(2 ** 31 - 1)],
     slowMs: 1000,
@@ -93,7 +93,7 @@ export async function open(): Promise<Target> {
         Buffer.concat([clientPreface as Buffer, frameBytes(4, 0, 0, Buffer.alloc(0)), framesOf(input)]),
       );
       // The probe's response arrives only after the server has read the earlier input.
-      await assertAnswers();
+      await assertResponds();
       client.destroy();
       const faults = server.faults.splice(0);
       assert.deepEqual(faults, [], "a handler or the transport has failed");

@@ -15,7 +15,7 @@ import { writeMessage } from "../../../../src/http/json/write-message.ts";
 import { Prng } from "../../../../src/lib/prng.ts";
 import { finish } from "../../../../src/lib/steps.ts";
 import type { Random } from "../../../support/random.ts";
-import { type Target, unlessRefused } from "../target.ts";
+import { catchExpected, type Target } from "../target.ts";
 
 const tableOf = (desc: DescMessage): MessageTable =>
   (tables as unknown as Record<string, MessageTable>)[`${desc.name}Schema`]!;
@@ -47,14 +47,14 @@ export function open(random: Random): Target {
 
 function check(input: Uint8Array): void {
   const schema = schemas[(input[0] ?? 0) % schemas.length]!;
-  const values = unlessRefused([EtcdError], () => {
+  const values = catchExpected([EtcdError], () => {
     const splitter = new ValueSplitter(1_000_000);
     const found = [...splitter.push(input.slice(1))];
     const last = splitter.end();
     return last ? [...found, last] : found;
   });
   for (const json of values ?? []) {
-    const bytes = unlessRefused([EtcdError], () => finish(parseMessage(tableOf(schema), json)));
+    const bytes = catchExpected([EtcdError], () => finish(parseMessage(tableOf(schema), json)));
     if (bytes !== undefined) compare(schema, json, bytes);
   }
 }
@@ -67,12 +67,12 @@ function compare(schema: DescMessage, json: Uint8Array, bytes: Uint8Array): void
     assert.equal([...writeMessage(tableOf(schema), [toBinary(schema, message)])].join(""), text);
   }
   // The library rejects some input that Go's accepts. Whatever it accepts must decode to the same value.
-  let theirs: unknown;
+  let reference: unknown;
   try {
     const value = JSON.parse(new TextDecoder().decode(json)) as JsonValue;
-    theirs = fromJson(schema, value, { ignoreUnknownFields: true });
+    reference = fromJson(schema, value, { ignoreUnknownFields: true });
   } catch {
     return;
   }
-  assert.deepEqual(message, theirs);
+  assert.deepEqual(message, reference);
 }

@@ -11,7 +11,7 @@ import {
   linkHeartbeat,
 } from "../../../../src/peers/frames/frame.ts";
 import { MessageDecoder, MessageEncoder } from "../../../../src/peers/frames/message-frames.ts";
-import { cutInTwo, outcome } from "../cut.ts";
+import { outcome, splitInTwo } from "../split.ts";
 import type { Target } from "../target.ts";
 
 const [local, remote] = [1n as MemberId, 2n as MemberId];
@@ -85,7 +85,7 @@ export function open(): Target {
       const kind = kinds[(input[0] ?? 0) % kinds.length]!;
       const bytes = input.slice(2);
       const messages = outcome(FrameError, () => decode(kind, [bytes]));
-      const cut = outcome(FrameError, () => decode(kind, cutInTwo(bytes, input[1] ?? 0)));
+      const cut = outcome(FrameError, () => decode(kind, splitInTwo(bytes, input[1] ?? 0)));
       assert.deepEqual(cut, messages, "the result depends on the split point");
       if (typeof messages === "string") return;
       const sent = messages.map(kind.carried);

@@ -11,13 +11,13 @@ import {
 } from "../../../../src/peers/http1/head.ts";
 import { defaultHttp1Limits } from "../../../../src/peers/http1/limits.ts";
 import { HttpParser } from "../../../../src/peers/http1/parser.ts";
-import { cutInTwo, outcome } from "../cut.ts";
+import { outcome, splitInTwo } from "../split.ts";
 import type { Target } from "../target.ts";
 
-function parse(isAnswer: boolean, chunks: readonly Uint8Array[]): unknown[] {
+function parse(isResponse: boolean, chunks: readonly Uint8Array[]): unknown[] {
   const seen: unknown[] = [];
   let body = "";
-  const parseHead = isAnswer ? parseResponseHead : parseRequestHead;
+  const parseHead = isResponse ? parseResponseHead : parseRequestHead;
   const parser = new HttpParser<RequestHead | ResponseHead>(parseHead, defaultHttp1Limits, {
     onHead: (head) => seen.push(head),
     onBody: (bytes) => {
@@ -38,7 +38,7 @@ const requests =
   "POST /raft/snapshot HTTP/1.1\r\nHost: a:1\r\nTransfer-Encoding: chunked\r\n\r\n" +
   "3\r\nabc\r\nA;ext=1\r\n0123456789\r\n0\r\nX-Sum: ff\r\n\r\n" +
   "POST /raft HTTP/1.1\r\nHost: a:1\r\nContent-Length: 5\r\n\r\nhello";
-const answers =
+const responses =
   "HTTP/1.1 204 No Content\r\nX-Server-Version: 3.7.4\r\n\r\n" +
   "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n0\r\n\r\nHTTP/1.1 200 OK\r\n\r\nrest";
 
@@ -46,17 +46,17 @@ export function open(): Target {
   return {
     seeds: [
       Buffer.from(`\0\x50${requests}`, "latin1"),
-      Buffer.from(`\x01\x50${answers}`, "latin1"),
+      Buffer.from(`\x01\x50${responses}`, "latin1"),
       Buffer.from("\0\x03GET http://a/members HTTP/1.0\r\nConnection: close\r\n\r\n", "latin1"),
     ],
     words: ["\r\n", "\r\n\r\n", "Content-Length: ", "Transfer-Encoding: chunked", "0\r\n\r\n", "HTTP/1.1"],
     inputBytesMax: 20 * 1024,
     slowMs: 50,
     run(input) {
-      const isAnswer = (input[0] ?? 0) % 2 === 1;
+      const isResponse = (input[0] ?? 0) % 2 === 1;
       const bytes = input.slice(2);
-      const whole = outcome(HttpError, () => parse(isAnswer, [bytes]));
-      const cut = outcome(HttpError, () => parse(isAnswer, cutInTwo(bytes, input[1] ?? 0)));
+      const whole = outcome(HttpError, () => parse(isResponse, [bytes]));
+      const cut = outcome(HttpError, () => parse(isResponse, splitInTwo(bytes, input[1] ?? 0)));
       assert.deepEqual(cut, whole, "the result depends on the split point");
     },
   };

@@ -25,7 +25,7 @@ const asked = [
   "GET /raft/stream/msgapp/2",
   "GET /members",
 ];
-const sentAsItIs = 255;
+const rawSelector = 255;
 
 function withLength(message: Message): Buffer {
   const bytes = encodeMessage(message);
@@ -37,7 +37,7 @@ function withLength(message: Message): Buffer {
 function requestOf(input: Uint8Array): Uint8Array {
   const body = input.subarray(1);
   const first = input[0] ?? 0;
-  if (first === sentAsItIs) return body;
+  if (first === rawSelector) return body;
   const head = `${asked[first % asked.length]} HTTP/1.1\r\n${identity}Content-Length: ${body.length}\r\n\r\n`;
   return Buffer.concat([Buffer.from(head), body]);
 }
@@ -61,7 +61,7 @@ export async function open(): Promise<Target> {
       Buffer.of(3, 0x0a, 4, 0x08, 7, 0x10, 1),
       Buffer.concat([Buffer.of(4), Buffer.from('{"revision":5}')]),
       ...[5, 6, 7, 8].map((first) => Buffer.of(first)),
-      Buffer.concat([Buffer.of(sentAsItIs), requestOf(Buffer.of(0, 1))]),
+      Buffer.concat([Buffer.of(rawSelector), requestOf(Buffer.of(0, 1))]),
     ],
     words: asked,
     slowMs: 1000,
@@ -69,7 +69,7 @@ export async function open(): Promise<Target> {
       const socket = connect(member.port, "127.0.0.1");
       socket.on("error", () => {});
       socket.write(requestOf(input));
-      await assertAnswers(member.port);
+      await assertResponds(member.port);
       socket.destroy();
       // Clear the recorded messages, which would otherwise accumulate.
       for (const list of [member.received, member.unreachable]) list.length = 0;
@@ -84,13 +84,13 @@ export async function open(): Promise<Target> {
 }
 
 /** Asserts that a second connection gets a response. By then, the earlier request has been read. */
-async function assertAnswers(port: number): Promise<void> {
+async function assertResponds(port: number): Promise<void> {
   const socket = connect(port, "127.0.0.1");
-  const answer = new Promise<string>((resolve, reject) => {
+  const response = new Promise<string>((resolve, reject) => {
     socket.once("data", (bytes) => resolve(bytes.toString("latin1")));
     socket.once("error", reject);
   });
   socket.write(`GET /version HTTP/1.1\r\n${identity}\r\n`);
-  assert.match(await withTimeout(answer, 60_000, "another request"), /^HTTP\/1\.1 200 /);
+  assert.match(await withTimeout(response, 60_000, "another request"), /^HTTP\/1\.1 200 /);
   socket.destroy();
 }

@@ -45,8 +45,8 @@ import { KeyValueSchema } from "../../../../src/gen/mvccpb/kv_pb.ts";
 import * as raftpb from "../../../../src/gen/raftpb/raft_pb.ts";
 import { Prng } from "../../../../src/lib/prng.ts";
 import type { Random } from "../../../support/random.ts";
-import { type Target, unlessRefused } from "../target.ts";
-import { isReadAlike } from "../wire-types.ts";
+import { catchExpected, type Target } from "../target.ts";
+import { decodesLikeGo } from "../wire-types.ts";
 
 interface Codec {
   readonly schema: DescMessage;
@@ -104,12 +104,12 @@ function check(input: Uint8Array): void {
   const { schema, decode, plain, encode } = codecs[(input[0] ?? 0) % codecs.length]!;
   // Avoid Buffer: empty fields would be a mix of Buffer and Uint8Array.
   const bytes = new Uint8Array(input.subarray(1));
-  const value = unlessRefused([DecodeError], () => decode(bytes));
+  const value = catchExpected([DecodeError], () => decode(bytes));
   if (value === undefined) return;
   if (encode && !isTooLarge(value)) {
     assert.deepEqual(decode(encode(value as never)), value, "value changed in an encoding round trip");
   }
-  if (!plain || !isReadAlike(schema, bytes)) return;
+  if (!plain || !decodesLikeGo(schema, bytes)) return;
   const generated = fromBinary(schema, bytes);
   assert.deepEqual(
     value,

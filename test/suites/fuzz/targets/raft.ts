@@ -12,7 +12,7 @@ import { ConfChangeError } from "../../../../src/raft/confchange/changer.ts";
 import { confChangeOf } from "../../../../src/raft/confchange/wire.ts";
 import { freshStart, type RaftStart } from "../../../../src/raft/log/start.ts";
 import { RawNode } from "../../../../src/raft/raw-node.ts";
-import { type Target, unlessRefused } from "../target.ts";
+import { catchExpected, type Target } from "../target.ts";
 
 const [one, two, three] = [1n as MemberId, 2n as MemberId, 3n as MemberId];
 const index = (value: number) => value as RaftIndex;
@@ -84,9 +84,9 @@ export function open(): Target {
 function check(input: Uint8Array): void {
   const messages: Message[] = [];
   const limits = { messageBytes: 1024 * 1024, messageEntries: 1000 };
-  unlessRefused([FrameError], () => new MessageDecoder(limits).push(input, messages));
+  catchExpected([FrameError], () => new MessageDecoder(limits).push(input, messages));
   const node = new RawNode({ id: one, electionTicks: 10, heartbeatTicks: 1, randomBelow: () => 0 }, start);
-  settle(node);
+  drainReady(node);
   for (const message of messages) {
     const { term: before, commitIndex } = node;
     try {
@@ -95,20 +95,20 @@ function check(input: Uint8Array): void {
       if (error instanceof AssertionError && lostLog.test(error.message)) return;
       throw error;
     }
-    settle(node);
+    drainReady(node);
     assert.ok(node.term >= before && node.commitIndex >= commitIndex, "term or commit index decreased");
   }
 }
 
 /** As in the server, an undecodable or invalid configuration change is ignored. */
 function applyConfChange(node: RawNode, committed: Entry): void {
-  unlessRefused([ConfChangeError, DecodeError], () => {
+  catchExpected([ConfChangeError, DecodeError], () => {
     const change = confChangeOf(committed);
     if (change !== undefined) node.applyConfChange(change);
   });
 }
 
-function settle(node: RawNode): void {
+function drainReady(node: RawNode): void {
   while (node.hasReady()) {
     const ready = node.ready();
     if (ready.token !== 0) node.persisted(ready.token);

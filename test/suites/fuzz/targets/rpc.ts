@@ -5,7 +5,7 @@ import { EtcdError } from "../../../../src/errors/etcd-error.ts";
 import { Prng } from "../../../../src/lib/prng.ts";
 import { LocalCall } from "../../../../src/transport/local/local-call.ts";
 import type { Random } from "../../../support/random.ts";
-import { answerOf, checkStatus, LiveServer, noMetadata, peer } from "../live-server.ts";
+import { awaitResponse, checkStatus, LiveServer, noMetadata, peer } from "../live-server.ts";
 import { methods } from "../methods.ts";
 import type { Target } from "../target.ts";
 
@@ -28,14 +28,14 @@ export async function open(random: Random): Promise<Target> {
       try {
         await call.send(bytes.slice(1));
         call.halfClose();
-        const answer = await answerOf(path, call.next());
-        if (answer !== undefined) fromBinary(output, Buffer.concat(answer));
+        const response = await awaitResponse(path, call.next());
+        if (response !== undefined) fromBinary(output, Buffer.concat(response));
       } catch (error) {
         if (!(error instanceof EtcdError)) throw error;
         checkStatus(error.code, error.message);
       }
       call.cancel();
-      await live.mustAnswer(path);
+      await live.assertResponsive(path);
     },
     close: () => live.close(),
   };

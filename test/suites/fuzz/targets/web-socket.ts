@@ -1,7 +1,7 @@
 /** WebSocket frames from a client. The first byte of an input selects the split point. */
 import assert from "node:assert/strict";
 import { ClientFrameReader, FrameError } from "../../../../src/transport/fetch/web-socket/frame-reader.ts";
-import { cutInTwo, outcome } from "../cut.ts";
+import { outcome, splitInTwo } from "../split.ts";
 import type { Target } from "../target.ts";
 
 const messageBytesMax = 1000;
@@ -49,7 +49,7 @@ export function open(): Target {
     run(input) {
       const bytes = input.slice(1);
       const whole = outcome(FrameError, () => read([bytes]));
-      const cut = outcome(FrameError, () => read(cutInTwo(bytes, input[0] ?? 0)));
+      const cut = outcome(FrameError, () => read(splitInTwo(bytes, input[0] ?? 0)));
       assert.deepEqual(cut, whole, "the result depends on the split point");
     },
   };

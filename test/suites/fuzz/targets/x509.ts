@@ -4,7 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { TestAuthority } from "../../../../src/transport/testing/make-certificates.ts";
 import { whyNotFor } from "../../../../src/transport/tls/certificate-names.ts";
 import { linkOf, whyNotTrusted } from "../../../../src/transport/tls/verify-chain.ts";
-import { type Target, unlessRefused } from "../target.ts";
+import { catchExpected, type Target } from "../target.ts";
 
 export async function open(): Promise<Target> {
   const root = await TestAuthority.make("root");
@@ -23,7 +23,7 @@ export async function open(): Promise<Target> {
     run(input) {
       const at = (input[0] ?? 0) % genuine.length;
       // The runtime parses certificates during the handshake. What it rejects never reaches etclite.
-      const changed = unlessRefused([Error], () => withKey(new X509Certificate(input.subarray(1))));
+      const changed = catchExpected([Error], () => withKey(new X509Certificate(input.subarray(1))));
       if (changed === undefined) return;
       const presented = genuine.with(at, changed);
       let isTrusted = false;
