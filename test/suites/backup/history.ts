@@ -1,4 +1,4 @@
-/** What a cluster's keys were at each revision, as a watch since the first one told it. */
+/** Records a cluster's keys at every revision, using a watch from the first revision. */
 import assert from "node:assert/strict";
 import { Client } from "../../../src/client/client.ts";
 import { Watcher } from "../../../src/client/watcher.ts";
@@ -8,13 +8,13 @@ import { eventually } from "../../support/report.ts";
 interface Change {
   readonly revision: number;
   readonly key: string;
-  /** Undefined: deleted. */
+  /** Undefined for a delete. */
   readonly row: string | undefined;
 }
 
 const zero = new Uint8Array(1);
 
-/** All that a key-value says, as text. */
+/** Formats a key's value and metadata as a comparable string. */
 export function rowOf(
   kv: Pick<KeyValue, "value" | "create_revision" | "mod_revision" | "version" | "lease">,
 ): string {
@@ -54,7 +54,7 @@ export class History {
     return this.#changes.at(-1)?.revision ?? 1;
   }
 
-  /** Waits until everything up to a revision has come. */
+  /** Waits until the watch has delivered all events up to `revision`. */
   async reaches(revision: number): Promise<void> {
     await eventually(`the watch has seen revision ${revision}`, () => {
       if (this.#end !== undefined) throw new Error(`the watch has ended: ${this.#end}`);
@@ -62,7 +62,7 @@ export class History {
     });
   }
 
-  /** The keys that lived at a revision. */
+  /** Returns the keys that existed at a revision. */
   at(revision: number): Map<string, string> {
     const rows = new Map<string, string>();
     for (const change of this.#changes) {

@@ -1,4 +1,4 @@
-/** Where the backups of a run go, and how that place fails. */
+/** Backup targets with fault injection. */
 import { mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CreateBucketCommand, S3Client } from "@aws-sdk/client-s3";
@@ -7,15 +7,15 @@ import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { Seaweed, s3Keys } from "./seaweed.ts";
 
 export interface Place {
-  /** For `--backup-to`. */
+  /** The value for `--backup-to`. */
   readonly name: string;
-  /** Whoever uses it gets errors, or no answer. */
+  /** Makes accesses to the target fail or hang. */
   fail(): Promise<void>;
   mend(): Promise<void>;
   close(): Promise<void>;
 }
 
-/** What each is called in a report. */
+/** Description of each kind for the report. */
 export const placeKinds = {
   folder: "a folder that is away now and then",
   disk: "a disk that is full now and then",
@@ -27,7 +27,7 @@ export type PlaceKind = keyof typeof placeKinds;
 export const openPlace = (kind: PlaceKind, dir: string): Promise<Place> =>
   ({ folder: openDir, disk: openDisk, s3: openBucket })[kind](dir);
 
-/** As when a disk is not mounted. */
+/** A directory that fails like an unmounted disk. */
 async function openDir(dir: string): Promise<Place> {
   const [mount, away] = [join(dir, "mount"), join(dir, "away")];
   mkdirSync(mount, { recursive: true });
@@ -59,7 +59,10 @@ async function openDisk(dir: string): Promise<Place> {
 
 const bucket = "backups";
 
-/** SeaweedFS, which is killed and started again. Members and this process find it by the environment. */
+/**
+ * A SeaweedFS bucket that fails by killing the server. Members and this process locate it through environment
+ * variables.
+ */
 async function openBucket(dir: string): Promise<Place> {
   const server = await Seaweed.start(dir);
   return {

@@ -1,4 +1,6 @@
-/** Restores random moments of a cluster that is being written, and compares them with what its clients saw. */
+/**
+ * Restores random recovery points of a cluster under write load and compares them with what clients observed.
+ */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -44,14 +46,17 @@ export interface RestoresOptions {
 export class Restores {
   readonly #options: RestoresOptions;
   #count = 0;
-  /** The most that a restored time was behind what had been acknowledged by then. */
+  /**
+   * The largest gap between a requested recovery time and an earlier acknowledged write missing from that
+   * restore.
+   */
   lagMsMax = 0;
 
   constructor(options: RestoresOptions) {
     this.#options = options;
   }
 
-  /** To a revision, or to a time. */
+  /** Restores to a random revision or time and verifies the result. */
   async one(): Promise<void> {
     const { program, place, random, history } = this.#options;
     const { windows } = await listBackups(program, place);
@@ -68,7 +73,7 @@ export class Restores {
     this.#compareTime(reached, atMs);
   }
 
-  /** Gives the revision that was reached, after comparing all keys. */
+  /** Restores, compares all keys and returns the restored revision. */
   async #restore(...moment: readonly string[]): Promise<number> {
     const { program, folder, place, history } = this.#options;
     const dir = join(folder, `restored-${this.#count++}`);
@@ -82,7 +87,10 @@ export class Restores {
     return revision;
   }
 
-  /** Nothing that was begun later is in it, and hardly anything is missing that was acknowledged before. */
+  /**
+   * Asserts that the restore has no write that started after `atMs`, and measures how far it lags the writes
+   * acknowledged before then.
+   */
   #compareTime(revision: number, atMs: number): void {
     for (const write of this.#options.writers.writes) {
       const isIn = write.revision <= revision;
@@ -92,7 +100,7 @@ export class Restores {
   }
 }
 
-/** What a data folder has, in the words of `History`. */
+/** Reads the keys of a data directory in the format that `History` uses. */
 async function keysOf(dir: string): Promise<Map<string, string>> {
   const { backend, close } = await openStopped(dir, 1_000);
   try {

@@ -1,7 +1,7 @@
 /**
- * `npm run suite -- backup`: members keep a backup while clients write, members are killed, and the place of the backup
- * fails. Meanwhile random moments are restored and compared with what a watch has seen. At the end all members are gone at once, and come back
- * from the backup.
+ * `npm run suite -- backup`: runs continuous backups while clients write, members are killed and the backup
+ * target fails. Meanwhile it restores random recovery points and compares them with a watch's history.
+ * Finally it kills all members at once and restores the cluster.
  */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
@@ -48,7 +48,7 @@ const log = (line: string): void => {
   if (options.verbose) console.log(`${((performance.now() - startedMs) / 1000).toFixed(1)} s  ${line}`);
 };
 const restores = Number(options.restores);
-/** `--backup-delay`: at most so much may be missing, and as much again on a machine that is busy with the test itself. */
+/** `--backup-delay`, the maximum backup lag. The test allows twice this, because it keeps the host busy. */
 const delayMs = 2_000;
 const report = new Report();
 console.log(`seed ${seed}`);
@@ -88,7 +88,7 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
   const settings = {
     "backup-to": place.name,
     "backup-delay": `${delayMs}ms`,
-    // Restores begin with different ones.
+    // Short, so that restores start from different snapshots.
     "backup-snapshot-interval": "20s",
   };
   const cluster = await ProcessCluster.start({
@@ -99,7 +99,8 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
   });
   const history = new History(cluster.urls);
   const writers = new Writers(cluster.urls, random.fork());
-  // A member that is gone before its first entries are there leaves a snapshot that nobody can continue.
+  // Wait for entries first: a member killed before uploading any leaves a snapshot that no other member can
+  // continue from.
   const hasEntries = async () => {
     const newest = (await listBackups(program, place.name)).windows.at(-1);
     return newest !== undefined && newest.to.revision > newest.from.revision;
@@ -149,7 +150,10 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
   await cluster.close();
 }
 
-/** How long before the end of all members the first write was acknowledged that is not in the backup. */
+/**
+ * Kills all members at once. Returns the age in milliseconds of the oldest acknowledged write missing from
+ * the backup.
+ */
 async function loseEverything(cluster: ProcessCluster, place: Place, random: Random): Promise<number> {
   const writers = new Writers(cluster.urls, random);
   await delay(5 * delayMs);
@@ -162,7 +166,9 @@ async function loseEverything(cluster: ProcessCluster, place: Place, random: Ran
   return Math.max(0, ...lost.map((write) => endMs - write.endMs));
 }
 
-/** What the page on backups says for a cluster: the same restore on each machine, and a start. */
+/**
+ * Follows the documented cluster recovery procedure: runs the same restore for each member, then starts them.
+ */
 async function comeBack(cluster: ProcessCluster, place: Place): Promise<void> {
   for (const { name, peerUrl, dataDir } of cluster.members) {
     rmSync(dataDir, { recursive: true });

@@ -1,4 +1,4 @@
-/** SeaweedFS as a server of S3, in a process of its own. */
+/** Runs SeaweedFS as an S3 server in a child process. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
@@ -68,7 +68,7 @@ export class Seaweed {
   }
 }
 
-/** The one on the path, as from conda-forge, spares a long build. */
+/** Prefers a `weed` binary on the PATH (for example from conda-forge), which avoids a long build. */
 export async function weed(): Promise<string> {
   const found = await exec("weed", ["version"]).catch(() => undefined);
   return found?.status === 0 ? "weed" : tool("weed");

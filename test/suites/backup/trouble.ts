@@ -1,4 +1,4 @@
-/** Kills members, mostly the one that backs up, and takes the place of the backups away. */
+/** Kills members, usually the one writing the backup, and makes the backup target unavailable. */
 import { setTimeout as delay } from "node:timers/promises";
 import type { ClusterMember, ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import type { Random } from "../../support/random.ts";
@@ -11,7 +11,7 @@ export class Trouble {
   readonly #random: Random;
   readonly #log: (line: string) => void;
   readonly #running: Promise<void>;
-  /** Whoever reads the place asks for it here, and it stays. */
+  /** Set while a restore is using the target, to prevent an outage. */
   #isWanted = false;
   #away: Promise<void> | undefined;
   #isOver = false;
@@ -62,7 +62,7 @@ export class Trouble {
     this.#away = undefined;
   }
 
-  /** Runs `use` while the place is there. */
+  /** Runs `use` while the target is guaranteed to be available. */
   async withPlace<T>(use: () => Promise<T>): Promise<T> {
     this.#isWanted = true;
     try {

@@ -1,4 +1,4 @@
-/** Clients that write all the time, and when they began and ended what made a revision. */
+/** Clients that write continuously and record the start and end time of each write. */
 import { setTimeout as delay } from "node:timers/promises";
 import { Client } from "../../../src/client/client.ts";
 import { deleteRange, put } from "../../../src/client/methods/kv.ts";
@@ -18,7 +18,7 @@ interface Write {
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 export class Writers {
-  /** Those that were acknowledged. */
+  /** The acknowledged writes. */
   readonly writes: Write[] = [];
   readonly #running: Promise<void>[];
   #isOver = false;
@@ -37,7 +37,7 @@ export class Writers {
       const key = bytesOf(`key ${random.below(keys)}`);
       const value = bytesOf(`${number} ${count} ${"x".repeat(random.below(300))}`);
       const within = { timeoutMs: 5_000 };
-      /** Gives the revision that was made, or 0 if none was for certain. */
+      /** Returns the revision created, or 0 if the call is not known to have created one. */
       const work = async () => {
         if (random.chance(0.02)) await client.unary(leaseGrant, { ID: lease, TTL: 3600n }, within);
         else if (random.chance(0.01)) await client.unary(leaseRevoke, { ID: lease }, within);
@@ -54,7 +54,8 @@ export class Writers {
         }
         return 0n;
       };
-      // Members are killed, and leases may not be there: what was done is for the watch to say.
+      // Errors are expected from killed members and missing leases. The watch is the record of what was
+      // applied.
       const revision = Number(await work().catch(() => 0n));
       if (revision > 0) this.writes.push({ revision, beginMs, endMs: Date.now() });
       await delay(pauseMs);

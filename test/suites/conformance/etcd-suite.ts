@@ -1,6 +1,6 @@
 /**
- * Runs etcd's own tests/common or tests/e2e, built as a test program, against a folder of executables named etcd,
- * etcdctl and etcdutl, and compares the verdicts with the expected ones.
+ * Runs etcd's tests/common or tests/e2e, built as a test binary, against a directory of executables named
+ * etcd, etcdctl and etcdutl, and compares the verdicts with the expected ones.
  */
 import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,10 +13,13 @@ import { type EtcdSuite, etcdTests, tool } from "../../support/tools.ts";
 
 type Verdict = "pass" | "skip" | "fail";
 
-/** "any": a test whose outcome says more of the machine than of the program. */
+/** "any" marks a test whose outcome depends more on the host than on the server. */
 type Expected = Verdict | "any";
 
-/** Most take seconds, the longest of tests/e2e a minute; some of those wait for a line of the log for ever. */
+/**
+ * Most tests take seconds and the longest in tests/e2e a minute, but some e2e tests wait forever for a log
+ * line.
+ */
 const testTimeout: Readonly<Record<EtcdSuite, string>> = { common: "20m", e2e: "5m" };
 
 const wordVerdict: Readonly<Record<string, Verdict>> = { PASS: "pass", SKIP: "skip", FAIL: "fail" };
@@ -27,12 +30,12 @@ interface Options {
   readonly folder: string;
   readonly report: Report;
   readonly expectedFile: string;
-  /** Which tests; all by default. */
+  /** Selects the tests to run; all by default. */
   readonly run: RegExp;
-  /** Programs to take for etcdctl and etcdutl; etcd's own by default. */
+  /** Binaries to use as etcdctl and etcdutl; etcd's own by default. */
   readonly etcdctl?: string | undefined;
   readonly etcdutl?: string | undefined;
-  /** Writes the verdicts into the file of expected ones. */
+  /** Writes the verdicts to the expectations file. */
   readonly update: boolean;
 }
 
@@ -51,7 +54,7 @@ export async function runEtcdSuite(options: Options): Promise<void> {
   for (const name of names) {
     const started = performance.now();
     const args = ["-test.v", `-test.timeout=${testTimeout[suite]}`, `-test.run=^${name}$`];
-    // What a member leaves that was told no folder would be the next one's data.
+    // A member started without a data directory leaves default.etcd behind, and the next one would reuse it.
     rmSync(join(place.cwd, "default.etcd"), { recursive: true, force: true });
     const run = await exec(program, [...args, "-bin-dir", place.bin, "-cert-dir", place.fixtures], {
       ...place,
@@ -83,7 +86,10 @@ interface Place {
   readonly env: NodeJS.ProcessEnv;
 }
 
-/** The framework looks for its fixtures beside its own folder, and for executables in one of ours. */
+/**
+ * Creates the layout that etcd's test framework expects: fixtures next to its working directory, and a
+ * directory of executables.
+ */
 async function prepare(options: Options, fixtures: string): Promise<Place> {
   const root = join(options.folder, options.suite);
   const bin = join(root, "bin");
@@ -93,7 +99,7 @@ async function prepare(options: Options, fixtures: string): Promise<Place> {
   const copy = join(root, "tests", "fixtures");
   cpSync(fixtures, copy, { recursive: true });
   await mustExec("chmod", ["-R", "u+w", copy]);
-  // A test starts a server with the example of a configuration file, where etcd's sources have theirs.
+  // One test starts a server with the example configuration file, at its path in etcd's source tree.
   cpSync(join(repository, "etcd-config.example.yml"), join(root, "etcd.conf.yml.sample"));
   symlinkSync(options.program, join(bin, "etcd"));
   symlinkSync(options.etcdctl ?? (await tool("etcdctl")), join(bin, "etcdctl"));
@@ -108,7 +114,7 @@ function verdictOf(name: string, output: string): Verdict {
 
 interface Expectation {
   readonly want: Expected;
-  /** Why; empty, or with its `#`. */
+  /** The reason, including the leading `#`, or empty. */
   readonly comment: string;
 }
 
@@ -142,7 +148,7 @@ function writeExpected(
   writeFileSync(file, `${[...head, ...lines].join("\n")}\n`);
 }
 
-/** The end of what it printed, without what went well. */
+/** Returns the end of a test's output, without the passed and skipped subtests. */
 const tail = (text: string): string =>
   text
     .trimEnd()

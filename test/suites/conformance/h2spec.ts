@@ -1,4 +1,4 @@
-/** Runs h2spec against the client port and judges each of its cases. */
+/** Runs h2spec against the client port and reports each case. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { exec } from "../../support/exec.ts";
@@ -8,7 +8,7 @@ import { printTable } from "../../support/table.ts";
 import { tool } from "../../support/tools.ts";
 
 export interface H2specCase {
-  /** h2spec's own short name of the section: "http2/6.9.1". */
+  /** h2spec's short section name, such as "http2/6.9.1". */
   readonly section: string;
   readonly title: string;
   readonly verdict: "pass" | "fail" | "skip";
@@ -60,7 +60,10 @@ function judge(c: H2specCase, { report, allowed }: Options): void {
   else report.fail(name, c.detail);
 }
 
-/** What `h2spec -j` writes: a testcase holds an `error` with what was expected and an actual frame, or `skipped`. */
+/**
+ * Parses the JUnit XML from `h2spec -j`. A testcase may contain `skipped`, or an `error` with the expected
+ * and actual frames.
+ */
 export function parseJunit(xml: string): H2specCase[] {
   const pattern = /<testcase package="([^"]*)" classname="([^"]*)"[^>]*?(?:\/>|>([\s\S]*?)<\/testcase>)/g;
   return [...xml.matchAll(pattern)].map(([, section = "", title = "", body = ""]) => {

@@ -1,4 +1,4 @@
-/** `npm run suite -- conformance`: suites of others against the server program. DESIGN.md beside this says which and how. */
+/** `npm run suite -- conformance`: runs third-party test suites against the server binary. See DESIGN.md. */
 import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { repository } from "../../support/paths.ts";

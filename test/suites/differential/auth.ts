@@ -1,4 +1,4 @@
-/** Users, roles and permissions by chance, and who calls: somebody with a token that may be good, old, or none at all. */
+/** Generates random user, role and permission requests, sent with a valid token, a stale token or none. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { Random } from "../../support/random.ts";
@@ -20,7 +20,7 @@ export class RandomAuth {
     requests.shortLeases = [];
   }
 
-  /** What makes a root, who may switch authentication on. */
+  /** Requests that create the root user and enable authentication. */
   static readonly beginning: readonly Call[] = [
     call("Auth/UserAdd", rpc.AuthUserAddRequestSchema, { name: "root", password: "p" }),
     call("Auth/RoleAdd", rpc.AuthRoleAddRequestSchema, { name: "root" }),
@@ -28,7 +28,7 @@ export class RandomAuth {
     call("Auth/AuthEnable", rpc.AuthEnableRequestSchema, {}),
   ];
 
-  /** Whose call it is: mostly one of the last to have a token. */
+  /** Picks the caller's token, usually a recent one. */
   token(): Two<string> | undefined {
     if (this.#random.chance(0.08)) return undefined;
     return this.#random.pick(this.#random.chance(0.7) ? this.#tokens.slice(-4) : this.#tokens);
@@ -50,7 +50,7 @@ export class RandomAuth {
     return answers;
   }
 
-  /** A name and a password to authenticate with. */
+  /** Picks a user name and password for an Authenticate call. */
   login(): [name: string, password: string] {
     const random = this.#random;
     return [random.chance(0.4) ? "root" : random.pick(userNames), random.pick(["p", "p", ...passwords])];
@@ -58,7 +58,7 @@ export class RandomAuth {
 
   next(): Call {
     const sent = this.#random.chance(0.55) ? this.#requests.next() : this.#change();
-    // Whether URLs can be read is looked at by etcd before it asks who calls.
+    // Skip MemberAdd: etcd validates its URLs before it checks the caller's permissions.
     return sent.path.endsWith("/MemberAdd") ? this.next() : sent;
   }
 

@@ -1,4 +1,4 @@
-/** Answers as text that must be equal on both sides. */
+/** Converts responses to text that must be equal for both servers. */
 import { type DescMessage, fromBinary, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import * as election from "../../../src/gen/v3electionpb/v3election_pb.ts";
@@ -8,7 +8,10 @@ import { textOf } from "./requests.ts";
 
 const byBytes = (a: Uint8Array, b: Uint8Array) => Buffer.compare(a, b);
 
-/** What may differ, made equal: times, sizes, places in the log, and the order of what etcd keeps in maps. */
+/**
+ * Normalizes fields that may differ: times, sizes, log indexes and the order of items that etcd keeps in
+ * maps.
+ */
 const levelled: Readonly<Record<string, (bytes: Uint8Array) => unknown>> = {
   "/etcdserverpb.Lease/LeaseTimeToLive": (bytes) => {
     const answer = fromBinary(rpc.LeaseTimeToLiveResponseSchema, bytes);
@@ -22,7 +25,7 @@ const levelled: Readonly<Record<string, (bytes: Uint8Array) => unknown>> = {
   },
   "/etcdserverpb.Maintenance/Status": (bytes) => {
     const answer = fromBinary(rpc.StatusResponseSchema, bytes);
-    // How many blanks stand in them falls by the hash of etcd's executable.
+    // The number of spaces in these messages depends on a hash of the etcd binary.
     const words = answer.errors.map((error) => error.replaceAll(/ +/g, " ")).sort();
     return { ...answer, errors: words, dbSize: 0n, dbSizeInUse: 0n, raftIndex: 0n, raftAppliedIndex: 0n };
   },
@@ -79,7 +82,10 @@ function alignTtl(etcd: Outcome, actual: Outcome): Outcome {
   return { ...actual, answers };
 }
 
-/** The very bytes, with what they say beside them for the reader; or what they say, where bytes may differ. */
+/**
+ * Returns the exact bytes followed by their decoded form, or only the normalized form where the bytes may
+ * differ.
+ */
 export function comparable(path: string, outcome: Outcome): string {
   const level = levelled[path];
   const whole = path.endsWith("/RangeStream") ? joinedPieces(outcome.answers) : outcome.answers;
@@ -90,7 +96,10 @@ export function comparable(path: string, outcome: Outcome): string {
   return [`status ${outcome.code} ${outcome.message}`, ...answers].join("\n");
 }
 
-/** Where a range is cut into pieces is the server's choice. All pieces but the last must have rows and nothing else. */
+/**
+ * Merges RangeStream chunks, because the server may choose the boundaries. All chunks but the last must
+ * contain only rows.
+ */
 function joinedPieces(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
   const schema = rpc.RangeStreamResponseSchema;
   const hasOnlyRows = (piece: Uint8Array) => {
@@ -98,7 +107,7 @@ function joinedPieces(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
     return range !== undefined && range.header === undefined && !range.more && range.count === 0n;
   };
   if (pieces.length < 2 || !pieces.slice(0, -1).every(hasOnlyRows)) return pieces;
-  // Protobuf reads messages that follow each other as one, with the rows of all.
+  // Protobuf decodes concatenated messages as one message with all of their rows.
   return [toBinary(schema, fromBinary(schema, Buffer.concat(pieces)))];
 }
 

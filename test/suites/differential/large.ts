@@ -1,4 +1,6 @@
-/** Values that do not fit into one answer: watches with and without fragments, that are told live and of the past. */
+/**
+ * Tests values too large for one response, on live and historical watches, with and without fragmentation.
+ */
 import { create, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { Random } from "../../support/random.ts";

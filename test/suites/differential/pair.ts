@@ -1,13 +1,13 @@
 /**
- * Etcd and the server under test, each alone, with equal ids: both advertise the same URLs to members, so that even the
- * headers of their answers must be equal byte by byte.
+ * Runs etcd and the server under test as single-member clusters. Both advertise the same peer URLs and so get
+ * the same IDs, which makes even their response headers byte-for-byte comparable.
  */
 import { join } from "node:path";
 import { GrpcClient, GrpcError } from "../../support/grpc-client.ts";
 import { freePort } from "../../support/ports.ts";
 import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
 
-/** What a call came to. */
+/** The result of a call. */
 export interface Outcome {
   readonly code: number;
   readonly message: string;
@@ -22,7 +22,7 @@ export interface PairOptions {
   readonly folder: string;
 }
 
-/** Nobody listens there, and nobody has to: each is the only member of its cluster. */
+/** Nothing needs to listen here, because each server is the only member of its cluster. */
 const advertised = "http://127.0.0.1:9";
 const callTimeoutMs = 20_000;
 
@@ -43,7 +43,7 @@ export class Pair {
     return new Pair(options, [etcd, ours]);
   }
 
-  /** Ends both and starts them again on their data. */
+  /** Restarts both servers on their existing data. */
   async restart(): Promise<void> {
     await this.stop();
     const { etcd, ours, folder: dir } = this.#options;
@@ -59,13 +59,13 @@ export class Pair {
     await Promise.all(this.#servers.map((server) => server.stop()));
   }
 
-  /** The same to both, and what each says: all messages of a stream of answers. */
+  /** Sends the same messages to both servers and returns all responses from each. */
   async ask(path: string, messages: readonly Uint8Array[], tokens?: Two<string>): Promise<Two<Outcome>> {
     const [etcd, ours] = this.clients.map((client, i) => askOne(client, path, messages, tokens?.[i]));
     return [await etcd!, await ours!];
   }
 
-  /** A server that has ended has not answered; which one, and the end of its log. */
+  /** If a server has exited, returns its name and the tail of its log. */
   ended(): string | undefined {
     const [etcd, ours] = this.#servers;
     if (etcd.exit !== undefined) return `etcd ended\n${etcd.logTail()}`;

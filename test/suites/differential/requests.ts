@@ -1,4 +1,7 @@
-/** Random calls over few keys, leases and names, so that they meet; some of them are nonsense that must be refused. */
+/**
+ * Generates random calls over a small set of keys, leases and names, so that they interact. Some are invalid
+ * and must be rejected.
+ */
 import { createHash } from "node:crypto";
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import * as rpc from "../../../src/gen/etcdserverpb/rpc_pb.ts";
@@ -9,11 +12,11 @@ import type { Random } from "../../support/random.ts";
 export interface Call {
   readonly path: string;
   readonly messages: readonly Uint8Array[];
-  /** What is sent, to be read when the answers differ. */
+  /** Human-readable form of the request, shown when the responses differ. */
   readonly text: string;
 }
 
-/** What the generator knows of both servers: what etcd answered. */
+/** The state of both servers, as derived from etcd's responses. */
 export interface Standing {
   revision: bigint;
   compacted: bigint;
@@ -22,27 +25,31 @@ export interface Standing {
 
 type Init<T extends DescMessage> = MessageInitShape<T>;
 
-/** Twelve with the one of the election: of more rows that are equal by what they are sorted by, etcd keeps no order. */
+/** At most twelve keys, including the election's: etcd's sort is not stable beyond twelve equal rows. */
 const names = ["a", "a\0", "aa", "b", "b/1", "c", "\0", "\xff", "\xff\xff", "zz"];
 const none = new Uint8Array(0);
-/** Never revoked: who campaigns with another one would wait. */
+/** Never revoked, because a campaign with any other lease would block. */
 export const electionLease = 2n ** 40n;
 
 export const bytes = (text: string): Uint8Array => Uint8Array.from(text, (unit) => unit.charCodeAt(0));
 
-/** Also of a number that the enumeration does not have: such requests are sent too. */
+/** Casts a number to an enum type. Undefined enum values are sent on purpose. */
 export const numbered = <T extends number>(value: number): T => value as T;
 
 export class RandomRequests {
   readonly #random: Random;
-  /** Seconds of leases that are revoked at once, so that they do not expire on one side first. Empty if that may fail. */
+  /**
+   * TTLs in seconds for leases that are revoked immediately, so that they cannot expire on one server first.
+   * Empty when the revocation could fail.
+   */
   shortLeases: readonly bigint[] = [0n, -1n, 1n, -(2n ** 63n)];
   readonly standing: Standing = { revision: 1n, compacted: 0n, leases: new Set() };
   #nextLease = 1n;
-  /** What has to come next. */
+  /** Calls that must be sent next. */
   readonly due: Call[] = [
     call("Lease/LeaseGrant", rpc.LeaseGrantRequestSchema, { ID: electionLease, TTL: 9000n }),
-    // Once: who leads already and asks again is written anew by ours, and by etcd only with another value.
+    // Campaign only once: when the current leader campaigns again, etclite rewrites its key, whereas etcd
+    // does so only if the value differs.
     call("/v3electionpb.Election/Campaign", election.CampaignRequestSchema, {
       name: bytes("e"),
       lease: electionLease,
@@ -74,7 +81,7 @@ export class RandomRequests {
     return this.#random.chance(0.01) ? none : bytes(this.#random.pick(names));
   }
 
-  /** One key, a proper range, an empty one, or one to the end. */
+  /** Picks a range end for a single key, a normal range, an empty range or an open-ended range. */
   rangeEnd(key: Uint8Array, single: number): Uint8Array {
     const random = this.#random;
     if (random.chance(single)) return none;
@@ -87,7 +94,7 @@ export class RandomRequests {
     return this.key();
   }
 
-  /** Mostly one that can be read. */
+  /** Picks a revision, usually a readable one. */
   revision(): bigint {
     const random = this.#random;
     const newest = Number(this.standing.revision);
@@ -146,7 +153,10 @@ export class RandomRequests {
     };
   }
 
-  /** Without an order, but by something else than the key, etcd loses rows between the pieces of a stream. */
+  /**
+   * With a sort target other than the key and no sort order, etcd loses rows between chunks, so avoid that
+   * combination.
+   */
   #rangeStream(): Call {
     const init = this.range();
     if (init.sortOrder === 0) init.sortTarget = 0;
@@ -206,7 +216,8 @@ export class RandomRequests {
     if (dice < 80) return { request: { case: "requestPut", value: this.put() } };
     if (dice < 120) {
       const value = this.deleteRange();
-      // etcd does not see that this meets a put: it may end, or lose the key when this revision is compacted.
+      // etcd does not detect that an open-ended delete overlaps a put. It may panic, or lose the key when the
+      // revision is compacted.
       if (value.rangeEnd?.length === 1 && value.rangeEnd[0] === 0) value.rangeEnd = bytes("b");
       return { request: { case: "requestDeleteRange", value } };
     }
@@ -275,7 +286,7 @@ export class RandomRequests {
 
   #hashRevision(): bigint {
     const revision = this.revision();
-    // Of a revision below zero etcd makes a hash of nothing.
+    // For a negative revision, etcd hashes no data.
     return this.#random.chance(0.3) || revision < 0n ? 0n : revision;
   }
 
@@ -288,7 +299,7 @@ export class RandomRequests {
     });
   }
 
-  /** Such changes of membership as are refused. */
+  /** Generates membership changes that are always rejected. */
   #cluster(): Call {
     const random = this.#random;
     const ID = random.pick([0n, 5n, 2n ** 63n]);

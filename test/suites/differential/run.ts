@@ -1,7 +1,7 @@
 /**
- * `npm run suite -- differential`: the same random calls to etcd and to the compiled program, each alone, over gRPC. All that they
- * answer must be equal, errors and headers and what watches are told included, byte by byte where etcd itself would
- * always answer the same bytes.
+ * `npm run suite -- differential`: sends the same random gRPC calls to etcd and to the compiled binary, each
+ * a single-member cluster. All responses must match, including errors, headers and watch events, byte for
+ * byte wherever etcd is deterministic.
  */
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
@@ -40,7 +40,7 @@ const wholeTest = [
   call("Maintenance/HashKV", rpc.HashKVRequestSchema, {}),
   call("Maintenance/Alarm", rpc.AlarmRequestSchema, {}),
 ];
-/** Who has an alarm is not healthy after a start. */
+/** Clears all alarms, because a member with an active alarm is unhealthy after a restart. */
 const disarms = () =>
   [0n, 5n].flatMap((memberID) =>
     [1, 9].map((alarm) =>
@@ -53,13 +53,13 @@ const disarms = () =>
   );
 const tally = new Map<string, number>();
 
-/** What the generator has to know, from what etcd answered. */
+/** Updates the generator's state from etcd's response. */
 function learn(requests: RandomRequests, sent: Call, answer: Outcome): void {
   const standing = requests.standing;
   const [bytes] = answer.answers;
   if (answer.code !== 0 || bytes === undefined) return;
   if (/KV\/(Put|DeleteRange|Txn)$|LeaseRevoke$/.test(sent.path))
-    // Every answer begins with its header.
+    // Every response has its header as the first field, so any response schema can decode it.
     standing.revision = fromBinary(rpc.CompactionResponseSchema, bytes).header!.revision;
   const [message] = sent.messages;
   if (message === undefined) return;
@@ -139,7 +139,7 @@ async function oneSeed(seed: number, count: number): Promise<void> {
   }
 }
 
-/** A quarter as many calls with users and roles, until authentication is off again. */
+/** Sends a quarter as many calls with authentication enabled, then disables it. */
 async function withAuth(
   pair: Pair,
   random: Random,

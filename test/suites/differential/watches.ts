@@ -1,4 +1,4 @@
-/** The same watches on both servers, and whether they have been told the same. */
+/** Runs the same watches on both servers and compares their responses. */
 import { create, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import {
   WatchRequestSchema,
@@ -13,9 +13,9 @@ import { numbered, type RandomRequests, textOf } from "./requests.ts";
 type WatchInit = MessageInitShape<typeof WatchRequestSchema>;
 
 const settledWithinMs = 30_000;
-/** etcd looks after watches that are behind ten times a second. */
+/** etcd syncs lagging watchers every 100 ms. */
 export const caughtUpMs = 150;
-/** What need not be answered has been by then, or will not be. */
+/** Time to wait for a response that may never come. */
 const heardMs = 50;
 
 /** One stream to each server. */
@@ -24,9 +24,9 @@ export class WatchStreams {
   readonly #calls: Two<GrpcCall>;
   readonly #ends: string[] = ["", ""];
   #broken: string | undefined;
-  /** After it has told a watch that its revision is compacted, etcd answers no question for progress on that stream. */
+  /** After reporting a compacted revision on a stream, etcd ignores progress requests on that stream. */
   progressWorks = true;
-  /** What was asked on these streams, for the reader. */
+  /** The requests sent on these streams, for error messages. */
   readonly asked: string[] = [];
 
   constructor(pair: Pair) {
@@ -57,8 +57,8 @@ export class WatchStreams {
   }
 
   /**
-   * Waits until both have told the same, at least `least` answers, and forgets it. `inPieces`: a watch that is behind may
-   * be told the same events in other pieces.
+   * Waits until both servers have sent the same responses, at least `least` of them, and then discards them.
+   * With `ignoreBatching`, a lagging watch may receive the same events in different batches.
    */
   async settle({ least = 0, inPieces = false } = {}): Promise<void> {
     const deadlineMs = performance.now() + settledWithinMs;
@@ -81,7 +81,10 @@ export class WatchStreams {
   }
 }
 
-/** What etcd promises of every answer: its revision is not older than its events, and they are in order. */
+/**
+ * Checks etcd's guarantees for a watch response: events are in order, and none is newer than the header
+ * revision.
+ */
 function brokenPromise({ events, header, canceled }: WatchResponse): string | undefined {
   let last = 0n;
   for (const { kv } of events) {
@@ -93,7 +96,7 @@ function brokenPromise({ events, header, canceled }: WatchResponse): string | un
   return undefined;
 }
 
-/** Between watches of one stream there is no order. */
+/** Groups responses by watch, because watches on one stream are not ordered relative to each other. */
 function byWatch(list: readonly WatchResponse[], inPieces: boolean): string {
   const lines = new Map<bigint, string[]>();
   for (const response of list) {
@@ -108,7 +111,7 @@ function byWatch(list: readonly WatchResponse[], inPieces: boolean): string {
     .join("\n");
 }
 
-/** Opens, asks and closes streams by chance. */
+/** Randomly opens and closes watch streams and sends requests on them. */
 export class RandomWatches {
   readonly #random: Random;
   readonly #requests: RandomRequests;
@@ -132,13 +135,13 @@ export class RandomWatches {
       this.#streams = this.#streams.filter((other) => other !== stream);
     } else if (dice < 20) {
       stream.send({ requestUnion: { case: "cancelRequest", value: { watchId: this.#watchId() } } });
-      // A number that no watch has is not answered.
+      // Cancelling an unknown watch ID gets no response.
       await new Promise((resolve) => setTimeout(resolve, heardMs));
     } else if (dice < 30) {
       await new Promise((resolve) => setTimeout(resolve, caughtUpMs));
       if (!stream.progressWorks) return;
       stream.send({ requestUnion: { case: "progressRequest", value: {} } });
-      // None is answered if a watch of the stream begins in the future, so there is nothing to wait for.
+      // There is no response if a watch on the stream starts at a future revision, so do not wait for one.
       await new Promise((resolve) => setTimeout(resolve, heardMs));
     } else if (dice < 31) stream.send({ requestUnion: { case: undefined } });
     else await this.#create(stream);
