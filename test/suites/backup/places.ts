@@ -17,8 +17,8 @@ export interface Place {
 
 /** Description of each kind for the report. */
 export const placeKinds = {
-  folder: "a folder that is away now and then",
-  disk: "a disk that is full now and then",
+  folder: "an intermittently unavailable directory",
+  disk: "an intermittently full disk",
   s3: "S3",
 } as const;
 
@@ -82,7 +82,7 @@ export async function createBucket(port: number): Promise<string> {
     AWS_REGION: "us-east-1",
   });
   const client = new S3Client({ forcePathStyle: true });
-  await retryUntilSuccess("the bucket is made", () =>
+  await retryUntilSuccess("the bucket is created", () =>
     client.send(new CreateBucketCommand({ Bucket: bucket })),
   );
   client.destroy();

@@ -94,7 +94,7 @@ export class Restores {
   #compareTime(revision: number, atMs: number): void {
     for (const write of this.#options.writers.writes) {
       const isIn = write.revision <= revision;
-      if (isIn) assert.ok(write.beginMs <= atMs, `revision ${write.revision} was begun after ${atMs}`);
+      if (isIn) assert.ok(write.beginMs <= atMs, `revision ${write.revision} was started after ${atMs}`);
       else this.lagMsMax = Math.max(this.lagMsMax, atMs - write.endMs);
     }
   }

@@ -33,12 +33,12 @@ const { options, program, dir } = setUpSuite(
     seed: { type: "string" },
     verbose: { type: "boolean", short: "v", default: false },
   },
-  `  --members N     how many there are (default 3)
-  --only LIST     of folder,disk,s3 (backup targets), localstack, s3-settings and scale
+  `  --members N     number of members (default 3)
+  --only LIST     any of folder,disk,s3 (backup targets), localstack, s3-settings and scale
   --files N       the size of the backup for "scale" (default 120000; one year is 4380000)
   --timeline-files N  how many of them are in one directory (default 4096)
-  --restores N    how many moments are restored from each (default 20)
-  --seed S        repeats the choices of a run, though not its timing
+  --restores N    recovery points to restore per target (default 20)
+  --seed S        reproduces a run's random choices, but not its timing
   --verbose, -v   shows each step`,
 );
 
@@ -66,7 +66,7 @@ if (selected.includes("scale")) {
 for (const kind of selected.filter(
   (name) => !["localstack", "s3-settings", "scale"].includes(name),
 ) as PlaceKind[]) {
-  const name = `${restores} random moments come back from ${placeKinds[kind]}`;
+  const name = `${restores} random recovery points are restored from ${placeKinds[kind]}`;
   if (kind === "disk" && process.getuid?.() !== 0) {
     await report.check(name, () => skip("only root can mount a disk"));
     continue;
@@ -135,16 +135,16 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
   await eventually("everything is in the backup", isWhole, { intervalMs: 500 });
   const { stderr } = await mustExec(program, ["utl", "backups", "--from", place.name, "--verify"]);
   assert.match(stderr, /^All \d+ files are intact\.$/m);
-  assert.equal(backups.windows.length, 1, "a time is missing in the backup");
+  assert.equal(backups.windows.length, 1, "the backup has a gap");
   const counts = Object.entries(trouble.counts).map(([what, count]) => `${count} ${what}`);
   console.log(
-    `     ${counts.join(", ")}; ${newest} revisions in ${backups.branches.length} branches; ` +
-      `a time was at most ${run.lagMsMax} ms late`,
+    `     ${counts.join(", ")}; ${newest} revisions in ${backups.branches.length} timelines; ` +
+      `restores by time lagged by at most ${run.lagMsMax} ms`,
   );
   assert.ok(run.lagMsMax < 10_000);
   history.close();
   const lostMs = await loseEverything(cluster, place, random.fork());
-  console.log(`     when all members went at once, the last ${lostMs} ms were lost`);
+  console.log(`     killing all members at once lost the last ${lostMs} ms of writes`);
   assert.ok(lostMs <= 2 * delayMs);
   await comeBack(cluster, place);
   await cluster.close();
@@ -183,5 +183,5 @@ async function comeBack(cluster: ProcessCluster, place: Place): Promise<void> {
   const revisions = await Promise.all(cluster.urls.map(async (url) => (await status(url)).revision));
   assert.ok(revisions.every((revision) => revision >= newest + 1_000_000_000));
   const hashes = await Promise.all(cluster.urls.map((url) => hashKv(url, Math.min(...revisions))));
-  assert.equal(new Set(hashes).size, 1, "the members have other data");
+  assert.equal(new Set(hashes).size, 1, "the members' data differs");
 }

@@ -5,7 +5,7 @@ import type { Random } from "../../support/random.ts";
 import type { Place } from "./places.ts";
 
 export class Trouble {
-  readonly counts = { "leaders killed": 0, "others killed": 0, "places gone": 0 };
+  readonly counts = { "leaders killed": 0, "followers killed": 0, "target outages": 0 };
   readonly #cluster: ProcessCluster;
   readonly #place: Place;
   readonly #random: Random;
@@ -34,7 +34,7 @@ export class Trouble {
       }
       const leader = await this.#cluster.leader();
       const member = leader !== undefined && random.chance(0.8) ? leader : random.pick(this.#cluster.members);
-      this.counts[member === leader ? "leaders killed" : "others killed"]++;
+      this.counts[member === leader ? "leaders killed" : "followers killed"]++;
       await this.#restart(member);
     }
   }
@@ -49,13 +49,13 @@ export class Trouble {
   }
 
   async #takeAway(): Promise<void> {
-    this.counts["places gone"]++;
+    this.counts["target outages"]++;
     const gone = async () => {
-      this.#log("the place is gone");
+      this.#log("the target is unavailable");
       await this.#place.fail();
       await delay(this.#random.between(500, 6_000));
       await this.#place.mend();
-      this.#log("the place is back");
+      this.#log("the target is available again");
     };
     this.#away = gone();
     await this.#away;

@@ -70,7 +70,7 @@ export async function runEtcdSuite(options: Options): Promise<void> {
     rows.push([name, verdict, want, seconds]);
     if (verdict === want || want === "any" || options.update)
       options.report.pass(name, `${verdict} (${seconds} s)`);
-    else options.report.fail(name, `expected ${want}, but: ${verdict}\n${tail(run.stdout + run.stderr)}`);
+    else options.report.fail(name, `expected ${want}, got ${verdict}\n${tail(run.stdout + run.stderr)}`);
   }
   printTable(["test", "verdict", "expected", "s"], rows);
   const count = (wanted: Verdict) => [...verdicts.values()].filter((verdict) => verdict === wanted).length;

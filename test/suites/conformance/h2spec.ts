@@ -34,7 +34,7 @@ export async function runH2spec(options: Options): Promise<void> {
   const run = await exec(await tool("h2spec"), options.strict ? [...args, "--strict"] : args, {
     timeoutMs: 600_000,
   });
-  if (run.timedOut) throw new Error("h2spec did not end within 10 minutes");
+  if (run.timedOut) throw new Error("h2spec did not finish within 10 minutes");
   const cases = parseJunit(readFileSync(file, "utf8"));
 
   const sections = Map.groupBy(cases, (c) => c.section);
@@ -46,7 +46,7 @@ export async function runH2spec(options: Options): Promise<void> {
     }),
   );
   for (const c of cases) judge(c, options);
-  await options.report.check("the server still answers after h2spec", async () => {
+  await options.report.check("the server still responds after h2spec", async () => {
     await server.ready(5_000 + performance.now() - server.startedAt);
     await server.stop();
   });
@@ -56,7 +56,7 @@ function judge(c: H2specCase, { report, allowed }: Options): void {
   const name = `${c.section}: ${c.title}`;
   if (c.verdict === "pass") report.pass(name);
   else if (c.verdict === "skip") report.skipped(name, c.detail || "h2spec skipped it");
-  else if (allowed.has(name)) report.skipped(name, "fails, as allowed");
+  else if (allowed.has(name)) report.skipped(name, "allowed failure");
   else report.fail(name, c.detail);
 }
 

@@ -22,14 +22,14 @@ const { options, program, dir } = setUpSuite(
     "own-ctl": { type: "boolean", default: false },
   },
   `  --h2spec        only h2spec (also what runs when no step is named)
-  --allow FILE    cases of h2spec that may fail, one "section: title" a line
+  --allow FILE    h2spec cases that may fail, one "section: title" per line
   --strict        h2spec's strict cases too
   --etcd-suite    etcd's own tests/common
   --etcd-e2e      etcd's own tests/e2e
   --run REGEX     which of those tests
   --update        write their verdicts to expected.txt, or to expected-e2e.txt
-  --etcdctl PATH, --etcdutl PATH   programs to take instead of etcd's own
-  --own-ctl       the server program stands in for etcdctl and etcdutl too`,
+  --etcdctl PATH, --etcdutl PATH   binaries to use instead of etcd's own
+  --own-ctl       also use the server binary as etcdctl and etcdutl`,
 );
 
 const clientProgram = (named: string | undefined) =>

@@ -43,7 +43,7 @@ export class RandomAuth {
     const answers = await pair.ask("/etcdserverpb.Auth/Authenticate", [
       toBinary(rpc.AuthenticateRequestSchema, request),
     ]);
-    const [etcd, ours] = answers.map(({ answers: [message] }) =>
+    const [etcd, ours] = answers.map(({ responses: [message] }) =>
       message === undefined ? undefined : fromBinary(rpc.AuthenticateResponseSchema, message).token,
     );
     if (etcd !== undefined && ours !== undefined) this.#tokens.push([etcd, ours]);

@@ -5,7 +5,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { HashKVResponseSchema, LeaseTimeToLiveResponseSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { difference } from "./comparable.ts";
 
-const outcome = (bytes: Uint8Array) => ({ code: 0, message: "", answers: [bytes] });
+const outcome = (bytes: Uint8Array) => ({ code: 0, message: "", responses: [bytes] });
 
 it("accepts a remaining TTL only within two seconds of etcd's", () => {
   const schema = LeaseTimeToLiveResponseSchema;

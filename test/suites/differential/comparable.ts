@@ -116,5 +116,5 @@ function readable(path: string, bytes: Uint8Array): string {
   if (schema === undefined) return "";
   const message = fromBinary(schema, bytes);
   const same = Buffer.compare(toBinary(schema, message), bytes) === 0;
-  return ` ${textOf(message)}${same ? "" : " (not in the usual form)"}`;
+  return ` ${textOf(message)}${same ? "" : " (non-canonical encoding)"}`;
 }

@@ -31,7 +31,7 @@ export class LargeValues {
     }
     const past = this.#watch(revision + 1n);
     await new Promise((resolve) => setTimeout(resolve, caughtUpMs));
-    await past.settle({ least: 2, inPieces: true });
+    await past.settle({ least: 2, ignoreBatching: true });
     await this.#ask(
       call("KV/DeleteRange", rpc.DeleteRangeRequestSchema, {
         key: bytes("large/"),
@@ -39,7 +39,7 @@ export class LargeValues {
       }),
     );
     await live.settle({ least: 1 });
-    await past.settle({ least: 1, inPieces: true });
+    await past.settle({ least: 1, ignoreBatching: true });
     for (const stream of [live, past]) stream.close();
   }
 

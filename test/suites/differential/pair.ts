@@ -68,8 +68,8 @@ export class Pair {
   /** If a server has exited, returns its name and the tail of its log. */
   ended(): string | undefined {
     const [etcd, ours] = this.#servers;
-    if (etcd.exit !== undefined) return `etcd ended\n${etcd.logTail()}`;
-    if (ours.exit !== undefined) return `the server under test ended\n${ours.logTail()}`;
+    if (etcd.exit !== undefined) return `etcd exited\n${etcd.logTail()}`;
+    if (ours.exit !== undefined) return `the server under test exited\n${ours.logTail()}`;
     return undefined;
   }
 
@@ -110,7 +110,10 @@ async function askOne(
 ): Promise<Outcome> {
   const answers: Uint8Array[] = [];
   const call = client.call(path, (answer) => answers.push(answer), token === undefined ? {} : { token });
-  const timer = setTimeout(() => call.fail(new GrpcError(-1, "no answer in time")), callTimeoutMs);
+  const timer = setTimeout(
+    () => call.fail(new GrpcError(-1, "timed out waiting for a response")),
+    callTimeoutMs,
+  );
   try {
     for (const message of messages) call.send(message);
     call.end();

@@ -28,9 +28,9 @@ const { options, program, dir } = setUpSuite(
     minutes: { type: "string", default: "1" },
   },
   `  --etcd PATH     the etcd to compare with (default: built from test/tools/etcd)
-  --minutes N     begin with fresh servers again and again for so long (default: 1)
-  --calls N       so many calls to each pair of servers (default: 1500)
-  --seed N        of the first pair; each further one has the next`,
+  --minutes N     keep starting fresh server pairs for this long (default: 1)
+  --calls N       calls per server pair (default: 1500)
+  --seed N        seed of the first pair; incremented for each further pair`,
 );
 
 const programs = { etcd: options.etcd ?? (await tool("etcd")), ours: program };

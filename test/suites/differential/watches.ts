@@ -60,16 +60,16 @@ export class WatchStreams {
    * Waits until both servers have sent the same responses, at least `least` of them, and then discards them.
    * With `ignoreBatching`, a lagging watch may receive the same events in different batches.
    */
-  async settle({ least = 0, inPieces = false } = {}): Promise<void> {
+  async settle({ least = 0, ignoreBatching = false } = {}): Promise<void> {
     const deadlineMs = performance.now() + settledWithinMs;
     for (;;) {
-      const [etcd, ours] = this.#told.map((list) => byWatch(list, inPieces));
+      const [etcd, ours] = this.#told.map((list) => byWatch(list, ignoreBatching));
       const enough =
         this.#told.every((list) => list.length >= least) || this.#ends.every((end) => end !== "");
       if (enough && etcd === ours && this.#ends[0] === this.#ends[1] && this.#broken === undefined) break;
       if (performance.now() > deadlineMs || this.#broken !== undefined)
         throw new Error(
-          `a watch stream was told\n${etcd}\nby etcd (${this.#ends[0]}), and\n${ours}\nby the server under test (${this.#ends[1]})\n${this.#broken ?? ""}\nasked: ${this.asked.join("\n")}`,
+          `watch stream received\n${etcd}\nfrom etcd (${this.#ends[0]}), and\n${ours}\nfrom the server under test (${this.#ends[1]})\n${this.#broken ?? ""}\nrequests: ${this.asked.join("\n")}`,
         );
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
@@ -97,12 +97,12 @@ function brokenPromise({ events, header, canceled }: WatchResponse): string | un
 }
 
 /** Groups responses by watch, because watches on one stream are not ordered relative to each other. */
-function byWatch(list: readonly WatchResponse[], inPieces: boolean): string {
+function byWatch(list: readonly WatchResponse[], ignoreBatching: boolean): string {
   const lines = new Map<bigint, string[]>();
   for (const response of list) {
     const own = lines.get(response.watchId) ?? [];
     lines.set(response.watchId, own);
-    if (inPieces && response.events.length > 0) own.push(...response.events.map(textOf));
+    if (ignoreBatching && response.events.length > 0) own.push(...response.events.map(textOf));
     else own.push(textOf(response));
   }
   return [...lines]
@@ -168,10 +168,10 @@ export class RandomWatches {
         },
       },
     });
-    await stream.settle({ least: 1, inPieces: true });
+    await stream.settle({ least: 1, ignoreBatching: true });
     if (startRevision === 0n) return;
     await new Promise((resolve) => setTimeout(resolve, caughtUpMs));
-    await stream.settle({ inPieces: true });
+    await stream.settle({ ignoreBatching: true });
   }
 
   #watchId(): bigint {
