@@ -50,7 +50,7 @@ export class History {
     }
   }
 
-  get newest(): number {
+  get latest(): number {
     return this.#changes.at(-1)?.revision ?? 1;
   }
 
@@ -58,7 +58,7 @@ export class History {
   async reaches(revision: number): Promise<void> {
     await eventually(`the watch has seen revision ${revision}`, () => {
       if (this.#end !== undefined) throw new Error(`the watch has ended: ${this.#end}`);
-      return this.newest >= revision;
+      return this.latest >= revision;
     });
   }
 

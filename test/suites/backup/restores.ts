@@ -29,15 +29,15 @@ export interface ListedBackups {
   readonly branches: readonly { readonly id: string; readonly parent?: object }[];
 }
 
-export async function listBackups(program: string, place: string): Promise<ListedBackups> {
-  const { stdout } = await mustExec(program, ["utl", "backups", "--from", place, "-w", "json"]);
+export async function listBackups(program: string, target: string): Promise<ListedBackups> {
+  const { stdout } = await mustExec(program, ["utl", "backups", "--from", target, "-w", "json"]);
   return JSON.parse(stdout);
 }
 
 export interface RestoresOptions {
   readonly program: string;
   readonly folder: string;
-  readonly place: string;
+  readonly target: string;
   readonly history: History;
   readonly writers: Writers;
   readonly random: Random;
@@ -58,8 +58,8 @@ export class Restores {
 
   /** Restores to a random revision or time and verifies the result. */
   async one(): Promise<void> {
-    const { program, place, random, history } = this.#options;
-    const { windows } = await listBackups(program, place);
+    const { program, target, random, history } = this.#options;
+    const { windows } = await listBackups(program, target);
     const { from, to } = random.pick(windows);
     if (random.chance(0.5)) {
       const wanted = random.between(from.revision, to.revision);
@@ -74,15 +74,15 @@ export class Restores {
   }
 
   /** Restores, compares all keys and returns the restored revision. */
-  async #restore(...moment: readonly string[]): Promise<number> {
-    const { program, folder, place, history } = this.#options;
+  async #restore(...pointArgs: readonly string[]): Promise<number> {
+    const { program, folder, target, history } = this.#options;
     const dir = join(folder, `restored-${this.#count++}`);
-    const words = ["utl", "restore", "--from", place, "--keep-revisions", "--data-dir", dir, ...moment];
-    const { stdout } = await mustExec(program, words, { timeoutMs: 120_000 });
+    const args = ["utl", "restore", "--from", target, "--keep-revisions", "--data-dir", dir, ...pointArgs];
+    const { stdout } = await mustExec(program, args, { timeoutMs: 120_000 });
     const revision = Number(/, revision (\d+) /.exec(stdout)?.[1]);
     await history.reaches(revision);
     const expected = history.at(revision);
-    assert.deepEqual(await keysOf(dir), expected, `${moment.join(" ")} gave revision ${revision}`);
+    assert.deepEqual(await keysOf(dir), expected, `${pointArgs.join(" ")} gave revision ${revision}`);
     rmSync(dir, { recursive: true });
     return revision;
   }
@@ -94,7 +94,7 @@ export class Restores {
   #compareTime(revision: number, atMs: number): void {
     for (const write of this.#options.writers.writes) {
       const isIn = write.revision <= revision;
-      if (isIn) assert.ok(write.beginMs <= atMs, `revision ${write.revision} was started after ${atMs}`);
+      if (isIn) assert.ok(write.startMs <= atMs, `revision ${write.revision} was started after ${atMs}`);
       else this.lagMsMax = Math.max(this.lagMsMax, atMs - write.endMs);
     }
   }

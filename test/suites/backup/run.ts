@@ -14,12 +14,12 @@ import { Random, seedFrom } from "../../support/random.ts";
 import { eventually, Report, skip } from "../../support/report.ts";
 import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
+import { type FaultyTarget, openFaultyTarget, type TargetKind, targetKinds } from "./faulty-targets.ts";
 import { History } from "./history.ts";
-import { openPlace, type Place, type PlaceKind, placeKinds } from "./places.ts";
+import { Nemesis } from "./nemesis.ts";
 import { listBackups, Restores } from "./restores.ts";
 import { checkClientSettings, checkLocalStack, checkServer } from "./s3-checks.ts";
 import { checkScale } from "./scale.ts";
-import { Trouble } from "./trouble.ts";
 import { Writers } from "./writers.ts";
 
 const { options, program, dir } = setUpSuite(
@@ -65,16 +65,16 @@ if (selected.includes("scale")) {
 }
 for (const kind of selected.filter(
   (name) => !["localstack", "s3-settings", "scale"].includes(name),
-) as PlaceKind[]) {
-  const name = `${restores} random recovery points are restored from ${placeKinds[kind]}`;
+) as TargetKind[]) {
+  const name = `${restores} random recovery points are restored from ${targetKinds[kind]}`;
   if (kind === "disk" && process.getuid?.() !== 0) {
     await report.check(name, () => skip("only root can mount a disk"));
     continue;
   }
-  const place = await openPlace(kind, join(dir, kind));
-  if (kind === "s3") await checkServer(report, "SeaweedFS", program, join(dir, "seaweedfs"), place.name);
-  await report.check(name, () => tryPlace(kind, place), 300_000 + restores * 20_000);
-  await place.close();
+  const target = await openFaultyTarget(kind, join(dir, kind));
+  if (kind === "s3") await checkServer(report, "SeaweedFS", program, join(dir, "seaweedfs"), target.name);
+  await report.check(name, () => checkTarget(kind, target), 300_000 + restores * 20_000);
+  await target.close();
 }
 report.finish();
 if (report.failures.length > 0) {
@@ -83,10 +83,10 @@ if (report.failures.length > 0) {
 }
 process.exit();
 
-async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
+async function checkTarget(kind: TargetKind, target: FaultyTarget): Promise<void> {
   const random = new Random(seed);
   const settings = {
-    "backup-to": place.name,
+    "backup-to": target.name,
     "backup-delay": `${delayMs}ms`,
     // Short, so that restores start from different snapshots.
     "backup-snapshot-interval": "20s",
@@ -102,51 +102,51 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
   // Wait for entries first: a member killed before uploading any leaves a snapshot that no other member can
   // continue from.
   const hasEntries = async () => {
-    const newest = (await listBackups(program, place.name)).windows.at(-1);
-    return newest !== undefined && newest.to.revision > newest.from.revision;
+    const latest = (await listBackups(program, target.name)).windows.at(-1);
+    return latest !== undefined && latest.to.revision > latest.from.revision;
   };
   await eventually("there is a backup", hasEntries, { intervalMs: 500 });
 
-  const trouble = new Trouble(cluster, place, random.fork(), log);
+  const nemesis = new Nemesis(cluster, target, random.fork(), log);
   const run = new Restores({
     program,
     folder: dir,
-    place: place.name,
+    target: target.name,
     history,
     writers,
     random: random.fork(),
   });
   for (let i = 1; i <= restores; i++) {
     await delay(random.between(0, 2_000));
-    await trouble.withPlace(() => run.one());
+    await nemesis.withTarget(() => run.one());
     log(`restore ${i}`);
   }
-  await trouble.stop();
+  await nemesis.stop();
   await writers.stop();
-  const newest = Math.max(...writers.writes.map(({ revision }) => revision));
+  const latest = Math.max(...writers.writes.map(({ revision }) => revision));
 
-  let backups = await listBackups(program, place.name);
-  const isWhole = async () => {
-    backups = await listBackups(program, place.name);
+  let backups = await listBackups(program, target.name);
+  const isComplete = async () => {
+    backups = await listBackups(program, target.name);
     // A snapshot may arrive before the entries that precede it.
     const { from, to } = backups.windows.at(-1)!;
-    return to.revision >= newest && to.revision > from.revision;
+    return to.revision >= latest && to.revision > from.revision;
   };
-  await eventually("everything is in the backup", isWhole, { intervalMs: 500 });
-  const { stderr } = await mustExec(program, ["utl", "backups", "--from", place.name, "--verify"]);
+  await eventually("everything is in the backup", isComplete, { intervalMs: 500 });
+  const { stderr } = await mustExec(program, ["utl", "backups", "--from", target.name, "--verify"]);
   assert.match(stderr, /^All \d+ files are intact\.$/m);
   assert.equal(backups.windows.length, 1, "the backup has a gap");
-  const counts = Object.entries(trouble.counts).map(([what, count]) => `${count} ${what}`);
+  const counts = Object.entries(nemesis.counts).map(([what, count]) => `${count} ${what}`);
   console.log(
-    `     ${counts.join(", ")}; ${newest} revisions in ${backups.branches.length} timelines; ` +
+    `     ${counts.join(", ")}; ${latest} revisions in ${backups.branches.length} timelines; ` +
       `restores by time lagged by at most ${run.lagMsMax} ms`,
   );
   assert.ok(run.lagMsMax < 10_000);
   history.close();
-  const lostMs = await loseEverything(cluster, place, random.fork());
+  const lostMs = await killAllMembers(cluster, target, random.fork());
   console.log(`     killing all members at once lost the last ${lostMs} ms of writes`);
   assert.ok(lostMs <= 2 * delayMs);
-  await comeBack(cluster, place);
+  await restoreCluster(cluster, target);
   await cluster.close();
 }
 
@@ -154,34 +154,38 @@ async function tryPlace(kind: PlaceKind, place: Place): Promise<void> {
  * Kills all members at once. Returns the age in milliseconds of the oldest acknowledged write missing from
  * the backup.
  */
-async function loseEverything(cluster: ProcessCluster, place: Place, random: Random): Promise<number> {
+async function killAllMembers(
+  cluster: ProcessCluster,
+  target: FaultyTarget,
+  random: Random,
+): Promise<number> {
   const writers = new Writers(cluster.urls, random);
   await delay(5 * delayMs);
   const endMs = Date.now();
   await Promise.all(cluster.members.map((member) => member.kill()));
   await writers.stop();
-  const { windows } = await listBackups(program, place.name);
-  const newest = Math.max(...windows.map(({ to }) => to.revision));
-  const lost = writers.writes.filter(({ revision }) => revision > newest);
+  const { windows } = await listBackups(program, target.name);
+  const latest = Math.max(...windows.map(({ to }) => to.revision));
+  const lost = writers.writes.filter(({ revision }) => revision > latest);
   return Math.max(0, ...lost.map((write) => endMs - write.endMs));
 }
 
 /**
  * Follows the documented cluster recovery procedure: runs the same restore for each member, then starts them.
  */
-async function comeBack(cluster: ProcessCluster, place: Place): Promise<void> {
+async function restoreCluster(cluster: ProcessCluster, target: FaultyTarget): Promise<void> {
   for (const { name, peerUrl, dataDir } of cluster.members) {
     rmSync(dataDir, { recursive: true });
-    const who = ["--name", name, "--initial-advertise-peer-urls", peerUrl];
-    const words = ["--from", place.name, "--data-dir", dataDir, "--initial-cluster", cluster.initialCluster];
-    await mustExec(program, ["utl", "restore", ...words, ...who]);
+    const memberArgs = ["--name", name, "--initial-advertise-peer-urls", peerUrl];
+    const args = ["--from", target.name, "--data-dir", dataDir, "--initial-cluster", cluster.initialCluster];
+    await mustExec(program, ["utl", "restore", ...args, ...memberArgs]);
   }
   // Before the start: the restored cluster adds its own revisions to the backup.
-  const newest = Math.max(...(await listBackups(program, place.name)).windows.map(({ to }) => to.revision));
+  const latest = Math.max(...(await listBackups(program, target.name)).windows.map(({ to }) => to.revision));
   await Promise.all(cluster.members.map((member) => cluster.startMember(member)));
   await cluster.ready();
   const revisions = await Promise.all(cluster.urls.map(async (url) => (await status(url)).revision));
-  assert.ok(revisions.every((revision) => revision >= newest + 1_000_000_000));
+  assert.ok(revisions.every((revision) => revision >= latest + 1_000_000_000));
   const hashes = await Promise.all(cluster.urls.map((url) => hashKv(url, Math.min(...revisions))));
   assert.equal(new Set(hashes).size, 1, "the members' data differs");
 }

@@ -17,7 +17,7 @@ import { freePort } from "../../support/ports.ts";
 import { eventually, type Report } from "../../support/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
 import { pythonEnvironment } from "../../support/tools.ts";
-import { createBucket } from "./places.ts";
+import { createBucket } from "./faulty-targets.ts";
 import { listBackups } from "./restores.ts";
 
 /** LocalStack validates requests more strictly than SeaweedFS. It keeps no data across restarts, so it is never killed. */

@@ -11,7 +11,7 @@ const pauseMs = 5;
 
 interface Write {
   readonly revision: number;
-  readonly beginMs: number;
+  readonly startMs: number;
   readonly endMs: number;
 }
 
@@ -21,7 +21,7 @@ export class Writers {
   /** The acknowledged writes. */
   readonly writes: Write[] = [];
   readonly #running: Promise<void>[];
-  #isOver = false;
+  #isStopped = false;
 
   constructor(endpoints: readonly string[], random: Random) {
     this.#running = Array.from({ length: clients }, (_, number) =>
@@ -32,7 +32,7 @@ export class Writers {
   async #write(endpoints: readonly string[], random: Random, number: number): Promise<void> {
     const client = new Client({ endpoints });
     const lease = BigInt(1 + number);
-    for (let count = 0; !this.#isOver; count++) {
+    for (let count = 0; !this.#isStopped; count++) {
       const beginMs = Date.now();
       const key = bytesOf(`key ${random.below(keys)}`);
       const value = bytesOf(`${number} ${count} ${"x".repeat(random.below(300))}`);
@@ -57,14 +57,14 @@ export class Writers {
       // Errors are expected from killed members and missing leases. The watch is the record of what was
       // applied.
       const revision = Number(await work().catch(() => 0n));
-      if (revision > 0) this.writes.push({ revision, beginMs, endMs: Date.now() });
+      if (revision > 0) this.writes.push({ revision, startMs: beginMs, endMs: Date.now() });
       await delay(pauseMs);
     }
     client.close();
   }
 
   async stop(): Promise<void> {
-    this.#isOver = true;
+    this.#isStopped = true;
     await Promise.all(this.#running);
   }
 }

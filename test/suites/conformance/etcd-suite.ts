@@ -42,8 +42,8 @@ interface Options {
 export async function runEtcdSuite(options: Options): Promise<void> {
   const { suite } = options;
   const { program, fixtures } = await etcdTests(suite);
-  const place = await prepare(options, fixtures);
-  const list = await mustExec(program, ["-test.list", "^Test"], place);
+  const layout = await prepare(options, fixtures);
+  const list = await mustExec(program, ["-test.list", "^Test"], layout);
   const names = list.stdout.split("\n").filter((name) => /^Test\w+$/.test(name) && options.run.test(name));
   const expected = readExpected(options.expectedFile);
   const verdicts = new Map<string, Verdict>();
@@ -55,9 +55,9 @@ export async function runEtcdSuite(options: Options): Promise<void> {
     const started = performance.now();
     const args = ["-test.v", `-test.timeout=${testTimeout[suite]}`, `-test.run=^${name}$`];
     // A member started without a data directory leaves default.etcd behind, and the next one would reuse it.
-    rmSync(join(place.cwd, "default.etcd"), { recursive: true, force: true });
-    const run = await exec(program, [...args, "-bin-dir", place.bin, "-cert-dir", place.fixtures], {
-      ...place,
+    rmSync(join(layout.cwd, "default.etcd"), { recursive: true, force: true });
+    const run = await exec(program, [...args, "-bin-dir", layout.bin, "-cert-dir", layout.fixtures], {
+      ...layout,
       timeoutMs: 1_260_000,
     });
     writeFileSync(join(logs, `${name}.log`), run.stdout + run.stderr);
@@ -79,7 +79,7 @@ export async function runEtcdSuite(options: Options): Promise<void> {
   if (options.update) writeExpected(options.expectedFile, expected, verdicts);
 }
 
-interface Place {
+interface TestLayout {
   readonly bin: string;
   readonly fixtures: string;
   readonly cwd: string;
@@ -90,7 +90,7 @@ interface Place {
  * Creates the layout that etcd's test framework expects: fixtures next to its working directory, and a
  * directory of executables.
  */
-async function prepare(options: Options, fixtures: string): Promise<Place> {
+async function prepare(options: Options, fixtures: string): Promise<TestLayout> {
   const root = join(options.folder, options.suite);
   const bin = join(root, "bin");
   const cwd = join(root, "tests", options.suite);

@@ -45,14 +45,14 @@ export async function runH2spec(options: Options): Promise<void> {
       return [section, all.length, count("pass"), count("skip"), count("fail")];
     }),
   );
-  for (const c of cases) judge(c, options);
+  for (const c of cases) reportCase(c, options);
   await options.report.check("the server still responds after h2spec", async () => {
     await server.ready(5_000 + performance.now() - server.startedAt);
     await server.stop();
   });
 }
 
-function judge(c: H2specCase, { report, allowed }: Options): void {
+function reportCase(c: H2specCase, { report, allowed }: Options): void {
   const name = `${c.section}: ${c.title}`;
   if (c.verdict === "pass") report.pass(name);
   else if (c.verdict === "skip") report.skipped(name, c.detail || "h2spec skipped it");

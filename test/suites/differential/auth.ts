@@ -21,7 +21,7 @@ export class RandomAuth {
   }
 
   /** Requests that create the root user and enable authentication. */
-  static readonly beginning: readonly Call[] = [
+  static readonly setupCalls: readonly Call[] = [
     call("Auth/UserAdd", rpc.AuthUserAddRequestSchema, { name: "root", password: "p" }),
     call("Auth/RoleAdd", rpc.AuthRoleAddRequestSchema, { name: "root" }),
     call("Auth/UserGrantRole", rpc.AuthUserGrantRoleRequestSchema, { user: "root", role: "root" }),
@@ -34,20 +34,20 @@ export class RandomAuth {
     return this.#random.pick(this.#random.chance(0.7) ? this.#tokens.slice(-4) : this.#tokens);
   }
 
-  get newest(): Two<string> {
+  get latest(): Two<string> {
     return this.#tokens.at(-1)!;
   }
 
   async authenticate(pair: Pair, name: string, password: string): Promise<Two<Outcome>> {
     const request = create(rpc.AuthenticateRequestSchema, { name, password });
-    const answers = await pair.ask("/etcdserverpb.Auth/Authenticate", [
+    const responses = await pair.send("/etcdserverpb.Auth/Authenticate", [
       toBinary(rpc.AuthenticateRequestSchema, request),
     ]);
-    const [etcd, ours] = answers.map(({ responses: [message] }) =>
+    const [etcd, etclite] = responses.map(({ responses: [message] }) =>
       message === undefined ? undefined : fromBinary(rpc.AuthenticateResponseSchema, message).token,
     );
-    if (etcd !== undefined && ours !== undefined) this.#tokens.push([etcd, ours]);
-    return answers;
+    if (etcd !== undefined && etclite !== undefined) this.#tokens.push([etcd, etclite]);
+    return responses;
   }
 
   /** Picks a user name and password for an Authenticate call. */

@@ -12,35 +12,42 @@ const byBytes = (a: Uint8Array, b: Uint8Array) => Buffer.compare(a, b);
  * Normalizes fields that may differ: times, sizes, log indexes and the order of items that etcd keeps in
  * maps.
  */
-const levelled: Readonly<Record<string, (bytes: Uint8Array) => unknown>> = {
+const normalizers: Readonly<Record<string, (bytes: Uint8Array) => unknown>> = {
   "/etcdserverpb.Lease/LeaseTimeToLive": (bytes) => {
-    const answer = fromBinary(rpc.LeaseTimeToLiveResponseSchema, bytes);
-    answer.keys.sort(byBytes);
-    return answer;
+    const response = fromBinary(rpc.LeaseTimeToLiveResponseSchema, bytes);
+    response.keys.sort(byBytes);
+    return response;
   },
   "/etcdserverpb.Lease/LeaseLeases": (bytes) => {
-    const answer = fromBinary(rpc.LeaseLeasesResponseSchema, bytes);
-    answer.leases.sort((a, b) => (a.ID < b.ID ? -1 : 1));
-    return answer;
+    const response = fromBinary(rpc.LeaseLeasesResponseSchema, bytes);
+    response.leases.sort((a, b) => (a.ID < b.ID ? -1 : 1));
+    return response;
   },
   "/etcdserverpb.Maintenance/Status": (bytes) => {
-    const answer = fromBinary(rpc.StatusResponseSchema, bytes);
+    const response = fromBinary(rpc.StatusResponseSchema, bytes);
     // The number of spaces in these messages depends on a hash of the etcd binary.
-    const words = answer.errors.map((error) => error.replaceAll(/ +/g, " ")).sort();
-    return { ...answer, errors: words, dbSize: 0n, dbSizeInUse: 0n, raftIndex: 0n, raftAppliedIndex: 0n };
+    const messages = response.errors.map((error) => error.replaceAll(/ +/g, " ")).sort();
+    return {
+      ...response,
+      errors: messages,
+      dbSize: 0n,
+      dbSizeInUse: 0n,
+      raftIndex: 0n,
+      raftAppliedIndex: 0n,
+    };
   },
   "/etcdserverpb.Maintenance/Alarm": (bytes) => {
-    const answer = fromBinary(rpc.AlarmResponseSchema, bytes);
-    answer.alarms.sort((a, b) => a.alarm - b.alarm || (a.memberID < b.memberID ? -1 : 1));
-    return answer;
+    const response = fromBinary(rpc.AlarmResponseSchema, bytes);
+    response.alarms.sort((a, b) => a.alarm - b.alarm || (a.memberID < b.memberID ? -1 : 1));
+    return response;
   },
   "/etcdserverpb.Auth/Authenticate": (bytes) => {
-    const answer = fromBinary(rpc.AuthenticateResponseSchema, bytes);
-    return { ...answer, token: answer.token === "" ? "" : "a token" };
+    const response = fromBinary(rpc.AuthenticateResponseSchema, bytes);
+    return { ...response, token: response.token === "" ? "" : "a token" };
   },
 };
 
-const shown: Readonly<Record<string, DescMessage>> = {
+const responseSchemas: Readonly<Record<string, DescMessage>> = {
   "/etcdserverpb.KV/Range": rpc.RangeResponseSchema,
   "/etcdserverpb.KV/RangeStream": rpc.RangeStreamResponseSchema,
   "/etcdserverpb.KV/Put": rpc.PutResponseSchema,
@@ -71,15 +78,15 @@ export function difference(path: string, etcd: Outcome, actual: Outcome): string
 /** Replaces the remaining TTL in `actual` with etcd's if both leases exist and the TTLs are within the tolerance. */
 function alignTtl(etcd: Outcome, actual: Outcome): Outcome {
   const schema = rpc.LeaseTimeToLiveResponseSchema;
-  const [expected] = etcd.answers.map((bytes) => fromBinary(schema, bytes).TTL);
-  const answers = actual.answers.map((bytes) => {
+  const [expected] = etcd.responses.map((bytes) => fromBinary(schema, bytes).TTL);
+  const responses = actual.responses.map((bytes) => {
     const response = fromBinary(schema, bytes);
     if (expected === undefined || expected < 0n || response.TTL < 0n || response.TTL > response.grantedTTL)
       return bytes;
     const gap = response.TTL > expected ? response.TTL - expected : expected - response.TTL;
     return gap <= ttlToleranceSeconds ? toBinary(schema, { ...response, TTL: expected }) : bytes;
   });
-  return { ...actual, answers };
+  return { ...actual, responses };
 }
 
 /**
@@ -87,32 +94,32 @@ function alignTtl(etcd: Outcome, actual: Outcome): Outcome {
  * differ.
  */
 export function comparable(path: string, outcome: Outcome): string {
-  const level = levelled[path];
-  const whole = path.endsWith("/RangeStream") ? joinedPieces(outcome.answers) : outcome.answers;
-  const answers = whole.map((bytes) => {
-    if (level !== undefined) return textOf(level(bytes));
+  const normalize = normalizers[path];
+  const whole = path.endsWith("/RangeStream") ? mergeChunks(outcome.responses) : outcome.responses;
+  const responses = whole.map((bytes) => {
+    if (normalize !== undefined) return textOf(normalize(bytes));
     return `${bytes.length > 10_000 ? "" : Buffer.from(bytes).toString("hex")}${readable(path, bytes)}`;
   });
-  return [`status ${outcome.code} ${outcome.message}`, ...answers].join("\n");
+  return [`status ${outcome.code} ${outcome.message}`, ...responses].join("\n");
 }
 
 /**
  * Merges RangeStream chunks, because the server may choose the boundaries. All chunks but the last must
  * contain only rows.
  */
-function joinedPieces(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
+function mergeChunks(chunks: readonly Uint8Array[]): readonly Uint8Array[] {
   const schema = rpc.RangeStreamResponseSchema;
-  const hasOnlyRows = (piece: Uint8Array) => {
-    const range = fromBinary(schema, piece).rangeResponse;
+  const hasOnlyRows = (chunk: Uint8Array) => {
+    const range = fromBinary(schema, chunk).rangeResponse;
     return range !== undefined && range.header === undefined && !range.more && range.count === 0n;
   };
-  if (pieces.length < 2 || !pieces.slice(0, -1).every(hasOnlyRows)) return pieces;
+  if (chunks.length < 2 || !chunks.slice(0, -1).every(hasOnlyRows)) return chunks;
   // Protobuf decodes concatenated messages as one message with all of their rows.
-  return [toBinary(schema, fromBinary(schema, Buffer.concat(pieces)))];
+  return [toBinary(schema, fromBinary(schema, Buffer.concat(chunks)))];
 }
 
 function readable(path: string, bytes: Uint8Array): string {
-  const schema = shown[path];
+  const schema = responseSchemas[path];
   if (schema === undefined) return "";
   const message = fromBinary(schema, bytes);
   const same = Buffer.compare(toBinary(schema, message), bytes) === 0;

@@ -9,30 +9,30 @@ import { bytes, type Call, call } from "./requests.ts";
 import { caughtUpMs, WatchStreams } from "./watches.ts";
 
 const keys = ["large/a", "large/b", "large/c"];
-const mostBytes = 700_000;
+const valueBytesMax = 700_000;
 
 export class LargeValues {
   readonly #random: Random;
   readonly #pair: Pair;
-  readonly #ask: (sent: Call) => Promise<unknown>;
+  readonly #send: (sent: Call) => Promise<unknown>;
 
-  constructor(random: Random, pair: Pair, ask: (sent: Call) => Promise<unknown>) {
+  constructor(random: Random, pair: Pair, send: (sent: Call) => Promise<unknown>) {
     this.#random = random;
     this.#pair = pair;
-    this.#ask = ask;
+    this.#send = send;
   }
 
   async run(revision: bigint): Promise<void> {
     const live = this.#watch(0n);
     await live.settle({ least: 1 });
     for (let i = 0; i < 6; i++) {
-      await this.#ask(this.#write());
+      await this.#send(this.#write());
       await live.settle({ least: 1 });
     }
     const past = this.#watch(revision + 1n);
     await new Promise((resolve) => setTimeout(resolve, caughtUpMs));
     await past.settle({ least: 2, ignoreBatching: true });
-    await this.#ask(
+    await this.#send(
       call("KV/DeleteRange", rpc.DeleteRangeRequestSchema, {
         key: bytes("large/"),
         rangeEnd: bytes("large0"),
@@ -65,7 +65,7 @@ export class LargeValues {
     const random = this.#random;
     const put = (key: string) => ({
       key: bytes(key),
-      value: new Uint8Array(random.below(mostBytes)).fill(120),
+      value: new Uint8Array(random.below(valueBytesMax)).fill(120),
     });
     if (random.chance(0.5)) return call("KV/Put", rpc.PutRequestSchema, put(random.pick(keys)));
     const first = random.below(keys.length);

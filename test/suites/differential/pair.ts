@@ -11,14 +11,14 @@ import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts
 export interface Outcome {
   readonly code: number;
   readonly message: string;
-  readonly answers: readonly Uint8Array[];
+  readonly responses: readonly Uint8Array[];
 }
 
 export type Two<T> = readonly [etcd: T, ours: T];
 
 export interface PairOptions {
   readonly etcd: string;
-  readonly ours: string;
+  readonly etclite: string;
   readonly folder: string;
 }
 
@@ -39,17 +39,17 @@ export class Pair {
 
   static async start(options: PairOptions): Promise<Pair> {
     const etcd = await startOne(options.etcd, join(options.folder, "etcd"));
-    const ours = await startOne(options.ours, join(options.folder, "ours"));
-    return new Pair(options, [etcd, ours]);
+    const etclite = await startOne(options.etclite, join(options.folder, "ours"));
+    return new Pair(options, [etcd, etclite]);
   }
 
   /** Restarts both servers on their existing data. */
   async restart(): Promise<void> {
     await this.stop();
-    const { etcd, ours, folder: dir } = this.#options;
+    const { etcd, etclite, folder: dir } = this.#options;
     this.#servers = [
       await startOne(etcd, join(dir, "etcd"), this.#servers[0]),
-      await startOne(ours, join(dir, "ours"), this.#servers[1]),
+      await startOne(etclite, join(dir, "ours"), this.#servers[1]),
     ];
     this.clients = connect(this.#servers);
   }
@@ -60,16 +60,16 @@ export class Pair {
   }
 
   /** Sends the same messages to both servers and returns all responses from each. */
-  async ask(path: string, messages: readonly Uint8Array[], tokens?: Two<string>): Promise<Two<Outcome>> {
-    const [etcd, ours] = this.clients.map((client, i) => askOne(client, path, messages, tokens?.[i]));
-    return [await etcd!, await ours!];
+  async send(path: string, messages: readonly Uint8Array[], tokens?: Two<string>): Promise<Two<Outcome>> {
+    const [etcd, etclite] = this.clients.map((client, i) => sendToOne(client, path, messages, tokens?.[i]));
+    return [await etcd!, await etclite!];
   }
 
   /** If a server has exited, returns its name and the tail of its log. */
   ended(): string | undefined {
-    const [etcd, ours] = this.#servers;
+    const [etcd, etclite] = this.#servers;
     if (etcd.exit !== undefined) return `etcd exited\n${etcd.logTail()}`;
-    if (ours.exit !== undefined) return `the server under test exited\n${ours.logTail()}`;
+    if (etclite.exit !== undefined) return `the server under test exited\n${etclite.logTail()}`;
     return undefined;
   }
 
@@ -102,14 +102,18 @@ function connect(servers: Two<ServerProcess>): Two<GrpcClient> {
   return [new GrpcClient(servers[0].url), new GrpcClient(servers[1].url)];
 }
 
-async function askOne(
+async function sendToOne(
   client: GrpcClient,
   path: string,
   messages: readonly Uint8Array[],
   token: string | undefined,
 ): Promise<Outcome> {
-  const answers: Uint8Array[] = [];
-  const call = client.call(path, (answer) => answers.push(answer), token === undefined ? {} : { token });
+  const responses: Uint8Array[] = [];
+  const call = client.call(
+    path,
+    (response) => responses.push(response),
+    token === undefined ? {} : { token },
+  );
   const timer = setTimeout(
     () => call.fail(new GrpcError(-1, "timed out waiting for a response")),
     callTimeoutMs,
@@ -118,10 +122,10 @@ async function askOne(
     for (const message of messages) call.send(message);
     call.end();
     await call.ended;
-    return { code: 0, message: "", answers };
+    return { code: 0, message: "", responses };
   } catch (error) {
     if (!(error instanceof GrpcError)) throw error;
-    return { code: error.code, message: error.message, answers };
+    return { code: error.code, message: error.message, responses };
   } finally {
     clearTimeout(timer);
   }

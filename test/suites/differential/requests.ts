@@ -17,7 +17,7 @@ export interface Call {
 }
 
 /** The state of both servers, as derived from etcd's responses. */
-export interface Standing {
+export interface KnownState {
   revision: bigint;
   compacted: bigint;
   readonly leases: Set<bigint>;
@@ -43,7 +43,7 @@ export class RandomRequests {
    * Empty when the revocation could fail.
    */
   shortLeases: readonly bigint[] = [0n, -1n, 1n, -(2n ** 63n)];
-  readonly standing: Standing = { revision: 1n, compacted: 0n, leases: new Set() };
+  readonly state: KnownState = { revision: 1n, compacted: 0n, leases: new Set() };
   #nextLease = 1n;
   /** Calls that must be sent next. */
   readonly due: Call[] = [
@@ -65,15 +65,15 @@ export class RandomRequests {
   next(): Call {
     const due = this.due.shift();
     if (due !== undefined) return due;
-    const dice = this.#random.below(1000);
-    if (dice < 280) return call("KV/Put", rpc.PutRequestSchema, this.put());
-    if (dice < 360) return call("KV/DeleteRange", rpc.DeleteRangeRequestSchema, this.deleteRange());
-    if (dice < 560) return this.#txn();
-    if (dice < 780) return call("KV/Range", rpc.RangeRequestSchema, this.range());
-    if (dice < 820) return this.#rangeStream();
-    if (dice < 835) return this.#compact();
-    if (dice < 910) return this.#lease();
-    if (dice < 960) return this.#maintenance();
+    const roll = this.#random.below(1000);
+    if (roll < 280) return call("KV/Put", rpc.PutRequestSchema, this.put());
+    if (roll < 360) return call("KV/DeleteRange", rpc.DeleteRangeRequestSchema, this.deleteRange());
+    if (roll < 560) return this.#txn();
+    if (roll < 780) return call("KV/Range", rpc.RangeRequestSchema, this.range());
+    if (roll < 820) return this.#rangeStream();
+    if (roll < 835) return this.#compact();
+    if (roll < 910) return this.#lease();
+    if (roll < 960) return this.#maintenance();
     return this.#services();
   }
 
@@ -97,14 +97,14 @@ export class RandomRequests {
   /** Picks a revision, usually a readable one. */
   revision(): bigint {
     const random = this.#random;
-    const newest = Number(this.standing.revision);
-    if (random.chance(0.15)) return BigInt(random.between(-2, newest + 3));
+    const latest = Number(this.state.revision);
+    if (random.chance(0.15)) return BigInt(random.between(-2, latest + 3));
     if (random.chance(0.02)) return random.pick([-(2n ** 63n), 2n ** 63n - 1n]);
-    return BigInt(random.between(Math.max(1, Number(this.standing.compacted) - 1), newest));
+    return BigInt(random.between(Math.max(1, Number(this.state.compacted) - 1), latest));
   }
 
   lease(): bigint {
-    const known = [...this.standing.leases];
+    const known = [...this.state.leases];
     if (known.length === 0 || this.#random.chance(0.1)) return this.#random.pick([99n, -1n, 2n ** 63n - 5n]);
     return this.#random.pick(known);
   }
@@ -135,7 +135,7 @@ export class RandomRequests {
     const random = this.#random;
     const key = this.key();
     const filter = () =>
-      random.chance(0.12) ? BigInt(random.between(-1, Number(this.standing.revision) + 2)) : 0n;
+      random.chance(0.12) ? BigInt(random.between(-1, Number(this.state.revision) + 2)) : 0n;
     return {
       key,
       rangeEnd: this.rangeEnd(key, 0.15),
@@ -211,17 +211,17 @@ export class RandomRequests {
   }
 
   #op(depth: number): Init<typeof rpc.RequestOpSchema> {
-    const dice = this.#random.below(200);
-    if (dice < 1) return { request: { case: undefined } };
-    if (dice < 80) return { request: { case: "requestPut", value: this.put() } };
-    if (dice < 120) {
+    const roll = this.#random.below(200);
+    if (roll < 1) return { request: { case: undefined } };
+    if (roll < 80) return { request: { case: "requestPut", value: this.put() } };
+    if (roll < 120) {
       const value = this.deleteRange();
       // etcd does not detect that an open-ended delete overlaps a put. It may panic, or lose the key when the
       // revision is compacted.
       if (value.rangeEnd?.length === 1 && value.rangeEnd[0] === 0) value.rangeEnd = bytes("b");
       return { request: { case: "requestDeleteRange", value } };
     }
-    if (dice < 180 || depth === 3) return { request: { case: "requestRange", value: this.range() } };
+    if (roll < 180 || depth === 3) return { request: { case: "requestRange", value: this.range() } };
     return { request: { case: "requestTxn", value: this.#txnInit(depth + 1) } };
   }
 
@@ -232,18 +232,18 @@ export class RandomRequests {
 
   #lease(): Call {
     const random = this.#random;
-    const dice = random.below(100);
-    if (dice < 45) {
+    const roll = random.below(100);
+    if (roll < 45) {
       const ID = random.chance(0.15) ? this.lease() : this.#nextLease++;
       const odd = random.pick([...this.shortLeases, 9_000_000_000n, 9_000_000_001n, 2n ** 63n - 1n]);
       const TTL = random.chance(0.15) ? odd : BigInt(random.between(3000, 9000));
-      if (TTL < 2n && !this.standing.leases.has(ID))
+      if (TTL < 2n && !this.state.leases.has(ID))
         this.due.push(call("Lease/LeaseRevoke", rpc.LeaseRevokeRequestSchema, { ID }));
       return call("Lease/LeaseGrant", rpc.LeaseGrantRequestSchema, { ID, TTL });
     }
-    if (dice < 60) return call("Lease/LeaseRevoke", rpc.LeaseRevokeRequestSchema, { ID: this.lease() });
-    if (dice < 65) return call("Lease/LeaseLeases", rpc.LeaseLeasesRequestSchema, {});
-    if (dice < 80) {
+    if (roll < 60) return call("Lease/LeaseRevoke", rpc.LeaseRevokeRequestSchema, { ID: this.lease() });
+    if (roll < 65) return call("Lease/LeaseLeases", rpc.LeaseLeasesRequestSchema, {});
+    if (roll < 80) {
       const each = this.#list(3, () => ({ ID: random.chance(0.1) ? 0n : this.lease() }));
       return calls("Lease/LeaseKeepAlive", rpc.LeaseKeepAliveRequestSchema, each);
     }
@@ -253,13 +253,13 @@ export class RandomRequests {
 
   #maintenance(): Call {
     const random = this.#random;
-    const dice = random.below(100);
-    if (dice < 45)
+    const roll = random.below(100);
+    if (roll < 45)
       return call("Maintenance/HashKV", rpc.HashKVRequestSchema, { revision: this.#hashRevision() });
-    if (dice < 55) return call("Maintenance/Status", rpc.StatusRequestSchema, {});
-    if (dice < 58) return call("Maintenance/Defragment", rpc.DefragmentRequestSchema, {});
-    if (dice < 66) return this.#alarm();
-    if (dice < 72) {
+    if (roll < 55) return call("Maintenance/Status", rpc.StatusRequestSchema, {});
+    if (roll < 58) return call("Maintenance/Defragment", rpc.DefragmentRequestSchema, {});
+    if (roll < 66) return this.#alarm();
+    if (roll < 72) {
       const version = random.pick([
         "",
         "3.6",
@@ -278,8 +278,8 @@ export class RandomRequests {
         version,
       });
     }
-    if (dice < 76) return call("Maintenance/MoveLeader", rpc.MoveLeaderRequestSchema, { targetID: 77n });
-    if (dice < 84)
+    if (roll < 76) return call("Maintenance/MoveLeader", rpc.MoveLeaderRequestSchema, { targetID: 77n });
+    if (roll < 84)
       return call("Cluster/MemberList", rpc.MemberListRequestSchema, { linearizable: random.chance(0.5) });
     return this.#cluster();
   }

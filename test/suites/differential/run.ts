@@ -33,8 +33,8 @@ const { options, program, dir } = setUpSuite(
   --seed N        seed of the first pair; incremented for each further pair`,
 );
 
-const programs = { etcd: options.etcd ?? (await tool("etcd")), ours: program };
-const wholeTest = [
+const programs = { etcd: options.etcd ?? (await tool("etcd")), etclite: program };
+const finalChecks = [
   call("KV/Range", rpc.RangeRequestSchema, { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) }),
   call("Lease/LeaseLeases", rpc.LeaseLeasesRequestSchema, {}),
   call("Maintenance/HashKV", rpc.HashKVRequestSchema, {}),
@@ -54,23 +54,23 @@ const disarms = () =>
 const tally = new Map<string, number>();
 
 /** Updates the generator's state from etcd's response. */
-function learn(requests: RandomRequests, sent: Call, answer: Outcome): void {
-  const standing = requests.standing;
-  const [bytes] = answer.answers;
-  if (answer.code !== 0 || bytes === undefined) return;
+function learn(requests: RandomRequests, sent: Call, response: Outcome): void {
+  const state = requests.state;
+  const [bytes] = response.responses;
+  if (response.code !== 0 || bytes === undefined) return;
   if (/KV\/(Put|DeleteRange|Txn)$|LeaseRevoke$/.test(sent.path))
     // Every response has its header as the first field, so any response schema can decode it.
-    standing.revision = fromBinary(rpc.CompactionResponseSchema, bytes).header!.revision;
+    state.revision = fromBinary(rpc.CompactionResponseSchema, bytes).header!.revision;
   const [message] = sent.messages;
   if (message === undefined) return;
   if (sent.path.endsWith("KV/Compact"))
-    standing.compacted = fromBinary(rpc.CompactionRequestSchema, message).revision;
+    state.compacted = fromBinary(rpc.CompactionRequestSchema, message).revision;
   if (sent.path.endsWith("/LeaseGrant")) {
     const { ID } = fromBinary(rpc.LeaseGrantResponseSchema, bytes);
-    if (ID !== electionLease) standing.leases.add(ID);
+    if (ID !== electionLease) state.leases.add(ID);
   }
   if (sent.path.endsWith("/LeaseRevoke"))
-    standing.leases.delete(fromBinary(rpc.LeaseRevokeRequestSchema, message).ID);
+    state.leases.delete(fromBinary(rpc.LeaseRevokeRequestSchema, message).ID);
 }
 
 /**
@@ -82,7 +82,7 @@ const compactionMsMax = 5000;
 async function compare(pair: Pair, sent: Call, tokens?: Two<string>): Promise<Outcome> {
   const deadlineMs = performance.now() + (sent.path.endsWith("/HashKV") ? compactionMsMax : 0);
   for (;;) {
-    const [etcd, actual] = await pair.ask(sent.path, sent.messages, tokens);
+    const [etcd, actual] = await pair.send(sent.path, sent.messages, tokens);
     if (performance.now() >= deadlineMs || difference(sent.path, etcd, actual) === undefined)
       return same(sent, etcd, actual);
     await delay(20);
@@ -107,28 +107,28 @@ async function oneSeed(seed: number, count: number): Promise<void> {
     for (; at < count; at++) {
       if (random.chance(0.06)) await watches.step();
       const sent = requests.next();
-      const answer = await compare(pair, sent);
+      const response = await compare(pair, sent);
       appendFileSync(
         join(dir, String(seed), "calls"),
-        `${at} ${sent.text}\n${comparable(sent.path, answer)}\n`,
+        `${at} ${sent.text}\n${comparable(sent.path, response)}\n`,
       );
-      learn(requests, sent, answer);
+      learn(requests, sent, response);
       await watches.settle();
     }
-    for (const sent of wholeTest) await compare(pair, sent);
+    for (const sent of finalChecks) await compare(pair, sent);
     watches.closeAll();
     for (const sent of disarms()) await compare(pair, sent);
     const large = new LargeValues(random, pair, async (sent) =>
       learn(requests, sent, await compare(pair, sent)),
     );
-    await large.run(requests.standing.revision);
-    at = await withAuth(pair, random, requests, (sent, answer) => {
-      appendFileSync(join(dir, String(seed), "calls"), `${sent.text}\n${comparable(sent.path, answer)}\n`);
-      learn(requests, sent, answer);
+    await large.run(requests.state.revision);
+    at = await withAuth(pair, random, requests, (sent, response) => {
+      appendFileSync(join(dir, String(seed), "calls"), `${sent.text}\n${comparable(sent.path, response)}\n`);
+      learn(requests, sent, response);
     });
     for (const sent of disarms()) await compare(pair, sent);
     await pair.restart();
-    for (const sent of wholeTest) await compare(pair, sent);
+    for (const sent of finalChecks) await compare(pair, sent);
   } catch (error) {
     const ended = pair.ended();
     throw new Error(
@@ -144,25 +144,25 @@ async function withAuth(
   pair: Pair,
   random: Random,
   requests: RandomRequests,
-  heard: (sent: Call, answer: Outcome) => void,
+  onResponse: (sent: Call, response: Outcome) => void,
 ): Promise<number> {
   const auth = new RandomAuth(random, requests);
-  for (const sent of RandomAuth.beginning) heard(sent, await compare(pair, sent));
+  for (const sent of RandomAuth.setupCalls) onResponse(sent, await compare(pair, sent));
   const login = async (name: string, password: string) => {
-    const [etcd, ours] = await auth.authenticate(pair, name, password);
+    const [etcd, etclite] = await auth.authenticate(pair, name, password);
     const path = "/etcdserverpb.Auth/Authenticate";
-    same({ path, messages: [], text: `${path} ${name} ${password}` }, etcd, ours);
+    same({ path, messages: [], text: `${path} ${name} ${password}` }, etcd, etclite);
   };
   await login("root", "p");
   const count = Number(options.calls) / 4;
   for (let i = 0; i < count; i++) {
     if (random.chance(0.1)) await login(...auth.login());
     const sent = auth.next();
-    heard(sent, await compare(pair, sent, auth.token()));
+    onResponse(sent, await compare(pair, sent, auth.token()));
   }
   await login("root", "p");
   const off = call("Auth/AuthDisable", rpc.AuthDisableRequestSchema, {});
-  heard(off, await compare(pair, off, auth.newest));
+  onResponse(off, await compare(pair, off, auth.latest));
   return count;
 }
 

@@ -16,25 +16,25 @@ const settledWithinMs = 30_000;
 /** etcd syncs lagging watchers every 100 ms. */
 export const caughtUpMs = 150;
 /** Time to wait for a response that may never come. */
-const heardMs = 50;
+const optionalResponseMs = 50;
 
 /** One stream to each server. */
 export class WatchStreams {
-  readonly #told: Two<WatchResponse[]> = [[], []];
+  readonly #received: Two<WatchResponse[]> = [[], []];
   readonly #calls: Two<GrpcCall>;
   readonly #ends: string[] = ["", ""];
-  #broken: string | undefined;
+  #violation: string | undefined;
   /** After reporting a compacted revision on a stream, etcd ignores progress requests on that stream. */
   progressWorks = true;
   /** The requests sent on these streams, for error messages. */
-  readonly asked: string[] = [];
+  readonly sentRequests: string[] = [];
 
   constructor(pair: Pair) {
     const open = (side: 0 | 1): GrpcCall => {
       const call = pair.clients[side].call("/etcdserverpb.Watch/Watch", (bytes) => {
         const response = fromBinary(WatchResponseSchema, bytes);
-        this.#told[side].push(response);
-        this.#broken ??= brokenPromise(response);
+        this.#received[side].push(response);
+        this.#violation ??= findViolation(response);
         if (response.compactRevision !== 0n) this.progressWorks = false;
       });
       call.ended.then(
@@ -52,7 +52,7 @@ export class WatchStreams {
 
   send(init: WatchInit): void {
     const message = toBinary(WatchRequestSchema, create(WatchRequestSchema, init));
-    this.asked.push(textOf(init));
+    this.sentRequests.push(textOf(init));
     for (const call of this.#calls) call.send(message);
   }
 
@@ -63,17 +63,18 @@ export class WatchStreams {
   async settle({ least = 0, ignoreBatching = false } = {}): Promise<void> {
     const deadlineMs = performance.now() + settledWithinMs;
     for (;;) {
-      const [etcd, ours] = this.#told.map((list) => byWatch(list, ignoreBatching));
+      const [etcd, etclite] = this.#received.map((list) => byWatch(list, ignoreBatching));
       const enough =
-        this.#told.every((list) => list.length >= least) || this.#ends.every((end) => end !== "");
-      if (enough && etcd === ours && this.#ends[0] === this.#ends[1] && this.#broken === undefined) break;
-      if (performance.now() > deadlineMs || this.#broken !== undefined)
+        this.#received.every((list) => list.length >= least) || this.#ends.every((end) => end !== "");
+      if (enough && etcd === etclite && this.#ends[0] === this.#ends[1] && this.#violation === undefined)
+        break;
+      if (performance.now() > deadlineMs || this.#violation !== undefined)
         throw new Error(
-          `watch stream received\n${etcd}\nfrom etcd (${this.#ends[0]}), and\n${ours}\nfrom the server under test (${this.#ends[1]})\n${this.#broken ?? ""}\nrequests: ${this.asked.join("\n")}`,
+          `watch stream received\n${etcd}\nfrom etcd (${this.#ends[0]}), and\n${etclite}\nfrom the server under test (${this.#ends[1]})\n${this.#violation ?? ""}\nrequests: ${this.sentRequests.join("\n")}`,
         );
       await new Promise((resolve) => setTimeout(resolve, 1));
     }
-    for (const list of this.#told) list.length = 0;
+    for (const list of this.#received) list.length = 0;
   }
 
   close(): void {
@@ -85,7 +86,7 @@ export class WatchStreams {
  * Checks etcd's guarantees for a watch response: events are in order, and none is newer than the header
  * revision.
  */
-function brokenPromise({ events, header, canceled }: WatchResponse): string | undefined {
+function findViolation({ events, header, canceled }: WatchResponse): string | undefined {
   let last = 0n;
   for (const { kv } of events) {
     if (kv!.modRevision < last) return `an event of revision ${kv!.modRevision} after one of ${last}`;
@@ -129,21 +130,21 @@ export class RandomWatches {
     if (this.#streams.length === 0 || (this.#streams.length < 3 && random.chance(0.1)))
       this.#streams.push(new WatchStreams(this.#pair));
     const stream = random.pick(this.#streams);
-    const dice = random.below(100);
-    if (dice < 4) {
+    const roll = random.below(100);
+    if (roll < 4) {
       stream.close();
       this.#streams = this.#streams.filter((other) => other !== stream);
-    } else if (dice < 20) {
+    } else if (roll < 20) {
       stream.send({ requestUnion: { case: "cancelRequest", value: { watchId: this.#watchId() } } });
       // Cancelling an unknown watch ID gets no response.
-      await new Promise((resolve) => setTimeout(resolve, heardMs));
-    } else if (dice < 30) {
+      await new Promise((resolve) => setTimeout(resolve, optionalResponseMs));
+    } else if (roll < 30) {
       await new Promise((resolve) => setTimeout(resolve, caughtUpMs));
       if (!stream.progressWorks) return;
       stream.send({ requestUnion: { case: "progressRequest", value: {} } });
       // There is no response if a watch on the stream starts at a future revision, so do not wait for one.
-      await new Promise((resolve) => setTimeout(resolve, heardMs));
-    } else if (dice < 31) stream.send({ requestUnion: { case: undefined } });
+      await new Promise((resolve) => setTimeout(resolve, optionalResponseMs));
+    } else if (roll < 31) stream.send({ requestUnion: { case: undefined } });
     else await this.#create(stream);
   }
 

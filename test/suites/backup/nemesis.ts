@@ -2,23 +2,23 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { ClusterMember, ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import type { Random } from "../../support/random.ts";
-import type { Place } from "./places.ts";
+import type { FaultyTarget } from "./faulty-targets.ts";
 
-export class Trouble {
+export class Nemesis {
   readonly counts = { "leaders killed": 0, "followers killed": 0, "target outages": 0 };
   readonly #cluster: ProcessCluster;
-  readonly #place: Place;
+  readonly #target: FaultyTarget;
   readonly #random: Random;
   readonly #log: (line: string) => void;
   readonly #running: Promise<void>;
   /** Set while a restore is using the target, to prevent an outage. */
-  #isWanted = false;
-  #away: Promise<void> | undefined;
-  #isOver = false;
+  #isInUse = false;
+  #outage: Promise<void> | undefined;
+  #isStopped = false;
 
-  constructor(cluster: ProcessCluster, place: Place, random: Random, log: (line: string) => void) {
+  constructor(cluster: ProcessCluster, target: FaultyTarget, random: Random, log: (line: string) => void) {
     this.#cluster = cluster;
-    this.#place = place;
+    this.#target = target;
     this.#random = random;
     this.#log = log;
     this.#running = this.#run();
@@ -26,10 +26,10 @@ export class Trouble {
 
   async #run(): Promise<void> {
     const random = this.#random;
-    while (!this.#isOver) {
+    while (!this.#isStopped) {
       await delay(random.between(500, 3_000));
       if (random.chance(0.3)) {
-        if (!this.#isWanted) await this.#takeAway();
+        if (!this.#isInUse) await this.#injectOutage();
         continue;
       }
       const leader = await this.#cluster.leader();
@@ -48,33 +48,33 @@ export class Trouble {
     this.#log(`${member.name} is back`);
   }
 
-  async #takeAway(): Promise<void> {
+  async #injectOutage(): Promise<void> {
     this.counts["target outages"]++;
     const gone = async () => {
       this.#log("the target is unavailable");
-      await this.#place.fail();
+      await this.#target.fail();
       await delay(this.#random.between(500, 6_000));
-      await this.#place.mend();
+      await this.#target.recover();
       this.#log("the target is available again");
     };
-    this.#away = gone();
-    await this.#away;
-    this.#away = undefined;
+    this.#outage = gone();
+    await this.#outage;
+    this.#outage = undefined;
   }
 
   /** Runs `use` while the target is guaranteed to be available. */
-  async withPlace<T>(use: () => Promise<T>): Promise<T> {
-    this.#isWanted = true;
+  async withTarget<T>(use: () => Promise<T>): Promise<T> {
+    this.#isInUse = true;
     try {
-      await this.#away;
+      await this.#outage;
       return await use();
     } finally {
-      this.#isWanted = false;
+      this.#isInUse = false;
     }
   }
 
   async stop(): Promise<void> {
-    this.#isOver = true;
+    this.#isStopped = true;
     await this.#running;
   }
 }

@@ -6,29 +6,29 @@ import { retryUntilSuccess } from "../../support/cluster/grow.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { Seaweed, s3Keys } from "./seaweed.ts";
 
-export interface Place {
+export interface FaultyTarget {
   /** The value for `--backup-to`. */
   readonly name: string;
   /** Makes accesses to the target fail or hang. */
   fail(): Promise<void>;
-  mend(): Promise<void>;
+  recover(): Promise<void>;
   close(): Promise<void>;
 }
 
 /** Description of each kind for the report. */
-export const placeKinds = {
+export const targetKinds = {
   folder: "an intermittently unavailable directory",
   disk: "an intermittently full disk",
   s3: "S3",
 } as const;
 
-export type PlaceKind = keyof typeof placeKinds;
+export type TargetKind = keyof typeof targetKinds;
 
-export const openPlace = (kind: PlaceKind, dir: string): Promise<Place> =>
+export const openFaultyTarget = (kind: TargetKind, dir: string): Promise<FaultyTarget> =>
   ({ folder: openDir, disk: openDisk, s3: openBucket })[kind](dir);
 
 /** A directory that fails like an unmounted disk. */
-async function openDir(dir: string): Promise<Place> {
+async function openDir(dir: string): Promise<FaultyTarget> {
   const [mount, away] = [join(dir, "mount"), join(dir, "away")];
   mkdirSync(mount, { recursive: true });
   return {
@@ -37,7 +37,7 @@ async function openDir(dir: string): Promise<Place> {
       renameSync(mount, away);
       writeFileSync(mount, "");
     },
-    async mend() {
+    async recover() {
       rmSync(mount);
       renameSync(away, mount);
     },
@@ -47,12 +47,12 @@ async function openDir(dir: string): Promise<Place> {
 
 const diskBytes = 256 * 1024 * 1024;
 
-async function openDisk(dir: string): Promise<Place> {
+async function openDisk(dir: string): Promise<FaultyTarget> {
   const disk = await SmallDisk.mount(dir, diskBytes);
   return {
     name: join(dir, "backups"),
     fail: () => disk.fill(0),
-    mend: () => disk.free(),
+    recover: () => disk.free(),
     close: () => disk.unmount(),
   };
 }
@@ -63,12 +63,12 @@ const bucket = "backups";
  * A SeaweedFS bucket that fails by killing the server. Members and this process locate it through environment
  * variables.
  */
-async function openBucket(dir: string): Promise<Place> {
+async function openBucket(dir: string): Promise<FaultyTarget> {
   const server = await Seaweed.start(dir);
   return {
     name: await createBucket(server.s3Port),
     fail: () => server.kill(),
-    mend: () => server.start(),
+    recover: () => server.start(),
     close: () => server.kill(),
   };
 }
