@@ -58,13 +58,13 @@ async function again(test: string, report: Report, start: (pattern: string) => P
 
 async function runTests(options: {
   readonly program: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly server: string;
   readonly pattern: string | undefined;
   /** Gets all verdicts but failures. */
   readonly report: Report | undefined;
 }): Promise<Run> {
-  const { program, folder: dir, server, pattern, report } = options;
+  const { program, dir, server, pattern, report } = options;
   const args = ["-test.v", "-test.timeout=20m", ...(pattern === undefined ? [] : [`-test.run=${pattern}`])];
   const failed: string[] = [];
   let isWhole = false;

@@ -21,7 +21,7 @@ export interface MoveSuite {
 
 /** One member that is started again and again on the same folder and ports, by either program. */
 interface Place {
-  readonly folder: string;
+  readonly dir: string;
   readonly clientPort: number;
   readonly peerPort: number;
   readonly flags?: readonly string[];
@@ -32,7 +32,7 @@ export async function moveChecks({ program, folder: dir, report }: MoveSuite): P
   const etcdctl = await tool("etcdctl");
   const ctl = (server: ServerProcess) => new Ctl(etcdctl, `127.0.0.1:${server.clientPort}`);
   const place: Place = {
-    folder: join(dir, "one"),
+    dir: join(dir, "one"),
     clientPort: await freePort(),
     peerPort: await freePort(),
   };
@@ -51,7 +51,7 @@ export async function moveChecks({ program, folder: dir, report }: MoveSuite): P
     assert.equal(ours.status, 1);
     assert.match(ours.stderr, /is in use: stop the etcd that runs on it first/);
     await theirs.kill();
-    cpSync(join(place.folder, "data"), join(dir, "copy"), { recursive: true });
+    cpSync(join(place.dir, "data"), join(dir, "copy"), { recursive: true });
     const server = await ServerProcess.ready({ program, ...place });
     assert.match(server.log(), /imported the data of an etcd/);
     assert.deepEqual(await stateOf(ctl(server)), state);
@@ -63,7 +63,7 @@ export async function moveChecks({ program, folder: dir, report }: MoveSuite): P
 
   await report.check("etcd starts on what is exported", async () => {
     const to = join(dir, "exported", "data");
-    await mustExec(program, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${place.folder}/data`], {});
+    await mustExec(program, ["utl", "export", `--to-etcd=${to}`, `--data-dir=${place.dir}/data`], {});
     const theirs = await ServerProcess.ready({ program: etcd, ...place, dir: join(dir, "exported") });
     assert.deepEqual(await stateOf(ctl(theirs)), state);
     await fill(theirs, 3);
@@ -105,7 +105,7 @@ async function moveCluster({ program, etcd, folder: dir, ctl }: ClusterMove): Pr
   const places = [0, 1, 2].map((at): Place => {
     mkdirSync(join(dir, `m${at}`), { recursive: true });
     const flags = [`--name=m${at}`, `--initial-cluster=${initial}`];
-    return { folder: join(dir, `m${at}`), clientPort: ports[at]!, peerPort: ports[at + 3]!, flags };
+    return { dir: join(dir, `m${at}`), clientPort: ports[at]!, peerPort: ports[at + 3]!, flags };
   });
   const servers = await Promise.all(places.map((place) => ServerProcess.start({ program: etcd, ...place })));
   await Promise.all(servers.map((server) => server.ready()));
@@ -121,7 +121,7 @@ async function moveCluster({ program, etcd, folder: dir, ctl }: ClusterMove): Pr
   for (const at of [0, 1, 2]) await restart(at, program);
   await fill(servers[1]!, 5);
   for (const at of [0, 1, 2]) {
-    const data = join(places[at]!.folder, "data");
+    const data = join(places[at]!.dir, "data");
     await restart(at, etcd, async () => {
       await mustExec(program, ["utl", "export", `--to-etcd=${data}.back`, `--data-dir=${data}`], {});
       await mustExec("mv", [data, `${data}.ours`], {});

@@ -25,7 +25,7 @@ async function movePromoted(program: string, dir: string): Promise<void> {
   const places = await Promise.all(
     ["first", "second"].map(async (name) => {
       const [clientPort, peerPort] = [await freePort(), await freePort()];
-      return { name, clientPort, peerPort, folder: join(dir, name) };
+      return { name, clientPort, peerPort, dir: join(dir, name) };
     }),
   );
   const ctls = places.map(({ clientPort }) => new Ctl(etcdctl, `127.0.0.1:${clientPort}`));

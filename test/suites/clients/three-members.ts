@@ -34,11 +34,11 @@ export class ThreeMembers {
     const places = await Promise.all(
       ["a", "b", "c"].map(async (name) => {
         const place = {
-          folder: join(dir, name),
+          dir: join(dir, name),
           clientPort: await freePort(),
           peerPort: await freePort(),
         };
-        mkdirSync(place.folder, { recursive: true });
+        mkdirSync(place.dir, { recursive: true });
         return { name, place };
       }),
     );
