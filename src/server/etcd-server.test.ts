@@ -16,7 +16,7 @@ import type { Wal, WalContents } from "../wal/wal.ts";
 import type { BootstrapOptions } from "./bootstrap.ts";
 import { newLog, startTestServer, testSettings } from "./testing/test-server.ts";
 
-/** A log whose disk stands still when the test says so. */
+/** A WAL whose writes stall while `isHeld` is set. */
 class HeldLog {
   isHeld = false;
   #held: (() => void)[] = [];
@@ -46,7 +46,7 @@ describe("etcd server, one member", () => {
       server.cluster.members().map(({ name, clientUrls, peerUrls }) => ({ name, clientUrls, peerUrls })),
       [{ name: "a", clientUrls: ["http://a:2379"], peerUrls: ["http://a:2380"] }],
     );
-    // As in etcd: the members' own entry, the leader's, and the two proposals above.
+    // As in etcd: the initial member entry, the leader's empty entry, and the two proposals above.
     assert.equal(server.raftStatus().appliedIndex, 4);
     assert.equal(server.raftStatus().term, 2);
     assert.equal(server.store.revision, 1);
@@ -91,7 +91,7 @@ describe("etcd server, one member", () => {
     };
     const before = await startTestServer({ openWal: openLog });
     for (let i = 0; i < 20; i++) await before.put("k", `${i}`);
-    // What was agreed on last is written down with the next entries.
+    // The commit index is persisted only with later entries, so it may lag.
     last.hardState = { ...last.hardState!, commit: (entries.length - 5) as RaftIndex };
     let revision = 0;
     await startTestServer({
@@ -114,7 +114,7 @@ describe("etcd server, one member", () => {
     assert.equal(answered, false);
     assert.equal(test.get("k"), undefined);
     let readDone = false;
-    // What is not committed is not seen, and does not hold up reads.
+    // An uncommitted write is invisible and does not delay reads.
     test.server.linearizable(
       () => {
         readDone = true;
@@ -185,7 +185,7 @@ describe("etcd server, one member", () => {
 
   it("counts a request's size as it stands in the log", async () => {
     const test = await startTestServer({ settings: { ...testSettings, maxRequestBytes: 1_000 } });
-    // Around the value are the rest of the put (8 bytes), its place in the entry (3), and the id (13).
+    // The overhead is the rest of the put (8 bytes), its field header in the entry (3) and the ID (13).
     await test.put("k", "x".repeat(976));
     await assert.rejects(test.put("k", "x".repeat(977)), { message: errors.requestTooLarge.text });
   });
@@ -255,7 +255,7 @@ describe("leases of one member", () => {
     };
     await test.grant(7n, 20);
     await test.put("a", "1", 7n as LeaseId);
-    // By then the log says that half of the time is over, so that a renewal has to be written down.
+    // By then a checkpoint records that half of the TTL has passed, so a renewal needs a log write.
     await test.pass(12_000);
     await holdFor(60_000);
     assert.equal(test.get("a"), "1");
@@ -263,7 +263,7 @@ describe("leases of one member", () => {
     const renewal = test.keepAlive(7n);
     await pause;
     assert.equal(await renewal, 20);
-    // An election timeout passes before the pause is noticed.
+    // The stall is detected only after one election timeout.
     await test.pass(18_500);
     assert.equal(test.get("a"), "1");
     await test.pass(2_000);
@@ -352,7 +352,7 @@ describe("the end of a server", () => {
       await test.propose(requestKinds.txn, new Uint8Array(0), request);
     }
     await test.pass(200);
-    // From now on a step of the deletion is all that fits into a turn.
+    // From here on, only one step of the deletion fits into an event-loop iteration.
     test.clock.costOfLookMs = 10;
     test.server.propose(
       { kind: requestKinds.deleteRange, bytes: new Uint8Array(0), request: deleteAll },
@@ -381,7 +381,7 @@ describe("the end of a server", () => {
     const test = await startTestServer();
     await test.put("k", "1");
     const stopped = test.server.stop();
-    // It gives itself a second to hand leadership over.
+    // The server allows one second for the leadership transfer.
     await test.pass(1000);
     await stopped;
     assert.equal(test.clock.pendingTimers, 0);
@@ -395,7 +395,7 @@ describe("the end of a server", () => {
       }
     }
     const backend = new FullBackend({});
-    // Nothing is written before it has to be.
+    // These limits defer all backend writes until shutdown.
     const storeLimits = { generationBytes: 1e6, generationDelayMs: 1e9, overlayBytesMax: 1e7 };
     const test = await startTestServer({ backend, settings: { ...testSettings, storeLimits } });
     await test.pass(200);

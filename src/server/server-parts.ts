@@ -1,4 +1,4 @@
-/** What a server is made of, what it is told, and what follows from that. */
+/** The server's settings and dependencies, and the values derived from the settings. */
 import type { AuthState } from "../auth/auth-state.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import type { Clock } from "../lib/clock.ts";
@@ -29,42 +29,54 @@ export interface EtcdServerSettings {
   readonly maxWals: number;
   readonly maxRequestBytes: number;
   readonly maxTxnOps: number;
-  /** 0 is etcd's default, a negative number no quota. */
+  /** 0 selects etcd's default; a negative value disables the quota. */
   readonly quotaBackendBytes: number;
   readonly storeLimits: StoreWriterLimits;
   /** `--watch-progress-notify-interval`. */
   readonly watchProgressIntervalMs: number;
-  /** Log growth that makes a snapshot due before `snapshotCount` is reached. */
+  /** WAL growth that triggers a snapshot before `snapshotCount` is reached. */
   readonly logBytesMax: number;
-  /** Limit of the store's cache of hot values. */
+  /** Size limit of the store's cache of hot values. */
   readonly cacheBytes: number;
-  /** Limit of what the store keeps of large ranges. */
+  /** Size limit of the store's row cache for large ranges. */
   readonly rowCacheBytes: number;
   /** `--strict-reconfig-check`. */
   readonly strictReconfigCheck: boolean;
-  /** `--initial-election-tick-advance`: a member that has found others does not wait a whole timeout for a leader. */
+  /** `--initial-election-tick-advance`: shortens the first election timeout once a peer is connected. */
   readonly initialElectionTickAdvance: boolean;
-  /** Undefined: the members' data is never compared. */
+  /** Undefined disables hash comparison between members. */
   readonly corruption?: CorruptionSettings | undefined;
-  /** Undefined: compactions do not rest. */
+  /** If undefined, compaction does not sleep between batches. */
   readonly compactionPace?: CompactionPaceSettings | undefined;
-  /** `--downgrade-check-time`: how often the leader looks whether a downgrade is done; 0 is never. Default: 5 seconds. */
+  /**
+   * `--downgrade-check-time`: interval at which the leader checks whether a downgrade has finished; 0
+   * disables the check. Default: 5 seconds.
+   */
   readonly downgradeCheckMs?: number | undefined;
-  /** The feature gate PriorityRequest: leases can be revoked when there is too much to do for anything else. */
+  /**
+   * The PriorityRequest feature gate: lease revocations are accepted even when other proposals are rejected
+   * for overload.
+   */
   readonly revokesFirst?: boolean | undefined;
-  /** `--warning-apply-duration`: what takes longer to apply is logged. */
+  /** `--warning-apply-duration`: slower applies are logged. */
   readonly warningApplyDurationMs: number;
   /** For `--initial-cluster-state auto`. */
   readonly auto?: AutoSettings | undefined;
-  /** What is kept of the log for backups; asked for whenever the log is trimmed. */
+  /** Returns the part of the WAL that must be retained for backups. Called whenever the WAL is trimmed. */
   readonly logHold?: (() => LogHold) | undefined;
 }
 
 /** The settings of a member that runs with `--initial-cluster-state auto`. */
 export interface AutoSettings extends AutoFlags {
-  /** `--replace-damaged-data`: whether the server ends with an error that names the damage, so that it can be replaced. */
+  /**
+   * `--replace-damaged-data`: on corruption, the server exits with an error that identifies it, so that the
+   * data can be replaced.
+   */
   readonly replacesDamagedData: boolean;
-  /** For initial members that have not seen it yet; undefined if this member was not part of it. */
+  /**
+   * The bootstrap decision, for initial members that have not seen it yet. Undefined if this member did not
+   * take part in it.
+   */
   readonly decision: BootstrapDecision | undefined;
 }
 
@@ -77,7 +89,7 @@ export interface EtcdServerParts {
   readonly wal: Wal;
   readonly stores: StoreSlots;
   readonly room: DiskSpaceMonitor;
-  /** Over the current one of `stores`. */
+  /** The MVCC store on top of `stores.current`. */
   readonly store: MvccStore;
   readonly lessor: Lessor;
   readonly alarms: Alarms;
@@ -87,29 +99,29 @@ export interface EtcdServerParts {
   readonly audit?: AuditLog | undefined;
   readonly cluster: Cluster;
   readonly peers: Peers;
-  /** Members that this one was told of when it joined. */
+  /** The members that this member learned of when it joined. */
   readonly remotes: readonly Member[];
   readonly sha1: Sha1;
-  /** 64 random bits. */
+  /** Returns 64 random bits. */
   readonly random64: () => bigint;
-  /** Something that the server cannot go on after. Called once. */
+  /** Called at most once, on an unrecoverable error. */
   readonly onFatal: (error: Error) => void;
-  /** This member is no part of the cluster any more, and has to stop. Called once. */
+  /** Called at most once, when this member has been removed from the cluster and must stop. */
   readonly onRemoved: () => void;
 }
 
-/** How far the backup is that this member writes. */
+/** Progress of the backup that this member writes. */
 export interface BackupProgress {
-  /** Everything written up to this time can be restored; milliseconds since 1970, 0 for nothing yet. */
+  /** The latest restorable point in time, in Unix milliseconds; 0 if there is none yet. */
   readonly newestMs: number;
-  /** Entries that are applied and not in the backup. */
+  /** Number of applied entries that are not backed up yet. */
   readonly waitingEntries: number;
 }
 
 /** etcd's default quota: 2 GiB. */
 const defaultQuotaBytes = 2 * 1024 ** 3;
 
-/** The quota of the store in bytes; negative if there is none. */
+/** Returns the backend quota in bytes; negative if it is disabled. */
 export const quotaBytes = ({ quotaBackendBytes }: EtcdServerSettings): number =>
   quotaBackendBytes === 0 ? defaultQuotaBytes : quotaBackendBytes;
 
@@ -117,6 +129,9 @@ type Ticks = Pick<EtcdServerSettings, "tickMs" | "electionTicks">;
 
 export const electionTimeoutMs = ({ tickMs, electionTicks }: Ticks): number => tickMs * electionTicks;
 
-/** How long a request may take before it is given up, in milliseconds: as etcd's ReqTimeout. */
+/**
+ * Returns the request timeout in milliseconds.
+ * @see etcd's `ServerConfig.ReqTimeout`
+ */
 export const requestTimeoutMs = ({ tickMs, electionTicks }: Ticks): number =>
   5_000 + 2 * tickMs * electionTicks;

@@ -12,7 +12,10 @@ export class WorkSlots {
     this.#waitingMax = waitingMax;
   }
 
-  /** Rejects with ErrTooManyRequests when too many wait. */
+  /**
+   * Runs `work` when a slot is free.
+   * @throws EtcdError ErrTooManyRequests if the queue is full.
+   */
   async run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#running >= this.#runningMax) {
       if (this.#waiting.length >= this.#waitingMax) throw errors.tooManyRequests();

@@ -48,7 +48,7 @@ describe("a transaction that writes and reads", () => {
     ),
   );
 
-  /** How many keys its range found, for a client that has left or not. */
+  /** Applies the transaction and returns whether it wrote and how many keys its range read. */
   function found(cancelled: boolean): { written: boolean; read: number } {
     const { store, proposals, applier } = makeApplier();
     let read = -1;

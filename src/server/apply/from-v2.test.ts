@@ -45,7 +45,7 @@ const version = { method: "PUT", path: "/0/version", value: "3.5.0" };
 const key = { method: "PUT", path: "/1/old", value: "x" };
 
 describe("an entry of the second API", () => {
-  // An etcd that does not know it is given the same in other words.
+  // For etcd versions without v2 support, the entry is rewritten as its v3 equivalent.
   for (const [kind, made] of [
     ["as etcd 3.5 writes it", (entry: Entry) => entry],
     ["rewritten", withoutV2],

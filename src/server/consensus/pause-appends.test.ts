@@ -1,4 +1,4 @@
-/** A member whose store cannot keep up asks the others for no more, until it has caught up. */
+/** A member whose store cannot keep up pauses appends from the leader until it has caught up. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Generation } from "../../backend/backend.ts";
@@ -6,7 +6,7 @@ import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
 import { noPeers } from "../peers.ts";
 import { startTestServer, testSettings } from "../testing/test-server.ts";
 
-/** Writes when it is let. */
+/** A backend whose writes block between `hold` and `release`. */
 class HeldBackend extends MemoryBackend {
   #gate: PromiseWithResolvers<void> | undefined;
 
@@ -42,7 +42,7 @@ describe("a store that is slow", () => {
     const puts: Promise<unknown>[] = [];
     for (let i = 0; i * 900 < 3 * overlayBytesMax; i++) {
       puts.push(test.put(`key${i}`, "v".repeat(900)));
-      // All at once they would count as one large entry.
+      // Applied together, the puts would count as one large entry.
       await test.pass(1);
     }
     await test.pass(500);

@@ -1,4 +1,4 @@
-/** What a follower sends to a leader that is slower than its clients. */
+/** Tests flow control on a follower whose leader is slower than its clients. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";

@@ -7,7 +7,7 @@ import { Staleness } from "./staleness.ts";
 
 const tickMs = 100;
 
-/** A member whose questions the test answers. */
+/** A member whose ReadIndex probes are answered by the test. */
 function world() {
   let nowMs = 1_000_000;
   const questions: Uint8Array[] = [];
@@ -34,7 +34,7 @@ function world() {
     node,
     staleness,
     questions,
-    /** The process does nothing. */
+    /** Advances time without ticks, as if the process were suspended. */
     halt: (ms: number) => {
       nowMs += ms;
     },
@@ -54,7 +54,7 @@ function world() {
   };
 }
 
-/** One that has just applied all there is. */
+/** A member that has just caught up. */
 function level() {
   const made = world();
   made.pass(tickMs);
@@ -131,7 +131,7 @@ describe("staleness", () => {
       return finish(server.timesOf([server.store.revision as Revision]))[0]!.isUncertain;
     };
     await pass(1_000);
-    // The first one after a start is.
+    // The first revision after startup is always uncertain.
     assert.equal(await isUncertain(), true);
     for (let i = 0; i < 3; i++) {
       await pass(1_500);

@@ -6,7 +6,7 @@ import { type DataDisk, DiskSpaceMonitor } from "./disk-space-monitor.ts";
 
 const MiB = 1024 * 1024;
 
-/** A disk of 1 GiB, of which others take `othersBytes`. */
+/** A 1 GiB disk, of which other processes use `othersBytes`. */
 class TestDisk implements DataDisk {
   readonly dir = "/data";
   readonly reserveBytes = 64 * MiB;
@@ -14,7 +14,7 @@ class TestDisk implements DataDisk {
   reserved = 0;
   hadReserve = false;
   made = 0;
-  /** Why no reserve can be made, if so. */
+  /** If set, `createReserve` throws this error. */
   broken: Error | undefined;
 
   get left(): number {
@@ -92,7 +92,7 @@ describe("room on a disk", () => {
     await waiting;
     await clock.advance(10_000);
     assert.deepEqual(told.slice(0, 3), ["full", "reclaim", "reclaim"]);
-    // Room for the reserve alone would be gone at once.
+    // Space for only the reserve is not enough: the disk would be full again at once.
     disk.othersBytes = 900 * MiB;
     await clock.advance(10_000);
     assert.equal(room.isFull, true);

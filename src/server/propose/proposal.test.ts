@@ -6,7 +6,7 @@ import { EntryType } from "../../lib/raft-entry.ts";
 import type { Wal } from "../../wal/wal.ts";
 import { newLog, startTestServer } from "../testing/test-server.ts";
 
-/** A run of a member from its first start, by a clock that always begins at the same time. Gives the ids of its requests. */
+/** Runs a new member on a clock that always starts at the same time, and returns its request IDs. */
 async function idsOfRun(seed: number): Promise<bigint[]> {
   const ids: bigint[] = [];
   const wal: Wal = {

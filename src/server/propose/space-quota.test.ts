@@ -90,10 +90,10 @@ describe("a member with a quota", () => {
 
   it("applies what was in the log already, and answers that there is no space once there is an alarm", async () => {
     const test = await withQuota(5_000);
-    // All in one turn: at the door there was room for each.
+    // All are proposed in one event-loop iteration, so each passes the admission check.
     const puts = Array.from({ length: 10 }, (_, i) => test.put(`key${i}`, "x".repeat(500)));
     const ends = Promise.allSettled(puts);
-    await test.pass(100); // the store takes them bit by bit
+    await test.pass(100); // the store admits them gradually
     const refused = (await ends).filter(({ status }) => status === "rejected");
     assert.ok(refused.length > 0 && refused.length < 10, `${refused.length} refused`);
     assert.equal(raised(test).length, 1);

@@ -8,7 +8,7 @@ import { timeoutError } from "./timeout-error.ts";
 
 const ids = [1n, 2n, 3n] as MemberId[];
 
-/** Member 1's view. A request was made at 10,000 ms. */
+/** Returns member 1's timeout error for a request that started at 10,000 ms. */
 function textWith(given: {
   leader: bigint;
   leaderSinceMs?: number;

@@ -26,7 +26,7 @@ class Reader implements SnapshotReader {
   }
 }
 
-/** A server with keys in its store and some more in its overlay. */
+/** Starts a server with keys in both its backend and its overlay. */
 async function serverWithKeys(): Promise<TestServer & { backend: MemoryBackend }> {
   const backend = new MemoryBackend();
   const test = await startTestServer({ backend });
@@ -63,7 +63,7 @@ async function stop(test: TestServer): Promise<void> {
   await stopping;
 }
 
-/** Compacts, and waits as long as a compaction may take. */
+/** Compacts and advances the clock until the compaction is applied. */
 async function compact(test: TestServer, revision: number): Promise<void> {
   const compacted = test.server.compact(revision);
   await test.pass(200);
@@ -238,7 +238,7 @@ describe("a snapshot of a running server", () => {
     await open(test);
     await test.clock.advance(11 * 60_000);
     await test.run();
-    // Those that nobody reads from have given way.
+    // The idle snapshots have been aborted, so a slot is free.
     (await open(test)).close();
     await stop(test);
   });

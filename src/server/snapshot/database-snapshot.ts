@@ -1,8 +1,9 @@
 /**
- * A snapshot of a running store as a database file: everything at one position, sent while the store goes on.
+ * Streams a consistent snapshot of a running store as an etcd database file.
  *
- * What stands still, and for how long: the writing of generations while the small buckets are copied (milliseconds), and
- * the removal of compacted versions until the file is sent or spooled, because both passes have to find the same history.
+ * Two things are paused. Generation writes wait while the small buckets are copied, which takes milliseconds.
+ * Physical compaction waits until the file has been sent or spooled, because both passes over the history
+ * must see the same rows.
  */
 import type { BackendPosition } from "../../backend/backend.ts";
 import { planDatabase } from "../../bbolt/plan-database.ts";
@@ -18,41 +19,46 @@ import { encodeRaftData } from "./raft-data.ts";
 import { type SnapshotChunks, SnapshotSpool } from "./snapshot-spool.ts";
 import { bucketsAt, copyPlainBuckets, type SnapshotBackend } from "./store-buckets.ts";
 
-/** Snapshots that may be under way at once; each keeps compacted versions from being removed. */
+/** Maximum number of open snapshots. Each one blocks physical compaction. */
 const snapshotsMax = 16;
-/** Readers that may wait until one of them is done. */
+/** Maximum number of readers queued for a snapshot slot. */
 const waitingMax = 1000;
-/** A snapshot from which nobody has read for this long is given up when somebody waits for what it holds. */
+/**
+ * A snapshot that has not been read for this long is aborted if it blocks a compaction or all slots are in
+ * use.
+ */
 const idleMsMax = 10 * 60_000;
 
 export interface DatabaseSnapshot {
-  /** What it holds: the position of the backend when it was taken. */
+  /** The backend position at which the snapshot was taken. */
   readonly position: BackendPosition;
   /** Raft's configuration at that position. */
   readonly confState: ConfState;
-  /** What goes with the file to another member. */
+  /** The data of the Raft snapshot that accompanies the file to a peer. */
   readonly raftData: Uint8Array;
-  /** Of the file. */
+  /** Size of the database file. */
   readonly totalBytes: number;
-  /** The file's next bytes, and pauses; done at its end. */
+  /** Yields the file in chunks, interleaved with pauses. */
   readonly chunks: SnapshotChunks;
-  /** Lets go of everything. To be called at the end, whichever way it ended. */
+  /** Releases the snapshot. Must be called whether or not it was read to the end. */
   close(): void;
 }
 
-/** Who asked for a snapshot. */
+/** The consumer of a snapshot. */
 export interface SnapshotReader extends LeaseTimesOption {
-  /** True when nobody waits any more. */
+  /** True once the consumer no longer wants the snapshot. */
   isCancelled(): boolean;
-  /** The snapshot is given up: there will be no more chunks. */
+  /** Called if the snapshot is aborted. No further chunks follow. */
   onGivenUp(error: EtcdError): void;
 }
 
 export interface SnapshotMakerOptions {
   readonly backend: SnapshotBackend;
-  /** Resolves when all that is applied now is in the backend; nothing more is written until it is released. */
+  /** Flushes all applied entries to the backend, then blocks writes until the returned function is called. */
   readonly holdWrites: () => Promise<() => void>;
-  /** Resolves when no compacted versions are being removed; none are until it is released. */
+  /**
+   * Waits for a running physical compaction, then blocks further ones until the returned function is called.
+   */
   readonly holdCompaction: () => Promise<() => void>;
   readonly runSteps: <T>(
     steps: DiskSteps<T>,
@@ -79,7 +85,10 @@ export class SnapshotMaker {
     this.#options = options;
   }
 
-  /** Rejects with etcd's errors. */
+  /**
+   * Opens a snapshot, waiting for a free slot if necessary.
+   * @throws EtcdError
+   */
   async open(reader: SnapshotReader): Promise<DatabaseSnapshot> {
     while (this.#open.size >= snapshotsMax) await this.#turnOf(reader);
     const { monotonicMs } = this.#options;
@@ -120,7 +129,7 @@ export class SnapshotMaker {
     }
   }
 
-  /** To be called now and then: gives up snapshots that nobody reads from, if they are in somebody's way. */
+  /** Call periodically. Aborts idle snapshots if they block a compaction or all slots are in use. */
   tick(nowMs: number): void {
     this.#forgetCancelled();
     const { compactRevision, compactedRevision } = this.#options.backend.position;
@@ -150,7 +159,7 @@ export class SnapshotMaker {
     this.#isSpooling = false;
   }
 
-  /** The server stops. */
+  /** Aborts all open and queued snapshots, on shutdown. */
   stop(): void {
     for (const { turn } of this.#waiting) turn.reject(errors.stopped());
     this.#waiting.clear();
@@ -185,7 +194,10 @@ export class SnapshotMaker {
     };
   }
 
-  /** Rejects when the snapshot is closed or its reader gone: `runSteps` then tells nobody. */
+  /**
+   * Rejects explicitly if the snapshot is closed or its reader has left, because `runSteps` calls neither
+   * callback on cancellation.
+   */
   #run<T>(steps: DiskSteps<T>, hold: SnapshotHold): Promise<T> {
     return new Promise((resolve, reject) => {
       const isCancelled = () => {
@@ -198,7 +210,7 @@ export class SnapshotMaker {
   }
 }
 
-/** What a snapshot holds on to, from when it is asked for to its end. */
+/** The resources that one snapshot holds, from the request until it is closed. */
 class SnapshotHold {
   readonly reader: SnapshotReader;
   readonly #monotonicMs: () => number;
@@ -210,7 +222,7 @@ class SnapshotHold {
   #unsentBytes = 0;
   #closed = false;
   #error: EtcdError | undefined;
-  /** When it was made or last read from. */
+  /** When the snapshot was created or last read. */
   usedMs: number;
 
   constructor(reader: SnapshotReader, monotonicMs: () => number, onClose: () => void) {
@@ -224,7 +236,7 @@ class SnapshotHold {
     return this.#closed || this.reader.isCancelled();
   }
 
-  /** `release` is called when it ends. */
+  /** Calls `release` when the snapshot is closed. */
   keep(release: () => void): void {
     if (this.#closed) release();
     else this.#release = release;

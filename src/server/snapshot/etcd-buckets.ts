@@ -1,4 +1,4 @@
-/** The buckets of etcd's database file, and the rows of "meta" that say how far the data reaches. */
+/** The buckets of etcd's database file, and the keys in "meta" that record the file's position. */
 
 import { leaseBucket } from "../../lease/lessor.ts";
 import { membershipBuckets } from "../../membership/cluster.ts";
@@ -8,7 +8,7 @@ import { alarmBucket } from "../../requests/alarm/alarms.ts";
 /** The history of all keys. */
 export const keyBucket = "key";
 
-/** The others, whose rows our store keeps as they are. */
+/** All other buckets. The store keeps their rows unchanged. */
 export const plainBuckets: readonly string[] = [
   alarmBucket,
   "auth",
@@ -21,16 +21,16 @@ export const plainBuckets: readonly string[] = [
   metaBucket,
 ];
 
-/** Those that say who is in the cluster. */
+/** The buckets that record cluster membership. */
 export const memberBuckets: ReadonlySet<string> = new Set([
   membershipBuckets.members,
   membershipBuckets.removed,
 ]);
 
-/** etcd makes all of them at its first start. In order of their names, as the file wants them. */
+/** etcd creates all of these on first start. Sorted by name, as the file format requires. */
 export const allBuckets: readonly string[] = [...plainBuckets, keyBucket].sort();
 
-/** Rows of "meta" that our store has as its position, not as rows. */
+/** Keys in "meta" that the store keeps in its position instead of as rows. */
 export const positionKeys = {
   index: "consistent_index",
   term: "term",

@@ -1,4 +1,4 @@
-/** How far a database file reaches: some rows of its bucket "meta". */
+/** Reads the position of a database file from its "meta" bucket. */
 import type { BucketRoot, DatabaseFile } from "../../bbolt/database-file.ts";
 import { readLeaves } from "../../bbolt/read-rows.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
@@ -8,24 +8,27 @@ import { positionKeys } from "./etcd-buckets.ts";
 import { decodeNumber, decodeRevisionKey } from "./revision-key.ts";
 
 export interface FilePosition {
-  /** The last entry whose effects are all in; 0 if it does not say. */
+  /** Index of the last fully applied entry; 0 if the file does not record it. */
   readonly index: RaftIndex;
   readonly term: Term;
-  /** 0: there was no compaction. */
+  /** 0 if there has been no compaction. */
   readonly scheduledCompaction: number;
   readonly finishedCompaction: number;
-  /** Undefined in files of etcd 3.5 and older. */
+  /** Undefined in files from etcd 3.5 and earlier. */
   readonly storageVersion: string | undefined;
 }
 
 const names: ReadonlySet<string> = new Set(Object.values(positionKeys));
 
-/** Whether a row of "meta" is part of the position, and so no row of our store. */
+/** Whether a key in "meta" belongs to the position and is therefore not stored as a row. */
 export function readsAsPosition(key: Uint8Array): boolean {
   return names.has(toBinaryKey(key));
 }
 
-/** Rejects with a BboltCorruptError, or an Error if the file is of an etcd that is newer than this program. */
+/**
+ * Reads the position from the "meta" bucket at `root`.
+ * @throws BboltCorruptError
+ */
 export async function readPosition(file: DatabaseFile, root: BucketRoot | undefined): Promise<FilePosition> {
   const found = new Map<string, { page: number; value: Uint8Array }>();
   if (root !== undefined) {
@@ -52,7 +55,7 @@ export async function readPosition(file: DatabaseFile, root: BucketRoot | undefi
   };
 }
 
-/** Throws if the file was written by an etcd whose data this program may not understand. */
+/** Throws if the file's storage version is newer than this binary supports. */
 export function refuseNewerVersion(path: string, version: string | undefined): void {
   const found = minorOf(version ?? "");
   const own = minorOf(storageVersion);
@@ -63,7 +66,7 @@ export function refuseNewerVersion(path: string, version: string | undefined): v
   );
 }
 
-/** "3.7.0" as a number that compares: 3007. */
+/** Converts a version to a comparable number: "3.7.0" becomes 3007. */
 function minorOf(version: string): number | undefined {
   const parts = /^(\d+)\.(\d+)\./.exec(version);
   return parts ? Number(parts[1]) * 1000 + Number(parts[2]) : undefined;

@@ -1,9 +1,12 @@
-/** One row of etcd's database file. */
+/** Reads a single row from etcd's database file. */
 import type { DatabaseFile } from "../../bbolt/database-file.ts";
 import { readBuckets, readLeaves } from "../../bbolt/read-rows.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 
-/** Goes over the rows of `bucket` until it is found, so for small buckets. Rejects with a BboltCorruptError. */
+/**
+ * Finds `key` with a linear scan, so use it only for small buckets.
+ * @throws BboltCorruptError
+ */
 export async function readFileRow(
   file: DatabaseFile,
   bucket: string,

@@ -1,4 +1,4 @@
-/** Rows of a database file as rows of our store, checked. */
+/** Validates the rows of a database file and converts them to rows of the store. */
 import { authBuckets, authRevisionKey } from "../../auth/auth-state.ts";
 import type { Version } from "../../backend/backend.ts";
 import type { DatabaseFile } from "../../bbolt/database-file.ts";
@@ -11,13 +11,13 @@ import { toBinaryKey } from "../../lib/binary-key.ts";
 import { noLease, type Revision } from "../../lib/ids.ts";
 import { decodeRevisionKey, type RevisionKey } from "./revision-key.ts";
 
-/** What the store keeps of a transaction's order has 32 bits. */
+/** The store keeps sub-revisions in 32 bits. */
 const subMax = 0xffff_ffff;
 const noBytes = new Uint8Array(0);
 
 /**
- * The row that etcdutl leaves when it is told to bump the revision: the empty key, which no client can write, without a
- * value. It counts in HashKV, so it has to be kept.
+ * Returns the row that etcdutl writes to bump the revision: the empty key, which no client can write, without
+ * a value. HashKV includes it, so it must be kept.
  */
 export function bumpedTo(revision: Revision): Version {
   return {
@@ -31,7 +31,10 @@ export function bumpedTo(revision: Revision): Version {
   };
 }
 
-/** A row of the bucket "key". Throws a BboltCorruptError. */
+/**
+ * Decodes a row of the "key" bucket.
+ * @throws BboltCorruptError
+ */
 export function versionOf(file: DatabaseFile, page: number, { key, value }: Row): Version {
   const place = decodeRevisionKey(key) ?? file.fail(page, "a row of bucket key has no revision for its key");
   const { main, sub, isTombstone } = place;
@@ -66,8 +69,10 @@ function nameOf({ main, sub }: RevisionKey): string {
   return `row ${main}_${sub} of bucket key`;
 }
 
-/** Throws a BboltCorruptError for a lease or an auth revision that could not be loaded; a server would end at its start
- * because of it. */
+/**
+ * Validates lease rows and the auth revision, because an invalid one would make the server fail at startup.
+ * @throws BboltCorruptError
+ */
 export function checkPlainRow(file: DatabaseFile, page: number, bucket: string, { key, value }: Row): void {
   if (bucket === authBuckets.auth && toBinaryKey(key) === authRevisionKey && value.length !== 8)
     file.fail(page, `an auth revision of ${value.length} bytes`);

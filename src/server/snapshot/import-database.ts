@@ -1,6 +1,6 @@
 /**
- * Fills an empty store from etcd's database file, a piece at a time. Until the last piece is in, the store says that it
- * has applied nothing.
+ * Imports etcd's database file into an empty store, in batches. The store's applied index stays 0 until the
+ * last batch is written.
  */
 import { isFirstRevision } from "../../auth/auth-state.ts";
 import type { Backend, Generation, MetaChange, Version } from "../../backend/backend.ts";
@@ -14,24 +14,24 @@ import { type FilePosition, readPosition, readsAsPosition, refuseNewerVersion } 
 import { bumpedTo, checkPlainRow, versionOf } from "./file-rows.ts";
 import { type LeaseTimesOption, valueInCopy } from "./lease-times.ts";
 
-/**
- * The bytes and rows that a piece has at most, roughly. Large pieces are quicker, because the store sorts each by
- * key.
- */
+/** Approximate limits of one batch. Large batches are faster, because the store sorts each one by key. */
 const pieceBytes = 4 * 1024 * 1024;
 const pieceRows = 20_000;
-/** Pieces that are being written while the next is read. */
+/** Batches that may be in flight to the backend while the next one is read. */
 const piecesInFlight = 2;
 
 export interface ImportOptions extends LeaseTimesOption {
-  /** The position in the log that the store gets; the file's own unless given. */
+  /** The applied index and term to give the store. Default: those of the file. */
   readonly index?: RaftIndex;
   readonly term?: Term;
-  /** Buckets whose rows are left out. */
+  /** Buckets to skip. */
   readonly leaveOut?: ReadonlySet<string>;
-  /** Rows that are put in, in place of the file's if it has them. */
+  /** Additional rows. They replace rows of the file with the same key. */
   readonly rows?: readonly MetaChange[];
-  /** Added to the newest version's revision; all up to there then counts as compacted. Default 0: neither. */
+  /**
+   * Amount to add to the latest revision; all earlier revisions are then marked compacted. Default: 0, which
+   * does neither.
+   */
   readonly bumpRevision?: number;
 }
 
@@ -40,14 +40,17 @@ export interface Imported {
   readonly term: Term;
   readonly revision: Revision;
   readonly compactRevision: Revision;
-  /** Versions of keys. */
+  /** Number of key versions imported. */
   readonly versions: number;
-  /** Buckets of the file that etcd 3.7 does not have. */
+  /** Buckets in the file that etcd 3.7 does not define. */
   readonly ignoredBuckets: readonly string[];
 }
 
-/** Rejects with a BboltCorruptError for a damaged file, and with the backend's errors. What is in the store then is of no
- * use. The store is readable and up to date at the end; durable it is after `sync`. */
+/**
+ * Imports `file` into `backend`. Afterwards the store is complete and readable, but it is durable only after
+ * `sync`. After an error the store is unusable.
+ * @throws BboltCorruptError if the file is corrupt. Backend errors are passed through.
+ */
 export async function importDatabase(
   file: DatabaseFile,
   backend: Pick<Backend, "write">,
@@ -74,8 +77,10 @@ export async function importDatabase(
   return { ...last, versions, ignoredBuckets: [...buckets.keys()].filter((name) => !known.has(name)) };
 }
 
-/** etcd's rule for the revision of a file: that of its newest row, or of a compaction if that is newer. A revision that
- * was bumped counts as compacted. */
+/**
+ * As in etcd, the revision of a file is that of its latest row, or the compact revision if that is higher. A
+ * bumped revision counts as compacted.
+ */
 function lastPosition(position: FilePosition, newest: Revision, options: ImportOptions) {
   const { scheduledCompaction, finishedCompaction } = position;
   const { bumpRevision = 0, index = position.index, term = position.term } = options;
@@ -95,9 +100,9 @@ async function importRows(
       if (isBucket) file.fail(page, `a bucket in bucket ${bucket}`);
       if (bucket === metaBucket && readsAsPosition(key)) continue;
       checkPlainRow(file, page, bucket, { key, value });
-      // Not a view of the page: a store in memory would keep all of it.
+      // Copy the value: a view would make an in-memory store retain the entire page.
       const change = { bucket, key: toBinaryKey(key), value: valueInCopy(bucket, value.slice(), options) };
-      // A member that has always been there has no such row, and Hash is to be the same on both.
+      // A member that never imported a snapshot has no such row, and Hash must be equal on both.
       if (!isFirstRevision(change)) await pieces.addRow(change);
     }
   }
@@ -112,14 +117,14 @@ async function importVersions(file: DatabaseFile, root: BucketRoot, pieces: Piec
   }
 }
 
-/** Gathers rows into generations and writes them. */
+/** Batches rows into generations and writes them. */
 class Pieces {
   readonly #backend: Pick<Backend, "write">;
   #versions: Version[] = [];
   #meta: MetaChange[] = [];
   #bytes = 0;
   #inFlight: Promise<void>[] = [];
-  /** The revision of the newest version; 0 when there is none. */
+  /** Revision of the latest version added; 0 if there is none. */
   newest = 0;
   versions = 0;
 
@@ -132,7 +137,7 @@ class Pieces {
     if (this.#meta.length >= pieceRows) await this.#write();
   }
 
-  /** A promise when there is something to wait for. A revision is never cut in two. */
+  /** Returns a promise if the caller must wait. A revision is never split across batches. */
   addVersion(version: Version): Promise<void> | undefined {
     const full = this.#bytes >= pieceBytes || this.#versions.length >= pieceRows;
     const waiting = full && version.modRevision !== this.newest ? this.#write() : undefined;
@@ -143,7 +148,7 @@ class Pieces {
     return waiting;
   }
 
-  /** Writes what is left, with the position. */
+  /** Writes the remaining rows together with the final position. */
   async finish(last: {
     readonly index: RaftIndex;
     readonly term: Term;
@@ -176,7 +181,7 @@ class Pieces {
       ...position,
       isImport: true,
     });
-    // Waited for below, or at the end; until then a failure is nobody's.
+    // The promise is awaited below or in `finish`. Avoid an unhandled rejection until then.
     written.catch(() => {});
     this.#inFlight.push(written);
     this.#versions = [];

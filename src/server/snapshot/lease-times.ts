@@ -1,17 +1,17 @@
 /**
- * What a copy of a store says of leases. How much is left of them counts for a cluster that runs, where they can be renewed:
- * so a member gets it from its leader. Any other copy is used by nobody knows when, and nobody can renew a lease until then:
- * there each has the full time that was granted.
+ * Lease TTLs in a snapshot. Remaining TTLs are meaningful only in a running cluster, where clients can renew,
+ * so they are kept when a leader sends a snapshot to a member. Any other snapshot is restored at an unknown
+ * time, before which no client can renew, so each lease in it gets its full granted TTL.
  */
 import { withFullTime } from "../../codec/lease-row.ts";
 import { leaseBucket } from "../../lease/lessor.ts";
 
 export interface LeaseTimesOption {
-  /** The copy is for a member of a cluster that runs. */
+  /** Keep remaining TTLs, because the snapshot is for a member of a running cluster. */
   readonly keepsLeaseTimes?: boolean;
 }
 
-/** The value that a row of a bucket has in a copy. */
+/** Returns the value that a row has in a snapshot. */
 export function valueInCopy(
   bucket: string,
   value: Uint8Array,

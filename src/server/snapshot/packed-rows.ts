@@ -1,6 +1,6 @@
 /**
- * Rows held in few large buffers: a row costs its bytes and eight more, and not two objects. For the leases of a store
- * while a snapshot is sent, of which there may be a million.
+ * Stores rows in a few large buffers, with 8 bytes of overhead per row instead of two objects. Holds a
+ * store's leases, possibly a million, while a snapshot is sent.
  */
 import type { Row } from "../../bbolt/database-source.ts";
 
@@ -28,7 +28,7 @@ export class PackedRows {
     this.count++;
   }
 
-  /** In the order in which they were added, a block at a time. The bytes are views. */
+  /** Yields the rows in insertion order, one block at a time. Keys and values are views into the block. */
   *batches(): Generator<Row[], void, undefined> {
     for (const { bytes, view, used } of this.#blocks) {
       const rows: Row[] = [];

@@ -1,6 +1,7 @@
 /**
- * The data of Raft's snapshot that goes with a database file: the members. Our own kind reads them from the file. An etcd up
- * to 3.6 ends without this data, and one of 3.5 has the URLs and the role that a member has now only here.
+ * The data of the Raft snapshot that accompanies a database file: the membership. etclite can read it from
+ * the file itself, but etcd 3.6 and earlier exit without this data, and etcd 3.5 records a member's current
+ * URLs and role only here.
  */
 import type { MetaChange } from "../../backend/backend.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
@@ -10,7 +11,7 @@ import { fromUtf8, memberFromRow, memberToJson } from "../../membership/member.t
 import { membersFromV2Store, membersToV2Store } from "../../membership/v2-store.ts";
 import type { PackedRows } from "./packed-rows.ts";
 
-/** `copies` are the rows of the small buckets. */
+/** Encodes the membership in v2 store format. `copies` holds the rows of the small buckets. */
 export function encodeRaftData(copies: ReadonlyMap<string, PackedRows>): Uint8Array {
   const rowsOf = (bucket: string): [key: string, value: Uint8Array][] =>
     [...copies.get(bucket)!.batches()].flat().map(({ key, value }) => [toBinaryKey(key), value]);
@@ -24,7 +25,10 @@ export function encodeRaftData(copies: ReadonlyMap<string, PackedRows>): Uint8Ar
   return new TextEncoder().encode(json);
 }
 
-/** Makes an empty cluster the one that `data` holds. Gives its rows. Throws if `data` is something else. */
+/**
+ * Loads the membership in `data` into an empty cluster and returns the rows to store. Throws if `data` is
+ * malformed.
+ */
 export function loadRaftData(cluster: Cluster, data: Uint8Array): MetaChange[] {
   const { members, removed } = membersFromV2Store(new TextDecoder().decode(data));
   const rows = [
@@ -33,6 +37,6 @@ export function loadRaftData(cluster: Cluster, data: Uint8Array): MetaChange[] {
     ),
     ...removed.flatMap((nodeId) => cluster.apply({ type: ConfChangeType.removeNode, nodeId, context: "" })),
   ];
-  // There is nothing yet that could be deleted.
+  // Drop deletions: the store is still empty.
   return rows.filter(({ value }) => value !== undefined);
 }

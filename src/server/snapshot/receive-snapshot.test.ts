@@ -16,7 +16,7 @@ import { openBytes, snapshotOf } from "./testing/snapshot-file.ts";
 const secondMs = 1000;
 const startMs = Date.UTC(2026, 0, 1);
 
-/** A member's store with its record: a put every other second. */
+/** A member's store with a revision time index, written every two seconds. */
 function member(clock: { nowMs: number }) {
   const backend = new MemoryBackend();
   const storeOf = () => new MvccStore({ backend, leases: { has: () => false } });
@@ -70,7 +70,7 @@ describe("a leader's snapshot", () => {
       const { revision, isUncertain } = times.at(ms);
       return { revision, isUncertain };
     };
-    // The first put makes revision 2.
+    // The first put creates revision 2.
     assert.deepEqual(at(startMs + 2 * secondMs), { revision: 2, isUncertain: false });
     assert.deepEqual(at(startMs + 2999 * secondMs), { revision: 1500, isUncertain: false });
     assert.deepEqual(at(installedMs - secondMs), { revision: 1501, isUncertain: true });

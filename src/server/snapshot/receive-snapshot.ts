@@ -1,7 +1,7 @@
 /**
- * Takes a leader's snapshot: fills the next store from the file that came with it, makes that durable, and only then tells
- * Raft. What Raft then wants installed is there already, so between the mark in the log and the new store in use there
- * is nothing that can fail; and a crash in between is made good at the next start (see bootstrap.ts).
+ * Receives a leader's snapshot. The next store is filled from the database file and synced before Raft sees
+ * the message. Nothing can therefore fail between writing the snapshot record to the WAL and switching
+ * stores, and a crash in between is recovered at the next start (see bootstrap.ts).
  */
 
 import type { DatabaseFile } from "../../bbolt/database-file.ts";
@@ -25,7 +25,7 @@ import type { StoreSlots } from "./store-slots.ts";
 export interface IncomingSnapshot {
   /** Raft's MsgSnap. */
   readonly message: Message;
-  /** Opens the database file, which is complete and was checked against its checksum, if it has one. */
+  /** Opens the database file. It is complete, and its checksum, if any, has been verified. */
   open(): Promise<DatabaseFile>;
 }
 
@@ -34,17 +34,20 @@ export interface SnapshotReceiverOptions {
   readonly node: RawNode;
   readonly logger: Logger;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
-  /** Resolves when no snapshot of this member's own is being noted in the log; none is until it is released. */
+  /**
+   * Waits until no local snapshot record is being written, and blocks new ones until the returned function is
+   * called.
+   */
   readonly holdTrimmer: () => Promise<() => void>;
-  /** Gives Raft the message and carries out at once what comes of it. */
+  /** Steps the message into Raft and processes the result synchronously. */
   readonly step: (message: Message) => void;
 }
 
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
-  /** One at a time, until it is installed or dropped. */
+  /** Set until the current snapshot is installed or dropped. Only one is handled at a time. */
   #busy = false;
-  /** What the next store was filled with, while Raft decides about it. */
+  /** Metadata of the snapshot in the next store, while Raft decides whether to accept it. */
   #offered: SnapshotMark | undefined;
   #accepted = false;
 
@@ -52,8 +55,10 @@ export class SnapshotReceiver {
     this.#options = options;
   }
 
-  /** Resolves when Raft has been told, whatever it makes of it. Rejects when the file cannot be used, or another snapshot is
-   * under way. */
+  /**
+   * Resolves once the snapshot has been offered to Raft, whether or not Raft accepts it. Rejects if the file
+   * is unusable or another snapshot is in progress.
+   */
   async receive({ message, open }: IncomingSnapshot): Promise<void> {
     const { node, logger, stores, step } = this.#options;
     const mark = message.snapshot?.metadata;
@@ -73,7 +78,7 @@ export class SnapshotReceiver {
       await this.#offer(message, mark);
     } finally {
       if (!this.#accepted) {
-        // What cannot be removed now is removed before the next store is made.
+        // If the removal fails, it is repeated before another next store is created.
         await stores.dropNext().finally(() => {
           this.#busy = false;
         });
@@ -81,7 +86,7 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Raft wants this snapshot: it is about to be noted in the log, and then installed. */
+  /** Call when Raft has accepted the snapshot, before its snapshot record is written and it is installed. */
   accept(mark: SnapshotMark): void {
     const offered = this.#offered;
     const isOffered = offered?.index === mark.index && offered.term === mark.term;
@@ -89,7 +94,7 @@ export class SnapshotReceiver {
     this.#accepted = true;
   }
 
-  /** What was accepted is the store in use now. */
+  /** Call when the accepted snapshot has become the current store. */
   installed(): void {
     this.#busy = false;
   }
@@ -119,7 +124,7 @@ export class SnapshotReceiver {
 
   async #offer(message: Message, mark: SnapshotMark): Promise<void> {
     const { holdTrimmer, step } = this.#options;
-    // A mark of this member's own, older than this one, must not come behind it in the log.
+    // An older local snapshot record must not follow this one in the WAL.
     const release = await holdTrimmer();
     this.#offered = mark;
     try {
@@ -131,7 +136,7 @@ export class SnapshotReceiver {
   }
 }
 
-/** Takes the members from the data beside the file, where an etcd 3.5 has them as they are now. */
+/** Takes the membership from the Raft snapshot data, the only place where etcd 3.5 keeps it up to date. */
 function withMembers(options: ImportOptions, data: Uint8Array): ImportOptions {
   const cluster = new Cluster(0n as ClusterId, noMember, 0);
   return {

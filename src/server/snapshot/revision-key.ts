@@ -1,6 +1,7 @@
 /**
- * The keys of etcd's bucket "key": a revision, so that the bucket is the history in order. Main revision and place in the
- * transaction, 8 bytes each, most significant first, "_" between them; a "t" behind them marks a deletion.
+ * Keys of etcd's "key" bucket. Each is a revision, so the bucket holds the history in order. The layout is
+ * the main revision (8 bytes, big-endian), "_", the sub-revision (8 bytes, big-endian), and a trailing "t"
+ * for a tombstone.
  */
 
 export const revisionKeyBytes = 17;
@@ -25,7 +26,7 @@ export function encodeRevisionKey(main: number, sub: number, isTombstone = false
   return bytes;
 }
 
-/** Undefined for what is no such key, or has a number that is not a safe integer. */
+/** Returns undefined if the key is malformed or a number is not a safe integer. */
 export function decodeRevisionKey(bytes: Uint8Array): RevisionKey | undefined {
   const isTombstone = bytes.length === tombstoneKeyBytes;
   if (!isTombstone && bytes.length !== revisionKeyBytes) return undefined;
@@ -35,14 +36,14 @@ export function decodeRevisionKey(bytes: Uint8Array): RevisionKey | undefined {
   return Number.isSafeInteger(main) && Number.isSafeInteger(sub) ? { main, sub, isTombstone } : undefined;
 }
 
-/** 8 bytes, most significant first: how etcd keeps an index or a term. */
+/** Encodes an index or term as etcd does: 8 bytes, big-endian. */
 export function encodeNumber(value: number): Uint8Array {
   const bytes = new Uint8Array(8);
   writeNumber(bytes, 0, value);
   return bytes;
 }
 
-/** Undefined if it is not 8 bytes, or not a safe integer. */
+/** Returns undefined unless `bytes` is 8 bytes long and encodes a safe integer. */
 export function decodeNumber(bytes: Uint8Array): number | undefined {
   const value = bytes.length === 8 ? readNumber(bytes, 0) : Number.NaN;
   return Number.isSafeInteger(value) ? value : undefined;

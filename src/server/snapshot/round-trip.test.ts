@@ -19,7 +19,9 @@ import { openBytes, snapshotOf } from "./testing/snapshot-file.ts";
 
 const latin1 = (bytes: Uint8Array) => Buffer.from(bytes).toString("latin1");
 
-/** Keys, leases and rows of other buckets, some of it compacted, some of that removed. */
+/**
+ * Builds a store with random keys, leases and other rows. It may be compacted, logically or also physically.
+ */
 async function randomStore(seed: number): Promise<{ backend: Backend; maker: HistoryMaker }> {
   const random = new Prng(seed);
   const backend = new MemoryBackend();
@@ -81,7 +83,7 @@ describe("a store as a database file", () => {
       const imported = await importDatabase(file, again);
       assert.deepEqual(historyOf(again), historyOf(backend), `seed ${seed}`);
       assert.deepEqual(metaOf(again), metaOf(backend), `seed ${seed}`);
-      // What is still to be removed is not known to be gone.
+      // An imported store does not assume that physical compaction has finished.
       assert.deepEqual(again.position, { ...position, compactedRevision: 0 });
       assert.equal(imported.revision, position.revision);
       assert.equal(imported.versions, historyOf(backend).length);
@@ -110,7 +112,7 @@ describe("a store as a database file", () => {
     };
     const member = { keepsLeaseTimes: true };
     assert.equal(await remainingAfter(member, member), 5);
-    // A file of ours that another program restores, and one of another program that we do.
+    // An exported file that another tool restores, and another tool's file that etclite restores.
     assert.equal(await remainingAfter({}, member), 0);
     assert.equal(await remainingAfter(member, {}), 0);
   });
@@ -135,7 +137,7 @@ describe("a store as a database file", () => {
   it("has the members as Raft has them, whatever their rows say", async () => {
     const backend = new MemoryBackend();
     const maker = new HistoryMaker();
-    // One that votes, one that was promoted, and one that was removed.
+    // A voter, a promoted learner and a removed member.
     maker.meta("members", "a", '{"peerURLs":["http://a:2380"],"id":10}');
     maker.meta("members", "b", '{"id":11,"peerURLs":["http://b:2380"],"isLearner":true}');
     maker.meta("members", "c", '{"id":12,"peerURLs":["http://c:2380"]}');
@@ -244,7 +246,7 @@ describe("importing", () => {
   it("goes on from a compaction that is newer than every row", async () => {
     const source = new MemoryBackend();
     const maker = new HistoryMaker().put("a").delete("a");
-    // A revision that was bumped has no row of its own.
+    // A bumped revision has no row of its own.
     maker.revision = 4;
     await source.write(maker.compactTo(4).generation());
     await source.compact(rev(4));

@@ -15,7 +15,7 @@ it("sends a member that cannot take a snapshot one less and less often", async (
     logger: silentLogger,
     open: () => Promise.reject(new Error("no space left")),
     peers: { sendSnapshot: () => {} },
-    // Raft asks for the next attempt when it hears of this one.
+    // Raft requests the next attempt as soon as a failure is reported.
     report: () => {
       failedAtMs.push(clock.monotonicMs());
       sender.send(message);

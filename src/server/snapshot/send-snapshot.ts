@@ -1,4 +1,7 @@
-/** Sends the store to a member that needs entries which are gone. Raft says to whom; every attempt is reported to it. */
+/**
+ * Sends a snapshot to a member that needs compacted log entries. Raft chooses the recipient and is notified
+ * of the result of every attempt.
+ */
 import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import type { MemberId } from "../../lib/ids.ts";
@@ -16,21 +19,26 @@ export interface SnapshotSenderOptions {
   readonly report: (to: MemberId, ok: boolean) => void;
 }
 
-/** After a second failure in a row Raft hears of it so much later, then twice as late each time: a member that has no room for a
- * snapshot would be sent one after the other. */
+/**
+ * Exponential backoff: from the second consecutive failure on, the report to Raft is delayed. Otherwise a
+ * member without disk space for a snapshot would be sent one after another.
+ */
 const reportDelayMs = 1_000;
 const reportDelayMaxMs = 30_000;
 
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
-  /** How often it failed in a row, for each member. */
+  /** Consecutive failures per member. */
   readonly #failures = new Map<MemberId, number>();
 
   constructor(options: SnapshotSenderOptions) {
     this.#options = options;
   }
 
-  /** `message` is Raft's MsgSnap. What is sent is the store as it is now, which may be newer than the message's mark. */
+  /**
+   * `message` is Raft's MsgSnap. The current store is sent, which may be newer than the message's snapshot
+   * metadata.
+   */
   send(message: Message): void {
     void this.#send(message);
   }
@@ -55,7 +63,7 @@ export class SnapshotSender {
     const fields = { to: formatId(message.to), bytes: totalBytes, "snapshot-index": metadata.index };
     logger.info("sending merged snapshot", fields);
     const merged = { ...message, snapshot: { metadata, data: raftData } };
-    // One that is given up throws at its next chunk, which ends the transfer.
+    // An aborted snapshot throws on its next chunk, which ends the transfer.
     peers.sendSnapshot({ message: merged, totalBytes, chunks }, (ok) => {
       close();
       const took = formatGoDuration(clock.monotonicMs() - startMs);

@@ -6,7 +6,7 @@ import { type DiskSteps, isPause, type Pause } from "../../lib/steps.ts";
 
 export type SnapshotChunks = Generator<Uint8Array | Pause, void, undefined>;
 
-/** Bytes per write and read, about. */
+/** Approximate size of each write and read. */
 const blockBytes = 1024 * 1024;
 
 export class SnapshotSpool {

@@ -1,6 +1,6 @@
 /**
- * What a store holds at one position, as etcd's buckets. The history is read from the backend while it is written: it
- * does not change up to a revision. All other rows do change, so they are copied first.
+ * Presents the store at one position as etcd's buckets. The history up to a revision is immutable, so it is
+ * read from the backend while writes continue. All other rows are mutable and are copied first.
  */
 import { authBuckets, authRevisionKey, authRevisionRow, firstAuthRevision } from "../../auth/auth-state.ts";
 import type {
@@ -38,7 +38,7 @@ const sizesRows = 512;
 const historyBytes = 256 * 1024;
 const metaRows = 256;
 
-/** The rows of all buckets but "key" as they are now. Nothing may be written meanwhile. */
+/** Copies all buckets except "key". The backend must not be written in the meantime. */
 export function* copyPlainBuckets(
   backend: SnapshotBackend,
   options: LeaseTimesOption = {},
@@ -54,8 +54,9 @@ export function* copyPlainBuckets(
 }
 
 /**
- * An etcd that takes this file over while it runs counts on the row, which our store has only since the first change. It goes
- * where the order of keys wants it: a restored file may have brought rows that no etcd writes.
+ * Adds the auth revision row if it is missing. A running etcd that installs this file requires it, but the
+ * store has it only after the first auth change. It is inserted in key order, because a restored file may
+ * contain rows that etcd never writes.
  */
 function withAuthRevision(copied: PackedRows): PackedRows {
   const rows = new PackedRows();
@@ -74,7 +75,7 @@ function withAuthRevision(copied: PackedRows): PackedRows {
   return rows;
 }
 
-/** An etcd 3.7 takes from these rows who votes, so they say what Raft's configuration says. */
+/** Aligns the member rows with the Raft configuration, because etcd 3.7 derives the voters from them. */
 function membersInRaft(backend: SnapshotBackend, copied: PackedRows): PackedRows {
   const confState = storedConfState(backend);
   const rows = new PackedRows();
@@ -103,7 +104,7 @@ function* copyBucket(
   }
 }
 
-/** With the rows that our store has as its position. */
+/** Copies the "meta" bucket and adds the rows that represent the store's position. */
 function* copyMeta(backend: SnapshotBackend): Steps<PackedRows> {
   const found = new Map<BinaryKey, Uint8Array>(positionRows(backend));
   const stored = yield* copyBucket(backend, metaBucket);
@@ -135,7 +136,7 @@ function clusterVersionOf(backend: SnapshotBackend): string | undefined {
   return row && new TextDecoder().decode(row.value);
 }
 
-/** All ten buckets in order, as they were at `revision`, with the rows that were copied then. */
+/** Returns all ten buckets in order: the history up to `revision`, and the rows copied at that revision. */
 export function bucketsAt(
   backend: SnapshotBackend,
   revision: Revision,
@@ -173,7 +174,7 @@ function historyBucket(backend: SnapshotBackend, revision: Revision): BucketSour
   };
 }
 
-/** Goes over all versions up to `revision`. */
+/** Iterates over all versions up to `revision`. */
 function* historyPages<Found extends VersionSize | Version, T>(
   revision: Revision,
   ahead: HistoryPrefetcher | undefined,
@@ -195,8 +196,10 @@ function* historyPages<Found extends VersionSize | Version, T>(
 
 const noBytes = new Uint8Array(0);
 
-/** The message that etcd keeps for a version: of a deletion only the key; of the empty key, which marks a revision that was
- * bumped, nothing. */
+/**
+ * Returns the KeyValue that etcd stores for a version. A tombstone has only the key, and the empty key, which
+ * marks a bumped revision, has no fields.
+ */
 function messageOf(version: Version): KeyValue {
   const key = fromBinaryKey(version.key);
   if (version.version === 0 || key.length === 0) {
@@ -208,7 +211,7 @@ function messageOf(version: Version): KeyValue {
 
 const bare = { valueBytes: 0, createRevision: 0, modRevision: 0, version: 0, lease: noLease };
 
-/** The lengths of `rowOf`. */
+/** Returns the key and value lengths that `rowOf` would produce. */
 function sizeOf(found: VersionSize): RowSize {
   const { version, keyBytes } = found;
   const isBare = version === 0 || keyBytes === 0;

@@ -1,36 +1,36 @@
 /**
- * Where a member's stores are: the one in use and, while a leader's snapshot takes its place, the next one. Which of two
- * is in use after a crash is not written down here: the log says so (see bootstrap.ts).
+ * Holds a member's stores: the current one and, while a leader's snapshot is being installed, the next one.
+ * After a crash, the WAL determines which of the two is current (see bootstrap.ts).
  */
 import type { Backend } from "../../backend/backend.ts";
 import type { DiskFile } from "../../lib/disk.ts";
 
 export interface StoreSlots {
   readonly current: Backend;
-  /** What errors call the store in use: its file, if it has one. */
+  /** Name of the current store in error messages: its file path, if it has one. */
   readonly where: string;
-  /** A next store that is complete, and was found when the process started. */
+  /** A complete next store that was found at startup. */
   readonly next: Backend | undefined;
-  /** An empty next store, in the place of whatever was there. Until `completeNext` a crash leaves nothing of it. */
+  /** Creates an empty next store, replacing any existing one. A crash before `completeNext` discards it. */
   makeNext(): Promise<Backend>;
-  /** The next store holds everything, durably. */
+  /** Marks the next store as complete and durable. */
   completeNext(): Promise<void>;
   /** Closes the next store, if there is one, and removes it. */
   dropNext(): Promise<void>;
   /**
-   * The server ends: closes the next store, if there is one. All stores stay as they are from now on, whatever is still under way: the
-   * next start sees in the log which it needs.
+   * Closes the next store, if any, on shutdown. No store is renamed or removed afterwards, even by operations
+   * still in progress; the next start determines from the WAL which one it needs.
    */
   leave(): Promise<void>;
-  /** The next store is in use from now on. Gives the one that was. */
+  /** Makes the next store current and returns the previous one. */
   useNext(): Backend;
-  /** What was in use before is closed and can go. */
+  /** Removes the previous store, which must be closed. */
   removeOld(): Promise<void>;
   /** Creates a file that disappears when it is closed. Rejects if the disk cannot spare `bytes`. Undefined without a disk. */
   createTemporaryFile?(bytes: number): Promise<DiskFile>;
 }
 
-/** Stores that no process outlives. `make` makes an empty one. */
+/** Store slots that do not outlive the process. `create` returns an empty store. */
 export class MemorySlots implements StoreSlots {
   readonly where = "the store";
   readonly #make: () => Backend;

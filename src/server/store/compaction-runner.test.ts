@@ -10,7 +10,7 @@ import { rangeRequest } from "../../mvcc/testing/requests.ts";
 import type { KeyValueStore } from "../../mvcc/types.ts";
 import { CompactionRunner } from "./compaction-runner.ts";
 
-/** A compaction at revision 10 comes while a read needs revision 5. */
+/** Starts a compaction at revision 10 while a read needs revision 5. */
 function setUp() {
   const clock = new FakeClock();
   const store = {

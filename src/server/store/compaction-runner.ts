@@ -1,6 +1,7 @@
 /**
- * The physical part of compaction: once a compact revision is in the backend and no read needs what lies before it, the
- * backend removes superseded versions in the background. What a crash cut short is taken up again at the next start.
+ * Runs physical compaction. Once a compact revision is in the backend and no read needs an earlier revision,
+ * the backend removes superseded versions in the background. A compaction interrupted by a crash resumes at
+ * the next start.
  */
 import type { Backend, CompactionPace } from "../../backend/backend.ts";
 import { BackendCorruptError, isStoreFull } from "../../backend/errors.ts";
@@ -11,17 +12,17 @@ import type { Logger } from "../../lib/logger.ts";
 import type { KeyValueStore } from "../../mvcc/types.ts";
 
 /**
- * How long a read at an older revision may go on after a compaction. Then it fails as if it had come later. In etcd it never does, so this is
- * for readers that stand still.
+ * How long a read at a compacted revision may continue before it fails with ErrCompacted. etcd never fails
+ * such reads, so the limit is meant to affect only stalled readers.
  */
 const readGraceMs = 30_000;
-/** Between two looks whether it still does. */
+/** Interval between checks for such reads. */
 const lookEveryMs = 20;
-/** While a caller waits for a physical compaction, slow readers are moved out of its way at this interval. */
+/** While a caller waits for a physical compaction, slow readers are preempted at this interval. */
 const preemptIntervalMs = 1_000;
 
 export interface CompactionPaceSettings {
-  /** Versions removed before each rest. */
+  /** Versions removed between two sleeps. */
   readonly batchRows: number;
   readonly restMs: number;
 }
@@ -31,30 +32,30 @@ export interface CompactionRunnerOptions {
   readonly store: KeyValueStore;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** `--compaction-batch-limit` and `--compaction-sleep-interval`. Undefined: as fast as it goes. */
+  /** `--compaction-batch-limit` and `--compaction-sleep-interval`. Undefined disables throttling. */
   readonly pace?: CompactionPaceSettings | undefined;
-  /** Called before versions are removed for `revision`; nothing is until it resolves. */
+  /** Awaited before any version is removed for `revision`. */
   readonly before?: (revision: Revision, signal: { readonly aborted: boolean }) => Promise<void>;
   /** Requests that the callers of `hold` release it soon, because a physical compaction is waiting. */
   readonly releaseHolds: () => void;
-  /** The disk is full. Resolves when to try again; rejects when the server stops. */
+  /** Called when the disk is full. Resolves when to retry; rejects if the server stops. */
   readonly whenFull: (error: Error) => Promise<void>;
   readonly onFatal: (error: Error) => void;
-  /** For metrics: versions removed, and how long it took. */
+  /** Reports the number of versions removed and the duration, for metrics. */
   readonly onFinished: (removed: number, tookMs: number) => void;
 }
 
 export class CompactionRunner {
   readonly #options: CompactionRunnerOptions;
   readonly #abort = { aborted: false };
-  /** Ends the rest between two batches. */
+  /** Interrupts the sleep between two batches. */
   #wakeUp: (() => void) | undefined;
   #running: Promise<void> | undefined;
   #waiting = false;
   /** The compaction that corruption has stopped. The next compaction tries again. */
   #failed: { readonly revision: Revision; readonly error: Error } | undefined;
   #preemptTimer: Timer | undefined;
-  /** Those who want the history to stay as it is. */
+  /** Number of active holds, which keep the history unchanged. */
   #holds = 0;
   #waiters: { revision: number; resolve: () => void; reject: (error: Error) => void }[] = [];
 
@@ -62,7 +63,7 @@ export class CompactionRunner {
     this.#options = options;
   }
 
-  /** Resolves when versions superseded at or before `revision` are gone, and surely so. */
+  /** Resolves when the versions superseded at or before `revision` have been durably removed. */
   done(revision: number): Promise<void> {
     const { backend } = this.#options;
     if (backend.durable.compactedRevision >= revision) return Promise.resolve();
@@ -88,7 +89,7 @@ export class CompactionRunner {
     });
   }
 
-  /** To be called after a generation was written, and at the start. */
+  /** Starts a compaction if one is due. Call at startup and after each generation is written. */
   poke(): void {
     const { compactRevision, compactedRevision } = this.#options.backend.position;
     if (this.#running || this.#waiting || this.#abort.aborted) return;
@@ -105,7 +106,7 @@ export class CompactionRunner {
     else this.#running = this.#run(compactRevision);
   }
 
-  /** Resolves when nothing is being removed; nothing will be until what it gives is called. */
+  /** Waits for a running compaction, then blocks further ones until the returned function is called. */
   async hold(): Promise<() => void> {
     this.#holds++;
     while (this.#running) await this.#running;
@@ -144,7 +145,7 @@ export class CompactionRunner {
     look();
   }
 
-  /** What was removed until now stays removed, and the next run goes on from there. */
+  /** Progress so far is kept, and the next run resumes from there. */
   #waitForRoom(error: Error): void {
     this.#waiting = true;
     this.#options.whenFull(error).then(

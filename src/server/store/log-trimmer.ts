@@ -1,7 +1,6 @@
 /**
- * Keeps the log short. When enough was applied since the last time, it makes the backend durable (the only moment at
- * which anybody waits for SQLite's own sync, and nobody who waits is a client), notes that in the log as a snapshot, and
- * lets go of what lies before: entries in memory, segments on disk.
+ * Trims the log. Once enough entries have been applied, it syncs the backend, writes a snapshot record to the
+ * WAL, and releases older in-memory entries and WAL segments. Clients never wait for this SQLite sync.
  */
 import type { Backend } from "../../backend/backend.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
@@ -15,21 +14,24 @@ export interface LogTrimmerOptions {
   readonly logger: Logger;
   /** `--snapshot-count`: entries between two snapshots. */
   readonly snapshotCount: number;
-  /** A log that grew by this size is trimmed before `snapshotCount` is reached. */
+  /** WAL growth that triggers a trim before `snapshotCount` is reached. */
   readonly logBytesMax: number;
-  /** `--max-wals`: the segments of the log that are kept, needed or not; 0 keeps all. */
+  /** `--max-wals`: number of WAL segments to retain even if they are not needed; 0 retains all. */
   readonly maxWals: number;
-  /** What backups still need of the log. */
+  /** Returns the part of the WAL that backups still need. */
   readonly logHold: (() => LogHold) | undefined;
   /** The oldest entry that lagging followers may need; undefined without other members. */
   readonly oldestNeededIndex: () => RaftIndex | undefined;
   readonly confState: () => ConfState;
-  /** Entries up to here are in the backend: Raft may forget them. */
+  /** Called when all entries up to `index` are durable in the backend, so that Raft may discard them. */
   readonly onSnapshot: (index: RaftIndex, term: Term, confState: ConfState) => void;
   readonly onFatal: (error: Error) => void;
 }
 
-/** After so many attempts in a row to make the log shorter for a full disk, it has to grow by so much before the next. */
+/**
+ * On a full disk, after this many consecutive trims that freed nothing, the WAL must grow by
+ * `worthwhileBytes` before the next attempt.
+ */
 const inVainMax = 5;
 const worthwhileBytes = 1024 * 1024;
 
@@ -43,7 +45,7 @@ export class LogTrimmer {
   #running: Promise<void> | undefined;
   #stopped = false;
   #holds = 0;
-  /** How often in a row nothing could be removed for a full disk. */
+  /** Consecutive trims on a full disk that freed nothing. */
   #inVain = 0;
 
   constructor(options: LogTrimmerOptions, lastIndex: RaftIndex) {
@@ -57,7 +59,7 @@ export class LogTrimmer {
     return this.#lastIndex;
   }
 
-  /** To be called after a generation was written. */
+  /** Trims the log if that is due. Call after each generation is written. */
   poke(): void {
     const { backend, wal, snapshotCount, logBytesMax } = this.#options;
     if (this.#running || this.#stopped || this.#holds > 0) return;
@@ -67,7 +69,10 @@ export class LogTrimmer {
     if (due) this.#running = this.#trim({ isDiskFull: false });
   }
 
-  /** For a full disk: keeps no segment that is not needed, unless all are to be kept. True if that made the log shorter. */
+  /**
+   * On a full disk, removes every segment that is not needed, unless `maxWals` is 0. Resolves to whether the
+   * WAL shrank.
+   */
   async trimNow(): Promise<boolean> {
     const { backend, wal, maxWals } = this.#options;
     if (this.#running || this.#stopped || this.#holds > 0 || maxWals === 0) return false;
@@ -82,7 +87,10 @@ export class LogTrimmer {
     return isShorter;
   }
 
-  /** Resolves when no snapshot is being noted in the log; none is until what it gives is called. */
+  /**
+   * Waits until no snapshot record is being written, then blocks new ones until the returned function is
+   * called.
+   */
   async hold(): Promise<() => void> {
     this.#holds++;
     while (this.#running) await this.#running;
@@ -101,7 +109,8 @@ export class LogTrimmer {
     const { backend, wal, maxWals, onSnapshot, logHold, oldestNeededIndex, onFatal, logger } = this.#options;
     try {
       const { appliedIndex, appliedTerm } = backend.position;
-      // The configuration may have changed since that index; Raft is told of changes again when they are applied again.
+      // The configuration may be newer than that index. That is harmless, because replay applies the changes
+      // to Raft again.
       const confState = this.#options.confState();
       await backend.sync();
       const snapshot = { index: appliedIndex, term: appliedTerm, confState };

@@ -1,6 +1,6 @@
 /**
- * What this member stores, and how it changes as a whole: it goes to a member that is far behind, and a leader's takes the
- * place of this one's.
+ * Owns the member's storage and the operations on it as a unit: sending it to a lagging peer, and replacing
+ * it with a leader's snapshot.
  */
 
 import type { Backend } from "../../backend/backend.ts";
@@ -26,12 +26,12 @@ export interface MemberStorageOptions {
   readonly corruption: Pick<CorruptionPolicy, "attach" | "writeFailed">;
   readonly raftLoop: () => RaftLoop;
   readonly propose: (request: ProposedRequest, done: ProposalDone<unknown>) => void;
-  /** Whether the server takes no more requests. */
+  /** Whether the server has stopped accepting requests. */
   readonly isStopped: () => boolean;
   readonly onFatal: (error: Error) => void;
 }
 
-/** What is worth a defragmentation on a full disk. */
+/** Minimum free space in the store that justifies a defragmentation on a full disk. */
 const reclaimBytesMin = 1024 * 1024;
 
 interface StopOptions {
@@ -59,7 +59,7 @@ export class MemberStorage {
     options.parts.room.reclaim = () => this.#reclaim();
   }
 
-  /** Gives back to the disk old segments of the log and free pages of the store. False if there was nothing. */
+  /** Frees old WAL segments and the store's free pages. Resolves to false if nothing was freed. */
   async #reclaim(): Promise<boolean> {
     const { backend, trimmer } = this.#current;
     const isShorter = await trimmer.trimNow();
@@ -149,39 +149,40 @@ export class MemberStorage {
     });
   }
 
-  /** The storage in use. */
   get current(): Storage {
     return this.#current;
   }
 
-  /** The store as etcd's database file. */
+  /** Opens a snapshot of the store in etcd's database file format. */
   openSnapshot(reader: SnapshotReader): Promise<DatabaseSnapshot> {
     if (this.#options.isStopped()) return Promise.reject(errors.stopped());
     return this.#current.snapshots.open(reader);
   }
 
-  /** Sends the whole store to another member: what Raft asks for with a message of that type. */
+  /** Sends a snapshot of the store to a peer, for Raft's MsgSnap. */
   send(message: Message): void {
     this.#sender.send(message);
   }
 
-  /** Resolves when the file is no longer needed; rejects when it could not be used. */
+  /**
+   * Receives a leader's snapshot. Resolves when the file is no longer needed; rejects if it could not be
+   * used.
+   */
   async receive(snapshot: IncomingSnapshot): Promise<void> {
-    // The next store takes the place of the one that was replaced last.
+    // The next store reuses the slot of the previously replaced store.
     await Promise.all(this.#retiring);
     if (this.#options.isStopped()) throw errors.stopped();
     return this.#receiver.receive(snapshot);
   }
 
-  /** Raft has taken a snapshot that was received. */
+  /** Call when Raft has accepted a received snapshot. */
   accept(mark: SnapshotMark): void {
     this.#receiver.accept(mark);
   }
 
   /**
-   * Puts the store of a leader's snapshot in the place of this member's, while nothing is applied, and closes the replaced
-   * one behind everything else. Calls `inUse` in the same instant in which the new one is in use; not at all if the server
-   * was stopped before.
+   * Switches to the store built from a leader's snapshot and closes the old one in the background. Apply must
+   * be halted. `onSwitched` is called synchronously with the switch, or not at all if the server stops first.
    */
   async replace(inUse: (store: MvccStore) => void): Promise<void> {
     const { parts, slices, isStopped } = this.#options;
@@ -201,7 +202,7 @@ export class MemberStorage {
     this.#retire(old);
   }
 
-  /** Watchers have the new store as well: the snapshot counts as installed. */
+  /** Marks the snapshot as installed. Call once the watchers use the new store too. */
   installed(): void {
     this.#receiver.installed();
   }
@@ -216,12 +217,14 @@ export class MemberStorage {
     this.#retiring.add(retired);
   }
 
-  /** Closes log and stores. With `flush`, what was applied is on disk before. `beforeClose` is called when that is done:
-   * nothing may be applied any more. */
+  /**
+   * Closes the WAL and the stores. With `flush`, all applied entries are written to the backend first.
+   * `beforeClose` is called after that and must stop further applies.
+   */
   async stop({ flush, beforeClose }: StopOptions): Promise<void> {
     const { wal, stores, room } = this.#options.parts;
     this.#isStopping = true;
-    // What waits for room is in the log, or nobody was told that it is.
+    // Writes that wait for disk space can be aborted: they are either in the WAL or were never acknowledged.
     room.stop();
     await this.#current.stop({ flush });
     beforeClose();

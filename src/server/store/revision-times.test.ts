@@ -8,7 +8,7 @@ import { storeFixture } from "../../mvcc/testing/fixture.ts";
 import { putRequest, term } from "../../mvcc/testing/requests.ts";
 import { RevisionTimes, timesBucket } from "./revision-times.ts";
 
-/** A store whose puts are noted as the server notes them. */
+/** A store that records the times of its puts as the server does. */
 function world() {
   const fixture = storeFixture();
   let nowMs = 1_000_000;
@@ -27,7 +27,7 @@ function world() {
     setBehind: (value: boolean) => {
       isBehind = value;
     },
-    /** Puts at a time, and gives the revision. */
+    /** Puts a key at time `ms` and returns the revision. */
     put: (ms: number) => {
       nowMs = ms;
       store.applyPut(putRequest("k", String(ms)), fixture.next(), term);
@@ -37,7 +37,7 @@ function world() {
     compact: (revision: number) => fixture.compact(revision),
     flush: () => fixture.flush(),
     rows: () => finish(store.readMeta(timesBucket)).size,
-    /** A new run on what the backend has; what was only in the overlay is applied again by the server. */
+    /** Restarts from the backend's contents. A real server would also replay what was only in the overlay. */
     restart: () => {
       store = new MvccStore({ backend: fixture.backend, leases: { has: () => false } });
       times = timesOf(store);

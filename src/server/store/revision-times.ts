@@ -1,13 +1,13 @@
 /**
- * When revisions were made: a small index of times, so that the store can be read as it was at a time.
+ * A sparse index from wall-clock time to revision, used to read the store as of a point in time.
  *
- * It is this member's own and stands beside etcd's data: never in the log, in snapshots or in hashes. A row says that a
- * revision was applied at a time. The first one after a second without a row gets one; so all revisions between two rows
- * were made within a second of the first row, and there are never more rows than revisions that are kept. Rows go into
- * the same generation as the revisions they tell of, and go when these are compacted.
+ * The index is local to this member and is never part of the log, snapshots or hashes. A row records when a
+ * revision was applied. At most one row is written per second, so all revisions between two rows were applied
+ * within a second of the first row, and there are never more rows than retained revisions. A row is written
+ * in the same generation as its revision and is removed when that revision is compacted.
  *
- * What it cannot know it says: after a start, and whenever this member was behind the others, revisions come to it that were
- * made at some time before. Their rows are marked.
+ * After a restart, or while this member lags, it applies revisions that were committed at an unknown earlier
+ * time. Their rows are flagged as uncertain.
  */
 import type { Backend, MetaChange } from "../../backend/backend.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
@@ -20,30 +20,33 @@ import type { MvccStore } from "../../mvcc/store.ts";
 export const timesBucket = "etclite_times";
 
 /**
- * A clock that shows an earlier time was not set since the machine was switched on: the machine has no battery for
- * its clock, and somebody will set it soon.
+ * An earlier wall-clock time means that the host has no battery-backed clock and has not set its time since
+ * boot.
  */
 const leastWallMs = Date.UTC(2020, 0, 1);
 const rowEveryMs = 1000;
-/** Rows that are removed at a time, after a compaction or when the clock was set back. */
+/** Maximum number of rows removed at a time, after a compaction or a backward clock step. */
 const rowsRemovedMax = 32;
-/** Rows that are copied at a time. */
+/** Number of rows copied at a time. */
 const rowsCopiedMax = 512;
 
 export interface RevisionAtTime {
-  /** The newest revision that surely was there. */
+  /** The latest revision that certainly existed at that time. */
   readonly revision: Revision;
-  /** The newest that may have been there. */
+  /** The latest revision that may have existed. */
   readonly latestRevision: Revision;
-  /** The next revision may have been made earlier than it came to this member. */
+  /** The next revision may have been committed before this member applied it. */
   readonly isUncertain: boolean;
 }
 
 export interface TimeOfRevision {
   readonly revision: Revision;
-  /** Milliseconds since 1970: it was made within a second from then. Undefined without a record. */
+  /**
+   * Unix milliseconds. The revision was applied within one second after this time. Undefined if there is no
+   * record.
+   */
   readonly timeMs: number | undefined;
-  /** It came to this member at that time, and may be older. */
+  /** The revision reached this member at that time but may be older. */
   readonly isUncertain: boolean;
 }
 
@@ -61,15 +64,16 @@ export class RevisionTimes {
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #isBehind: () => boolean;
   readonly #leastMs: number;
-  /** Everything up to here was seen by `note`. */
+  /** The latest revision that `record` has seen. */
   #seen: Revision;
-  /** The time of the newest row; undefined before the first of this run, or since the clock was set. */
+  /** Time of the latest row; undefined until the first row since startup or since the clock was set. */
   #lastMs: number | undefined;
   #prunedTo = -1;
 
   /**
-   * `isBehind` says whether what is applied now may have been made more than a second ago. Nothing is recorded while the clock
-   * shows a time before `leastMs`: a record of such a time would remove all the later ones, which a better clock has made.
+   * `isBehind` returns whether the entries being applied may be more than a second old. Nothing is recorded
+   * while the clock is before `minMs`, because such a row would cause all later rows, written with a correct
+   * clock, to be removed.
    */
   constructor(
     store: TimesStore,
@@ -84,7 +88,7 @@ export class RevisionTimes {
     this.#seen = store.revision;
   }
 
-  /** To be called after entries were applied, and before they are sealed. */
+  /** Call after entries are applied and before they are sealed into a generation. */
   note(): void {
     const { revision } = this.#store;
     if (revision === this.#seen) return;
@@ -98,7 +102,7 @@ export class RevisionTimes {
     const isFirst = this.#lastMs === undefined;
     const lastMs = this.#lastMs ?? this.#lastRowUpTo(Number.MAX_SAFE_INTEGER)?.timeMs ?? 0;
     const wasSetBack = nowMs < lastMs - rowEveryMs;
-    // A time may come but once: what was recorded by a clock that ran ahead is given up.
+    // Times must be unique and ordered, so discard the rows written while the clock was ahead.
     if (wasSetBack && !this.#forgetAfter(nowMs)) return;
     if (!isFirst && !wasSetBack && nowMs < lastMs + rowEveryMs) return;
     const timeMs = wasSetBack ? nowMs : Math.max(nowMs, lastMs + 1);
@@ -108,7 +112,10 @@ export class RevisionTimes {
     this.#prune();
   }
 
-  /** Which revision was the newest at a time. Throws an EtcdError if that is not known, or compacted. */
+  /**
+   * Returns the revision that was current at `timeMs`.
+   * @throws EtcdError if that time is not covered by the index or the revision is compacted.
+   */
   at(timeMs: number): RevisionAtTime {
     if (timeMs > this.#clock.wallMs()) throw outOfRange("the time is in the future");
     const before = this.#lastRowUpTo(timeMs);
@@ -125,7 +132,7 @@ export class RevisionTimes {
     return { revision, latestRevision, isUncertain: after?.followsGap ?? false };
   }
 
-  /** When revisions were made, in the order they are asked for. */
+  /** Returns the time of each revision, in the order of `revisions`. */
   *of(revisions: readonly Revision[]): Steps<TimeOfRevision[]> {
     const times: TimeOfRevision[] = [];
     for (const revision of revisions) {
@@ -147,8 +154,8 @@ export class RevisionTimes {
   }
 
   /**
-   * The last row for which `isBefore` holds, as it does for all rows before that one; none of them is later than `latestMs`.
-   * Buckets are only read forwards: the row is looked for by halves.
+   * Returns the last row that satisfies `isBefore`, which must hold for a prefix of the rows, none of them
+   * later than `latestMs`. Uses binary search, because buckets can only be read forwards.
    */
   #lastRow(
     isBefore: (row: Row) => boolean,
@@ -171,7 +178,7 @@ export class RevisionTimes {
     return found;
   }
 
-  /** False if there are more than are removed in one go. */
+  /** Removes rows after `timeMs`. Returns false if some remain because of `rowsRemovedMax`. */
   #forgetAfter(timeMs: number): boolean {
     for (let removed = 0; removed < rowsRemovedMax; removed++) {
       const row = this.#rowAfter(timeMs);
@@ -181,7 +188,9 @@ export class RevisionTimes {
     return this.#rowAfter(timeMs) === undefined;
   }
 
-  /** Removes rows of revisions that are compacted, but for the last of them: it tells of the time up to the next. */
+  /**
+   * Removes the rows of compacted revisions, except the last one, which covers the time up to the next row.
+   */
   #prune(): void {
     const { compactRevision } = this.#store;
     if (compactRevision <= this.#prunedTo) return;
@@ -203,8 +212,8 @@ export class RevisionTimes {
 }
 
 /**
- * Copies the record of a store into the next one, before that is filled from a leader's snapshot. The revisions that only the
- * snapshot has were made at some time before now: they get one row, which is marked.
+ * Copies the time index into the next store before a leader's snapshot is imported into it. The revisions
+ * that only the snapshot contains have unknown times, so they get a single row that is flagged as uncertain.
  */
 export async function copyTimes(
   from: Pick<Backend, "meta" | "position">,
@@ -244,7 +253,7 @@ function outOfRange(message: string): EtcdError {
   return new EtcdError(GrpcCode.outOfRange, `etclite: ${message}`);
 }
 
-/** Eight bytes, big-endian, as a binary string: in the order of time. */
+/** Encodes a time as a binary string of 8 bytes, big-endian, so that keys sort chronologically. */
 function keyOf(timeMs: number): string {
   const bytes = Buffer.alloc(8);
   bytes.writeBigUInt64BE(BigInt(Math.max(0, Math.floor(timeMs))));

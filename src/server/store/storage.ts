@@ -1,6 +1,6 @@
 /**
- * A store with all that serves it: what writes it, compacts it, trims the log behind it and copies it. When a leader's
- * snapshot takes the place of a member's store, a second one of these takes the place of the first.
+ * A store together with its writer, compaction runner, log trimmer and snapshot factory. Installing a
+ * leader's snapshot replaces the entire `Storage`.
  */
 
 import type { Backend } from "../../backend/backend.ts";
@@ -37,7 +37,7 @@ export interface StorageOptions {
   readonly logHold: (() => LogHold) | undefined;
   readonly createTemporaryFile: SnapshotMakerOptions["createTemporaryFile"];
   readonly compactionPace: CompactionPaceSettings | undefined;
-  /** Whether what is applied now may have been made more than a second ago. */
+  /** Whether the entries being applied may have been committed more than a second ago. */
   readonly isBehind: () => boolean;
   readonly runSteps: <T>(
     steps: DiskSteps<T>,
@@ -45,23 +45,25 @@ export interface StorageOptions {
     failed: (error: EtcdError) => void,
     isCancelled: () => boolean,
   ) => void;
-  /** The overlay is over its limit. */
+  /** Called when the overlay exceeds its limit. */
   readonly onFull: () => void;
-  /** The overlay has room again. */
+  /** Called when the overlay has capacity again. */
   readonly onRoom: () => void;
-  /** The disk is full. Resolves when to try again; rejects when the server stops. */
+  /** Called when the disk is full. Resolves when to retry; rejects if the server stops. */
   readonly whenFull: (error: Error) => Promise<void>;
-  /** Called before so many bytes, about, go to the store. Undefined if they may, or resolves when they may; rejects when the
-   * server stops. */
+  /**
+   * Called before about `bytes` are written to the store. Returns undefined to proceed, or a promise to await
+   * first, which rejects if the server stops.
+   */
   readonly beforeWrite: (bytes: number) => Promise<void> | undefined;
   /** Corruption has prevented the write of a generation. No later generation is written. */
   readonly onCorruptWrite: (error: BackendCorruptError) => void;
   readonly onFatal: (error: Error) => void;
 }
 
-/** Rows that were in no range for as long are forgotten. */
+/** Cached rows that no range has used for this long are evicted. */
 const rowsUnusedMs = 60_000;
-/** How long reads of a store that was replaced may go on. */
+/** How long reads of a replaced store may continue. */
 const retireGraceMs = 5_000;
 const retireLookMs = 100;
 
@@ -149,7 +151,7 @@ export class Storage {
     this.#forgetRows();
   }
 
-  /** Gives back what the store keeps of large ranges, a while after the last of them. */
+  /** Periodically evicts unused rows from the cache for large ranges. */
   #forgetRows(): void {
     this.#rowsTimer = this.#clock.after(rowsUnusedMs, () => {
       this.store.forgetUnusedRows();
@@ -157,10 +159,10 @@ export class Storage {
     });
   }
 
-  /** Counts the keys of a store that does not know their number. Most do. */
+  /** Counts the keys if the store does not already know the count, which is rare. */
   #countKeys(runSteps: StorageOptions["runSteps"]): void {
     const failed = (error: Error): void => {
-      // The steps were ended, because a compaction would have had to wait for them too long.
+      // Restart the count if it was expired because it blocked a compaction for too long.
       if (!this.#isHalted && error.message === errors.compacted().message) this.#countKeys(runSteps);
     };
     runSteps(
@@ -171,15 +173,15 @@ export class Storage {
     );
   }
 
-  /** What `stop` and `halt` begin with. */
+  /** The first step of both `stop` and `halt`. */
   #beginStop(): void {
     this.#isHalted = true;
-    // A timer that waits keeps the whole store in memory.
+    // A pending timer would keep the entire store in memory.
     this.#rowsTimer?.cancel();
     this.snapshots.stop();
   }
 
-  /** Ends all work on the store; with `flush` after what was applied is written. */
+  /** Stops all work on the store. With `flush`, also writes all applied entries to the backend. */
   async stop(options: { readonly flush: boolean }): Promise<void> {
     this.#beginStop();
     await this.compaction.stop();
@@ -187,7 +189,7 @@ export class Storage {
     if (options.flush) await this.writer.stop();
   }
 
-  /** Another store has taken this one's place: nothing is written here any more. Resolves when nothing is being written. */
+  /** Stops all writes because this store is being replaced. Resolves when no write is in flight. */
   async halt(): Promise<void> {
     this.#beginStop();
     await this.writer.halt();
@@ -195,7 +197,7 @@ export class Storage {
     await this.trimmer.stop();
   }
 
-  /** Closes a halted store once nobody reads it, after a while in any case. */
+  /** Closes a halted store once it has no readers, or after `retireGraceMs` at the latest. */
   async retire(): Promise<void> {
     const endMs = this.#clock.monotonicMs() + retireGraceMs;
     while (this.store.pins.oldest !== undefined && this.#clock.monotonicMs() < endMs) {
@@ -206,7 +208,9 @@ export class Storage {
   }
 }
 
-/** Nobody will ask the only member for entries, and its store has them: Raft need not keep them in memory. */
+/**
+ * In a single-member cluster no peer needs entries, so Raft can discard them as soon as the store has them.
+ */
 function isAlone({ voters, votersOutgoing, learners, learnersNext }: ConfState): boolean {
   return voters.length + votersOutgoing.length + learners.length + learnersNext.length === 1;
 }

@@ -9,10 +9,10 @@ import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { MvccStore } from "../../mvcc/store.ts";
 import { StoreWriter } from "./store-writer.ts";
 
-/** Writes when it is told to, or fails to. */
+/** A backend whose writes complete or fail when the test calls `complete`. */
 class HeldBackend extends MemoryBackend {
   settle: (error?: Error) => Promise<void> = async () => {};
-  /** The entry that the last generation ends with. */
+  /** Applied index of the last generation passed to `write`. */
   handed = 0;
 
   override write(generation: Generation): Promise<void> {

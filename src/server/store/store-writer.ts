@@ -1,7 +1,7 @@
 /**
- * Moves what was applied from the store's overlay to the backend, a generation at a time, and lets go of what is then no
- * longer needed: the log's old segments, and versions that were compacted. An answer never waits for any of this; only
- * proposals wait, when the overlay fills up (`admit`).
+ * Writes applied changes from the store's overlay to the backend, one generation at a time. Each write allows
+ * old WAL segments and compacted versions to be released. Responses never wait for this; only new proposals
+ * do, when the overlay fills up (`admit`).
  */
 import type { Backend, Generation } from "../../backend/backend.ts";
 import { isStoreFull } from "../../backend/errors.ts";
@@ -12,11 +12,11 @@ import type { KeyValueStore } from "../../mvcc/types.ts";
 import { WritePace } from "./write-pace.ts";
 
 export interface StoreWriterLimits {
-  /** A generation of this size is written at once. */
+  /** A generation is written as soon as it reaches this size. */
   readonly generationBytes: number;
-  /** How long a smaller generation waits for more to come. Each one writes several pages, however little is in it. */
+  /** How long a smaller generation waits for more changes. Even a tiny generation writes several pages. */
   readonly generationDelayMs: number;
-  /** When the overlay has this size, proposals wait for the backend. */
+  /** Overlay size at which proposals wait for the backend. */
   readonly overlayBytesMax: number;
 }
 
@@ -25,24 +25,32 @@ export interface StoreWriterOptions {
   readonly backend: Backend;
   readonly clock: Clock;
   readonly limits: StoreWriterLimits;
-  /** A generation with so many entries is written at once: the log can only be trimmed behind it. */
+  /**
+   * A generation is written as soon as it spans this many entries, because the log can be trimmed only up to
+   * the last write.
+   */
   readonly entriesMax: number;
-  /** Called before a generation is closed, and after entries were applied. */
+  /** Called after entries are applied and before a generation is sealed. */
   readonly note: () => void;
-  /** The disk is full. Resolves when to try again; rejects when the server stops. Default: that is like any other failure. */
+  /**
+   * Called when the disk is full. Resolves when to retry; rejects if the server stops. By default a full disk
+   * is fatal.
+   */
   readonly whenFull?: (error: Error) => Promise<void>;
-  /** Called before so many bytes, about, are written. Undefined if they may be, or resolves when they may; rejects when the
-   * server stops. */
+  /**
+   * Called before about `bytes` are written. Returns undefined to proceed, or a promise to await first, which
+   * rejects if the server stops.
+   */
   readonly beforeWrite?: (bytes: number) => Promise<void> | undefined;
-  /** A generation could not be written, and no later one will be. */
+  /** Called if a generation cannot be written. No later generation is written. */
   readonly onFatal: (error: Error) => void;
-  /** The overlay is over its limit. */
+  /** Called when the overlay exceeds its limit. */
   readonly onFull: () => void;
-  /** The overlay has room again. */
+  /** Called when the overlay has capacity again. */
   readonly onRoom: () => void;
-  /** A generation is in the backend (readable, not yet surely on the disk). */
+  /** Called when a generation is readable in the backend. It may not be durable yet. */
   readonly onWritten: (applied: RaftIndex) => void;
-  /** How long a generation took to be written. */
+  /** Reports the time taken to write a generation. */
   readonly onCommitTime: (seconds: number) => void;
 }
 
@@ -53,7 +61,7 @@ interface HoldWaiter {
 }
 
 function nothingToRelease(): void {
-  // Nothing is written any more, so nothing is held up.
+  // A halted writer has nothing to hold.
 }
 
 export class StoreWriter {
@@ -62,19 +70,21 @@ export class StoreWriter {
   #timer: Timer | undefined;
   #writing = false;
   #full = false;
-  /** What a single large entry has brought into the overlay, such as a deletion of all keys. It comes on top of the limit, lest
-   * everybody else waits until that is written. */
+  /**
+   * Overlay bytes added by a single large entry, such as a deletion of all keys. They do not count against
+   * the limit, so that other writers need not wait for them to be written.
+   */
   #largeBytes = 0;
-  /** The overlay's size when it was last looked at. */
+  /** The overlay size at the last check. */
   #seenBytes = 0;
   #stopped = false;
-  /** Told when nothing is being written any more, and nothing will be. */
+  /** Called once a halted writer has finished its last write. */
   #onHalted: (() => void) | undefined;
   #halted = false;
-  /** Those who want the backend to stay as it is, once an index is in it. */
+  /** Callers of `hold` that wait for an index to reach the backend. */
   #holdWaiters: HoldWaiter[] = [];
   #holds = 0;
-  /** A generation could not be written, and nothing after it will be. */
+  /** The error that stopped all writing. */
   #failure: Error | undefined;
 
   constructor(options: StoreWriterOptions) {
@@ -86,7 +96,7 @@ export class StoreWriter {
     return !this.#full;
   }
 
-  /** How many of these entries, from the first on, may be proposed now. The others are to be asked for again soon. */
+  /** Returns how many leading entries may be proposed now. The caller retries the rest shortly. */
   admit(entries: readonly Entry[]): number {
     // Waiting for a writer that has failed would also block the entries that the server needs to report the failure.
     if (this.#failure) return entries.length;
@@ -97,7 +107,7 @@ export class StoreWriter {
     return this.#pace.admit(entries, roomBytes, clock.monotonicMs());
   }
 
-  /** To be called after entries were applied. */
+  /** Call after entries are applied. */
   applied(): void {
     const { store, limits, clock } = this.#options;
     this.#options.note();
@@ -116,7 +126,7 @@ export class StoreWriter {
     else this.#timer ??= clock.after(limits.generationDelayMs, () => this.#write());
   }
 
-  /** Whether somebody waits for the generation: who holds the backend, a compaction, or the log that is to be trimmed. */
+  /** Whether a hold, a compaction or log trimming is waiting for the next generation. */
   #isAwaited(): boolean {
     const { store, backend, entriesMax } = this.#options;
     const { appliedIndex, compactRevision } = backend.position;
@@ -127,16 +137,15 @@ export class StoreWriter {
     );
   }
 
-  /** Resolves when all that is applied now is in the backend. Rejects when it cannot be written. */
+  /** Resolves when all entries applied so far are in the backend. Rejects if they cannot be written. */
   async flush(): Promise<void> {
     const release = await this.hold();
     release();
   }
 
   /**
-   * Resolves when all that is applied now is in the backend and nothing is being written; nothing will be until what it
-   * gives is called. Proposals wait meanwhile if the overlay gets full, so it should be soon. Rejects when it cannot be
-   * written.
+   * Flushes, then blocks further writes until the returned function is called. Release the hold soon, because
+   * proposals stall once the overlay is full. Rejects if the flush fails.
    */
   hold(): Promise<() => void> {
     if (this.#failure) return Promise.reject(this.#failure);
@@ -147,15 +156,17 @@ export class StoreWriter {
     });
   }
 
-  /** Writes what is there, then nothing more. A failure to do so is told as any other, and no reason not to end: after a
-   * start all of it is in the log. */
+  /**
+   * Flushes and stops writing. A failed flush is reported through `onFatal` but does not prevent the stop,
+   * because the entries are replayed from the WAL at the next start.
+   */
   async stop(): Promise<void> {
     await this.flush().catch(() => {});
     this.#stopped = true;
     this.#timer?.cancel();
   }
 
-  /** Writes nothing more, whatever was applied; resolves when nothing is being written. */
+  /** Stops writing without flushing. Resolves when no write is in flight. */
   halt(): Promise<void> {
     this.#stopped = true;
     this.#halted = true;
@@ -190,7 +201,7 @@ export class StoreWriter {
     this.#grantHolds();
     if (this.#holds > 0) return;
     const { store } = this.#options;
-    if (store.writeInProgress) return; // `applied` is called when it has ended
+    if (store.writeInProgress) return; // `applied` is called when that write completes
     this.#options.note();
     const generation = store.seal();
     if (!generation) return;
@@ -213,7 +224,7 @@ export class StoreWriter {
         onCommitTime((clock.monotonicMs() - startMs) / 1000);
         return;
       } catch (error) {
-        // Nothing of the generation is in the store then.
+        // A failed write leaves no part of the generation in the store, so it can be retried.
         if (!isStoreFull(error) || !whenFull) throw error;
         await whenFull(error);
       }

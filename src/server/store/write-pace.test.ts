@@ -16,7 +16,7 @@ const entries = (count: number, length = entryBytes): Entry[] =>
     data: new Uint8Array(length),
   }));
 
-/** The last generation had 1 MB and took a second; the next, as large, begins at 1000 ms. */
+/** The previous generation was 1 MB and took one second. The next, of equal size, starts at 1000 ms. */
 function setUp() {
   const pace = new WritePace();
   pace.begin(1_000_000, 0);

@@ -1,28 +1,32 @@
 /**
- * How quickly proposals may come while the store is behind. What room the overlay still has is given out bit by bit, until the
- * generation under way is written. Otherwise the overlay would be full at once and every put would wait for that moment:
- * seconds where keys are at random places of a large store, and a minute on an SD card.
+ * Paces proposals while the backend lags. The overlay's remaining capacity is spread over the expected
+ * duration of the generation being written. Otherwise the overlay would fill at once and every put would
+ * stall until that write finished, which takes seconds for random keys in a large store and a minute on an SD
+ * card.
  */
 import type { Entry } from "../../lib/raft-entry.ts";
 import { versionOverheadBytes } from "../../mvcc/overlay/generation.ts";
 
-/** A generation that takes longer than expected gets what is left in ever smaller parts, as if it still took so long. */
+/**
+ * Lower bound of the estimated remaining write time. If a write overruns its estimate, the remaining capacity
+ * is handed out in ever smaller amounts.
+ */
 const leftMsMin = 100;
-/** A smaller generation does not tell how quickly the store writes. */
+/** Smaller generations are not used to estimate write throughput. */
 const measuredBytesMin = 64 * 1024;
-/** What was not used for longer is lost: a pause would otherwise be followed by a rush. */
+/** Credit accumulates for at most this long, so that an idle period is not followed by a burst. */
 const savedMsMax = 20;
 
 export class WritePace {
-  /** How quickly the last generation of some size was written. */
+  /** Write throughput of the last sufficiently large generation. */
   #bytesPerMs = Number.POSITIVE_INFINITY;
   #bytes = 0;
   #startMs = 0;
   #lookedMs = 0;
-  /** What may come now; below nothing after a large entry. */
+  /** Bytes that may be admitted now; negative after a large entry. */
   #credit = 0;
 
-  /** A generation is about to be written. */
+  /** Call before a generation is written. */
   begin(bytes: number, nowMs: number): void {
     this.#bytes = bytes;
     this.#startMs = nowMs;
@@ -33,7 +37,7 @@ export class WritePace {
     this.#bytesPerMs = this.#bytes / Math.max(1, nowMs - this.#startMs);
   }
 
-  /** How many of these entries, from the first on, may come now if the overlay has so much room left. */
+  /** Returns how many leading entries may be proposed now, given the overlay's remaining capacity. */
   admit(entries: readonly Entry[], roomBytes: number, nowMs: number): number {
     const leftMs = Math.max(leftMsMin, this.#startMs + this.#bytes / this.#bytesPerMs - nowMs);
     const sinceMs = Math.min(savedMsMax, nowMs - this.#lookedMs);

@@ -1,4 +1,4 @@
-/** A whole server without sockets or files, on a clock that the test moves. */
+/** A complete server without sockets or files, running on a fake clock. */
 
 import { create, toBinary } from "@bufbuild/protobuf";
 import type { Backend } from "../../backend/backend.ts";
@@ -26,11 +26,11 @@ export interface TestServer {
   readonly server: EtcdServer;
   readonly clock: FakeClock;
   readonly fatal: Error[];
-  /** Lets everything that is ready happen. */
+  /** Runs all pending work without advancing the clock. */
   run(): Promise<void>;
-  /** The same, while time passes. */
+  /** Advances the clock by `ms`, running pending work along the way. */
   pass(ms: number): Promise<void>;
-  /** Proposes and waits for the end. */
+  /** Proposes a request and waits for its result. */
   propose<T>(kind: ProposedRequest["kind"], bytes: Uint8Array, request: unknown): Promise<T>;
   put(key: string, value: string, lease?: LeaseId): Promise<PutResponse>;
   grant(id: bigint, ttlSeconds: number): Promise<LeaseGrantRequest>;
@@ -41,7 +41,7 @@ export interface TestServer {
 
 const nobody = () => Promise.reject(new Error("could not retrieve cluster information from the given URLs"));
 
-/** There are no others to ask. */
+/** A finder for a server without peers. */
 const noFinder: ClusterFinder = {
   cluster: nobody,
   versions: nobody,
@@ -70,7 +70,7 @@ export const testSettings: EtcdServerSettings = {
   watchProgressIntervalMs: 600_000,
 };
 
-/** Opens `wal` as the log of a member that has none yet. */
+/** Returns an `openWal` function that presents `wal` as newly created. */
 export function newLog(wal: Wal): BootstrapOptions["openWal"] {
   const nothing = { hardState: undefined, snapshot: undefined, entries: [], created: true };
   const contents = { ...nothing, lastIndex: 0 as RaftIndex, lastTerm: 0 as Term };
@@ -78,9 +78,9 @@ export function newLog(wal: Wal): BootstrapOptions["openWal"] {
 }
 
 export interface TestServerOptions extends Partial<BootstrapOptions> {
-  /** The store to begin with; an empty one in memory if none is given. */
+  /** The initial backend. Default: an empty in-memory one. */
   readonly backend?: Backend;
-  /** Given the server before it is started. */
+  /** Called with the server before it is started. */
   readonly onMade?: (server: EtcdServer) => void;
 }
 
@@ -118,7 +118,7 @@ export async function startTestServer({
   const run = async () => {
     for (let quiet = 0; quiet < 3; ) {
       await settle();
-      // The memory backend takes real turns of the event loop.
+      // The memory backend needs real event-loop iterations.
       await new Promise((resolve) => setImmediate(resolve));
       if (clock.pendingTurns === 0) quiet++;
       else {
@@ -127,7 +127,7 @@ export async function startTestServer({
       }
     }
   };
-  // It is awaited below: until then nobody would seem to care for a failure.
+  // The promise is awaited below. Avoid an unhandled rejection until then.
   starting.catch(() => {});
   await run();
   const server = await starting;

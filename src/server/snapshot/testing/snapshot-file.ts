@@ -1,4 +1,4 @@
-/** Snapshots as files in memory. */
+/** Test helpers for in-memory snapshot files. */
 import { DatabaseFile } from "../../../bbolt/database-file.ts";
 import { planDatabase } from "../../../bbolt/plan-database.ts";
 import { writeDatabase } from "../../../bbolt/write-database.ts";
@@ -10,7 +10,7 @@ import { bucketsAt, copyPlainBuckets, type SnapshotBackend } from "../store-buck
 
 const path = "/snapshot.db";
 
-/** What a backend holds now. */
+/** Returns the backend's current contents as a database file. */
 export function snapshotOf(backend: SnapshotBackend, options: LeaseTimesOption = {}): Uint8Array {
   const copies = finish(copyPlainBuckets(backend, options));
   const buckets = bucketsAt(backend, backend.position.revision, copies);
@@ -18,7 +18,7 @@ export function snapshotOf(backend: SnapshotBackend, options: LeaseTimesOption =
   return joined([...writeDatabase(buckets, plan)], plan.bytes);
 }
 
-/** All that is left of a snapshot under way. */
+/** Reads all remaining chunks of an open snapshot. */
 export function restOf(snapshot: DatabaseSnapshot): Uint8Array {
   return joined([...snapshot.chunks], snapshot.totalBytes);
 }
