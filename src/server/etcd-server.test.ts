@@ -37,8 +37,8 @@ class HeldLog {
   }
 }
 
-describe("etcd server, one member", () => {
-  it("elects itself, sets the cluster's version and publishes itself", async () => {
+describe("single-member server", () => {
+  it("elects itself, sets the cluster version and publishes its attributes", async () => {
     const { server } = await startTestServer();
     assert.ok(server.isLeader);
     assert.equal(server.cluster.version, "3.7.0");
@@ -52,13 +52,13 @@ describe("etcd server, one member", () => {
     assert.equal(server.store.revision, 1);
   });
 
-  it("does not begin anew beside data whose log is elsewhere", async () => {
+  it("does not bootstrap if the store has data but the WAL is missing", async () => {
     const backend = new MemoryBackend();
     await backend.write(new HistoryMaker().put("a", "1").generation());
-    await assert.rejects(startTestServer({ backend }), /its log is missing: .*--wal-dir/);
+    await assert.rejects(startTestServer({ backend }), /its WAL is missing: .*--wal-dir/);
   });
 
-  it("puts and answers in order, one revision each", async () => {
+  it("applies puts in order, one revision each", async () => {
     const test = await startTestServer();
     assert.equal((await test.put("k", "1")).prevKv, undefined);
     assert.equal(new TextDecoder().decode((await test.put("k", "2")).prevKv!.value), "1");
@@ -67,7 +67,7 @@ describe("etcd server, one member", () => {
     assert.equal(test.server.header().revision, 3);
   });
 
-  it("has caught up after a restart when all is there again that it had answered", async () => {
+  it("resolves caughtUp after a restart only when all acknowledged writes are reapplied", async () => {
     const entries: Entry[] = [];
     const last: { metadata: Uint8Array; hardState: HardState | undefined } = {
       metadata: new Uint8Array(),
@@ -102,7 +102,7 @@ describe("etcd server, one member", () => {
     assert.equal(revision, 21);
   });
 
-  it("answers no proposal before the log has it on disk", async () => {
+  it("acknowledges no proposal before it is durable in the WAL", async () => {
     const log = new HeldLog();
     const test = await startTestServer({ openWal: log.open });
     log.isHeld = true;
@@ -128,7 +128,7 @@ describe("etcd server, one member", () => {
     assert.equal(test.get("k"), "1");
   });
 
-  it("stops, and says why, when the log fails", async () => {
+  it("stops with a fatal error when the WAL fails", async () => {
     let failing = false;
     const test = await startTestServer({
       openWal: newLog({
@@ -148,10 +148,10 @@ describe("etcd server, one member", () => {
     assert.equal(test.get("k"), undefined);
   });
 
-  it("stops, and says why, when Raft finds a mistake", async () => {
+  it("stops with a fatal error when Raft throws", async () => {
     class MistakenNode extends RawNode {
       override propose(entries: readonly Entry[]) {
-        if (entries.some(({ data }) => data.includes(0x99))) throw new Error("a mistake");
+        if (entries.some(({ data }) => data.includes(0x99))) throw new Error("injected bug");
         return super.propose(entries);
       }
     }
@@ -159,11 +159,11 @@ describe("etcd server, one member", () => {
     await assert.rejects(test.put("k", "\u0659"), { message: errors.stopped.text });
     assert.deepEqual(
       test.fatal.map((error) => error.message),
-      ["a mistake"],
+      ["injected bug"],
     );
   });
 
-  it("refuses a request that is too large, and gives up one that takes too long", async () => {
+  it("rejects an oversized request and times out a stalled one", async () => {
     let hold = false;
     const test = await startTestServer({
       openWal: newLog({
@@ -183,14 +183,14 @@ describe("etcd server, one member", () => {
     await assert.rejects(put, { message: errors.timeout.text });
   });
 
-  it("counts a request's size as it stands in the log", async () => {
+  it("applies the size limit to the encoded entry", async () => {
     const test = await startTestServer({ settings: { ...testSettings, maxRequestBytes: 1_000 } });
     // The overhead is the rest of the put (8 bytes), its field header in the entry (3) and the ID (13).
     await test.put("k", "x".repeat(976));
     await assert.rejects(test.put("k", "x".repeat(977)), { message: errors.requestTooLarge.text });
   });
 
-  it("gives what was applied to the backend, and waits with proposals while the overlay is full", async () => {
+  it("writes applied entries to the backend and delays proposals while the overlay is full", async () => {
     const test = await startTestServer();
     for (let i = 0; i < 50; i++) await test.put(`key${i}`, "v".repeat(900));
     await test.pass(200);
@@ -200,8 +200,8 @@ describe("etcd server, one member", () => {
   });
 });
 
-describe("leases of one member", () => {
-  it("expire with their keys, in one revision, not before their time", async () => {
+describe("leases on a single member", () => {
+  it("expire with their keys in one revision, and not early", async () => {
     const test = await startTestServer();
     const granted = await test.grant(7n, 10);
     assert.deepEqual({ ...granted }, { id: 7n, ttlSeconds: 10 });
@@ -217,7 +217,7 @@ describe("leases of one member", () => {
     assert.equal(await test.keepAlive(7n), 0);
   });
 
-  it("live on while they are kept alive", async () => {
+  it("do not expire while they are renewed", async () => {
     const test = await startTestServer();
     await test.grant(7n, 10);
     await test.put("a", "1", 7n as LeaseId);
@@ -228,7 +228,7 @@ describe("leases of one member", () => {
     assert.equal(test.get("a"), "1");
   });
 
-  it("have what they had left after a pause in which nobody could renew them", async () => {
+  it("keep their remaining TTL across a process pause", async () => {
     const test = await startTestServer();
     await test.grant(7n, 10);
     await test.put("a", "1", 7n as LeaseId);
@@ -242,7 +242,7 @@ describe("leases of one member", () => {
     assert.equal(test.get("a"), undefined);
   });
 
-  it("have what they had left after a pause of the log, and what they were told", async () => {
+  it("keep their remaining or renewed TTL across a WAL stall", async () => {
     const log = new HeldLog();
     const test = await startTestServer({ openWal: log.open });
     const holdFor = async (ms: number) => {
@@ -270,7 +270,7 @@ describe("leases of one member", () => {
     assert.equal(test.get("a"), undefined);
   });
 
-  it("answer however many ask for one whose time is over once it is gone", async () => {
+  it("complete all renewals of an expired lease once it is revoked", async () => {
     const log = new HeldLog();
     const test = await startTestServer({ openWal: log.open });
     await test.grant(7n, 2);
@@ -290,7 +290,7 @@ describe("leases of one member", () => {
     assert.deepEqual(new Set(answers), new Set([0]));
   });
 
-  it("are refused to puts when they do not exist, and revoked once", async () => {
+  it("must exist for a put, and can be granted and revoked only once", async () => {
     const test = await startTestServer();
     await assert.rejects(test.put("a", "1", 9n as LeaseId), { message: errors.leaseNotFound.text });
     await test.grant(9n, 10);
@@ -300,7 +300,7 @@ describe("leases of one member", () => {
     assert.equal(test.server.store.revision, 1);
   });
 
-  it("raise and clear an alarm that stops what grows, and nothing else", async () => {
+  it("are rejected like puts during a NOSPACE alarm, while reads continue", async () => {
     const test = await startTestServer({});
     const { create, toBinary } = await import("@bufbuild/protobuf");
     const {
@@ -328,8 +328,8 @@ describe("leases of one member", () => {
   });
 });
 
-describe("memory log", () => {
-  it("answers later, and in order", async () => {
+describe("MemoryWal", () => {
+  it("completes writes asynchronously and in order", async () => {
     const { FakeClock } = await import("../lib/testing/fake-clock.ts");
     const clock = new FakeClock();
     const wal = new MemoryWal(clock);
@@ -342,10 +342,10 @@ describe("memory log", () => {
   });
 });
 
-describe("the end of a server", () => {
+describe("server shutdown", () => {
   const deleteAll = { key: new Uint8Array([0]), rangeEnd: new Uint8Array([0]), prevKv: false };
 
-  it("leaves an entry alone that is being applied", { timeout: 60_000 }, async () => {
+  it("does not fail while an entry is being applied", { timeout: 60_000 }, async () => {
     const test = await startTestServer();
     for (let i = 0; i < 40; i++) {
       const request = { compare: [], success: manyPuts(i, 128), failure: [] };
@@ -377,7 +377,7 @@ describe("the end of a server", () => {
     assert.deepEqual(test.fatal, []);
   });
 
-  it("leaves no timer behind that would keep the store in memory", async () => {
+  it("leaves no timer that would keep the store in memory", async () => {
     const test = await startTestServer();
     await test.put("k", "1");
     const stopped = test.server.stop();
@@ -387,7 +387,7 @@ describe("the end of a server", () => {
     assert.equal(test.clock.pendingTimers, 0);
   });
 
-  it("comes also when the store cannot be written any more", async () => {
+  it("completes even if the store cannot be written", async () => {
     class FullBackend extends MemoryBackend {
       isFull = false;
       override write(generation: Generation): Promise<void> {
@@ -406,7 +406,7 @@ describe("the end of a server", () => {
       stopped = true;
     });
     for (let tries = 0; !stopped && tries < 100; tries++) await test.pass(50);
-    assert.ok(stopped, "it waits for ever");
+    assert.ok(stopped, "stop never completed");
     await stop;
     assert.deepEqual(
       test.fatal.map(({ message }) => message),

@@ -61,13 +61,13 @@ describe("a transaction that writes and reads", () => {
     return { written: store.get(utf8("a")) !== undefined, read };
   }
 
-  it("reads only for a client that waits", () => {
+  it("skips the read if the client has cancelled", () => {
     assert.deepEqual(found(false), { written: true, read: 1 });
     assert.deepEqual(found(true), { written: true, read: 0 });
   });
 });
 
-describe("an entry that comes from elsewhere", () => {
+describe("an entry that must be decoded", () => {
   const entryOf = (id: bigint, { field }: { readonly field: number }, body: Uint8Array) => ({
     type: EntryType.normal,
     term: 1 as Term,
@@ -75,7 +75,7 @@ describe("an entry that comes from elsewhere", () => {
     data: encodeRaftRequest({ id, username: "", authRevision: 0 }, field, body),
   });
 
-  it("is applied as it stands there, whoever waits for its id", () => {
+  it("is applied from its own data even if a pending proposal has the same ID", () => {
     const { store, proposals, applier } = makeApplier();
     const told: unknown[] = [];
     const bytes = putBytes("mine");
@@ -89,7 +89,7 @@ describe("an entry that comes from elsewhere", () => {
     assert.deepEqual(told, [undefined]);
   });
 
-  it("tells its end to nobody who asked for something else", () => {
+  it("does not complete a pending proposal of a different request type", () => {
     const { proposals, applier } = makeApplier();
     const told: unknown[] = [];
     const bytes = putBytes("mine");

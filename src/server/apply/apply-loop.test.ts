@@ -39,7 +39,7 @@ describe("apply loop", () => {
     assert.deepEqual(told, [5, 6]);
   });
 
-  it("gives the loop back when its time is up and goes on in the next turn", () => {
+  it("yields when its time budget is spent and continues in the next iteration", () => {
     const { loop, clock } = setUp(() => undefined);
     clock.costOfLookMs = 3;
     loop.push(entries(1, 1000));
@@ -52,7 +52,7 @@ describe("apply loop", () => {
     assert.equal(clock.pendingTurns, 0);
   });
 
-  it("carries a long entry over turns and applies nothing after it meanwhile", () => {
+  it("spreads a long entry over several iterations and delays later entries", () => {
     const seen: string[] = [];
     function* long() {
       for (let i = 0; i < 10; i++) {
@@ -76,7 +76,7 @@ describe("apply loop", () => {
     assert.equal(seen.length, 13);
   });
 
-  it("wakes those who wait for an index when it is applied, lowest first", () => {
+  it("wakes waiters in index order when their index is applied", () => {
     const { loop } = setUp(() => undefined);
     const woken: number[] = [];
     for (const index of [3, 1, 2, 9]) loop.whenApplied(index as RaftIndex, () => woken.push(index));
@@ -86,18 +86,18 @@ describe("apply loop", () => {
     assert.deepEqual(woken, [1, 2, 3, 22]);
   });
 
-  it("stops for good when an entry cannot be applied", () => {
+  it("stops permanently when an entry cannot be applied", () => {
     const { loop, fatal } = setUp((entry) => {
-      if (entry.index === 2) throw new Error("damage");
+      if (entry.index === 2) throw new Error("corruption");
       return undefined;
     });
     loop.push(entries(1, 3));
     loop.push(entries(4, 4));
-    assert.deepEqual(fatal, ["damage"]);
+    assert.deepEqual(fatal, ["corruption"]);
     assert.equal(loop.applied, 1);
   });
 
-  it("wakes very many over several turns, in order, and whoever comes meanwhile after them", () => {
+  it("wakes many waiters over several iterations, in order, with new waiters last", () => {
     const { loop, clock } = setUp(() => undefined);
     clock.costOfLookMs = 0.1;
     const woken: number[] = [];

@@ -44,13 +44,13 @@ const name = attributesRequest("1f", "one", "http://a:2379");
 const version = { method: "PUT", path: "/0/version", value: "3.5.0" };
 const key = { method: "PUT", path: "/1/old", value: "x" };
 
-describe("an entry of the second API", () => {
+describe("a v2 API entry", () => {
   // For etcd versions without v2 support, the entry is rewritten as its v3 equivalent.
   for (const [kind, made] of [
     ["as etcd 3.5 writes it", (entry: Entry) => entry],
     ["rewritten", withoutV2],
   ] as const) {
-    it(`tells a member's name and the cluster's version (${kind})`, () => {
+    it(`sets member attributes and the cluster version (${kind})`, () => {
       const { cluster, applier } = makeApplier();
       applier.apply(made(entryOf(name)));
       const { name: ownName, clientUrls, peerUrls } = cluster.member(local)!;
@@ -60,18 +60,18 @@ describe("an entry of the second API", () => {
     });
   }
 
-  it("is passed over when it is about keys, with one line in the log for all", () => {
+  it("is ignored if it is a key request, with a single warning", () => {
     const { logger, applier } = makeApplier();
     applier.apply(entryOf({ method: "QGET", path: "/", value: "" }));
     assert.deepEqual(logger.lines, []);
     for (const [at, method] of ["PUT", "POST", "DELETE", "PUT"].entries())
       applier.apply(entryOf({ ...key, method }, at + 2));
-    const message = "passing over keys of etcd's second API, which are not kept";
+    const message = "ignoring v2 API request; v2 keys are not stored";
     const fields = { method: "PUT", path: "/1/old", index: 2 };
     assert.deepEqual(logger.lines, [{ level: "warn", message, fields }]);
   });
 
-  it("becomes one without data when it is about keys", () => {
+  it("is rewritten as an empty entry if it is a key request", () => {
     assert.equal(withoutV2(entryOf(key)).data.length, 0);
   });
 });

@@ -25,8 +25,8 @@ class HeldBackend extends MemoryBackend {
   }
 }
 
-describe("a store that is slow", () => {
-  it("has appends of the leader paused while its overlay is full, and no longer", async () => {
+describe("a slow store", () => {
+  it("pauses the leader's appends only while its overlay is full", async () => {
     const told: string[] = [];
     const peers = {
       ...noPeers,

@@ -65,7 +65,7 @@ function startFollower() {
 const bytesOf = ({ entries }: Message): number => entries.reduce((sum, { data }) => sum + data.length, 0);
 
 describe("forwarded proposals", () => {
-  it("leave in order, in batches of limited size, and wait for earlier ones", () => {
+  it("are sent in order, in size-limited batches, and wait for earlier ones", () => {
     const { clock, forwarded, propose, complete } = startFollower();
     const data = new Uint8Array(300_000);
     const proposed = Array.from({ length: 1000 }, () => propose(data));

@@ -64,7 +64,7 @@ function level() {
 }
 
 describe("staleness", () => {
-  it("takes a member that was started for one that is behind, until it has caught up", () => {
+  it("considers a newly started member behind until it has caught up", () => {
     const { staleness, pass, answer, apply } = world();
     assert.equal(staleness.isBehind(), true);
     pass(tickMs);
@@ -76,14 +76,14 @@ describe("staleness", () => {
     assert.equal(staleness.isBehind(), false);
   });
 
-  it("asks nothing while nothing is written and the leader is heard", () => {
+  it("sends no probes while there are no writes and the leader is in contact", () => {
     const { staleness, questions, pass } = level();
     pass(60_000);
     assert.equal(questions.length, 1);
     assert.equal(staleness.isBehind(), false);
   });
 
-  it("notices that the process was halted", () => {
+  it("detects that the process was suspended", () => {
     const { staleness, pass, answer, halt } = level();
     halt(3_000);
     assert.equal(staleness.isBehind(), true);
@@ -93,7 +93,7 @@ describe("staleness", () => {
     assert.equal(staleness.isBehind(), false);
   });
 
-  it("notices that the leader is not heard, or is another one", () => {
+  it("detects lost contact with the leader and a change of term", () => {
     const cut = level();
     cut.node.hearsLeader = false;
     cut.pass(1_500);
@@ -106,7 +106,7 @@ describe("staleness", () => {
     assert.equal(elected.staleness.isBehind(), true);
   });
 
-  it("notices that what is committed is applied late", () => {
+  it("detects that committed entries are applied late", () => {
     const { staleness, pass, answer, apply } = level();
     apply(11);
     pass(600);
@@ -118,13 +118,13 @@ describe("staleness", () => {
     assert.equal(staleness.isBehind(), true);
   });
 
-  it("leaves answers to others' questions alone", () => {
+  it("ignores ReadIndex responses that are not for its probes", () => {
     const { staleness } = world();
     assert.equal(staleness.handleReadState(10 as RaftIndex, new Uint8Array(8)), false);
     assert.equal(staleness.handleReadState(10 as RaftIndex, new Uint8Array(16)), false);
   });
 
-  it("is known to the record of when revisions were made", async () => {
+  it("flags revision times as uncertain", async () => {
     const { server, clock, put, pass } = await startTestServer();
     const isUncertain = async () => {
       await put("k", "v");

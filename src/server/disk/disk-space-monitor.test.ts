@@ -56,8 +56,8 @@ async function started(prepare: (disk: TestDisk) => void = () => {}) {
 
 const full = new Error("no space left on device");
 
-describe("room on a disk", () => {
-  it("is reserved once, and not by a server that ends at once", async () => {
+describe("DiskSpaceMonitor", () => {
+  it("creates the reserve once, and not for a short-lived server", async () => {
     const { clock, disk, room } = await started();
     await clock.advance(4_000);
     assert.equal(disk.made, 0);
@@ -70,7 +70,7 @@ describe("room on a disk", () => {
     assert.deepEqual([disk.made, again.isFull], [1, false]);
   });
 
-  it("is given up for the first write that finds none; others wait until somebody makes more", async () => {
+  it("releases the reserve for the first failed write and makes later ones wait", async () => {
     const { clock, disk, room, said } = await started();
     const told: string[] = [];
     room.onFull = () => told.push("full");
@@ -99,10 +99,10 @@ describe("room on a disk", () => {
     disk.othersBytes = 800 * MiB;
     await clock.advance(2_000);
     assert.deepEqual([room.isFull, disk.reserved, disk.made], [false, 64 * MiB, 2]);
-    assert.deepEqual([said(/is full/), said(/room on the disk again/)], [1, 1]);
+    assert.deepEqual([said(/is full/), said(/disk space recovered/)], [1, 1]);
   });
 
-  it("is still missing after a restart, and the last of the reserve is for that", async () => {
+  it("releases the rest of the reserve on a restart with a full disk", async () => {
     const { disk, room } = await started((before) => {
       before.reserved = MiB;
       before.hadReserve = true;
@@ -111,7 +111,7 @@ describe("room on a disk", () => {
     assert.deepEqual([room.isFull, disk.reserved], [true, 0]);
   });
 
-  it("need not be as much as a reserve for a new member on a disk that others use", async () => {
+  it("lets a new member on a shared disk run without a reserve", async () => {
     const { clock, disk, room } = await started((before) => {
       before.othersBytes = 950 * MiB;
     });
@@ -126,7 +126,7 @@ describe("room on a disk", () => {
     assert.equal(room.isFull, false);
   });
 
-  it("is left to the log by the store", async () => {
+  it("makes the store leave space for the WAL", async () => {
     const { clock, disk, room } = await started();
     assert.equal(room.waitForWalHeadroom(500 * MiB), undefined);
     await room.whenFull(full);
@@ -147,7 +147,7 @@ describe("room on a disk", () => {
     await refused;
   });
 
-  it("is waited for no longer than the server runs", async () => {
+  it("aborts waits when stopped", async () => {
     const { room } = await started();
     await room.whenFull(full);
     const refused = assert.rejects(room.whenFull(full), full);
@@ -156,16 +156,16 @@ describe("room on a disk", () => {
     await assert.rejects(room.whenFull(full), full);
   });
 
-  it("is told of once a day before it is gone", async () => {
+  it("warns about low space once a day", async () => {
     const { clock, disk, room, said } = await started();
     disk.othersBytes = 880 * MiB;
     await clock.advance(120_000);
-    assert.equal(said(/getting full/), 1);
+    assert.equal(said(/disk space is low/), 1);
     await clock.advance(24 * 3_600_000);
-    assert.deepEqual([said(/getting full/), room.isFull], [2, false]);
+    assert.deepEqual([said(/disk space is low/), room.isFull], [2, false]);
   });
 
-  it("is not called missing when there is another reason why none is reserved", async () => {
+  it("does not report a full disk if the reserve fails for another reason", async () => {
     const { clock, disk, room, said } = await started();
     disk.broken = new Error("operation not permitted");
     await clock.advance(600_000);

@@ -32,7 +32,7 @@ function diskOf(backend: FullBackend): DataDisk {
   };
 }
 
-it("a member whose store finds the disk full can be read and emptied, and goes on when there is room", async () => {
+it("a member with a full disk serves reads and compactions, and accepts writes again once space is free", async () => {
   const backend = new FullBackend({});
   const clock = new FakeClock();
   const room = new DiskSpaceMonitor(clock, silentLogger, [diskOf(backend)]);
@@ -81,7 +81,7 @@ it("a member whose disk is full can be stopped", async () => {
     isStopped = true;
   });
   for (let tries = 0; !isStopped && tries < 100; tries++) await test.pass(50);
-  assert.ok(isStopped, "it waits for ever");
+  assert.ok(isStopped, "stop never completed");
   await stop;
   assert.deepEqual(test.fatal, []);
 });

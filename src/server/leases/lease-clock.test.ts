@@ -19,7 +19,7 @@ function setUp() {
 }
 
 describe("LeaseClock", () => {
-  it("runs as time does, also when ticks are late", () => {
+  it("follows real time even if ticks are late", () => {
     const { clock, leaseClock, pass } = setUp();
     pass(10_000);
     assert.equal(leaseClock.nowMs(), 10_000);
@@ -30,7 +30,7 @@ describe("LeaseClock", () => {
     assert.equal(leaseClock.nowMs(), 13_000);
   });
 
-  it("stands still while the process does, and is right before the first tick after it", () => {
+  it("excludes a process pause, even before the next tick", () => {
     const { clock, leaseClock, pass } = setUp();
     pass(1_000);
     clock.pause(3_600_000);
@@ -39,7 +39,7 @@ describe("LeaseClock", () => {
     assert.equal(leaseClock.nowMs(), 2_100);
   });
 
-  it("stands still while the log cannot be written", () => {
+  it("pauses while the WAL is stalled", () => {
     const { log, leaseClock, pass } = setUp();
     pass(1_000);
     log.stalled = true;

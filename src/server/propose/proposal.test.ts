@@ -27,8 +27,8 @@ async function idsOfRun(seed: number): Promise<bigint[]> {
   return ids;
 }
 
-describe("ids of requests", () => {
-  it("are others in each run, also when the clock of the machine begins anew with it", async () => {
+describe("request IDs", () => {
+  it("differ between runs even if the clock starts at the same time", async () => {
     const before = await idsOfRun(1);
     const after = await idsOfRun(2);
     assert.ok(before.length >= 20);

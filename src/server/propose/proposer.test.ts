@@ -5,8 +5,8 @@ import { requestKinds } from "../../requests/all-kinds.ts";
 import type { Wal } from "../../wal/wal.ts";
 import { newLog, startTestServer } from "../testing/test-server.ts";
 
-describe("proposals that are given up", () => {
-  it("are told so some in each turn, so that the event loop is not held", async () => {
+describe("proposals that time out", () => {
+  it("are failed in batches, so that the event loop is not blocked", async () => {
     let isStalled = false;
     const wal: Wal = {
       sizeBytes: 0,
@@ -51,12 +51,12 @@ describe("proposals that are given up", () => {
   });
 });
 
-describe("a request that older members do not know", () => {
+describe("a request that older members do not support", () => {
   const { put } = requestKinds;
   const request = { key: Uint8Array.of(97), value: new Uint8Array(), lease: 0n };
   const bytes = Uint8Array.of(10, 1, 97);
 
-  it("is refused until the cluster speaks the version that has it", async () => {
+  it("is rejected until the cluster version supports it", async () => {
     const test = await startTestServer();
     await test.pass(5_000);
     assert.equal(test.server.cluster.version, "3.7.0");

@@ -30,7 +30,7 @@ async function fill(test: TestServer): Promise<number> {
       return count;
     }
   }
-  throw new Error("it never was full");
+  throw new Error("the quota was never reached");
 }
 
 function deleteAll(test: TestServer): Promise<unknown> {
@@ -50,7 +50,7 @@ function disarm(test: TestServer): Promise<unknown> {
 }
 
 describe("a member with a quota", () => {
-  it("refuses what does not fit before it reaches the log, and raises NOSPACE", async () => {
+  it("rejects a request over the quota before it reaches the log, and raises NOSPACE", async () => {
     const test = await withQuota(20_000);
     const count = await fill(test);
     assert.ok(count > 5 && count < 40, `${count} keys`);
@@ -60,7 +60,7 @@ describe("a member with a quota", () => {
     await assert.rejects(test.grant(1n, 100), noSpace);
   });
 
-  it("lets keys be deleted, compacts, and has room again without a defragmentation", async () => {
+  it("allows deletion and compaction, which free space without a defragmentation", async () => {
     const test = await withQuota(20_000);
     await test.grant(7n, 100);
     await fill(test);
@@ -72,14 +72,14 @@ describe("a member with a quota", () => {
     const physical = test.server.physicallyCompacted(test.server.store.revision);
     await test.pass(200);
     await physical;
-    await assert.rejects(test.put("a", "1"), noSpace, "the alarm holds until it is disarmed");
+    await assert.rejects(test.put("a", "1"), noSpace, "the alarm stays active until it is disarmed");
     await disarm(test);
     await test.put("a", "1");
     assert.equal(test.get("a"), "1");
     assert.deepEqual(raised(test), []);
   });
 
-  it("raises the alarm again when it is disarmed without room", async () => {
+  it("raises the alarm again if it is disarmed without freeing space", async () => {
     const test = await withQuota(20_000);
     await fill(test);
     await disarm(test);
@@ -88,18 +88,18 @@ describe("a member with a quota", () => {
     assert.equal(raised(test).length, 1);
   });
 
-  it("applies what was in the log already, and answers that there is no space once there is an alarm", async () => {
+  it("applies entries already in the log, and returns ErrNoSpace once the alarm is raised", async () => {
     const test = await withQuota(5_000);
     // All are proposed in one event-loop iteration, so each passes the admission check.
     const puts = Array.from({ length: 10 }, (_, i) => test.put(`key${i}`, "x".repeat(500)));
     const ends = Promise.allSettled(puts);
     await test.pass(100); // the store admits them gradually
     const refused = (await ends).filter(({ status }) => status === "rejected");
-    assert.ok(refused.length > 0 && refused.length < 10, `${refused.length} refused`);
+    assert.ok(refused.length > 0 && refused.length < 10, `${refused.length} rejected`);
     assert.equal(raised(test).length, 1);
   });
 
-  it("has none with a negative one", async () => {
+  it("has no limit if the quota is negative", async () => {
     const test = await withQuota(-1);
     for (let i = 0; i < 100; i++) await test.put(`key${i}`, "x".repeat(500));
     assert.equal(test.server.quotaBackendBytes, -1);
@@ -134,7 +134,7 @@ describe("the cost of a request", () => {
 });
 
 describe("an alarm that is being raised", () => {
-  it("is proposed once, for all that wait for it", () => {
+  it("is proposed once for all waiters", () => {
     const proposed: (() => void)[] = [];
     const quota = new SpaceQuota({
       quotaBytes: 100,

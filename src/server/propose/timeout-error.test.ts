@@ -29,8 +29,8 @@ function textWith(given: {
   }).message;
 }
 
-describe("the reason for a request without an end", () => {
-  it("is the leader before, if that was lost meanwhile", () => {
+describe("timeoutError", () => {
+  it("blames the previous leader if it failed during the request", () => {
     const connectedSinceMs = { 2: 0, 3: 0 };
     const failed = errors.timeoutDueToLeaderFail.text;
     assert.equal(textWith({ leader: 2n, leaderSinceMs: 11_500, connectedSinceMs }), failed);
@@ -38,7 +38,7 @@ describe("the reason for a request without an end", () => {
     assert.notEqual(textWith({ leader: 2n, leaderSinceMs: 12_500, connectedSinceMs }), failed);
   });
 
-  it("is the connection, if a follower lost the leader, or the leader a quorum", () => {
+  it("blames the connection if a follower lost the leader or the leader lost its quorum", () => {
     const lost = errors.timeoutDueToConnectionLost.text;
     assert.equal(textWith({ leader: 2n }), lost);
     assert.equal(textWith({ leader: 2n, connectedSinceMs: { 2: 10_500 } }), lost);
@@ -46,7 +46,7 @@ describe("the reason for a request without an end", () => {
     assert.equal(textWith({ leader: 1n, connectedSinceMs: { 3: 0 } }), errors.timeout.text);
   });
 
-  it("is not known otherwise", () => {
+  it("returns a plain timeout otherwise", () => {
     assert.equal(textWith({ leader: noMember }), errors.timeout.text);
     assert.equal(textWith({ leader: 2n, connectedSinceMs: { 2: 0 } }), errors.timeout.text);
   });

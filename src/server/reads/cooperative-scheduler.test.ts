@@ -17,8 +17,8 @@ const unexpected = (error: Error) => {
   throw error;
 };
 
-describe("slices", () => {
-  it("finishes short work at once", () => {
+describe("CooperativeScheduler", () => {
+  it("finishes short work synchronously", () => {
     const slices = new CooperativeScheduler(new FakeClock());
     const results: number[] = [];
     slices.run(count(3, [], ""), (value) => results.push(value), unexpected, never);
@@ -26,7 +26,7 @@ describe("slices", () => {
     assert.equal(slices.active, 0);
   });
 
-  it("lets long jobs take turns and gives the loop back between them", () => {
+  it("interleaves long jobs and yields to the event loop", () => {
     const clock = new FakeClock();
     clock.costOfLookMs = 0.15;
     const slices = new CooperativeScheduler(clock);
@@ -44,7 +44,7 @@ describe("slices", () => {
     assert.ok(log.lastIndexOf("b") < log.lastIndexOf("a"));
   });
 
-  it("tells an error and goes on with the others", () => {
+  it("reports a job's error to its callback", () => {
     const slices = new CooperativeScheduler(new FakeClock());
     const told: string[] = [];
     function* failing(): Generator<undefined, number, undefined> {
@@ -60,7 +60,7 @@ describe("slices", () => {
     assert.deepEqual(told, [errors.compacted.text]);
   });
 
-  it("stops what is cancelled, and lets it clean up", () => {
+  it("stops a cancelled job and runs its cleanup", () => {
     const clock = new FakeClock();
     clock.costOfLookMs = 2;
     const slices = new CooperativeScheduler(clock);
@@ -87,7 +87,7 @@ describe("slices", () => {
     assert.equal(clock.pendingTurns, 0);
   });
 
-  it("begins no more in one turn than there is time for", () => {
+  it("starts only as many jobs as fit in the iteration's budget", () => {
     const clock = new FakeClock();
     clock.costOfLookMs = 0.3;
     const slices = new CooperativeScheduler(clock);
@@ -99,7 +99,7 @@ describe("slices", () => {
     assert.equal(ended, 100);
   });
 
-  it("takes as long as others do where these fill the turns, but not more than some milliseconds", () => {
+  it("matches the time taken by other work, up to a limit", () => {
     const stepsInATurn = (othersMs: number): number => {
       const clock = new FakeClock();
       clock.costOfLookMs = 0.1;
@@ -112,12 +112,12 @@ describe("slices", () => {
       return log.length - before;
     };
     const alone = stepsInATurn(0);
-    assert.ok(stepsInATurn(3) > 2 * alone, `${alone} steps alone, ${stepsInATurn(3)} beside others`);
+    assert.ok(stepsInATurn(3) > 2 * alone, `${alone} steps when idle, ${stepsInATurn(3)} under load`);
     assert.ok(stepsInATurn(5) > stepsInATurn(3));
     assert.ok(stepsInATurn(100) <= stepsInATurn(5) + 1, "a limit");
   });
 
-  it("does not let a short job wait for all the long ones", () => {
+  it("does not queue a short job behind all long ones", () => {
     const clock = new FakeClock();
     clock.costOfLookMs = 0.2;
     const slices = new CooperativeScheduler(clock);
@@ -133,14 +133,14 @@ describe("slices", () => {
     assert.ok(turns < 20, `${turns} turns`);
   });
 
-  it("lets a job stand still at its gate, at no cost, until it may go on or is cancelled", () => {
+  it("pauses a job at a closed gate until the gate opens or the job is cancelled", () => {
     const clock = new FakeClock();
     const slices = new CooperativeScheduler(clock);
     const ended: string[] = [];
     const resume: (() => void)[] = [];
     let isOpen = false;
     let cancelled = false;
-    const gate = { mayGoOn: () => isOpen, wait: (callback: () => void) => void resume.push(callback) };
+    const gate = { isOpen: () => isOpen, wait: (callback: () => void) => void resume.push(callback) };
     slices.run(count(3, [], ""), () => ended.push("a"), unexpected, never, gate);
     slices.run(
       count(3, [], ""),

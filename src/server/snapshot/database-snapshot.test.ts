@@ -71,7 +71,7 @@ async function compact(test: TestServer, revision: number): Promise<void> {
 }
 
 describe("a snapshot of a running server", () => {
-  it("holds what was applied when it was asked for, and nothing later", async () => {
+  it("contains exactly what was applied when it was requested", async () => {
     const test = await serverWithKeys();
     await test.grant(7n, 100);
     await test.put("leased", "x", 7n as never);
@@ -90,13 +90,13 @@ describe("a snapshot of a running server", () => {
     await stop(test);
   });
 
-  it("holds the same history in both passes although a compaction comes between", async () => {
+  it("reads the same history in both passes despite a compaction in between", async () => {
     const test = await serverWithKeys();
     const { revision } = test.server.store;
     const snapshot = await open(test);
     await compact(test, revision - 2);
     await test.pass(20_000);
-    assert.equal(test.backend.position.compactedRevision, 0, "what the snapshot reads was removed");
+    assert.equal(test.backend.position.compactedRevision, 0, "history that the snapshot needs was removed");
     const store = await storeFrom(restOf(snapshot));
     assert.equal(store.revision, revision);
     snapshot.close();
@@ -158,7 +158,7 @@ describe("a snapshot of a running server", () => {
     await stop(test);
   });
 
-  it("is taken under a load that never ends", async () => {
+  it("can be taken under continuous load", async () => {
     const test = await serverWithKeys();
     let loading = true;
     const load = (async () => {
@@ -174,7 +174,7 @@ describe("a snapshot of a running server", () => {
     await stop(test);
   });
 
-  it("waits for a reader that stands still until a compaction waits too, which then goes on", async () => {
+  it("tolerates a stalled reader until it blocks a compaction", async () => {
     const test = await serverWithKeys();
     const reader = new Reader();
     const snapshot = await open(test, reader);
@@ -194,7 +194,7 @@ describe("a snapshot of a running server", () => {
     await stop(test);
   });
 
-  it("lets go when its reader leaves before it is there", async () => {
+  it("releases its holds if the reader cancels during preparation", async () => {
     const test = await serverWithKeys();
     const reader = new Reader();
     reader.cancelled = true;
@@ -206,7 +206,7 @@ describe("a snapshot of a running server", () => {
     assert.deepEqual(test.fatal, []);
   });
 
-  it("lets go when its reader leaves before the first step, in a busy turn", async () => {
+  it("releases its holds if the reader cancels before the first step", async () => {
     const held = new Set<string>();
     const hold = (what: string) => async () => {
       held.add(what);
@@ -229,7 +229,7 @@ describe("a snapshot of a running server", () => {
     assert.deepEqual([...held], []);
   });
 
-  it("gives way when nobody reads from it", async () => {
+  it("is aborted when idle if all slots are in use", async () => {
     const test = await serverWithKeys();
     const snapshots: DatabaseSnapshot[] = [];
     for (let i = 0; i < 16; i++) snapshots.push(await open(test));
@@ -243,7 +243,7 @@ describe("a snapshot of a running server", () => {
     await stop(test);
   });
 
-  it("waits for its turn when there are many", async () => {
+  it("waits in order for a free slot", async () => {
     const test = await serverWithKeys();
     const snapshots: DatabaseSnapshot[] = [];
     for (let i = 0; i < 16; i++) snapshots.push(await open(test));
@@ -265,7 +265,7 @@ describe("a snapshot of a running server", () => {
     await Promise.all([assert.rejects(waiting[2]!, { message: "etcdserver: server stopped" }), stop(test)]);
   });
 
-  it("ends with the server", async () => {
+  it("is aborted when the server stops", async () => {
     const test = await serverWithKeys();
     const reader = new Reader();
     await open(test, reader);

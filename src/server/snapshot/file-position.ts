@@ -42,7 +42,7 @@ export async function readPosition(file: DatabaseFile, root: BucketRoot | undefi
   const read = (name: string, decode: (value: Uint8Array) => number | undefined): number => {
     const row = found.get(name);
     if (row === undefined) return 0;
-    return decode(row.value) ?? file.fail(row.page, `the value of ${name} cannot be read`);
+    return decode(row.value) ?? file.fail(row.page, `cannot decode the value of ${name}`);
   };
   const decodeRevision = (value: Uint8Array) => decodeRevisionKey(value)?.main;
   const version = found.get(positionKeys.storageVersion);
@@ -61,8 +61,8 @@ export function refuseNewerVersion(path: string, version: string | undefined): v
   const own = minorOf(storageVersion);
   if (found === undefined || own === undefined || found <= own) return;
   throw new Error(
-    `${path} has storage version ${version}, which is newer than this program's ${storageVersion}; ` +
-      `"etcdctl downgrade enable ${storageVersion.replace(/\.0$/, "")}" on the etcd that wrote it makes it an older one`,
+    `${path} has storage version ${version}, which is newer than the supported version ${storageVersion}; ` +
+      `run "etcdctl downgrade enable ${storageVersion.replace(/\.0$/, "")}" on the etcd that wrote it to downgrade it`,
   );
 }
 

@@ -36,10 +36,10 @@ export function bumpedTo(revision: Revision): Version {
  * @throws BboltCorruptError
  */
 export function versionOf(file: DatabaseFile, page: number, { key, value }: Row): Version {
-  const place = decodeRevisionKey(key) ?? file.fail(page, "a row of bucket key has no revision for its key");
+  const place = decodeRevisionKey(key) ?? file.fail(page, "a row of bucket key has an invalid revision key");
   const { main, sub, isTombstone } = place;
   const revision = main as Revision;
-  if (sub > subMax) file.fail(page, `${nameOf(place)} has a place that is too high`);
+  if (sub > subMax) file.fail(page, `${nameOf(place)} has a sub-revision that exceeds 32 bits`);
   if (value.length === 0 && !isTombstone) return { ...bumpedTo(revision), sub };
   const kv = decoded(file, page, place, value);
   const head = { key: toBinaryKey(kv.key), modRevision: revision, sub };
@@ -49,7 +49,7 @@ export function versionOf(file: DatabaseFile, page: number, { key, value }: Row)
   }
   const { createRevision, version, lease } = kv;
   if (kv.modRevision !== main)
-    file.fail(page, `${nameOf(place)} says that it is of revision ${kv.modRevision}`);
+    file.fail(page, `${nameOf(place)} has mismatched mod revision ${kv.modRevision}`);
   if (!(version > 0 && createRevision > 0 && createRevision <= main && Number.isSafeInteger(version))) {
     file.fail(page, `${nameOf(place)} has version ${version} and was created at revision ${createRevision}`);
   }
@@ -60,7 +60,7 @@ function decoded(file: DatabaseFile, page: number, place: RevisionKey, value: Ui
   try {
     return decodeKeyValue(value);
   } catch (error) {
-    if (error instanceof DecodeError) file.fail(page, `${nameOf(place)} cannot be read: ${error.message}`);
+    if (error instanceof DecodeError) file.fail(page, `cannot decode ${nameOf(place)}: ${error.message}`);
     throw error;
   }
 }
@@ -75,13 +75,13 @@ function nameOf({ main, sub }: RevisionKey): string {
  */
 export function checkPlainRow(file: DatabaseFile, page: number, bucket: string, { key, value }: Row): void {
   if (bucket === authBuckets.auth && toBinaryKey(key) === authRevisionKey && value.length !== 8)
-    file.fail(page, `an auth revision of ${value.length} bytes`);
+    file.fail(page, `auth revision has ${value.length} bytes, expected 8`);
   if (bucket !== leaseBucket) return;
   try {
     leaseIdOfRowKey(toBinaryKey(key));
     decodeLeaseRow(value);
   } catch (error) {
-    if (error instanceof DecodeError) file.fail(page, `a lease cannot be read: ${error.message}`);
+    if (error instanceof DecodeError) file.fail(page, `cannot decode lease: ${error.message}`);
     throw error;
   }
 }

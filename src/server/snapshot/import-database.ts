@@ -97,7 +97,7 @@ async function importRows(
 ): Promise<void> {
   for await (const { page, rows } of readLeaves(file, root)) {
     for (const { key, value, isBucket } of rows) {
-      if (isBucket) file.fail(page, `a bucket in bucket ${bucket}`);
+      if (isBucket) file.fail(page, `unexpected nested bucket in bucket ${bucket}`);
       if (bucket === metaBucket && readsAsPosition(key)) continue;
       checkPlainRow(file, page, bucket, { key, value });
       // Copy the value: a view would make an in-memory store retain the entire page.

@@ -9,8 +9,8 @@ import { membersFromV2Store } from "../../membership/v2-store.ts";
 import { encodeRaftData, loadRaftData } from "./raft-data.ts";
 import { copyPlainBuckets } from "./store-buckets.ts";
 
-describe("the data beside a database", () => {
-  it("has the members that the database has", async () => {
+describe("Raft snapshot data", () => {
+  it("contains the same members as the database", async () => {
     const backend = new MemoryBackend();
     const row = '{"id":42,"peerURLs":["http://a"],"name":"one","clientURLs":["http://b"]}';
     const rows = new HistoryMaker()

@@ -38,7 +38,7 @@ function member(clock: { nowMs: number }) {
 }
 
 describe("a leader's snapshot", () => {
-  it("leaves a member its own record of times, and marks what came with the snapshot", async () => {
+  it("preserves the member's revision times and flags the snapshot's revisions as uncertain", async () => {
     const clock = { nowMs: startMs };
     const own = member(clock);
     await own.put(1500);

@@ -62,11 +62,11 @@ export class SnapshotReceiver {
   async receive({ message, open }: IncomingSnapshot): Promise<void> {
     const { node, logger, stores, step } = this.#options;
     const mark = message.snapshot?.metadata;
-    if (mark === undefined) throw new Error("a snapshot without metadata");
+    if (mark === undefined) throw new Error("snapshot has no metadata");
     if (this.#busy) throw new Error("another snapshot is being installed");
     const fields = { from: formatId(message.from), "snapshot-index": mark.index };
     if (mark.index <= node.commitIndex) {
-      logger.info("ignored a snapshot that has nothing new", fields);
+      logger.info("ignored stale snapshot", fields);
       step(message);
       return;
     }
@@ -90,7 +90,7 @@ export class SnapshotReceiver {
   accept(mark: SnapshotMark): void {
     const offered = this.#offered;
     const isOffered = offered?.index === mark.index && offered.term === mark.term;
-    assert(isOffered, `server: raft wants snapshot ${mark.index}, which did not come`);
+    assert(isOffered, `server: raft accepted snapshot ${mark.index}, which was not received`);
     this.#accepted = true;
   }
 

@@ -73,7 +73,7 @@ async function rowsIn(bytes: Uint8Array, bucket: string): Promise<Map<string, st
 
 describe("a store as a database file", () => {
   for (let seed = 1; seed <= 25; seed++) {
-    it(`is the same store again (seed ${seed})`, async () => {
+    it(`round-trips unchanged (seed ${seed})`, async () => {
       const { backend } = await randomStore(seed);
       const file = await openBytes(snapshotOf(backend));
       assert.deepEqual(await checkFile(file), { problems: [], count: 0 }, `seed ${seed}`);
@@ -93,13 +93,13 @@ describe("a store as a database file", () => {
     });
   }
 
-  it("has etcd's buckets, empty ones too", async () => {
+  it("contains all of etcd's buckets, including empty ones", async () => {
     const file = await openBytes(snapshotOf(new MemoryBackend()));
     assert.deepEqual([...(await readBuckets(file)).keys()], allBuckets);
     assert.equal(allBuckets.length, 10);
   });
 
-  it("gives leases their full time, unless it goes from member to member", async () => {
+  it("resets leases to their full TTL unless it is sent between members", async () => {
     const source = new MemoryBackend();
     const row = { id: 7n as LeaseId, ttlSeconds: 60, remainingTtlSeconds: 5 };
     const maker = new HistoryMaker().meta("lease", leaseRowKey(row.id), latin1(encodeLeaseRow(row)));
@@ -117,7 +117,7 @@ describe("a store as a database file", () => {
     assert.equal(await remainingAfter(member, {}), 0);
   });
 
-  it("says how far it reaches as etcd does", async () => {
+  it("records its position as etcd does", async () => {
     const backend = new MemoryBackend();
     const maker = new HistoryMaker().put("a", "1").put("a", "2").put("a", "3").compactTo(3);
     await backend.write(maker.generation());
@@ -134,7 +134,7 @@ describe("a store as a database file", () => {
     );
   });
 
-  it("has the members as Raft has them, whatever their rows say", async () => {
+  it("lists the members of the Raft configuration, regardless of the stored rows", async () => {
     const backend = new MemoryBackend();
     const maker = new HistoryMaker();
     // A voter, a promoted learner and a removed member.
@@ -152,7 +152,7 @@ describe("a store as a database file", () => {
     );
   });
 
-  it("has the storage version of its cluster, and none in one of etcd 3.5", async () => {
+  it("has the cluster's storage version, and none for an etcd 3.5 cluster", async () => {
     for (const [cluster, storage] of [
       ["3.7.0", "3.7.0"],
       ["3.6.0", "3.6.0"],
@@ -172,7 +172,7 @@ describe("importing", () => {
     return { backend, imported };
   }
 
-  it("puts rows in place of the file's, and leaves buckets out", async () => {
+  it("overrides rows and skips buckets as requested", async () => {
     const { backend: source } = await randomStore(3);
     const { backend } = await importInto(snapshotOf(source), {
       index: 3 as RaftIndex,
@@ -190,7 +190,7 @@ describe("importing", () => {
     assert.equal(backend.position.appliedTerm, 1);
   });
 
-  it("leaves out the auth revision that the file has and a store only since the first change", async () => {
+  it("skips the initial auth revision, which a store does not persist", async () => {
     const source = new MemoryBackend();
     const file = snapshotOf(source);
     assert.deepEqual([...(await rowsIn(file, "auth")).keys()], ["authRevision"]);
@@ -198,7 +198,7 @@ describe("importing", () => {
     assert.deepEqual(metaOf(backend), metaOf(source));
   });
 
-  it("bumps the revision, and counts all before as compacted", async () => {
+  it("bumps the revision and marks all earlier revisions compacted", async () => {
     const source = new MemoryBackend();
     await source.write(new HistoryMaker().put("a").put("b").generation());
     const { backend, imported } = await importInto(snapshotOf(source), { bumpRevision: 1000 });
@@ -209,7 +209,7 @@ describe("importing", () => {
     assert.throws(() => finish(store.hashByRevision(1002)), /compacted/);
   });
 
-  it("keeps the row that a bump leaves, here and in files of others", async () => {
+  it("preserves the revision bump row across export and import", async () => {
     const source = new MemoryBackend();
     await source.write(new HistoryMaker().put("a").put("b").generation());
     const { backend: bumped } = await importInto(snapshotOf(source), { bumpRevision: 1000 });
@@ -229,7 +229,7 @@ describe("importing", () => {
     assert.deepEqual(finish(storeOf(again).hashByRevision(0)), finish(storeOf(bumped).hashByRevision(0)));
   });
 
-  it("keeps rows that no etcd writes beside the revision of auth, in order", async () => {
+  it("inserts the auth revision in key order among unknown rows", async () => {
     for (const key of ["a", "authEnabled", "authRevision", "z"]) {
       const source = new MemoryBackend();
       await source.write(new HistoryMaker().meta("auth", key, "x").generation());
@@ -243,7 +243,7 @@ describe("importing", () => {
     assert.equal(imported.revision, 10);
   });
 
-  it("goes on from a compaction that is newer than every row", async () => {
+  it("uses the compact revision if it is higher than every row", async () => {
     const source = new MemoryBackend();
     const maker = new HistoryMaker().put("a").delete("a");
     // A bumped revision has no row of its own.
@@ -256,7 +256,7 @@ describe("importing", () => {
   });
 
   for (let seed = 1; seed <= 30; seed++) {
-    it(`never takes damaged rows for whole ones without an error it can name (seed ${seed})`, async () => {
+    it(`fails only with BboltCorruptError on a corrupt file (seed ${seed})`, async () => {
       const random = new Prng(seed);
       const { backend } = await randomStore(1 + random.below(25));
       const bytes = snapshotOf(backend);
@@ -269,7 +269,7 @@ describe("importing", () => {
     });
   }
 
-  it("refuses the file of a newer etcd", async () => {
+  it("rejects a file from a newer etcd", async () => {
     const source = new MemoryBackend();
     await source.write(new HistoryMaker().put("a").generation());
     const bytes = snapshotOf(source);

@@ -6,7 +6,7 @@ import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { SnapshotSender } from "./send-snapshot.ts";
 
-it("sends a member that cannot take a snapshot one less and less often", async () => {
+it("backs off exponentially when snapshots to a member keep failing", async () => {
   const clock = new FakeClock();
   const failedAtMs: number[] = [];
   const message = { type: MessageType.snap, to: 2n as MemberId } as Message;

@@ -40,8 +40,8 @@ function setUp() {
   return { clock, store, compactedMs };
 }
 
-describe("a compaction that a read is in the way of", () => {
-  it("begins soon after the read has ended", async () => {
+describe("a compaction blocked by a read", () => {
+  it("starts soon after the read finishes", async () => {
     const { clock, store, compactedMs } = setUp();
     await clock.advance(1000);
     assert.deepEqual(compactedMs, []);
@@ -51,7 +51,7 @@ describe("a compaction that a read is in the way of", () => {
     assert.ok(compactedMs[0]! <= 1050, `${compactedMs[0]} ms`);
   });
 
-  it("ends a read that goes on for half a minute", async () => {
+  it("expires the read after 30 seconds", async () => {
     const { clock, store, compactedMs } = setUp();
     await clock.advance(29_900);
     assert.deepEqual(compactedMs, []);

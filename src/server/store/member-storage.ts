@@ -66,12 +66,12 @@ export class MemberStorage {
     const { totalBytes, inUseBytes } = backend.sizes();
     if (totalBytes - inUseBytes < reclaimBytesMin || this.#isStopping) return isShorter;
     const { logger } = this.#options.parts;
-    logger.info("giving back to the disk what the store does not use", { bytes: totalBytes - inUseBytes });
+    logger.info("defragmenting to reclaim disk space", { bytes: totalBytes - inUseBytes });
     try {
       await backend.defragment();
       return true;
     } catch (error) {
-      logger.warn("failed to give room back to the disk", { error: (error as Error).message });
+      logger.warn("failed to defragment to reclaim disk space", { error: (error as Error).message });
       return isShorter;
     }
   }

@@ -47,9 +47,9 @@ function world() {
 
 const says = (text: string) => (error: unknown) => error instanceof EtcdError && error.message.includes(text);
 
-describe("the time of revisions", () => {
+describe("RevisionTimes", () => {
   for (const where of ["the overlay", "the backend"]) {
-    it(`finds what was the newest, in ${where}`, () => {
+    it(`finds the revision that was current at a time, in ${where}`, () => {
       const { put, at, flush, setTime } = world();
       const made: { ms: number; revision: number }[] = [];
       for (let ms = 2_000_000; ms < 2_200_000; ms += 1_700) made.push({ ms, revision: put(ms) });
@@ -65,7 +65,7 @@ describe("the time of revisions", () => {
     });
   }
 
-  it("tells what may have been, where more was made within a second", () => {
+  it("returns a revision range if several were written within a second", () => {
     const { put, at, setTime, rows } = world();
     const first = put(5_000_000);
     const second = put(5_000_400);
@@ -77,9 +77,9 @@ describe("the time of revisions", () => {
     assert.equal(at(5_001_100).revision, third);
   });
 
-  it("refuses what it cannot know", () => {
+  it("rejects times outside the index", () => {
     const { put, at, setTime } = world();
-    assert.throws(() => at(900_000), says("no record"));
+    assert.throws(() => at(900_000), says("no revision times"));
     put(2_000_000);
     assert.throws(() => at(1_999_999), says("before this member's record"));
     assert.throws(() => at(2_000_001), says("in the future"));
@@ -87,7 +87,7 @@ describe("the time of revisions", () => {
     assert.equal(at(2_000_001).revision, 2);
   });
 
-  it("refuses what is compacted, and forgets it", () => {
+  it("rejects compacted revisions and prunes their rows", () => {
     const { put, at, compact, rows, flush } = world();
     for (let i = 0; i < 20; i++) put(2_000_000 + 2_000 * i);
     flush();
@@ -101,7 +101,7 @@ describe("the time of revisions", () => {
     assert.throws(() => at(2_000_000 + 2_000 * 14), says("compacted"));
   });
 
-  it("tells when revisions were made, as far as it knows", () => {
+  it("returns the times of revisions that the index covers", () => {
     const { put, of, compact, flush, restart } = world();
     const first = put(2_000_000);
     const second = put(2_000_400);
@@ -121,7 +121,7 @@ describe("the time of revisions", () => {
     assert.deepEqual(atStart, { revision: after, timeMs: 3_000_000, isUncertain: true });
   });
 
-  it("marks the first revision after a start, for it may be older", () => {
+  it("flags the first revision after a restart as uncertain", () => {
     const { put, at, flush, restart, setTime } = world();
     const before = put(2_000_000);
     flush();
@@ -133,7 +133,7 @@ describe("the time of revisions", () => {
     assert.deepEqual(at(3_005_000), { revision: after, latestRevision: after, isUncertain: false });
   });
 
-  it("marks all that comes while the member is behind, for it may be older", () => {
+  it("flags revisions applied while lagging as uncertain", () => {
     const { put, at, of, setBehind, setTime } = world();
     put(2_000_000);
     put(2_010_000);
@@ -150,7 +150,7 @@ describe("the time of revisions", () => {
     for (const ms of [2_005_000, 2_025_000, 2_035_000]) assert.equal(at(ms).isUncertain, false, `at ${ms}`);
   });
 
-  it("goes by the clock when it was set back, and forgets what came later by the wrong one", () => {
+  it("discards later rows when the clock steps backwards", () => {
     const { put, at, rows, setTime } = world();
     put(2_000_000);
     for (let i = 0; i < 5; i++) put(9_000_000 + 2_000 * i);
@@ -161,7 +161,7 @@ describe("the time of revisions", () => {
     assert.equal(at(2_500_000).isUncertain, true);
   });
 
-  it("keeps its record while the clock of the machine is not set yet, and goes on when it is", () => {
+  it("keeps its rows while the clock is unset, and resumes once it is set", () => {
     const { put, at, rows, setTime, flush, restart } = world();
     const first = put(2_000_000);
     const second = put(2_010_000);

@@ -121,9 +121,9 @@ export class RevisionTimes {
     const before = this.#lastRowUpTo(timeMs);
     const after = this.#rowAfter(timeMs);
     if (before === undefined) {
-      if (after === undefined) throw outOfRange("there is no record of when revisions were made yet");
+      if (after === undefined) throw outOfRange("no revision times have been recorded yet");
       const begin = new Date(after.timeMs).toISOString();
-      throw outOfRange(`the time is before this member's record of when revisions were made, ${begin}`);
+      throw outOfRange(`the time is before this member's record of revision times, which starts at ${begin}`);
     }
     const latestRevision = (after === undefined ? this.#store.revision : after.revision - 1) as Revision;
     const isSettled = timeMs >= before.timeMs + rowEveryMs;

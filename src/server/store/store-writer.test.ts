@@ -69,8 +69,8 @@ const entry: Entry = {
 };
 const full = new Error("no space left");
 
-describe("a store's writer", () => {
-  it("lets those go who wait, when a generation cannot be written", async () => {
+describe("StoreWriter", () => {
+  it("releases waiters when a generation cannot be written", async () => {
     const { backend, writer, fatal, put } = setUp();
     put();
     const flushed = assert.rejects(writer.flush(), full);
@@ -83,7 +83,7 @@ describe("a store's writer", () => {
     await writer.halt();
   });
 
-  it("waits for more to come, unless a compaction or the log's trimming waits for it", async () => {
+  it("delays a small generation unless a compaction or log trimming needs it", async () => {
     const { backend, clock, put, compact } = setUp();
     const written = async () => {
       await backend.settle();
@@ -105,13 +105,13 @@ describe("a store's writer", () => {
     assert.equal(await written(), 8);
   });
 
-  it("writes at once what fills an overlay that is smaller than a generation", () => {
+  it("writes immediately if the overlay limit is below the generation size", () => {
     const { backend, put } = setUp({ ...usual, overlayBytesMax: 100 });
     put();
     assert.equal(backend.handed, 1);
   });
 
-  it("lets proposals come bit by bit when the overlay is more than half full", async () => {
+  it("paces proposals when the overlay is more than half full", async () => {
     const { backend, writer, clock, put } = setUp();
     const waiting = Array.from({ length: 1000 }, () => entry);
     const overlayOf = (puts: number) => {
@@ -122,7 +122,7 @@ describe("a store's writer", () => {
     await clock.advance(1000);
     await backend.settle();
     overlayOf(10);
-    assert.equal(writer.admit(waiting), 1000, "there is room");
+    assert.equal(writer.admit(waiting), 1000, "the overlay has capacity");
     overlayOf(20);
     await clock.advance(5);
     const few = writer.admit(waiting);
@@ -133,7 +133,7 @@ describe("a store's writer", () => {
     await backend.settle();
   });
 
-  it("lets others in after a single large entry, and not without end", async () => {
+  it("admits a bounded amount of further proposals after a single large entry", async () => {
     const { backend, writer, store, put } = setUp();
     const waiting = Array.from({ length: 1000 }, () => entry);
     const large = () => {
@@ -152,7 +152,7 @@ describe("a store's writer", () => {
     await halted;
   });
 
-  it("holds nothing up once another store has taken its place", async () => {
+  it("grants holds immediately once halted", async () => {
     const { backend, writer, put } = setUp();
     put();
     const before = writer.hold();

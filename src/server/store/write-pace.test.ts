@@ -25,8 +25,8 @@ function setUp() {
   return pace;
 }
 
-describe("the pace of proposals while the store writes", () => {
-  it("gives out what room there is over the time that the generation still takes", () => {
+describe("WritePace", () => {
+  it("spreads the remaining capacity over the remaining write time", () => {
     const pace = setUp();
     const waiting = entries(10_000);
     let roomBytes = 1_000_000;
@@ -41,10 +41,10 @@ describe("the pace of proposals while the store writes", () => {
     const fits = 1_000_000 / bytesEach;
     assert.ok(firstHalf > 0.4 * fits && firstHalf < 0.6 * fits, `${firstHalf} of ${fits} in half the time`);
     assert.ok(all > 0.8 * fits && all <= fits + 1, `${all} of ${fits}`);
-    assert.ok(Math.max(...admitted) <= 50, "no more at once than in 20 ms");
+    assert.ok(Math.max(...admitted) <= 50, "a burst is limited to 20 ms of credit");
   });
 
-  it("gives ever less of the room when a generation takes longer than expected", () => {
+  it("admits less and less when a write takes longer than expected", () => {
     const pace = setUp();
     let roomBytes = 1_000_000;
     for (let nowMs = 3000; nowMs < 9000; nowMs += 5) {
@@ -53,7 +53,7 @@ describe("the pace of proposals while the store writes", () => {
     assert.ok(roomBytes > -bytesEach);
   });
 
-  it("learns nothing from a generation that is empty", () => {
+  it("ignores an empty generation when estimating throughput", () => {
     const pace = setUp();
     pace.end(2000);
     pace.begin(0, 2000);
@@ -62,7 +62,7 @@ describe("the pace of proposals while the store writes", () => {
     assert.ok(pace.admit(entries(100), 1_000_000, 2010) > 0);
   });
 
-  it("takes a large entry when it is its turn, and makes those after it wait for as long", () => {
+  it("admits a large entry and delays later ones in proportion to its size", () => {
     const pace = setUp();
     const waiting = [...entries(1, 100_000), ...entries(100)];
     assert.equal(pace.admit(waiting, 1_000_000, 1005), 1);

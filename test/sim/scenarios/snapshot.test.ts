@@ -65,7 +65,7 @@ describe("a snapshot between members", () => {
     await cluster.until("the crash", () => crashes > 0);
     await cluster.until("all to be equal", () => indexOf(behind) === indexOf(cluster.leader!));
     assert.equal(hashOf(behind), hashOf(cluster.leader!));
-    assert.ok(lines.some((line) => line.includes("taking over the store of a snapshot")));
+    assert.ok(lines.some((line) => line.includes("completing interrupted snapshot installation")));
   });
 
   for (const kind of ["power", "kill", "SIGTERM"] as const) {

@@ -109,6 +109,9 @@ describe("a store that lost entries recorded as synced in the WAL", () => {
     const store = join(dataDir, "member", "store");
     rmSync(store, { recursive: true });
     cpSync(olderStore, store, { recursive: true });
-    await assertStartFails(dataDir, /\S+store\.db holds entries only up to \d+, but the log says/);
+    await assertStartFails(
+      dataDir,
+      /\S+store\.db contains entries only up to index \d+, but the WAL records/,
+    );
   });
 });
