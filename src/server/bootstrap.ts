@@ -43,7 +43,7 @@ import {
 import type { ServerMetrics } from "./metrics/server-metrics.ts";
 import type { Peers } from "./peers.ts";
 import { CooperativeScheduler } from "./reads/cooperative-scheduler.ts";
-import { requestTimeoutMs } from "./server-parts.ts";
+import { requestTimeoutMs } from "./server-options.ts";
 import type { StoreSlots } from "./snapshot/store-slots.ts";
 
 export { BootstrapError } from "../lib/bootstrap-error.ts";
@@ -105,7 +105,7 @@ export async function bootstrap(options: BootstrapOptions): Promise<EtcdServer> 
   const { appliedIndex } = options.stores.current.position;
   if (!options.hasWal && appliedIndex > 0) {
     throw new LostDataError(
-      `${options.stores.where} contains entries up to index ${appliedIndex}, but its WAL is missing: set --wal-dir if ` +
+      `${options.stores.displayName} contains entries up to index ${appliedIndex}, but its WAL is missing: set --wal-dir if ` +
         "the WAL is in a separate directory, or restore the data directory from a backup",
     );
   }
@@ -166,7 +166,7 @@ async function bootstrapWith(
     node,
     wal,
     stores,
-    room: options.diskSpace ?? new DiskSpaceMonitor(clock, logger, []),
+    diskSpace: options.diskSpace ?? new DiskSpaceMonitor(clock, logger, []),
     store,
     lessor,
     alarms,
@@ -309,7 +309,7 @@ async function recoverStores(stores: StoreSlots, { snapshot }: WalContents, logg
   }
   if ((stores.next?.position.appliedIndex ?? -1) < snapshotIndex) {
     throw new LostDataError(
-      `${stores.where} contains entries only up to index ${stores.current.position.appliedIndex}, but the WAL records that it was synced ` +
+      `${stores.displayName} contains entries only up to index ${stores.current.position.appliedIndex}, but the WAL records that it was synced ` +
         `up to ${snapshotIndex}: the store is corrupt. Restore the data directory from a backup, or remove it and rejoin the member`,
     );
   }
@@ -367,7 +367,7 @@ async function restart(options: BootstrapOptions, recovered: RecoveredState): Pr
   const first = unapplied[0]?.index;
   if (first !== undefined && first !== appliedIndex + 1) {
     throw new LostDataError(
-      `the WAL starts at entry ${first}, but ${options.stores.where} ends at ${appliedIndex}`,
+      `the WAL starts at entry ${first}, but ${options.stores.displayName} ends at ${appliedIndex}`,
     );
   }
   const snapshot = appliedIndex === 0 ? undefined : { index: appliedIndex, term: appliedTerm, confState };

@@ -14,14 +14,14 @@ import { requestKinds } from "../requests/all-kinds.ts";
 import { MemoryWal } from "../wal/memory-wal.ts";
 import type { Wal, WalContents } from "../wal/wal.ts";
 import type { BootstrapOptions } from "./bootstrap.ts";
-import { newLog, startTestServer, testSettings } from "./testing/test-server.ts";
+import { newWal, startTestServer, testSettings } from "./testing/test-server.ts";
 
 /** A WAL whose writes stall while `isHeld` is set. */
-class HeldLog {
+class HeldWal {
   isHeld = false;
   #held: (() => void)[] = [];
 
-  readonly open = newLog({
+  readonly open = newWal({
     sizeBytes: 0,
     save: (_batch, done) => {
       if (this.isHeld) this.#held.push(() => done());
@@ -83,35 +83,35 @@ describe("single-member server", () => {
       release() {},
       close: async () => {},
     };
-    const openLog: BootstrapOptions["openWal"] = async (metadata) => {
+    const openWal: BootstrapOptions["openWal"] = async (metadata) => {
       if (entries.length === 0) last.metadata = metadata;
       const { index = 0, term = 0 } = entries.at(-1) ?? {};
-      const log = { ...last, entries: [...entries], lastIndex: index, lastTerm: term };
-      return { wal, contents: { ...log, snapshot: undefined, created: false } as WalContents };
+      const heldWal = { ...last, entries: [...entries], lastIndex: index, lastTerm: term };
+      return { wal, contents: { ...heldWal, snapshot: undefined, created: false } as WalContents };
     };
-    const before = await startTestServer({ openWal: openLog });
+    const before = await startTestServer({ openWal });
     for (let i = 0; i < 20; i++) await before.put("k", `${i}`);
     // The commit index is persisted only with later entries, so it may lag.
     last.hardState = { ...last.hardState!, commit: (entries.length - 5) as RaftIndex };
     let revision = 0;
     await startTestServer({
-      openWal: openLog,
+      openWal,
       hasWal: true,
-      onMade: (server) => void server.caughtUp.then(() => (revision = server.store.revision)),
+      onCreated: (server) => void server.caughtUp.then(() => (revision = server.store.revision)),
     });
     assert.equal(revision, 21);
   });
 
   it("acknowledges no proposal before it is durable in the WAL", async () => {
-    const log = new HeldLog();
-    const test = await startTestServer({ openWal: log.open });
-    log.isHeld = true;
-    let answered = false;
+    const heldWal = new HeldWal();
+    const test = await startTestServer({ openWal: heldWal.open });
+    heldWal.isHeld = true;
+    let acknowledged = false;
     const put = test.put("k", "1").then(() => {
-      answered = true;
+      acknowledged = true;
     });
     await test.run();
-    assert.equal(answered, false);
+    assert.equal(acknowledged, false);
     assert.equal(test.get("k"), undefined);
     let readDone = false;
     // An uncommitted write is invisible and does not delay reads.
@@ -122,7 +122,7 @@ describe("single-member server", () => {
       () => {},
     );
     assert.equal(readDone, true);
-    log.release();
+    heldWal.release();
     await test.run();
     await put;
     assert.equal(test.get("k"), "1");
@@ -131,7 +131,7 @@ describe("single-member server", () => {
   it("stops with a fatal error when the WAL fails", async () => {
     let failing = false;
     const test = await startTestServer({
-      openWal: newLog({
+      openWal: newWal({
         sizeBytes: 0,
         save: (_batch, done) => queueMicrotask(() => done(failing ? new Error("no space left") : undefined)),
         release() {},
@@ -149,13 +149,13 @@ describe("single-member server", () => {
   });
 
   it("stops with a fatal error when Raft throws", async () => {
-    class MistakenNode extends RawNode {
+    class FailingNode extends RawNode {
       override propose(entries: readonly Entry[]) {
         if (entries.some(({ data }) => data.includes(0x99))) throw new Error("injected bug");
         return super.propose(entries);
       }
     }
-    const test = await startTestServer({ createNode: (config, start) => new MistakenNode(config, start) });
+    const test = await startTestServer({ createNode: (config, start) => new FailingNode(config, start) });
     await assert.rejects(test.put("k", "\u0659"), { message: errors.stopped.text });
     assert.deepEqual(
       test.fatal.map((error) => error.message),
@@ -166,7 +166,7 @@ describe("single-member server", () => {
   it("rejects an oversized request and times out a stalled one", async () => {
     let hold = false;
     const test = await startTestServer({
-      openWal: newLog({
+      openWal: newWal({
         sizeBytes: 0,
         save: (_batch, done) => {
           if (!hold) queueMicrotask(() => done());
@@ -243,13 +243,13 @@ describe("leases on a single member", () => {
   });
 
   it("keep their remaining or renewed TTL across a WAL stall", async () => {
-    const log = new HeldLog();
-    const test = await startTestServer({ openWal: log.open });
+    const heldWal = new HeldWal();
+    const test = await startTestServer({ openWal: heldWal.open });
     const holdFor = async (ms: number) => {
-      log.isHeld = true;
+      heldWal.isHeld = true;
       const put = test.put("b", "1").catch(() => {});
       await test.pass(ms);
-      log.release();
+      heldWal.release();
       await test.run();
       await put;
     };
@@ -271,23 +271,23 @@ describe("leases on a single member", () => {
   });
 
   it("complete all renewals of an expired lease once it is revoked", async () => {
-    const log = new HeldLog();
-    const test = await startTestServer({ openWal: log.open });
+    const heldWal = new HeldWal();
+    const test = await startTestServer({ openWal: heldWal.open });
     await test.grant(7n, 2);
-    log.isHeld = true;
+    heldWal.isHeld = true;
     await test.pass(3_000);
-    const answers: (number | string)[] = [];
+    const results: (number | string)[] = [];
     for (let n = 0; n < 20_000; n++) {
       test.server.leases.keepAlive(7n as LeaseId, (error, ttlSeconds) =>
-        answers.push(error?.message ?? ttlSeconds),
+        results.push(error?.message ?? ttlSeconds),
       );
     }
     await test.run();
-    assert.equal(answers.length, 0);
-    log.release();
+    assert.equal(results.length, 0);
+    heldWal.release();
     await test.run();
-    assert.equal(answers.length, 20_000);
-    assert.deepEqual(new Set(answers), new Set([0]));
+    assert.equal(results.length, 20_000);
+    assert.deepEqual(new Set(results), new Set([0]));
   });
 
   it("must exist for a put, and can be granted and revoked only once", async () => {

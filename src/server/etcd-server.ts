@@ -51,15 +51,15 @@ import type { LeaseTimes, PeerHash } from "./peers.ts";
 import { ServerCore } from "./server-core.ts";
 import {
   type BackupProgress,
-  type EtcdServerParts,
+  type EtcdServerDependencies,
   electionTimeoutMs,
   quotaBytes,
   requestTimeoutMs,
-} from "./server-parts.ts";
+} from "./server-options.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "./snapshot/database-snapshot.ts";
 import type { RevisionAtTime, TimeOfRevision } from "./store/revision-times.ts";
 
-export type { EtcdServerParts, EtcdServerSettings } from "./server-parts.ts";
+export type { EtcdServerDependencies, EtcdServerSettings } from "./server-options.ts";
 
 /** The buckets that Hash covers in addition to the keys. As in etcd, that is all of them. */
 const hashedBuckets = [
@@ -88,28 +88,28 @@ export class EtcdServer extends ServerCore {
   readonly #headerPrefix: Uint8Array;
   readonly #hashChecks: CorruptionChecks;
 
-  constructor(parts: EtcdServerParts) {
-    super(parts);
+  constructor(deps: EtcdServerDependencies) {
+    super(deps);
     this.readTimes = new ReadTimes({
       turnClock: this.turnClock,
       metrics: this.metrics,
-      logger: parts.logger.at("server/metrics/read-times.ts"),
-      warnAfterMs: parts.settings.warningApplyDurationMs,
+      logger: deps.logger.at("server/metrics/read-times.ts"),
+      warnAfterMs: deps.settings.warningApplyDurationMs,
       slowTraces: this.slowTraces,
     });
-    const { id, localId } = parts.cluster;
+    const { id, localId } = deps.cluster;
     this.#headerPrefix = headerPrefix({ clusterId: id, memberId: localId });
     const linearize = () => new Promise<void>((resolve, reject) => this.linearizable(resolve, reject));
     this.downgrades = new Downgrades({
-      cluster: parts.cluster,
-      logger: parts.logger.at("server/members/downgrade.ts"),
+      cluster: deps.cluster,
+      logger: deps.logger.at("server/members/downgrade.ts"),
       linearize,
       propose: (request) => this.#proposeAndWait(request),
     });
-    const { cluster, peers } = parts;
+    const { cluster, peers } = deps;
     this.memberStates = new MemberStates({ cluster, peers, own: () => this.report() });
     this.#hashChecks = new CorruptionChecks({
-      parts,
+      parts: deps,
       isLeader: () => this.isLeader,
       hash: () => this.store.hashByRevision(0),
       run: (steps) => this.stepped(steps),
@@ -121,7 +121,7 @@ export class EtcdServer extends ServerCore {
 
   /** `--audit-log`. */
   get audit(): AuditLog | undefined {
-    return this.parts.audit;
+    return this.deps.audit;
   }
 
   override start(): Promise<void> {
@@ -166,16 +166,16 @@ export class EtcdServer extends ServerCore {
   }
 
   headerAt(revision: number): HeaderFields {
-    return { prefix: this.#headerPrefix, revision, raftTerm: this.parts.node.term };
+    return { prefix: this.#headerPrefix, revision, raftTerm: this.deps.node.term };
   }
 
   raftStatus(): { term: Term; leader: MemberId; commitIndex: RaftIndex; appliedIndex: RaftIndex } {
-    const { term, leader, commitIndex } = this.parts.node;
+    const { term, leader, commitIndex } = this.deps.node;
     return { term, leader, commitIndex, appliedIndex: this.appliedIndex };
   }
 
   get hasLeader(): boolean {
-    return this.parts.node.leader !== noMember;
+    return this.deps.node.leader !== noMember;
   }
 
   /**
@@ -183,9 +183,11 @@ export class EtcdServer extends ServerCore {
    * retries on another member.
    */
   override linearizable(ready: () => void, failed: (error: EtcdError) => void): void {
-    const { room, clock } = this.parts;
+    const { diskSpace, clock } = this.deps;
     const isBehind =
-      room.isFull && !this.isLeader && this.clusterComponents.walStallMonitor.isStalled(clock.monotonicMs());
+      diskSpace.isFull &&
+      !this.isLeader &&
+      this.clusterComponents.walStallMonitor.isStalled(clock.monotonicMs());
     if (isBehind) failed(errors.unhealthy());
     else super.linearizable(ready, failed);
   }
@@ -196,8 +198,7 @@ export class EtcdServer extends ServerCore {
    */
   get logIsWritten(): boolean {
     return (
-      this.clusterComponents.walStallMonitor.stalledMs(this.parts.clock.monotonicMs()) <=
-      this.requestTimeoutMs
+      this.clusterComponents.walStallMonitor.stalledMs(this.deps.clock.monotonicMs()) <= this.requestTimeoutMs
     );
   }
 
@@ -222,7 +223,7 @@ export class EtcdServer extends ServerCore {
 
   /** As `auditLines`, merged from all members that respond. */
   async allAuditLines(revisions: readonly number[]): Promise<string[]> {
-    const { cluster, peers } = this.parts;
+    const { cluster, peers } = this.deps;
     const otherMembers = cluster.members().filter(({ id }) => id !== cluster.localId);
     const requests = [
       this.auditLines(revisions),
@@ -250,7 +251,7 @@ export class EtcdServer extends ServerCore {
 
   /** Undefined unless this member runs with `--initial-cluster-state auto`. */
   bootstrapStatus(caller: MemberId): Joined | undefined {
-    const { settings, cluster, node, peers } = this.parts;
+    const { settings, cluster, node, peers } = this.deps;
     if (settings.auto === undefined) return undefined;
     const progress = this.isLeader ? node.status().progress.get(caller) : undefined;
     return {
@@ -296,20 +297,20 @@ export class EtcdServer extends ServerCore {
 
   /** The replicated alarms, and this member's local ones: NOSPACE for a full disk, and CORRUPT for a corrupt backend. */
   alarms(): AlarmMember[] {
-    const alarms = this.parts.alarms.list();
+    const alarms = this.deps.alarms.list();
     const memberID = this.cluster.localId;
     const add = (alarm: AlarmType) => {
       if (alarms.some((raised) => raised.memberID === memberID && raised.alarm === alarm)) return;
       alarms.push(create(AlarmMemberSchema, { memberID, alarm }));
     };
-    if (this.parts.room.isFull) add(AlarmType.NOSPACE);
+    if (this.deps.diskSpace.isFull) add(AlarmType.NOSPACE);
     if (this.corruption.alarm !== undefined) add(AlarmType.CORRUPT);
     return alarms;
   }
 
   /** Whether a replicated CORRUPT alarm blocks requests in the whole cluster. */
   get isClusterCorrupt(): boolean {
-    return this.parts.alarms.has(AlarmType.CORRUPT);
+    return this.deps.alarms.has(AlarmType.CORRUPT);
   }
 
   /** Clears this member's local CORRUPT alarm if `alarm` names it. */
@@ -318,7 +319,7 @@ export class EtcdServer extends ServerCore {
   }
 
   get isDiskFull(): boolean {
-    return this.parts.room.isFull;
+    return this.deps.diskSpace.isFull;
   }
 
   backendSizes(): { totalBytes: number; inUseBytes: number } {
@@ -326,7 +327,7 @@ export class EtcdServer extends ServerCore {
   }
 
   get walBytes(): number {
-    return this.parts.wal.sizeBytes;
+    return this.deps.wal.sizeBytes;
   }
 
   *hashAll(): DiskSteps<{ hash: number; revision: number }> {
@@ -383,13 +384,13 @@ export class EtcdServer extends ServerCore {
 
   /** Returns the quota usage and the operations that near-quota compaction needs. */
   quotaSource(): QuotaSource {
-    const noSpace = () => this.parts.alarms.list(AlarmType.NOSPACE);
+    const noSpace = () => this.deps.alarms.list(AlarmType.NOSPACE);
     return {
       quotaBytes: this.quotaBackendBytes,
       usedBytes: () => this.storage.quota.usedBytes,
       spareBytes: () => {
         const { totalBytes, inUseBytes } = this.storage.current.backend.sizes();
-        const onDisk = this.parts.room.spaces.map(({ space }) => space.availableBytes);
+        const onDisk = this.deps.diskSpace.spaces.map(({ space }) => space.availableBytes);
         return totalBytes - inUseBytes + Math.min(...onDisk);
       },
       isLeader: () => this.isLeader,
@@ -406,7 +407,7 @@ export class EtcdServer extends ServerCore {
   }
 
   async defragment(): Promise<void> {
-    const { clock, logger } = this.parts;
+    const { clock, logger } = this.deps;
     const { backend, writer } = this.storage.current;
     const startMs = clock.monotonicMs();
     logger.info("starting defragment");
@@ -432,7 +433,7 @@ export class EtcdServer extends ServerCore {
    */
   newLeaseId(): LeaseId {
     for (;;) {
-      const id = BigInt.asUintN(63, this.parts.random64()) as LeaseId;
+      const id = BigInt.asUintN(63, this.deps.random64()) as LeaseId;
       if (id !== noLease && !this.lessor.has(id)) return id;
     }
   }
@@ -481,19 +482,19 @@ export class EtcdServer extends ServerCore {
   }
 
   get quotaBackendBytes(): number {
-    return quotaBytes(this.parts.settings);
+    return quotaBytes(this.deps.settings);
   }
 
   get maxTxnOps(): number {
-    return this.parts.settings.maxTxnOps;
+    return this.deps.settings.maxTxnOps;
   }
 
   get maxRequestBytes(): number {
-    return this.parts.settings.maxRequestBytes;
+    return this.deps.settings.maxRequestBytes;
   }
 
   get watchProgressIntervalMs(): number {
-    return this.parts.settings.watchProgressIntervalMs;
+    return this.deps.settings.watchProgressIntervalMs;
   }
 
   /**
@@ -501,26 +502,26 @@ export class EtcdServer extends ServerCore {
    * @see etcd's `ServerConfig.ReqTimeout`
    */
   get requestTimeoutMs(): number {
-    return requestTimeoutMs(this.parts.settings);
+    return requestTimeoutMs(this.deps.settings);
   }
 
   get electionTimeoutMs(): number {
-    return electionTimeoutMs(this.parts.settings);
+    return electionTimeoutMs(this.deps.settings);
   }
 
   get logger(): Logger {
-    return this.parts.logger;
+    return this.deps.logger;
   }
 
   jitter(): number {
-    return Number(BigInt.asUintN(32, this.parts.random64())) / 2 ** 32;
+    return Number(BigInt.asUintN(32, this.deps.random64())) / 2 ** 32;
   }
 
   after(delayMs: number, callback: () => void): Timer {
-    return this.parts.clock.after(delayMs, callback);
+    return this.deps.clock.after(delayMs, callback);
   }
 
   monotonicMs(): number {
-    return this.parts.clock.monotonicMs();
+    return this.deps.clock.monotonicMs();
   }
 }

@@ -45,7 +45,7 @@ import { createProposals, Proposer } from "./propose/proposer.ts";
 import { CooperativeScheduler, type Gate } from "./reads/cooperative-scheduler.ts";
 import { LinearizableReads } from "./reads/linearizable-reads.ts";
 import { WatchDriver } from "./reads/watch-driver.ts";
-import { type EtcdServerParts, electionTimeoutMs, requestTimeoutMs } from "./server-parts.ts";
+import { type EtcdServerDependencies, electionTimeoutMs, requestTimeoutMs } from "./server-options.ts";
 import type { IncomingSnapshot } from "./snapshot/receive-snapshot.ts";
 import { MemberStorage } from "./store/member-storage.ts";
 
@@ -75,7 +75,7 @@ export class ServerCore {
   /** Membership changes. */
   readonly members: MemberChanges;
   readonly slowTraces: SlowTraces;
-  protected readonly parts: EtcdServerParts;
+  protected readonly deps: EtcdServerDependencies;
   protected readonly clusterComponents: ClusterComponents;
   protected readonly leaseCalls: LeaseCalls;
   protected readonly storage: MemberStorage;
@@ -95,37 +95,37 @@ export class ServerCore {
   #removed = false;
   #lastTickMs = 0;
 
-  constructor(parts: EtcdServerParts) {
-    this.parts = parts;
-    const { clock, cluster, node, lessor } = parts;
+  constructor(deps: EtcdServerDependencies) {
+    this.deps = deps;
+    const { clock, cluster, node, lessor } = deps;
     this.cluster = cluster;
     this.lessor = lessor;
-    this.metrics = parts.metrics;
+    this.metrics = deps.metrics;
     this.corruption = new CorruptionPolicy({
       cluster,
       clock,
-      logger: parts.logger.at("server/corruption/corruption-policy.ts"),
-      replacesData: parts.settings.auto?.replacesDamagedData === true,
+      logger: deps.logger.at("server/corruption/corruption-policy.ts"),
+      replacesData: deps.settings.auto?.replacesCorruptData === true,
       replayedIndex: node.lastIndex,
       // Corruption may be detected inside a constructor or an apply.
       halt: (error) => clock.nextTurn(() => this.#failed(error)),
     });
     this.scheduler = new CooperativeScheduler(clock);
     this.turnClock = new TurnClock(clock);
-    this.store = parts.store;
-    this.watchHub = new WatchHub(parts.store, () => clock.monotonicMs());
+    this.store = deps.store;
+    this.watchHub = new WatchHub(deps.store, () => clock.monotonicMs());
     this.#largeWrites = new LargeWrites(clock);
-    this.leadership = new Leadership(parts);
-    this.slowTraces = new SlowTraces({ ...parts, revision: () => this.store.revision });
+    this.leadership = new Leadership(deps);
+    this.slowTraces = new SlowTraces({ ...deps, revision: () => this.store.revision });
     this.#proposals = createProposals(
-      parts,
+      deps,
       this.turnClock,
       this.slowTraces,
       () => this.store.revision,
       (request) => isPermitted(this.#applyContext!, request),
     );
     this.storage = this.#createStorage();
-    this.auth = new Authentication(parts, {
+    this.auth = new Authentication(deps, {
       appliedIndex: () => this.#applyLoop.applied,
       linearizable: (ready, failed) => this.linearizable(ready, failed),
       onReady: () => this.#leadershipChanged(),
@@ -133,7 +133,7 @@ export class ServerCore {
     this.#applyLoop = this.#createApplyLoop();
     this.#raftLoop = this.#createRaftLoop();
     this.#proposer = new Proposer({
-      parts,
+      deps,
       metrics: this.metrics,
       turnClock: this.turnClock,
       leadership: this.leadership,
@@ -147,7 +147,7 @@ export class ServerCore {
       clock,
       raftLoop: this.#raftLoop,
       isSoleVoterLeader: () => this.leadership.isSoleVoterLeader,
-      random64: parts.random64,
+      random64: deps.random64,
       metrics: this.metrics,
     });
     this.#watches = new WatchDriver({
@@ -164,8 +164,8 @@ export class ServerCore {
 
   #createStorage(): MemberStorage {
     return new MemberStorage({
-      parts: this.parts,
-      slices: this.scheduler,
+      deps: this.deps,
+      scheduler: this.scheduler,
       corruption: this.corruption,
       raftLoop: () => this.#raftLoop,
       propose: (request, done) => this.#proposer.propose(request, done),
@@ -175,7 +175,7 @@ export class ServerCore {
   }
 
   #createApplyLoop(): ApplyLoop {
-    const { clock, logger, node, cluster, lessor, alarms, settings } = this.parts;
+    const { clock, logger, node, cluster, lessor, alarms, settings } = this.deps;
     const { metrics } = this;
     const timer = new ApplyTimer({ metrics, logger, warnAfterMs: settings.warningApplyDurationMs });
     const context: ApplyContext = {
@@ -212,7 +212,7 @@ export class ServerCore {
   }
 
   #createRaftLoop(): RaftLoop {
-    const { settings, clock, logger, node, wal } = this.parts;
+    const { settings, clock, logger, node, wal } = this.deps;
     return new RaftLoop({
       logger: logger.at("server/consensus/raft-loop.ts"),
       node,
@@ -237,9 +237,9 @@ export class ServerCore {
   }
 
   #createClusterComponents(): ClusterComponents {
-    const { node } = this.parts;
+    const { node } = this.deps;
     return createClusterComponents({
-      parts: this.parts,
+      parts: this.deps,
       proposals: this.#proposals,
       whenCaughtUp: (run) => this.#applyLoop.whenApplied(node.commitIndex, run),
       process: () => this.#raftLoop.process(),
@@ -253,7 +253,7 @@ export class ServerCore {
   }
 
   #createLeaseManager(): LeaseManager {
-    const { settings, clock, logger, lessor, metrics } = this.parts;
+    const { settings, clock, logger, lessor, metrics } = this.deps;
     return new LeaseManager({
       lessor,
       clock,
@@ -271,7 +271,7 @@ export class ServerCore {
 
   #createLeaseCalls(): LeaseCalls {
     return new LeaseCalls({
-      parts: this.parts,
+      deps: this.deps,
       leaderCalls: this.clusterComponents.leaderCalls,
       store: () => this.store,
       linearizable: (ready, failed) => this.linearizable(ready, failed),
@@ -284,7 +284,7 @@ export class ServerCore {
    * Starts Raft. Resolves when this member is part of the cluster and has published its name and client URLs.
    */
   start(): Promise<void> {
-    const { node, cluster, clock, logger, remotes } = this.parts;
+    const { node, cluster, clock, logger, remotes } = this.deps;
     this.#lastTickMs = clock.monotonicMs();
     this.leadership.start(this.#lastTickMs);
     this.clusterComponents.peerSet.addRemotes(remotes);
@@ -309,7 +309,7 @@ export class ServerCore {
       "cluster-id": formatId(cluster.id),
       "cluster-version": cluster.version ?? "to_be_decided",
     });
-    return publish(this.parts, {
+    return publish(this.deps, {
       isStopping: () => this.#stopping,
       propose: (request, done) => this.propose(request, done),
     });
@@ -334,12 +334,12 @@ export class ServerCore {
 
   async #transferLeadership(): Promise<void> {
     if (this.isLeader) await this.leases.checkpointAll();
-    await this.clusterComponents.transfer.beforeStop(electionTimeoutMs(this.parts.settings));
+    await this.clusterComponents.transfer.beforeStop(electionTimeoutMs(this.deps.settings));
   }
 
   protected withinOneSecond(work: Promise<void>): Promise<void> {
     const timeout = new Promise<void>((resolve) => {
-      this.parts.clock.after(1000, resolve);
+      this.deps.clock.after(1000, resolve);
     });
     return Promise.race([work, timeout]);
   }
@@ -358,7 +358,7 @@ export class ServerCore {
    * that it can transfer leadership.
    */
   isRemoved(id: MemberId): boolean {
-    return this.cluster.isRemoved(id) && id !== this.parts.node.leader;
+    return this.cluster.isRemoved(id) && id !== this.deps.node.leader;
   }
 
   /**
@@ -378,7 +378,7 @@ export class ServerCore {
   wasRemoved(): void {
     if (this.#removed) return;
     this.#removed = true;
-    const { logger, onRemoved } = this.parts;
+    const { logger, onRemoved } = this.deps;
     const { departure } = this.clusterComponents;
     departure.markRemoved();
     void departure.waitUntilSafeToExit().then(() => {
@@ -408,7 +408,7 @@ export class ServerCore {
       return;
     }
     const { quota, current } = this.storage;
-    const corrupt = request.kind.touchesData && this.corruption.writeError(current.writer.hasRoom);
+    const corrupt = request.kind.touchesData && this.corruption.writeError(current.writer.hasCapacity);
     if (this.#removed) done(errors.stopped());
     else if (corrupt) done(corrupt);
     else if (quota.accepts(request.kind.addedBytes(request.request))) this.#proposer.propose(request, done);
@@ -464,7 +464,7 @@ export class ServerCore {
   }
 
   #send(messages: readonly Message[]): void {
-    const { peers } = this.parts;
+    const { peers } = this.deps;
     const isSnapshot = ({ type }: Message) => type === MessageType.snap;
     if (!messages.some(isSnapshot)) {
       peers.send(messages);
@@ -486,7 +486,7 @@ export class ServerCore {
   #leaderEntryApplied(term: Term): void {
     if (!this.leadership.entryApplied(term)) return;
     this.#leadershipChanged();
-    if (!this.isLeader || term !== this.parts.node.term) return;
+    if (!this.isLeader || term !== this.deps.node.term) return;
     this.leases.promote();
     this.clusterComponents.onLeaderReady();
   }
@@ -501,7 +501,7 @@ export class ServerCore {
 
   #leadershipChanged(): void {
     this.leadership.update();
-    this.servesAll = !this.#isLearner && this.parts.node.leader !== noMember && !this.auth.isPendingEnable;
+    this.servesAll = !this.#isLearner && this.deps.node.leader !== noMember && !this.auth.isPendingEnable;
     if (!this.isLeader) this.leases.demote();
   }
 
@@ -510,17 +510,17 @@ export class ServerCore {
    * the leader in the same term.
    */
   #confirmLeadership(then: () => void, failed: (error: EtcdError) => void, needsState: boolean): void {
-    const { term } = this.parts.node;
+    const { term } = this.deps.node;
     const ready = () => (this.leadership.confirmed(term) ? then() : failed(errors.notLeader()));
     if (this.isStopped || this.#removed) failed(errors.stopped());
     else this.#reads.add(ready, failed, needsState);
   }
 
   #tick(): void {
-    const { clock, settings, metrics } = this.parts;
+    const { clock, settings, metrics } = this.deps;
     const nowMs = clock.monotonicMs();
     metrics.loopDelaySeconds.observe(Math.max(0, nowMs - this.#lastTickMs - settings.tickMs) / 1000);
-    if (this.isLeader) reportLateHeartbeats(this.parts, nowMs - this.#lastTickMs);
+    if (this.isLeader) reportLateHeartbeats(this.deps, nowMs - this.#lastTickMs);
     this.#lastTickMs = nowMs;
     this.#largeWrites.tick(requestTimeoutMs(settings));
     this.#proposer.tick(nowMs);
@@ -536,7 +536,7 @@ export class ServerCore {
 
   /** Replaces this member's store with the one built from a leader's snapshot. */
   async #install(metadata: SnapshotMark): Promise<void> {
-    const { logger } = this.parts;
+    const { logger } = this.deps;
     this.metrics.snapshotBeingApplied.set(1);
     logger.info("applying snapshot", { "incoming-leader-snapshot-index": metadata.index });
     this.#applyLoop.halt();
@@ -561,6 +561,6 @@ export class ServerCore {
     this.clusterComponents.leaderCalls.stop();
     this.#reads.failAll(errors.stopped());
     this.#proposer.failAll();
-    this.parts.onFatal(error);
+    this.deps.onFatal(error);
   }
 }

@@ -42,7 +42,7 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
         // The log starts after one entry per member, as if they had just been added.
         index: cluster.members.length as RaftIndex,
         term: firstTerm,
-        leaveOut: new Set([membershipBuckets.members, membershipBuckets.removed]),
+        skipBuckets: new Set([membershipBuckets.members, membershipBuckets.removed]),
         rows: clusterRows(cluster),
         bumpRevision,
       });

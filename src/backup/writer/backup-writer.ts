@@ -4,7 +4,7 @@
  */
 import type { Timer } from "../../lib/clock.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { BackupProgress } from "../../server/server-parts.ts";
+import type { BackupProgress } from "../../server/server-options.ts";
 import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from "../checkpoint.ts";
 import type { BackupDependencies } from "./dependencies.ts";
 import { Failures } from "./failures.ts";
@@ -81,12 +81,12 @@ export class BackupWriter {
       const labelMs = timeline?.restorable?.atMs ?? this.#earlierMs;
       const waitingEntries = Math.max(0, server.applied.index - (timeline?.restorable?.index ?? 0));
       // A label in the future gives no usable age.
-      return { newestMs: labelMs <= wallMs ? labelMs : 0, waitingEntries };
+      return { latestMs: labelMs <= wallMs ? labelMs : 0, waitingEntries };
     }
     const waitingEntries = Math.max(0, server.applied.index - timeline.sentIndex);
     const lagMs = waitingEntries === 0 ? 0 : this.#waitedMs(timeline.sentIndex);
     return {
-      newestMs: Math.max(0, wallMs - Math.max(lagMs, timeline.monitor.unconfirmedMs)),
+      latestMs: Math.max(0, wallMs - Math.max(lagMs, timeline.monitor.unconfirmedMs)),
       waitingEntries,
     };
   }

@@ -1,6 +1,6 @@
 /** What can be seen of backups from outside. Only servers with `--backup-to` have these. */
 import type { Metrics } from "../../lib/metrics.ts";
-import type { BackupProgress } from "../../server/server-parts.ts";
+import type { BackupProgress } from "../../server/server-options.ts";
 
 export type BackupMetrics = ReturnType<typeof createBackupMetrics>;
 
@@ -25,7 +25,7 @@ export function registerProgress(metrics: Metrics, progress: () => BackupProgres
   gauge(
     "etclite_backup_newest_timestamp_seconds",
     "Unix time of the latest recovery point, as verified against the target; 0 if none is known. Exported by the leader.",
-    ({ newestMs }) => newestMs / 1000,
+    ({ latestMs }) => latestMs / 1000,
   );
   gauge(
     "etclite_backup_waiting_entries",

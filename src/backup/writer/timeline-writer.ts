@@ -274,7 +274,7 @@ export class TimelineWriter {
     const signal = AbortSignal.any([this.#stop.signal, abandoned.signal]);
     const snapshot = await server.openSnapshot({
       isCancelled: () => signal.aborted,
-      onGivenUp: (error) => abandoned.abort(error),
+      onAborted: (error) => abandoned.abort(error),
     });
     const { appliedIndex: index, appliedTerm: term, revision } = snapshot.position;
     const point = { index, term, revision, atMs: clock.wallMs() };

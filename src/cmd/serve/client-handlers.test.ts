@@ -10,13 +10,13 @@ import { Metrics } from "../../lib/metrics.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { DiskSpaceMonitor } from "../../server/disk/disk-space-monitor.ts";
-import { newLog, startTestServer } from "../../server/testing/test-server.ts";
+import { newWal, startTestServer } from "../../server/testing/test-server.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 import { MemoryWal } from "../../wal/memory-wal.ts";
 import { createClientHandlers } from "./client-handlers.ts";
 
 it("lets those wait who ask whether calls are served, and says no once it stops", async () => {
-  const openLog = newLog(new MemoryWal(systemClock));
+  const openLog = newWal(new MemoryWal(systemClock));
   const { server } = await startTestServer({ clock: systemClock, openWal: openLog });
   const config = configFromObject({ storageBackend: "memory" });
   const logger = silentLogger;

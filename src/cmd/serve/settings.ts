@@ -39,7 +39,7 @@ export function settingsOf(config: Config): EtcdServerSettings {
     strictReconfigCheck: config.strictReconfigCheck,
     initialElectionTickAdvance: config.initialElectionTickAdvance,
     downgradeCheckMs: config.downgradeCheckTimeMs,
-    revokesFirst: config.featureGates.PriorityRequest,
+    prioritizesRevokes: config.featureGates.PriorityRequest,
     warningApplyDurationMs: config.warningApplyDurationMs,
     corruption: {
       checkMs: config.corruptCheckTimeMs,
@@ -47,7 +47,7 @@ export function settingsOf(config: Config): EtcdServerSettings {
     },
     compactionPace: {
       batchRows: config.compactionBatchLimit > 0 ? config.compactionBatchLimit : Number.MAX_SAFE_INTEGER,
-      restMs: Math.max(0, config.compactionSleepIntervalMs),
+      sleepMs: Math.max(0, config.compactionSleepIntervalMs),
     },
   };
 }

@@ -70,7 +70,7 @@ describe("the stores of a data folder", () => {
     let slots = await openStoreSlots(dir, open);
     await fill(slots.current, 5);
     for (const index of [20, 30, 40]) {
-      const next = await slots.makeNext();
+      const next = await slots.createNext();
       assert.equal(slots.next, undefined, "not before it is complete");
       await fill(next, index);
       await slots.completeNext();
@@ -91,7 +91,7 @@ describe("the stores of a data folder", () => {
     const dir = await freshDir();
     const slots = await openStoreSlots(dir, open);
     await fill(slots.current, 5);
-    const next = await slots.makeNext();
+    const next = await slots.createNext();
     await fill(next, 20);
     await next.close();
     await slots.current.close();
@@ -106,7 +106,7 @@ describe("the stores of a data folder", () => {
     const dir = await freshDir();
     const slots = await openStoreSlots(dir, open);
     await fill(slots.current, 5);
-    await fill(await slots.makeNext(), 20);
+    await fill(await slots.createNext(), 20);
     await slots.completeNext();
     await closeAll(slots);
     const again = await openStoreSlots(dir, open);
@@ -115,7 +115,7 @@ describe("the stores of a data folder", () => {
     await old.close();
     await again.removeOld();
     // Another one takes the place of the first.
-    await fill(await again.makeNext(), 30);
+    await fill(await again.createNext(), 30);
     await again.completeNext();
     await closeAll(again);
     const last = await openStoreSlots(dir, open);
@@ -131,19 +131,19 @@ describe("the stores of a data folder", () => {
     const dir = await freshDir();
     const ended = await openStoreSlots(dir, open);
     await fill(ended.current, 5);
-    await fill(await ended.makeNext(), 20);
+    await fill(await ended.createNext(), 20);
     await ended.completeNext();
-    await ended.leave();
+    await ended.close();
     await ended.current.close();
     // Another server in the same process has the folder now.
     const slots = await openStoreSlots(dir, open);
     assert.equal(indexOf(slots.next), 20);
-    await fill(await slots.makeNext(), 40);
+    await fill(await slots.createNext(), 40);
     await slots.completeNext();
     const before = await readdir(dir);
     await ended.dropNext();
     await ended.removeOld();
-    await assert.rejects(ended.makeNext(), BackendClosedError);
+    await assert.rejects(ended.createNext(), BackendClosedError);
     await assert.rejects(ended.completeNext(), BackendClosedError);
     assert.deepEqual(await readdir(dir), before);
     await closeAll(slots);
@@ -153,7 +153,7 @@ describe("the stores of a data folder", () => {
     const dir = await freshDir();
     const slots = await openStoreSlots(dir, open);
     await fill(slots.current, 5);
-    await fill(await slots.makeNext(), 20);
+    await fill(await slots.createNext(), 20);
     await slots.completeNext();
     await closeAll(slots);
     // A crash came when the mark was there and the files were going.

@@ -61,7 +61,7 @@ export class FileSlots implements StoreSlots {
   #current: Slot;
   #next: Slot | undefined;
   #complete: boolean;
-  /** Set by `leave`. Another server may own the directory afterwards. */
+  /** Set by `close`. Another server may own the directory afterwards. */
   #isReleased = false;
 
   constructor(dir: string, open: OpenStore, current: Slot, next: Slot | undefined) {
@@ -76,7 +76,7 @@ export class FileSlots implements StoreSlots {
     return this.#current.backend;
   }
 
-  get where(): string {
+  get displayName(): string {
     return join(this.#dir, this.#current.name, "store.db");
   }
 
@@ -84,7 +84,7 @@ export class FileSlots implements StoreSlots {
     return this.#complete ? this.#next?.backend : undefined;
   }
 
-  async makeNext(): Promise<Backend> {
+  async createNext(): Promise<Backend> {
     await this.dropNext();
     this.#throwIfReleased();
     const name = this.#otherName;
@@ -107,7 +107,7 @@ export class FileSlots implements StoreSlots {
     if (!this.#isReleased) await removeSlot(this.#dir, this.#otherName);
   }
 
-  leave(): Promise<void> {
+  close(): Promise<void> {
     this.#isReleased = true;
     return this.#closeNext();
   }

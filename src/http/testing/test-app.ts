@@ -4,7 +4,7 @@ import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { HealthStatus } from "../../rpc/health/health-status.ts";
 import { authenticateCall, createRoutes, services } from "../../rpc/services.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { newLog, startTestServer } from "../../server/testing/test-server.ts";
+import { newWal, startTestServer } from "../../server/testing/test-server.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import { TestServer } from "../../transport/testing/test-server.ts";
 import { MemoryWal } from "../../wal/memory-wal.ts";
@@ -44,7 +44,7 @@ export async function startTestApp(
 ): Promise<TestApp> {
   const { server } = await startTestServer({
     clock: systemClock,
-    openWal: newLog(new MemoryWal(systemClock)),
+    openWal: newWal(new MemoryWal(systemClock)),
   });
   const { wrapRoutes = (routes) => routes } = options;
   const routes = wrapRoutes(createRoutes(server, new HealthStatus()));

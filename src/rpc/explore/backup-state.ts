@@ -19,7 +19,7 @@ function backupStateHandler(server: MaintenanceSource): SingleRequestHandler {
     return {
       header: responseHeader(server),
       isWriting: progress !== undefined,
-      newestMs: BigInt(Math.floor(progress?.newestMs ?? 0)),
+      newestMs: BigInt(Math.floor(progress?.latestMs ?? 0)),
       waitingEntries: BigInt(progress?.waitingEntries ?? 0),
     };
   });

@@ -6,7 +6,7 @@ import { GrpcCode } from "../../errors/etcd-error.ts";
 import type { TxnRequest } from "../../gen/plain/etcdserverpb/rpc.ts";
 import { TxnRequestSchema, TxnResponseSchema } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
-import { newLog, startTestServer } from "../../server/testing/test-server.ts";
+import { newWal, startTestServer } from "../../server/testing/test-server.ts";
 import type { GrpcRoutes } from "../../transport/grpc.ts";
 import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 import { MemoryWal } from "../../wal/memory-wal.ts";
@@ -35,7 +35,7 @@ describe("the limit on a transaction's response", () => {
   before(async () => {
     const { server } = await startTestServer({
       clock: systemClock,
-      openWal: newLog(new MemoryWal(systemClock)),
+      openWal: newWal(new MemoryWal(systemClock)),
     });
     routes = createRoutes(server, new HealthStatus());
     stop = () => server.stop();

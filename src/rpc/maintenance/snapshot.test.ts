@@ -180,7 +180,7 @@ describe("Maintenance.Snapshot", () => {
     const test = sourceOf(10);
     const call = new TestCall(2);
     await start(test, call);
-    test.reader?.onGivenUp(errors.timeout());
+    test.reader?.onAborted(errors.timeout());
     assert.equal(call.error?.message, errors.timeout.text);
 
     const rejected = new TestCall();

@@ -21,7 +21,7 @@ import type { ApplyContext } from "./apply-context.ts";
 const utf8 = (text: string) => new TextEncoder().encode(text);
 const putBytes = (key: string) => toBinary(PutRequestSchema, create(PutRequestSchema, { key: utf8(key) }));
 
-function makeApplier() {
+function createApplier() {
   const store = new MvccStore({ backend: new MemoryBackend({}), leases: { has: () => false } });
   const proposals = new Proposals(0x1234n as MemberId, 0n);
   const context = {
@@ -49,21 +49,21 @@ describe("a transaction that writes and reads", () => {
   );
 
   /** Applies the transaction and returns whether it wrote and how many keys its range read. */
-  function found(cancelled: boolean): { written: boolean; read: number } {
-    const { store, proposals, applier } = makeApplier();
+  function applyTxn(cancelled: boolean): { written: boolean; read: number } {
+    const { store, proposals, applier } = createApplier();
     let read = -1;
-    const asked = { kind: txn, bytes: new Uint8Array(0), request, waiter: { cancelled } };
-    const entry = proposals.entry(asked, 0, (_error, result) => {
-      const answer = (result as TxnResponse).responses[1];
-      if (answer?.kind === "range") read = answer.range.kvs.length;
+    const proposed = { kind: txn, bytes: new Uint8Array(0), request, waiter: { cancelled } };
+    const entry = proposals.entry(proposed, 0, (_error, result) => {
+      const response = (result as TxnResponse).responses[1];
+      if (response?.kind === "range") read = response.range.kvs.length;
     });
     assert.equal(applier.apply({ ...entry, term: 1 as Term, index: 1 as RaftIndex }), undefined);
     return { written: store.get(utf8("a")) !== undefined, read };
   }
 
   it("skips the read if the client has cancelled", () => {
-    assert.deepEqual(found(false), { written: true, read: 1 });
-    assert.deepEqual(found(true), { written: true, read: 0 });
+    assert.deepEqual(applyTxn(false), { written: true, read: 1 });
+    assert.deepEqual(applyTxn(true), { written: true, read: 0 });
   });
 });
 
@@ -76,27 +76,27 @@ describe("an entry that must be decoded", () => {
   });
 
   it("is applied from its own data even if a pending proposal has the same ID", () => {
-    const { store, proposals, applier } = makeApplier();
-    const told: unknown[] = [];
+    const { store, proposals, applier } = createApplier();
+    const results: unknown[] = [];
     const bytes = putBytes("mine");
-    const asked = { kind: put, bytes, request: decodePutRequest(bytes) };
-    proposals.entry(asked, 0, (error) => told.push(error));
+    const proposed = { kind: put, bytes, request: decodePutRequest(bytes) };
+    proposals.entry(proposed, 0, (error) => results.push(error));
     const id = (0x1234n << 48n) | 1n;
     assert.ok(proposals.find(id));
     applier.apply(entryOf(id, put, putBytes("theirs")));
     assert.equal(store.get(utf8("mine")), undefined);
     assert.ok(store.get(utf8("theirs")));
-    assert.deepEqual(told, [undefined]);
+    assert.deepEqual(results, [undefined]);
   });
 
   it("does not complete a pending proposal of a different request type", () => {
-    const { proposals, applier } = makeApplier();
-    const told: unknown[] = [];
+    const { proposals, applier } = createApplier();
+    const results: unknown[] = [];
     const bytes = putBytes("mine");
-    const asked = { kind: put, bytes, request: decodePutRequest(bytes) };
-    proposals.entry(asked, 0, (error) => told.push(error));
+    const proposed = { kind: put, bytes, request: decodePutRequest(bytes) };
+    proposals.entry(proposed, 0, (error) => results.push(error));
     applier.apply(entryOf((0x1234n << 48n) | 1n, deleteRange, putBytes("k")));
-    assert.deepEqual(told, []);
+    assert.deepEqual(results, []);
     assert.equal(proposals.count, 1);
   });
 });

@@ -15,28 +15,28 @@ const entries = (from: number, to: number): Entry[] =>
 
 function setUp(apply: (entry: Entry) => Generator<undefined, void, undefined> | undefined) {
   const clock = new FakeClock();
-  const told: number[] = [];
+  const reported: number[] = [];
   const fatal: string[] = [];
   const loop = new ApplyLoop(0 as RaftIndex, {
     clock,
     applier: { apply },
-    onApplied: (index) => told.push(index),
+    onApplied: (index) => reported.push(index),
     onFatal: (error) => fatal.push(error.message),
   });
-  return { clock, told, fatal, loop };
+  return { clock, told: reported, fatal, loop };
 }
 
 describe("apply loop", () => {
   it("applies short entries in order within the call", () => {
     const seen: number[] = [];
-    const { loop, told } = setUp((entry) => {
+    const { loop, told: reported } = setUp((entry) => {
       seen.push(entry.index);
       return undefined;
     });
     loop.push(entries(1, 5));
     loop.push(entries(6, 6));
     assert.deepEqual(seen, [1, 2, 3, 4, 5, 6]);
-    assert.deepEqual(told, [5, 6]);
+    assert.deepEqual(reported, [5, 6]);
   });
 
   it("yields when its time budget is spent and continues in the next iteration", () => {

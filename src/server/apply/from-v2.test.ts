@@ -16,7 +16,7 @@ import type { ApplyContext } from "./apply-context.ts";
 
 const local = 0x1fn as MemberId;
 
-function makeApplier() {
+function createApplier() {
   const cluster = new Cluster(1n as ClusterId, local, 1);
   cluster.apply({ type: ConfChangeType.addNode, nodeId: local, context: '{"peerURLs":["http://a"]}' });
   const logger = recordingLogger();
@@ -46,22 +46,22 @@ const key = { method: "PUT", path: "/1/old", value: "x" };
 
 describe("a v2 API entry", () => {
   // For etcd versions without v2 support, the entry is rewritten as its v3 equivalent.
-  for (const [kind, made] of [
+  for (const [kind, convert] of [
     ["as etcd 3.5 writes it", (entry: Entry) => entry],
     ["rewritten", withoutV2],
   ] as const) {
     it(`sets member attributes and the cluster version (${kind})`, () => {
-      const { cluster, applier } = makeApplier();
-      applier.apply(made(entryOf(name)));
+      const { cluster, applier } = createApplier();
+      applier.apply(convert(entryOf(name)));
       const { name: ownName, clientUrls, peerUrls } = cluster.member(local)!;
       assert.deepEqual([ownName, clientUrls, peerUrls], ["one", ["http://a:2379"], ["http://a"]]);
-      applier.apply(made(entryOf(version, 2)));
+      applier.apply(convert(entryOf(version, 2)));
       assert.equal(cluster.version, "3.5.0");
     });
   }
 
   it("is ignored if it is a key request, with a single warning", () => {
-    const { logger, applier } = makeApplier();
+    const { logger, applier } = createApplier();
     applier.apply(entryOf({ method: "QGET", path: "/", value: "" }));
     assert.deepEqual(logger.lines, []);
     for (const [at, method] of ["PUT", "POST", "DELETE", "PUT"].entries())

@@ -64,10 +64,10 @@ export class Replay {
       clock,
       limits,
       entriesMax: Number.POSITIVE_INFINITY,
-      note: noop,
+      recordTimes: noop,
       onFatal: (error) => this.#failed(error),
       onFull: noop,
-      onRoom: () => this.#capacity?.resolve(),
+      onCapacity: () => this.#capacity?.resolve(),
       onWritten: () => this.#compact(),
       onCommitTime: noop,
     });
@@ -158,7 +158,7 @@ export class Replay {
    */
   waitForCapacity(): Promise<void> | undefined {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    if (this.#writer.hasRoom) return undefined;
+    if (this.#writer.hasCapacity) return undefined;
     this.#capacity = Promise.withResolvers<void>();
     return this.#capacity.promise;
   }

@@ -3,11 +3,11 @@
  * started an election.
  */
 import { formatGoDuration } from "../../lib/go-duration.ts";
-import type { EtcdServerParts } from "../server-parts.ts";
+import type { EtcdServerDependencies } from "../server-options.ts";
 
 /** Call on each leader tick with the time since the previous tick. */
 export function reportLateHeartbeats(
-  { settings, logger, metrics, cluster }: EtcdServerParts,
+  { settings, logger, metrics, cluster }: EtcdServerDependencies,
   sinceTickMs: number,
 ): void {
   const expectedMs = 2 * settings.tickMs;

@@ -7,10 +7,10 @@ import { noMember, type Term } from "../../lib/ids.ts";
 import { formatId } from "../../membership/member.ts";
 import type { SoftState } from "../../raft/ready.ts";
 import { timeoutError } from "../propose/timeout-error.ts";
-import { type EtcdServerParts, electionTimeoutMs } from "../server-parts.ts";
+import { type EtcdServerDependencies, electionTimeoutMs } from "../server-options.ts";
 
 export type LeadershipDependencies = Pick<
-  EtcdServerParts,
+  EtcdServerDependencies,
   "settings" | "clock" | "logger" | "metrics" | "node" | "cluster" | "peers"
 >;
 
@@ -20,7 +20,7 @@ export type LeadershipDependencies = Pick<
 const fastForwardWindowMs = 5_000;
 
 export class Leadership {
-  readonly #parts: LeadershipDependencies;
+  readonly #deps: LeadershipDependencies;
   /** The latest term whose initial empty entry this member has applied. */
   #appliedLeaderTerm = 0 as Term;
   #isSoleVoterLeader = false;
@@ -35,20 +35,20 @@ export class Leadership {
   /** When to fail the unapplied proposals that were sent to an earlier leader. */
   #failLostAtMs = Number.POSITIVE_INFINITY;
 
-  constructor(parts: LeadershipDependencies) {
-    this.#parts = parts;
+  constructor(deps: LeadershipDependencies) {
+    this.#deps = deps;
   }
 
   /** Call just before Raft starts. */
   start(nowMs: number): void {
     this.#leaderlessSinceMs = nowMs;
-    this.#fastForwardUntilMs = this.#parts.settings.initialElectionTickAdvance
+    this.#fastForwardUntilMs = this.#deps.settings.initialElectionTickAdvance
       ? nowMs + fastForwardWindowMs
       : 0;
   }
 
   get isLeader(): boolean {
-    return this.#parts.node.role === "leader";
+    return this.#deps.node.role === "leader";
   }
 
   /** Time since this member learned of the current leader, or since it lost the last one. */
@@ -63,7 +63,7 @@ export class Leadership {
 
   /** Records a change of leader or of this member's role. Call `update` afterwards. */
   softStateChanged({ leader, role }: SoftState): void {
-    const { logger, cluster, node, clock, metrics } = this.#parts;
+    const { logger, cluster, node, clock, metrics } = this.#deps;
     if (leader !== this.#leader) {
       if (this.#leader !== noMember) this.#previousLeader = this.#leader;
       this.#leader = leader;
@@ -86,7 +86,7 @@ export class Leadership {
   entryApplied(term: Term): boolean {
     if (term === this.#appliedLeaderTerm) return false;
     this.#appliedLeaderTerm = term;
-    const { clock, node, settings } = this.#parts;
+    const { clock, node, settings } = this.#deps;
     if (term === node.term) this.#failLostAtMs = clock.monotonicMs() + electionTimeoutMs(settings);
     return true;
   }
@@ -101,7 +101,7 @@ export class Leadership {
    */
   lostBefore(nowMs: number): Term | undefined {
     if (this.#failLostAtMs === Number.POSITIVE_INFINITY) return undefined;
-    const { cluster, peers } = this.#parts;
+    const { cluster, peers } = this.#deps;
     const mayForward =
       this.#previousLeader === cluster.localId || peers.activeSinceMs(this.#previousLeader) !== undefined;
     if (mayForward && nowMs < this.#failLostAtMs) return undefined;
@@ -111,7 +111,7 @@ export class Leadership {
 
   /** Call after every change of role, leader or membership. */
   update(): void {
-    const { node, cluster } = this.#parts;
+    const { node, cluster } = this.#deps;
     const { voters, votersOutgoing } = node.confState;
     const isSoleVoter = voters.length === 1 && votersOutgoing.length === 0 && voters[0] === cluster.localId;
     this.#isSoleVoterLeader = isSoleVoter && this.isLeader && this.#appliedLeaderTerm === node.term;
@@ -122,12 +122,12 @@ export class Leadership {
    * in that term.
    */
   confirmed(term: Term): boolean {
-    return this.isLeader && this.#parts.node.term === term;
+    return this.isLeader && this.#deps.node.term === term;
   }
 
   /** Returns the timeout error for a request that started at `startMs`. */
   timeoutError(startMs: number): EtcdError {
-    const { peers, cluster, node, settings } = this.#parts;
+    const { peers, cluster, node, settings } = this.#deps;
     return timeoutError(startMs, {
       peers,
       cluster,
@@ -142,7 +142,7 @@ export class Leadership {
    * leader need not wait for all of it.
    */
   fastForwardFirstElection(nowMs: number): void {
-    const { cluster, peers, node, settings } = this.#parts;
+    const { cluster, peers, node, settings } = this.#deps;
     if (nowMs > this.#fastForwardUntilMs) return;
     const hasPeer = cluster.members().some(({ id }) => peers.activeSinceMs(id) !== undefined);
     if (!hasPeer) return;

@@ -27,16 +27,16 @@ class HeldBackend extends MemoryBackend {
 
 describe("a slow store", () => {
   it("pauses the leader's appends only while its overlay is full", async () => {
-    const told: string[] = [];
+    const calls: string[] = [];
     const peers = {
       ...noPeers,
-      pauseAppends: () => told.push("pause"),
-      resumeAppends: () => told.push("resume"),
+      pauseAppends: () => calls.push("pause"),
+      resumeAppends: () => calls.push("resume"),
     };
     const backend = new HeldBackend({});
     const test = await startTestServer({ backend, connect: () => peers });
     await test.pass(200);
-    told.length = 0;
+    calls.length = 0;
     backend.hold();
     const { overlayBytesMax } = testSettings.storeLimits;
     const puts: Promise<unknown>[] = [];
@@ -46,12 +46,12 @@ describe("a slow store", () => {
       await test.pass(1);
     }
     await test.pass(500);
-    assert.deepEqual(told, ["pause"]);
+    assert.deepEqual(calls, ["pause"]);
     backend.release();
     await test.pass(1000);
     await Promise.all(puts);
-    assert.equal(told.at(-1), "resume");
-    assert.equal(told.filter((word) => word === "pause").length * 2, told.length);
+    assert.equal(calls.at(-1), "resume");
+    assert.equal(calls.filter((call) => call === "pause").length * 2, calls.length);
     assert.deepEqual(test.fatal, []);
   });
 });

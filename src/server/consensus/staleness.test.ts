@@ -8,9 +8,9 @@ import { Staleness } from "./staleness.ts";
 const tickMs = 100;
 
 /** A member whose ReadIndex probes are answered by the test. */
-function world() {
+function setUp() {
   let nowMs = 1_000_000;
-  const questions: Uint8Array[] = [];
+  const probes: Uint8Array[] = [];
   let waiting: { index: number; run: () => void }[] = [];
   const node = {
     id: 7n as MemberId,
@@ -18,7 +18,7 @@ function world() {
     commitIndex: 10 as RaftIndex,
     hearsLeader: true,
     readIndex: (context: Uint8Array) => {
-      questions.push(context);
+      probes.push(context);
       return undefined;
     },
   };
@@ -33,9 +33,9 @@ function world() {
   return {
     node,
     staleness,
-    questions,
+    probes,
     /** Advances time without ticks, as if the process were suspended. */
-    halt: (ms: number) => {
+    suspend: (ms: number) => {
       nowMs += ms;
     },
     pass: (ms: number) => {
@@ -44,31 +44,31 @@ function world() {
         staleness.tick();
       }
     },
-    answer: (index: number) => staleness.handleReadState(index as RaftIndex, questions.at(-1)!),
+    respond: (index: number) => staleness.handleReadState(index as RaftIndex, probes.at(-1)!),
     apply: (index: number) => {
       applied = index;
       node.commitIndex = index as RaftIndex;
-      for (const one of waiting) if (one.index <= index) one.run();
-      waiting = waiting.filter((one) => one.index > index);
+      for (const waiter of waiting) if (waiter.index <= index) waiter.run();
+      waiting = waiting.filter((waiter) => waiter.index > index);
     },
   };
 }
 
 /** A member that has just caught up. */
-function level() {
-  const made = world();
-  made.pass(tickMs);
-  made.answer(10);
-  assert.equal(made.staleness.isBehind(), false);
-  return made;
+function caughtUp() {
+  const fixture = setUp();
+  fixture.pass(tickMs);
+  fixture.respond(10);
+  assert.equal(fixture.staleness.isBehind(), false);
+  return fixture;
 }
 
 describe("staleness", () => {
   it("considers a newly started member behind until it has caught up", () => {
-    const { staleness, pass, answer, apply } = world();
+    const { staleness, pass, respond, apply } = setUp();
     assert.equal(staleness.isBehind(), true);
     pass(tickMs);
-    answer(12);
+    respond(12);
     assert.equal(staleness.isBehind(), true);
     apply(11);
     assert.equal(staleness.isBehind(), true);
@@ -77,40 +77,40 @@ describe("staleness", () => {
   });
 
   it("sends no probes while there are no writes and the leader is in contact", () => {
-    const { staleness, questions, pass } = level();
+    const { staleness, probes, pass } = caughtUp();
     pass(60_000);
-    assert.equal(questions.length, 1);
+    assert.equal(probes.length, 1);
     assert.equal(staleness.isBehind(), false);
   });
 
   it("detects that the process was suspended", () => {
-    const { staleness, pass, answer, halt } = level();
-    halt(3_000);
+    const { staleness, pass, respond, suspend } = caughtUp();
+    suspend(3_000);
     assert.equal(staleness.isBehind(), true);
     pass(tickMs);
     assert.equal(staleness.isBehind(), true);
-    answer(10);
+    respond(10);
     assert.equal(staleness.isBehind(), false);
   });
 
   it("detects lost contact with the leader and a change of term", () => {
-    const cut = level();
-    cut.node.hearsLeader = false;
-    cut.pass(1_500);
-    cut.node.hearsLeader = true;
-    cut.pass(tickMs);
-    assert.equal(cut.staleness.isBehind(), true);
+    const partitioned = caughtUp();
+    partitioned.node.hearsLeader = false;
+    partitioned.pass(1_500);
+    partitioned.node.hearsLeader = true;
+    partitioned.pass(tickMs);
+    assert.equal(partitioned.staleness.isBehind(), true);
 
-    const elected = level();
+    const elected = caughtUp();
     elected.node.term = 4 as Term;
     assert.equal(elected.staleness.isBehind(), true);
   });
 
   it("detects that committed entries are applied late", () => {
-    const { staleness, pass, answer, apply } = level();
+    const { staleness, pass, respond, apply } = caughtUp();
     apply(11);
     pass(600);
-    answer(500);
+    respond(500);
     assert.equal(staleness.isBehind(), false);
     pass(1_500);
     assert.equal(staleness.isBehind(), true);
@@ -119,7 +119,7 @@ describe("staleness", () => {
   });
 
   it("ignores ReadIndex responses that are not for its probes", () => {
-    const { staleness } = world();
+    const { staleness } = setUp();
     assert.equal(staleness.handleReadState(10 as RaftIndex, new Uint8Array(8)), false);
     assert.equal(staleness.handleReadState(10 as RaftIndex, new Uint8Array(16)), false);
   });

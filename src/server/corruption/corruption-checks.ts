@@ -9,7 +9,7 @@ import { formatId } from "../../membership/member.ts";
 import type { RevisionHash } from "../../mvcc/types.ts";
 import { alarmChange } from "../../requests/alarm/alarm.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
-import { type EtcdServerParts, requestTimeoutMs } from "../server-parts.ts";
+import { type EtcdServerDependencies, requestTimeoutMs } from "../server-options.ts";
 import type { CheckDependencies } from "./check-dependencies.ts";
 import { CompactHashCheck } from "./compact-hash-check.ts";
 import type { CompactionHash } from "./compaction-hashes.ts";
@@ -33,7 +33,7 @@ const firstScrubDelayMs = 3_600_000;
 const healIntervalMs = 2_000;
 
 export interface CorruptionChecksOptions {
-  readonly parts: EtcdServerParts;
+  readonly parts: EtcdServerDependencies;
   readonly isLeader: () => boolean;
   readonly hash: () => DiskSteps<RevisionHash>;
   readonly run: <T>(steps: DiskSteps<T>) => Promise<T>;
@@ -78,7 +78,7 @@ export class CorruptionChecks {
   }
 
   get #replacesData(): boolean {
-    return this.#options.parts.settings.auto?.replacesDamagedData === true;
+    return this.#options.parts.settings.auto?.replacesCorruptData === true;
   }
 
   /**

@@ -12,11 +12,11 @@ import { type DataDisk, DiskSpaceMonitor } from "./disk-space-monitor.ts";
 
 class FullBackend extends MemoryBackend {
   isFull = false;
-  refused = 0;
+  failedWrites = 0;
 
   override write(generation: Generation): Promise<void> {
     if (!this.isFull) return super.write(generation);
-    this.refused++;
+    this.failedWrites++;
     return Promise.reject(new BackendIoError("store.db", "no space left on the disk", true));
   }
 }
@@ -35,16 +35,16 @@ function diskOf(backend: FullBackend): DataDisk {
 it("a member with a full disk serves reads and compactions, and accepts writes again once space is free", async () => {
   const backend = new FullBackend({});
   const clock = new FakeClock();
-  const room = new DiskSpaceMonitor(clock, silentLogger, [diskOf(backend)]);
-  await room.start();
-  const test = await startTestServer({ backend, diskSpace: room });
+  const diskSpace = new DiskSpaceMonitor(clock, silentLogger, [diskOf(backend)]);
+  await diskSpace.start();
+  const test = await startTestServer({ backend, diskSpace });
   const { server } = test;
   await test.put("a", "1");
   await test.pass(200);
   backend.isFull = true;
   await test.put("b", "2");
   await test.pass(200);
-  assert.equal(backend.refused, 1);
+  assert.equal(backend.failedWrites, 1);
   await assert.rejects(test.put("c", "3"), { message: errors.noSpace.text });
   await assert.rejects(test.grant(1n, 100), { message: errors.noSpace.text });
   assert.deepEqual([test.get("a"), test.get("b"), test.get("c")], ["1", "2", undefined]);
@@ -57,7 +57,7 @@ it("a member with a full disk serves reads and compactions, and accepts writes a
   await compacted;
   await clock.advance(10_000);
   await test.pass(200);
-  assert.ok(room.isFull);
+  assert.ok(diskSpace.isFull);
   backend.isFull = false;
   await clock.advance(10_000);
   await test.pass(200);
@@ -71,8 +71,8 @@ it("a member with a full disk serves reads and compactions, and accepts writes a
 it("a member whose disk is full can be stopped", async () => {
   const backend = new FullBackend({});
   const clock = new FakeClock();
-  const room = new DiskSpaceMonitor(clock, silentLogger, [diskOf(backend)]);
-  const test = await startTestServer({ backend, diskSpace: room });
+  const diskSpace = new DiskSpaceMonitor(clock, silentLogger, [diskOf(backend)]);
+  const test = await startTestServer({ backend, diskSpace });
   backend.isFull = true;
   await test.put("b", "2");
   await test.pass(200);

@@ -8,14 +8,14 @@ import type { Member } from "../../membership/member.ts";
 import type { MvccStore } from "../../mvcc/store.ts";
 import type { LeaderCalls } from "../consensus/leader-calls.ts";
 import { type LeaseTimes, renewalBatchMax } from "../peers.ts";
-import type { EtcdServerParts } from "../server-parts.ts";
+import type { EtcdServerDependencies } from "../server-options.ts";
 import type { KeepAliveDone, LeaseManager } from "./lease-manager.ts";
 
 /** The longest time for which renewals are buffered while an earlier batch is in flight. */
 const lingerMs = 10;
 
 export interface LeaseCallsOptions {
-  readonly parts: Pick<EtcdServerParts, "cluster" | "peers" | "lessor" | "clock">;
+  readonly deps: Pick<EtcdServerDependencies, "cluster" | "peers" | "lessor" | "clock">;
   readonly leaderCalls: LeaderCalls;
   /** Returns the current store, which changes when a snapshot is installed. */
   readonly store: () => MvccStore;
@@ -41,8 +41,8 @@ export class LeaseCalls {
    * @throws EtcdError `leaseNotFound`, or as `LeaderCalls.query` does.
    */
   times(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
-    const { parts, leaderCalls } = this.#options;
-    const { cluster, peers } = parts;
+    const { deps, leaderCalls } = this.#options;
+    const { cluster, peers } = deps;
     const attempt = (leader: Member, signal: AbortSignal) =>
       leader.id === cluster.localId
         ? this.timesHere(id, withKeys)
@@ -52,8 +52,8 @@ export class LeaseCalls {
 
   /** As `times`, but rejects with ErrNotLeader instead of forwarding. */
   async timesHere(id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
-    const { parts, store, linearizable, stepped, manager } = this.#options;
-    const { lessor } = parts;
+    const { deps, store, linearizable, stepped, manager } = this.#options;
+    const { lessor } = deps;
     await new Promise<void>((resolve, reject) => linearizable(resolve, reject));
     const keys = withKeys ? await stepped(store().keysOfLease(id)) : [];
     const lease = lessor.timeToLive(id, manager.nowMs());
@@ -65,7 +65,7 @@ export class LeaseCalls {
 
   /** Forwards a renewal to the leader, batched with the renewals of all other streams. */
   renew(id: LeaseId, done: KeepAliveDone): void {
-    const { clock } = this.#options.parts;
+    const { clock } = this.#options.deps;
     const batch = this.#batch;
     const waiters = batch.get(id);
     if (waiters) {
@@ -101,8 +101,8 @@ export class LeaseCalls {
   /** Sends `batch` unless it is empty or has already been sent. */
   #send(batch: Batch): void {
     if (batch !== this.#batch || batch.size === 0) return;
-    const { parts, leaderCalls } = this.#options;
-    const { cluster, peers, clock } = parts;
+    const { deps, leaderCalls } = this.#options;
+    const { cluster, peers, clock } = deps;
     this.#batch = new Map();
     this.#batchesInFlight++;
     const ids = [...batch.keys()];

@@ -7,15 +7,15 @@ const tickMs = 100;
 
 function setUp() {
   const clock = new FakeClock();
-  const log = { stalled: false, isStalled: () => log.stalled };
-  const leaseClock = new LeaseClock({ clock, tickMs, walStallMonitor: log });
+  const wal = { stalled: false, isStalled: () => wal.stalled };
+  const leaseClock = new LeaseClock({ clock, tickMs, walStallMonitor: wal });
   const pass = (ms: number) => {
     for (let passed = 0; passed < ms; passed += tickMs) {
       clock.pause(tickMs);
       leaseClock.tick();
     }
   };
-  return { clock, log, leaseClock, pass };
+  return { clock, log: wal, leaseClock, pass };
 }
 
 describe("LeaseClock", () => {
@@ -40,16 +40,16 @@ describe("LeaseClock", () => {
   });
 
   it("pauses while the WAL is stalled", () => {
-    const { log, leaseClock, pass } = setUp();
+    const { log: wal, leaseClock, pass } = setUp();
     pass(1_000);
-    log.stalled = true;
+    wal.stalled = true;
     pass(tickMs);
-    const stoodMs = leaseClock.nowMs();
+    const pausedAtMs = leaseClock.nowMs();
     pass(60_000);
-    assert.equal(leaseClock.nowMs(), stoodMs);
-    log.stalled = false;
+    assert.equal(leaseClock.nowMs(), pausedAtMs);
+    wal.stalled = false;
     pass(tickMs);
     pass(1_000);
-    assert.equal(leaseClock.nowMs(), stoodMs + 1_000);
+    assert.equal(leaseClock.nowMs(), pausedAtMs + 1_000);
   });
 });

@@ -17,7 +17,7 @@ import { leaseRevoke } from "../../requests/lease/lease-revoke.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
 import type { WalStallMonitor } from "../members/wal-stall-monitor.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
-import { type EtcdServerSettings, electionTimeoutMs } from "../server-parts.ts";
+import { type EtcdServerSettings, electionTimeoutMs } from "../server-options.ts";
 import { LeaseClock } from "./lease-clock.ts";
 
 /** Interval between checks for expired leases and due checkpoints. */

@@ -9,7 +9,7 @@ import { proposalOf } from "../../requests/message-kind.ts";
 import type { ProposedRequest } from "../../requests/request-kind.ts";
 import { LeaderCalls } from "../consensus/leader-calls.ts";
 import type { Proposals } from "../propose/proposal.ts";
-import { type EtcdServerParts, electionTimeoutMs, requestTimeoutMs } from "../server-parts.ts";
+import { type EtcdServerDependencies, electionTimeoutMs, requestTimeoutMs } from "../server-options.ts";
 import { Admission, MembershipReconciler } from "./auto/membership.ts";
 import { ClusterVersions } from "./cluster-versions.ts";
 import { Departure } from "./departure.ts";
@@ -19,7 +19,7 @@ import { PeerSet } from "./peer-set.ts";
 import { WalStallMonitor } from "./wal-stall-monitor.ts";
 
 export interface ClusterComponentsOptions {
-  readonly parts: EtcdServerParts;
+  readonly parts: EtcdServerDependencies;
   readonly proposals: Proposals;
   /** Calls `run` once everything committed so far is applied. */
   readonly whenCaughtUp: (run: () => void) => void;
@@ -54,7 +54,7 @@ export function createClusterComponents(options: ClusterComponentsOptions): Clus
   const leaderCalls = new LeaderCalls({ cluster, clock, leader, timeoutMs: requestTimeoutMs(settings) });
   const transfer = createTransfer(options);
   const timeoutMs = electionTimeoutMs(settings);
-  options.parts.room.onFull = () => void transfer.onDiskFull(timeoutMs);
+  options.parts.diskSpace.onFull = () => void transfer.onDiskFull(timeoutMs);
   const departure = new Departure({
     cluster,
     peers,

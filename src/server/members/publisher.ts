@@ -3,7 +3,7 @@ import { formatId } from "../../membership/member.ts";
 import { clusterMemberAttrSet } from "../../requests/cluster/member-attr-set.ts";
 import { proposalOf } from "../../requests/message-kind.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
-import { type EtcdServerParts, electionTimeoutMs, requestTimeoutMs } from "../server-parts.ts";
+import { type EtcdServerDependencies, electionTimeoutMs, requestTimeoutMs } from "../server-options.ts";
 
 export interface PublishDependencies {
   readonly isStopping: () => boolean;
@@ -12,7 +12,7 @@ export interface PublishDependencies {
 
 /** Resolves when the attributes are applied; never resolves if the server stops first. */
 export function publish(
-  { settings, cluster, clock, logger }: EtcdServerParts,
+  { settings, cluster, clock, logger }: EtcdServerDependencies,
   { isStopping, propose }: PublishDependencies,
 ): Promise<void> {
   const { name, advertiseClientUrls } = settings;

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { errors } from "../../errors/table.ts";
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { Wal } from "../../wal/wal.ts";
-import { newLog, startTestServer } from "../testing/test-server.ts";
+import { newWal, startTestServer } from "../testing/test-server.ts";
 import { WalStallMonitor } from "./wal-stall-monitor.ts";
 
 function setUp() {
@@ -99,7 +99,7 @@ describe("a stalled WAL on the leader", () => {
       release: () => {},
       close: async () => {},
     };
-    const test = await startTestServer({ openWal: newLog(wal) });
+    const test = await startTestServer({ openWal: newWal(wal) });
     await test.pass(200);
     assert.equal(test.server.logIsWritten, true);
     held = [];

@@ -4,7 +4,7 @@ import { errors } from "../../errors/table.ts";
 import { putRequest } from "../../mvcc/testing/requests.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";
 import type { Wal } from "../../wal/wal.ts";
-import { newLog, startTestServer, testSettings } from "../testing/test-server.ts";
+import { newWal, startTestServer, testSettings } from "../testing/test-server.ts";
 
 const large = new Uint8Array(1024 * 1024);
 
@@ -21,7 +21,7 @@ async function start() {
     close: async () => {},
   };
   const settings = { ...testSettings, maxRequestBytes: 2 * large.length };
-  const test = await startTestServer({ openWal: newLog(wal), settings });
+  const test = await startTestServer({ openWal: newWal(wal), settings });
   await test.pass(200);
   unsynced = [];
   const state = { results: [] as string[], retainedBytes: 0, cancels: [] as (() => void)[] };

@@ -4,7 +4,7 @@ import { decodeRaftRequest } from "../../codec/raft-internal.ts";
 import { Prng } from "../../lib/prng.ts";
 import { EntryType } from "../../lib/raft-entry.ts";
 import type { Wal } from "../../wal/wal.ts";
-import { newLog, startTestServer } from "../testing/test-server.ts";
+import { newWal, startTestServer } from "../testing/test-server.ts";
 
 /** Runs a new member on a clock that always starts at the same time, and returns its request IDs. */
 async function idsOfRun(seed: number): Promise<bigint[]> {
@@ -22,7 +22,7 @@ async function idsOfRun(seed: number): Promise<bigint[]> {
   };
   const random = new Prng(seed, 1);
   const random64 = () => (BigInt(random.below(2 ** 32)) << 32n) | BigInt(random.below(2 ** 32));
-  const test = await startTestServer({ openWal: newLog(wal), random64 });
+  const test = await startTestServer({ openWal: newWal(wal), random64 });
   for (let i = 0; i < 20; i++) await test.put("k", `${i}`);
   return ids;
 }

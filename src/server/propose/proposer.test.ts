@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { errors } from "../../errors/table.ts";
 import { requestKinds } from "../../requests/all-kinds.ts";
 import type { Wal } from "../../wal/wal.ts";
-import { newLog, startTestServer } from "../testing/test-server.ts";
+import { newWal, startTestServer } from "../testing/test-server.ts";
 
 describe("proposals that time out", () => {
   it("are failed in batches, so that the event loop is not blocked", async () => {
@@ -16,36 +16,36 @@ describe("proposals that time out", () => {
       release: () => {},
       close: async () => {},
     };
-    const test = await startTestServer({ openWal: newLog(wal) });
+    const test = await startTestServer({ openWal: newWal(wal) });
     await test.pass(200);
     isStalled = true;
-    const ends: string[] = [];
+    const results: string[] = [];
     const count = 1_800;
     for (let i = 0; i < count; i++) {
       const bytes = new Uint8Array([10, 1, 97]); // a put of the key "a"
       const request = { key: bytes.subarray(2), value: new Uint8Array(), lease: 0n };
       test.server.propose({ kind: requestKinds.put, bytes, request }, (error) =>
-        ends.push(error?.message ?? "done"),
+        results.push(error?.message ?? "done"),
       );
     }
     await test.pass(6_900);
-    assert.equal(ends.length, 0);
+    assert.equal(results.length, 0);
     let before = 0;
     let longest = 0;
-    const look = (): void => {
-      longest = Math.max(longest, ends.length - before);
-      before = ends.length;
+    const measure = (): void => {
+      longest = Math.max(longest, results.length - before);
+      before = results.length;
     };
-    for (let passedMs = 0; passedMs < 1_000 && ends.length < count; passedMs += 50) {
+    for (let passedMs = 0; passedMs < 1_000 && results.length < count; passedMs += 50) {
       await test.clock.advance(50);
-      look();
+      measure();
       while (test.clock.pendingTurns > 0) {
         test.clock.turn();
-        look();
+        measure();
       }
     }
-    assert.equal(ends.length, count);
-    assert.deepEqual(new Set(ends), new Set([errors.timeout.text]));
+    assert.equal(results.length, count);
+    assert.deepEqual(new Set(results), new Set([errors.timeout.text]));
     assert.ok(longest <= 500, `${longest} in one turn`);
     assert.equal(test.server.pendingProposals, 0);
   });

@@ -10,7 +10,7 @@ import type { Leadership } from "../consensus/leadership.ts";
 import type { RaftLoop } from "../consensus/raft-loop.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
 import { type SlowTraces, traceAfterMs } from "../metrics/slow-traces.ts";
-import { type EtcdServerParts, requestTimeoutMs } from "../server-parts.ts";
+import { type EtcdServerDependencies, requestTimeoutMs } from "../server-options.ts";
 import { type Done, type Proposal, Proposals } from "./proposal.ts";
 
 /** Maximum number of pending proposals. Further ones are rejected, as etcd does when apply falls behind. */
@@ -25,7 +25,7 @@ const pendingRevokesMax = pendingProposalsMax + 10_000;
 const failuresPerTurn = 500;
 
 export interface ProposerOptions {
-  readonly parts: EtcdServerParts;
+  readonly deps: EtcdServerDependencies;
   readonly metrics: ServerMetrics;
   readonly turnClock: TurnClock;
   readonly leadership: Leadership;
@@ -39,25 +39,21 @@ export interface ProposerOptions {
  * and the audit log.
  */
 export function createProposals(
-  parts: EtcdServerParts,
+  deps: EtcdServerDependencies,
   turnClock: TurnClock,
   slowTraces: SlowTraces,
   revision: () => number,
   isPermitted: (request: ProposedRequest) => boolean,
 ): Proposals {
-  const { cluster, metrics, audit } = parts;
-  return new Proposals(
-    cluster.localId,
-    parts.random64(),
-    ({ request, startMs, isApplied }, error, result) => {
-      if (request === undefined) return;
-      audit?.recordProposal(request, error, result, revision(), isPermitted);
-      const nowMs = turnClock.now();
-      // As in etcd, `success` means that the request passed through Raft, even if applying it returned an error.
-      metrics.requestSeconds.of(request.kind, isApplied).observe(Math.max(0, nowMs - startMs) / 1000);
-      if (nowMs - startMs > traceAfterMs && !error) slowTraces.proposal(request, startMs, nowMs);
-    },
-  );
+  const { cluster, metrics, audit } = deps;
+  return new Proposals(cluster.localId, deps.random64(), ({ request, startMs, isApplied }, error, result) => {
+    if (request === undefined) return;
+    audit?.recordProposal(request, error, result, revision(), isPermitted);
+    const nowMs = turnClock.now();
+    // As in etcd, `success` means that the request passed through Raft, even if applying it returned an error.
+    metrics.requestSeconds.of(request.kind, isApplied).observe(Math.max(0, nowMs - startMs) / 1000);
+    if (nowMs - startMs > traceAfterMs && !error) slowTraces.proposal(request, startMs, nowMs);
+  });
 }
 
 export class Proposer {
@@ -86,8 +82,8 @@ export class Proposer {
   }
 
   tick(nowMs: number): void {
-    const { parts, leadership, pending } = this.#options;
-    const beforeMs = nowMs - requestTimeoutMs(parts.settings);
+    const { deps, leadership, pending } = this.#options;
+    const beforeMs = nowMs - requestTimeoutMs(deps.settings);
     const errorFor = (startMs: number) => leadership.timeoutError(startMs);
     this.#failInBatches((limit) => pending.expire(beforeMs, errorFor, limit));
     const lostBefore = leadership.lostBefore(nowMs);
@@ -100,10 +96,10 @@ export class Proposer {
    * would take almost a second.
    */
   #failInBatches(failBatch: (limit: number) => number): void {
-    const { parts, metrics } = this.#options;
+    const { deps, metrics } = this.#options;
     const count = failBatch(failuresPerTurn);
     if (count > 0) metrics.proposalsFailed.inc(count);
-    if (count === failuresPerTurn) parts.clock.nextTurn(() => this.#failInBatches(failBatch));
+    if (count === failuresPerTurn) deps.clock.nextTurn(() => this.#failInBatches(failBatch));
   }
 
   failAll(): void {
@@ -118,18 +114,18 @@ export class Proposer {
     }
     const entry = this.#options.pending.entry(request, this.#options.turnClock.now(), done);
     // As in etcd, the limit applies to the encoded entry, including the request ID and the caller.
-    if (entry.data.length <= this.#options.parts.settings.maxRequestBytes) return entry;
+    if (entry.data.length <= this.#options.deps.settings.maxRequestBytes) return entry;
     this.#options.pending.finish(entry.decoded as Proposal, errors.requestTooLarge());
     return undefined;
   }
 
   #admissionError({ kind }: ProposedRequest): (() => EtcdError) | undefined {
-    const { isStopped, parts } = this.#options;
-    const { revokesFirst } = parts.settings;
+    const { isStopped, deps } = this.#options;
+    const { prioritizesRevokes } = deps.settings;
     if (isStopped()) return errors.stopped;
-    if (kind.since !== undefined && !isVersionAtLeast(parts.cluster.version, kind.since))
+    if (kind.since !== undefined && !isVersionAtLeast(deps.cluster.version, kind.since))
       return errors.notCapable;
-    const hasPriority = revokesFirst === true && kind === leaseRevoke;
+    const hasPriority = prioritizesRevokes === true && kind === leaseRevoke;
     const pendingMax = hasPriority ? pendingRevokesMax : pendingProposalsMax;
     return this.#options.pending.count >= pendingMax ? errors.tooManyRequests : undefined;
   }

@@ -92,10 +92,10 @@ describe("a member with a quota", () => {
     const test = await withQuota(5_000);
     // All are proposed in one event-loop iteration, so each passes the admission check.
     const puts = Array.from({ length: 10 }, (_, i) => test.put(`key${i}`, "x".repeat(500)));
-    const ends = Promise.allSettled(puts);
+    const results = Promise.allSettled(puts);
     await test.pass(100); // the store admits them gradually
-    const refused = (await ends).filter(({ status }) => status === "rejected");
-    assert.ok(refused.length > 0 && refused.length < 10, `${refused.length} rejected`);
+    const rejected = (await results).filter(({ status }) => status === "rejected");
+    assert.ok(rejected.length > 0 && rejected.length < 10, `${rejected.length} rejected`);
     assert.equal(raised(test).length, 1);
   });
 
@@ -144,13 +144,13 @@ describe("an alarm that is being raised", () => {
       logger: silentLogger,
       propose: (_request, done) => void proposed.push(() => done(undefined)),
     });
-    const told: number[] = [];
-    quota.raiseAlarm(() => told.push(1));
-    quota.raiseAlarm(() => told.push(2));
-    assert.deepEqual([proposed.length, told.length], [1, 0]);
+    const notified: number[] = [];
+    quota.raiseAlarm(() => notified.push(1));
+    quota.raiseAlarm(() => notified.push(2));
+    assert.deepEqual([proposed.length, notified.length], [1, 0]);
     proposed[0]!();
-    assert.deepEqual(told, [1, 2]);
-    quota.raiseAlarm(() => told.push(3));
-    assert.deepEqual([proposed.length, told.length], [2, 2]);
+    assert.deepEqual(notified, [1, 2]);
+    quota.raiseAlarm(() => notified.push(3));
+    assert.deepEqual([proposed.length, notified.length], [2, 2]);
   });
 });

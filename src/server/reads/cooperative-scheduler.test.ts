@@ -19,51 +19,51 @@ const unexpected = (error: Error) => {
 
 describe("CooperativeScheduler", () => {
   it("finishes short work synchronously", () => {
-    const slices = new CooperativeScheduler(new FakeClock());
+    const scheduler = new CooperativeScheduler(new FakeClock());
     const results: number[] = [];
-    slices.run(count(3, [], ""), (value) => results.push(value), unexpected, never);
+    scheduler.run(count(3, [], ""), (value) => results.push(value), unexpected, never);
     assert.deepEqual(results, [3]);
-    assert.equal(slices.active, 0);
+    assert.equal(scheduler.active, 0);
   });
 
   it("interleaves long jobs and yields to the event loop", () => {
     const clock = new FakeClock();
     clock.costOfLookMs = 0.15;
-    const slices = new CooperativeScheduler(clock);
+    const scheduler = new CooperativeScheduler(clock);
     const log: string[] = [];
-    const ended: string[] = [];
-    slices.run(count(30, log, "a"), () => ended.push("a"), unexpected, never);
-    slices.run(count(6, log, "b"), () => ended.push("b"), unexpected, never);
+    const finished: string[] = [];
+    scheduler.run(count(30, log, "a"), () => finished.push("a"), unexpected, never);
+    scheduler.run(count(6, log, "b"), () => finished.push("b"), unexpected, never);
     let turns = 0;
     while (clock.pendingTurns > 0) {
       clock.turn();
       assert.ok(++turns < 100);
     }
     assert.ok(turns > 3, `${turns} turns`);
-    assert.deepEqual(ended, ["b", "a"]);
+    assert.deepEqual(finished, ["b", "a"]);
     assert.ok(log.lastIndexOf("b") < log.lastIndexOf("a"));
   });
 
   it("reports a job's error to its callback", () => {
-    const slices = new CooperativeScheduler(new FakeClock());
-    const told: string[] = [];
+    const scheduler = new CooperativeScheduler(new FakeClock());
+    const results: string[] = [];
     function* failing(): Generator<undefined, number, undefined> {
       yield undefined;
       throw errors.compacted();
     }
-    slices.run(
+    scheduler.run(
       failing(),
-      () => told.push("done"),
-      (error) => told.push(error.message),
+      () => results.push("done"),
+      (error) => results.push(error.message),
       never,
     );
-    assert.deepEqual(told, [errors.compacted.text]);
+    assert.deepEqual(results, [errors.compacted.text]);
   });
 
   it("stops a cancelled job and runs its cleanup", () => {
     const clock = new FakeClock();
     clock.costOfLookMs = 2;
-    const slices = new CooperativeScheduler(clock);
+    const scheduler = new CooperativeScheduler(clock);
     let cleaned = false;
     let cancelled = false;
     function* work(): Generator<undefined, number, undefined> {
@@ -73,7 +73,7 @@ describe("CooperativeScheduler", () => {
         cleaned = true;
       }
     }
-    slices.run(
+    scheduler.run(
       work(),
       () => assert.fail("ended"),
       unexpected,
@@ -83,20 +83,20 @@ describe("CooperativeScheduler", () => {
     cancelled = true;
     clock.turn();
     assert.ok(cleaned);
-    assert.equal(slices.active, 0);
+    assert.equal(scheduler.active, 0);
     assert.equal(clock.pendingTurns, 0);
   });
 
   it("starts only as many jobs as fit in the iteration's budget", () => {
     const clock = new FakeClock();
     clock.costOfLookMs = 0.3;
-    const slices = new CooperativeScheduler(clock);
+    const scheduler = new CooperativeScheduler(clock);
     const log: string[] = [];
-    let ended = 0;
-    for (let i = 0; i < 100; i++) slices.run(count(3, log, "x"), () => ended++, unexpected, never);
-    assert.ok(ended + slices.active === 100 && log.length < 60, `${log.length} steps`);
+    let finished = 0;
+    for (let i = 0; i < 100; i++) scheduler.run(count(3, log, "x"), () => finished++, unexpected, never);
+    assert.ok(finished + scheduler.active === 100 && log.length < 60, `${log.length} steps`);
     while (clock.pendingTurns > 0) clock.turn();
-    assert.equal(ended, 100);
+    assert.equal(finished, 100);
   });
 
   it("matches the time taken by other work, up to a limit", () => {
@@ -111,8 +111,8 @@ describe("CooperativeScheduler", () => {
       clock.turn();
       return log.length - before;
     };
-    const alone = stepsInATurn(0);
-    assert.ok(stepsInATurn(3) > 2 * alone, `${alone} steps when idle, ${stepsInATurn(3)} under load`);
+    const idleSteps = stepsInATurn(0);
+    assert.ok(stepsInATurn(3) > 2 * idleSteps, `${idleSteps} steps when idle, ${stepsInATurn(3)} under load`);
     assert.ok(stepsInATurn(5) > stepsInATurn(3));
     assert.ok(stepsInATurn(100) <= stepsInATurn(5) + 1, "a limit");
   });
@@ -120,45 +120,45 @@ describe("CooperativeScheduler", () => {
   it("does not queue a short job behind all long ones", () => {
     const clock = new FakeClock();
     clock.costOfLookMs = 0.2;
-    const slices = new CooperativeScheduler(clock);
-    const ended: string[] = [];
+    const scheduler = new CooperativeScheduler(clock);
+    const finished: string[] = [];
     for (let i = 0; i < 50; i++)
-      slices.run(count(1_000, [], ""), () => ended.push("long"), unexpected, never);
+      scheduler.run(count(1_000, [], ""), () => finished.push("long"), unexpected, never);
     for (let i = 0; i < 1_000; i++) clock.turn();
-    assert.equal(ended.length, 0);
-    slices.run(count(10, [], ""), () => ended.push("short"), unexpected, never);
+    assert.equal(finished.length, 0);
+    scheduler.run(count(10, [], ""), () => finished.push("short"), unexpected, never);
     let turns = 0;
-    for (; ended.length === 0; turns++) clock.turn();
-    assert.deepEqual(ended, ["short"]);
+    for (; finished.length === 0; turns++) clock.turn();
+    assert.deepEqual(finished, ["short"]);
     assert.ok(turns < 20, `${turns} turns`);
   });
 
   it("pauses a job at a closed gate until the gate opens or the job is cancelled", () => {
     const clock = new FakeClock();
-    const slices = new CooperativeScheduler(clock);
-    const ended: string[] = [];
+    const scheduler = new CooperativeScheduler(clock);
+    const finished: string[] = [];
     const resume: (() => void)[] = [];
     let isOpen = false;
     let cancelled = false;
     const gate = { isOpen: () => isOpen, wait: (callback: () => void) => void resume.push(callback) };
-    slices.run(count(3, [], ""), () => ended.push("a"), unexpected, never, gate);
-    slices.run(
+    scheduler.run(count(3, [], ""), () => finished.push("a"), unexpected, never, gate);
+    scheduler.run(
       count(3, [], ""),
-      () => ended.push("b"),
+      () => finished.push("b"),
       unexpected,
       () => cancelled,
       gate,
     );
-    assert.equal(slices.active, 2);
+    assert.equal(scheduler.active, 2);
     assert.equal(clock.pendingTurns, 0);
     cancelled = true;
     resume[1]!();
     while (clock.pendingTurns > 0) clock.turn();
-    assert.equal(slices.active, 1);
+    assert.equal(scheduler.active, 1);
     isOpen = true;
     resume[0]!();
     while (clock.pendingTurns > 0) clock.turn();
-    assert.deepEqual(ended, ["a"]);
-    assert.equal(slices.active, 0);
+    assert.deepEqual(finished, ["a"]);
+    assert.equal(scheduler.active, 0);
   });
 });

@@ -8,7 +8,7 @@ import { finish, isPause } from "../../lib/steps.ts";
 import { FaultDisk } from "../../lib/testing/fault-disk.ts";
 import { MvccStore } from "../../mvcc/store.ts";
 import { startTestServer, type TestServer } from "../testing/test-server.ts";
-import { type DatabaseSnapshot, SnapshotMaker, type SnapshotReader } from "./database-snapshot.ts";
+import { type DatabaseSnapshot, SnapshotFactory, type SnapshotReader } from "./database-snapshot.ts";
 import { importDatabase } from "./import-database.ts";
 import { MemorySlots } from "./store-slots.ts";
 import { openBytes, restOf } from "./testing/snapshot-file.ts";
@@ -21,7 +21,7 @@ class Reader implements SnapshotReader {
     return this.cancelled;
   }
 
-  onGivenUp(error: EtcdError): void {
+  onAborted(error: EtcdError): void {
     this.error = error;
   }
 }
@@ -213,7 +213,7 @@ describe("a snapshot of a running server", () => {
       return () => void held.delete(what);
     };
     const reader = new Reader();
-    const maker = new SnapshotMaker({
+    const factory = new SnapshotFactory({
       backend: new MemoryBackend(),
       holdWrites: hold("writes"),
       holdCompaction: hold("compaction"),
@@ -225,7 +225,7 @@ describe("a snapshot of a running server", () => {
       },
       monotonicMs: () => 0,
     });
-    await assert.rejects(maker.open(reader), /canceled/);
+    await assert.rejects(factory.open(reader), /canceled/);
     assert.deepEqual([...held], []);
   });
 

@@ -49,10 +49,10 @@ export interface SnapshotReader extends LeaseTimesOption {
   /** True once the consumer no longer wants the snapshot. */
   isCancelled(): boolean;
   /** Called if the snapshot is aborted. No further chunks follow. */
-  onGivenUp(error: EtcdError): void;
+  onAborted(error: EtcdError): void;
 }
 
-export interface SnapshotMakerOptions {
+export interface SnapshotFactoryOptions {
   readonly backend: SnapshotBackend;
   /** Flushes all applied entries to the backend, then blocks writes until the returned function is called. */
   readonly holdWrites: () => Promise<() => void>;
@@ -71,17 +71,17 @@ export interface SnapshotMakerOptions {
   readonly createTemporaryFile?: ((bytes: number) => Promise<DiskFile>) | undefined;
 }
 
-export class SnapshotMaker {
-  readonly #options: SnapshotMakerOptions;
+export class SnapshotFactory {
+  readonly #options: SnapshotFactoryOptions;
   readonly #open = new Set<SnapshotHold>();
   readonly #waiting = new Set<{
     readonly reader: SnapshotReader;
-    readonly turn: PromiseWithResolvers<void>;
+    readonly slot: PromiseWithResolvers<void>;
   }>();
 
   #isSpooling = false;
 
-  constructor(options: SnapshotMakerOptions) {
+  constructor(options: SnapshotFactoryOptions) {
     this.#options = options;
   }
 
@@ -90,11 +90,11 @@ export class SnapshotMaker {
    * @throws EtcdError
    */
   async open(reader: SnapshotReader): Promise<DatabaseSnapshot> {
-    while (this.#open.size >= snapshotsMax) await this.#turnOf(reader);
+    while (this.#open.size >= snapshotsMax) await this.#waitForSlot(reader);
     const { monotonicMs } = this.#options;
     const hold = new SnapshotHold(reader, monotonicMs, () => {
       this.#open.delete(hold);
-      this.#callNext();
+      this.#wakeNext();
     });
     this.#open.add(hold);
     try {
@@ -105,36 +105,36 @@ export class SnapshotMaker {
     }
   }
 
-  #turnOf(reader: SnapshotReader): Promise<void> {
+  #waitForSlot(reader: SnapshotReader): Promise<void> {
     if (this.#waiting.size >= waitingMax) return Promise.reject(errors.tooManyRequests());
-    const turn = Promise.withResolvers<void>();
-    this.#waiting.add({ reader, turn });
-    return turn.promise;
+    const slot = Promise.withResolvers<void>();
+    this.#waiting.add({ reader, slot });
+    return slot.promise;
   }
 
-  #callNext(): void {
-    this.#forgetCancelled();
+  #wakeNext(): void {
+    this.#dropCancelled();
     for (const waiter of this.#waiting) {
       this.#waiting.delete(waiter);
-      waiter.turn.resolve();
+      waiter.slot.resolve();
       return;
     }
   }
 
-  #forgetCancelled(): void {
+  #dropCancelled(): void {
     for (const waiter of this.#waiting) {
       if (!waiter.reader.isCancelled()) continue;
       this.#waiting.delete(waiter);
-      waiter.turn.reject(errors.contextCanceled());
+      waiter.slot.reject(errors.contextCanceled());
     }
   }
 
   /** Call periodically. Aborts idle snapshots if they block a compaction or all slots are in use. */
   tick(nowMs: number): void {
-    this.#forgetCancelled();
+    this.#dropCancelled();
     const { compactRevision, compactedRevision } = this.#options.backend.position;
     if (compactedRevision >= compactRevision && this.#open.size < snapshotsMax) return;
-    for (const hold of this.#open) if (nowMs - hold.usedMs > idleMsMax) hold.giveUp(errors.timeout());
+    for (const hold of this.#open) if (nowMs - hold.usedMs > idleMsMax) hold.abort(errors.timeout());
   }
 
   /**
@@ -152,8 +152,8 @@ export class SnapshotMaker {
         .spool(createTemporaryFile, (steps) => this.#run(steps, hold))
         .catch((error: Error) => {
           const text = `etclite: snapshot aborted by a physical compaction; retry it (cannot buffer it on disk: ${error.message})`;
-          if (hold.isOver()) hold.close();
-          else hold.giveUp(new EtcdError(GrpcCode.aborted, text));
+          if (hold.isAbandoned()) hold.close();
+          else hold.abort(new EtcdError(GrpcCode.aborted, text));
         });
     }
     this.#isSpooling = false;
@@ -161,14 +161,14 @@ export class SnapshotMaker {
 
   /** Aborts all open and queued snapshots, on shutdown. */
   stop(): void {
-    for (const { turn } of this.#waiting) turn.reject(errors.stopped());
+    for (const { slot } of this.#waiting) slot.reject(errors.stopped());
     this.#waiting.clear();
-    for (const hold of this.#open) hold.giveUp(errors.stopped());
+    for (const hold of this.#open) hold.abort(errors.stopped());
   }
 
   async #prepare(hold: SnapshotHold): Promise<DatabaseSnapshot> {
     const { backend, holdWrites, holdCompaction } = this.#options;
-    hold.keep(await holdCompaction());
+    hold.releaseOnClose(await holdCompaction());
     const releaseWrites = await holdWrites();
     let position: BackendPosition;
     let confState: ConfState;
@@ -201,7 +201,7 @@ export class SnapshotMaker {
   #run<T>(steps: DiskSteps<T>, hold: SnapshotHold): Promise<T> {
     return new Promise((resolve, reject) => {
       const isCancelled = () => {
-        if (!hold.isOver()) return false;
+        if (!hold.isAbandoned()) return false;
         reject(errors.contextCanceled());
         return true;
       };
@@ -232,12 +232,12 @@ class SnapshotHold {
     this.usedMs = monotonicMs();
   }
 
-  isOver(): boolean {
+  isAbandoned(): boolean {
     return this.#closed || this.reader.isCancelled();
   }
 
   /** Calls `release` when the snapshot is closed. */
-  keep(release: () => void): void {
+  releaseOnClose(release: () => void): void {
     if (this.#closed) release();
     else this.#release = release;
   }
@@ -278,10 +278,10 @@ class SnapshotHold {
     this.#release = undefined;
   }
 
-  giveUp(error: EtcdError): void {
+  abort(error: EtcdError): void {
     this.#error = error;
     this.close();
-    this.reader.onGivenUp(error);
+    this.reader.onAborted(error);
   }
 
   close(): void {

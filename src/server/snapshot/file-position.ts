@@ -21,7 +21,7 @@ export interface FilePosition {
 const names: ReadonlySet<string> = new Set(Object.values(positionKeys));
 
 /** Whether a key in "meta" belongs to the position and is therefore not stored as a row. */
-export function readsAsPosition(key: Uint8Array): boolean {
+export function isPositionKey(key: Uint8Array): boolean {
   return names.has(toBinaryKey(key));
 }
 
@@ -56,10 +56,10 @@ export async function readPosition(file: DatabaseFile, root: BucketRoot | undefi
 }
 
 /** Throws if the file's storage version is newer than this binary supports. */
-export function refuseNewerVersion(path: string, version: string | undefined): void {
+export function checkStorageVersion(path: string, version: string | undefined): void {
   const found = minorOf(version ?? "");
-  const own = minorOf(storageVersion);
-  if (found === undefined || own === undefined || found <= own) return;
+  const supported = minorOf(storageVersion);
+  if (found === undefined || supported === undefined || found <= supported) return;
   throw new Error(
     `${path} has storage version ${version}, which is newer than the supported version ${storageVersion}; ` +
       `run "etcdctl downgrade enable ${storageVersion.replace(/\.0$/, "")}" on the etcd that wrote it to downgrade it`,
@@ -68,6 +68,6 @@ export function refuseNewerVersion(path: string, version: string | undefined): v
 
 /** Converts a version to a comparable number: "3.7.0" becomes 3007. */
 function minorOf(version: string): number | undefined {
-  const parts = /^(\d+)\.(\d+)\./.exec(version);
-  return parts ? Number(parts[1]) * 1000 + Number(parts[2]) : undefined;
+  const match = /^(\d+)\.(\d+)\./.exec(version);
+  return match ? Number(match[1]) * 1000 + Number(match[2]) : undefined;
 }

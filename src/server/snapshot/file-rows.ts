@@ -36,31 +36,36 @@ export function bumpedTo(revision: Revision): Version {
  * @throws BboltCorruptError
  */
 export function versionOf(file: DatabaseFile, page: number, { key, value }: Row): Version {
-  const place = decodeRevisionKey(key) ?? file.fail(page, "a row of bucket key has an invalid revision key");
-  const { main, sub, isTombstone } = place;
+  const revisionKey =
+    decodeRevisionKey(key) ?? file.fail(page, "a row of bucket key has an invalid revision key");
+  const { main, sub, isTombstone } = revisionKey;
   const revision = main as Revision;
-  if (sub > subMax) file.fail(page, `${nameOf(place)} has a sub-revision that exceeds 32 bits`);
+  if (sub > subMax) file.fail(page, `${nameOf(revisionKey)} has a sub-revision that exceeds 32 bits`);
   if (value.length === 0 && !isTombstone) return { ...bumpedTo(revision), sub };
-  const kv = decoded(file, page, place, value);
+  const kv = decoded(file, page, revisionKey, value);
   const head = { key: toBinaryKey(kv.key), modRevision: revision, sub };
   if (isTombstone) {
-    const nothing = { createRevision: 0 as Revision, version: 0, lease: noLease, value: noBytes };
-    return { ...head, ...nothing };
+    const emptyFields = { createRevision: 0 as Revision, version: 0, lease: noLease, value: noBytes };
+    return { ...head, ...emptyFields };
   }
   const { createRevision, version, lease } = kv;
   if (kv.modRevision !== main)
-    file.fail(page, `${nameOf(place)} has mismatched mod revision ${kv.modRevision}`);
+    file.fail(page, `${nameOf(revisionKey)} has mismatched mod revision ${kv.modRevision}`);
   if (!(version > 0 && createRevision > 0 && createRevision <= main && Number.isSafeInteger(version))) {
-    file.fail(page, `${nameOf(place)} has version ${version} and was created at revision ${createRevision}`);
+    file.fail(
+      page,
+      `${nameOf(revisionKey)} has version ${version} and was created at revision ${createRevision}`,
+    );
   }
   return { ...head, createRevision: createRevision as Revision, version, lease, value: kv.value };
 }
 
-function decoded(file: DatabaseFile, page: number, place: RevisionKey, value: Uint8Array) {
+function decoded(file: DatabaseFile, page: number, revisionKey: RevisionKey, value: Uint8Array) {
   try {
     return decodeKeyValue(value);
   } catch (error) {
-    if (error instanceof DecodeError) file.fail(page, `cannot decode ${nameOf(place)}: ${error.message}`);
+    if (error instanceof DecodeError)
+      file.fail(page, `cannot decode ${nameOf(revisionKey)}: ${error.message}`);
     throw error;
   }
 }

@@ -10,22 +10,22 @@ import { toBinaryKey } from "../../lib/binary-key.ts";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { metaBucket } from "../../membership/conf-state-row.ts";
 import { keyBucket, plainBuckets } from "./etcd-buckets.ts";
-import { type FilePosition, readPosition, readsAsPosition, refuseNewerVersion } from "./file-position.ts";
+import { checkStorageVersion, type FilePosition, isPositionKey, readPosition } from "./file-position.ts";
 import { bumpedTo, checkPlainRow, versionOf } from "./file-rows.ts";
 import { type LeaseTimesOption, valueInCopy } from "./lease-times.ts";
 
 /** Approximate limits of one batch. Large batches are faster, because the store sorts each one by key. */
-const pieceBytes = 4 * 1024 * 1024;
-const pieceRows = 20_000;
+const batchBytes = 4 * 1024 * 1024;
+const batchRows = 20_000;
 /** Batches that may be in flight to the backend while the next one is read. */
-const piecesInFlight = 2;
+const batchesInFlight = 2;
 
 export interface ImportOptions extends LeaseTimesOption {
   /** The applied index and term to give the store. Default: those of the file. */
   readonly index?: RaftIndex;
   readonly term?: Term;
   /** Buckets to skip. */
-  readonly leaveOut?: ReadonlySet<string>;
+  readonly skipBuckets?: ReadonlySet<string>;
   /** Additional rows. They replace rows of the file with the same key. */
   readonly rows?: readonly MetaChange[];
   /**
@@ -58,21 +58,21 @@ export async function importDatabase(
 ): Promise<Imported> {
   const buckets = await readBuckets(file);
   const position = await readPosition(file, buckets.get(metaBucket));
-  refuseNewerVersion(file.path, position.storageVersion);
-  const pieces = new Pieces(backend);
+  checkStorageVersion(file.path, position.storageVersion);
+  const writer = new BatchWriter(backend);
   for (const name of plainBuckets) {
     const root = buckets.get(name);
-    if (root !== undefined && !options.leaveOut?.has(name))
-      await importRows(file, { name, root }, pieces, options);
+    if (root !== undefined && !options.skipBuckets?.has(name))
+      await importRows(file, { name, root }, writer, options);
   }
-  for (const row of options.rows ?? []) await pieces.addRow(row);
+  for (const row of options.rows ?? []) await writer.addRow(row);
   const keys = buckets.get(keyBucket);
-  if (keys !== undefined) await importVersions(file, keys, pieces);
+  if (keys !== undefined) await importVersions(file, keys, writer);
   const { bumpRevision = 0 } = options;
-  if (bumpRevision > 0) await pieces.addVersion(bumpedTo((pieces.newest + bumpRevision) as Revision));
-  const { versions } = pieces;
-  const last = lastPosition(position, pieces.newest as Revision, options);
-  await pieces.finish(last);
+  if (bumpRevision > 0) await writer.addVersion(bumpedTo((writer.latestRevision + bumpRevision) as Revision));
+  const { versions } = writer;
+  const last = lastPosition(position, writer.latestRevision as Revision, options);
+  await writer.finish(last);
   const known = new Set([keyBucket, ...plainBuckets]);
   return { ...last, versions, ignoredBuckets: [...buckets.keys()].filter((name) => !known.has(name)) };
 }
@@ -81,51 +81,55 @@ export async function importDatabase(
  * As in etcd, the revision of a file is that of its latest row, or the compact revision if that is higher. A
  * bumped revision counts as compacted.
  */
-function lastPosition(position: FilePosition, newest: Revision, options: ImportOptions) {
+function lastPosition(position: FilePosition, latestRevision: Revision, options: ImportOptions) {
   const { scheduledCompaction, finishedCompaction } = position;
   const { bumpRevision = 0, index = position.index, term = position.term } = options;
-  const compactRevision = Math.max(scheduledCompaction, finishedCompaction, bumpRevision > 0 ? newest : 0);
-  const revision = Math.max(newest, compactRevision, 1);
+  const compactRevision = Math.max(
+    scheduledCompaction,
+    finishedCompaction,
+    bumpRevision > 0 ? latestRevision : 0,
+  );
+  const revision = Math.max(latestRevision, compactRevision, 1);
   return { index, term, revision: revision as Revision, compactRevision: compactRevision as Revision };
 }
 
 async function importRows(
   file: DatabaseFile,
   { name: bucket, root }: { readonly name: string; readonly root: BucketRoot },
-  pieces: Pieces,
+  writer: BatchWriter,
   options: LeaseTimesOption,
 ): Promise<void> {
   for await (const { page, rows } of readLeaves(file, root)) {
     for (const { key, value, isBucket } of rows) {
       if (isBucket) file.fail(page, `unexpected nested bucket in bucket ${bucket}`);
-      if (bucket === metaBucket && readsAsPosition(key)) continue;
+      if (bucket === metaBucket && isPositionKey(key)) continue;
       checkPlainRow(file, page, bucket, { key, value });
       // Copy the value: a view would make an in-memory store retain the entire page.
       const change = { bucket, key: toBinaryKey(key), value: valueInCopy(bucket, value.slice(), options) };
       // A member that never imported a snapshot has no such row, and Hash must be equal on both.
-      if (!isFirstRevision(change)) await pieces.addRow(change);
+      if (!isFirstRevision(change)) await writer.addRow(change);
     }
   }
 }
 
-async function importVersions(file: DatabaseFile, root: BucketRoot, pieces: Pieces): Promise<void> {
+async function importVersions(file: DatabaseFile, root: BucketRoot, writer: BatchWriter): Promise<void> {
   for await (const { page, rows } of readLeaves(file, root)) {
     for (const row of rows) {
-      const room = pieces.addVersion(versionOf(file, page, row));
-      if (room !== undefined) await room;
+      const backpressure = writer.addVersion(versionOf(file, page, row));
+      if (backpressure !== undefined) await backpressure;
     }
   }
 }
 
 /** Batches rows into generations and writes them. */
-class Pieces {
+class BatchWriter {
   readonly #backend: Pick<Backend, "write">;
   #versions: Version[] = [];
   #meta: MetaChange[] = [];
   #bytes = 0;
   #inFlight: Promise<void>[] = [];
   /** Revision of the latest version added; 0 if there is none. */
-  newest = 0;
+  latestRevision = 0;
   versions = 0;
 
   constructor(backend: Pick<Backend, "write">) {
@@ -134,16 +138,16 @@ class Pieces {
 
   async addRow(change: MetaChange): Promise<void> {
     this.#meta.push(change);
-    if (this.#meta.length >= pieceRows) await this.#write();
+    if (this.#meta.length >= batchRows) await this.#write();
   }
 
   /** Returns a promise if the caller must wait. A revision is never split across batches. */
   addVersion(version: Version): Promise<void> | undefined {
-    const full = this.#bytes >= pieceBytes || this.#versions.length >= pieceRows;
-    const waiting = full && version.modRevision !== this.newest ? this.#write() : undefined;
+    const full = this.#bytes >= batchBytes || this.#versions.length >= batchRows;
+    const waiting = full && version.modRevision !== this.latestRevision ? this.#write() : undefined;
     this.#versions.push(version);
     this.#bytes += version.key.length + version.value.length;
-    this.newest = version.modRevision;
+    this.latestRevision = version.modRevision;
     this.versions++;
     return waiting;
   }
@@ -171,7 +175,7 @@ class Pieces {
       importGoesOn: true,
       appliedIndex: 0 as RaftIndex,
       appliedTerm: 0 as Term,
-      revision: Math.max(this.newest, 1) as Revision,
+      revision: Math.max(this.latestRevision, 1) as Revision,
       compactRevision: 0 as Revision,
     },
   ): Promise<void> {
@@ -187,6 +191,6 @@ class Pieces {
     this.#versions = [];
     this.#meta = [];
     this.#bytes = 0;
-    if (this.#inFlight.length > piecesInFlight) await this.#inFlight.shift();
+    if (this.#inFlight.length > batchesInFlight) await this.#inFlight.shift();
   }
 }

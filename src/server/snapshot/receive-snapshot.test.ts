@@ -29,7 +29,7 @@ function member(clock: { nowMs: number }) {
       for (let i = 0; i < count; i++) {
         clock.nowMs += 2 * secondMs;
         store.applyPut(putRequest("k", String(i)), next(), term);
-        times.note();
+        times.record();
       }
       await backend.write(store.seal()!);
       store.dropSealed();
@@ -48,16 +48,16 @@ describe("a leader's snapshot", () => {
     clock.nowMs += 1000 * secondMs;
 
     const stores = new MemorySlots(() => new MemoryBackend(), own.backend);
-    const mark = { index: 5000 as RaftIndex, term: 1 as Term, confState: emptyConfState };
+    const metadata = { index: 5000 as RaftIndex, term: 1 as Term, confState: emptyConfState };
     const receiver: SnapshotReceiver = new SnapshotReceiver({
       stores,
       node: { commitIndex: 0 } as RawNode,
       logger: silentLogger,
       clock: { monotonicMs: () => 0, wallMs: () => clock.nowMs },
       holdTrimmer: async () => () => {},
-      step: () => receiver.accept(mark),
+      step: () => receiver.accept(metadata),
     });
-    const snapshot = { metadata: mark, data: new Uint8Array(0) };
+    const snapshot = { metadata, data: new Uint8Array(0) };
     const message = makeMessage({ type: MessageType.snap, snapshot });
     await receiver.receive({ message, open: () => openBytes(snapshotOf(leader.backend)) });
     stores.useNext();

@@ -61,11 +61,11 @@ export class SnapshotReceiver {
    */
   async receive({ message, open }: IncomingSnapshot): Promise<void> {
     const { node, logger, stores, step } = this.#options;
-    const mark = message.snapshot?.metadata;
-    if (mark === undefined) throw new Error("snapshot has no metadata");
+    const metadata = message.snapshot?.metadata;
+    if (metadata === undefined) throw new Error("snapshot has no metadata");
     if (this.#busy) throw new Error("another snapshot is being installed");
-    const fields = { from: formatId(message.from), "snapshot-index": mark.index };
-    if (mark.index <= node.commitIndex) {
+    const fields = { from: formatId(message.from), "snapshot-index": metadata.index };
+    if (metadata.index <= node.commitIndex) {
       logger.info("ignored stale snapshot", fields);
       step(message);
       return;
@@ -75,7 +75,7 @@ export class SnapshotReceiver {
     try {
       logger.info("receiving database snapshot", fields);
       await this.#fill(message.snapshot!, open);
-      await this.#offer(message, mark);
+      await this.#offer(message, metadata);
     } finally {
       if (!this.#accepted) {
         // If the removal fails, it is repeated before another next store is created.
@@ -87,10 +87,10 @@ export class SnapshotReceiver {
   }
 
   /** Call when Raft has accepted the snapshot, before its snapshot record is written and it is installed. */
-  accept(mark: SnapshotMark): void {
+  accept(metadata: SnapshotMark): void {
     const offered = this.#offered;
-    const isOffered = offered?.index === mark.index && offered.term === mark.term;
-    assert(isOffered, `server: raft accepted snapshot ${mark.index}, which was not received`);
+    const isOffered = offered?.index === metadata.index && offered.term === metadata.term;
+    assert(isOffered, `server: raft accepted snapshot ${metadata.index}, which was not received`);
     this.#accepted = true;
   }
 
@@ -99,15 +99,15 @@ export class SnapshotReceiver {
     this.#busy = false;
   }
 
-  async #fill({ metadata: mark, data }: Snapshot, open: () => Promise<DatabaseFile>): Promise<void> {
+  async #fill({ metadata, data }: Snapshot, open: () => Promise<DatabaseFile>): Promise<void> {
     const { stores, logger, clock } = this.#options;
     const startMs = clock.monotonicMs();
     const file = await open();
     try {
-      const next = await stores.makeNext();
+      const next = await stores.createNext();
       await copyTimes(stores.current, next, clock);
-      const rows = [confStateRow(mark.confState)];
-      const options = { index: mark.index, term: mark.term, rows, keepsLeaseTimes: true };
+      const rows = [confStateRow(metadata.confState)];
+      const options = { index: metadata.index, term: metadata.term, rows, keepsLeaseTimes: true };
       const { versions } = await importDatabase(
         file,
         next,
@@ -116,17 +116,17 @@ export class SnapshotReceiver {
       await next.sync();
       await stores.completeNext();
       const took = formatGoDuration(clock.monotonicMs() - startMs);
-      logger.info("received database snapshot", { "snapshot-index": mark.index, versions, took });
+      logger.info("received database snapshot", { "snapshot-index": metadata.index, versions, took });
     } finally {
       await file.close();
     }
   }
 
-  async #offer(message: Message, mark: SnapshotMark): Promise<void> {
+  async #offer(message: Message, metadata: SnapshotMark): Promise<void> {
     const { holdTrimmer, step } = this.#options;
     // An older local snapshot record must not follow this one in the WAL.
     const release = await holdTrimmer();
-    this.#offered = mark;
+    this.#offered = metadata;
     try {
       step(message);
     } finally {
@@ -142,6 +142,6 @@ function withMembers(options: ImportOptions, data: Uint8Array): ImportOptions {
   return {
     ...options,
     rows: [...(options.rows ?? []), ...loadRaftData(cluster, data)],
-    leaveOut: memberBuckets,
+    skipBuckets: memberBuckets,
   };
 }

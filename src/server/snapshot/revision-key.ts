@@ -8,7 +8,7 @@ export const revisionKeyBytes = 17;
 export const tombstoneKeyBytes = 18;
 
 const separator = 0x5f;
-const tombstoneMark = 0x74;
+const tombstoneMarker = 0x74;
 const two32 = 2 ** 32;
 
 export interface RevisionKey {
@@ -22,7 +22,7 @@ export function encodeRevisionKey(main: number, sub: number, isTombstone = false
   writeNumber(bytes, 0, main);
   bytes[8] = separator;
   writeNumber(bytes, 9, sub);
-  if (isTombstone) bytes[17] = tombstoneMark;
+  if (isTombstone) bytes[17] = tombstoneMarker;
   return bytes;
 }
 
@@ -30,7 +30,7 @@ export function encodeRevisionKey(main: number, sub: number, isTombstone = false
 export function decodeRevisionKey(bytes: Uint8Array): RevisionKey | undefined {
   const isTombstone = bytes.length === tombstoneKeyBytes;
   if (!isTombstone && bytes.length !== revisionKeyBytes) return undefined;
-  if (bytes[8] !== separator || (isTombstone && bytes[17] !== tombstoneMark)) return undefined;
+  if (bytes[8] !== separator || (isTombstone && bytes[17] !== tombstoneMarker)) return undefined;
   const main = readNumber(bytes, 0);
   const sub = readNumber(bytes, 9);
   return Number.isSafeInteger(main) && Number.isSafeInteger(sub) ? { main, sub, isTombstone } : undefined;

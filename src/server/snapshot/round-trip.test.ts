@@ -78,18 +78,18 @@ describe("a store as a database file", () => {
       const file = await openBytes(snapshotOf(backend));
       assert.deepEqual(await checkFile(file), { problems: [], count: 0 }, `seed ${seed}`);
 
-      const again = new MemoryBackend();
+      const restoredBackend = new MemoryBackend();
       const { position } = backend;
-      const imported = await importDatabase(file, again);
-      assert.deepEqual(historyOf(again), historyOf(backend), `seed ${seed}`);
-      assert.deepEqual(metaOf(again), metaOf(backend), `seed ${seed}`);
+      const imported = await importDatabase(file, restoredBackend);
+      assert.deepEqual(historyOf(restoredBackend), historyOf(backend), `seed ${seed}`);
+      assert.deepEqual(metaOf(restoredBackend), metaOf(backend), `seed ${seed}`);
       // An imported store does not assume that physical compaction has finished.
-      assert.deepEqual(again.position, { ...position, compactedRevision: 0 });
+      assert.deepEqual(restoredBackend.position, { ...position, compactedRevision: 0 });
       assert.equal(imported.revision, position.revision);
       assert.equal(imported.versions, historyOf(backend).length);
       assert.deepEqual(imported.ignoredBuckets, []);
       const hash = (of: Backend) => finish(storeOf(of).hashByRevision(0));
-      assert.deepEqual(hash(again), hash(backend), `seed ${seed}`);
+      assert.deepEqual(hash(restoredBackend), hash(backend), `seed ${seed}`);
     });
   }
 
@@ -105,9 +105,9 @@ describe("a store as a database file", () => {
     const maker = new HistoryMaker().meta("lease", leaseRowKey(row.id), latin1(encodeLeaseRow(row)));
     await source.write(maker.generation());
     const remainingAfter = async (saved: LeaseTimesOption, restored: LeaseTimesOption) => {
-      const again = new MemoryBackend();
-      await importDatabase(await openBytes(snapshotOf(source, saved)), again, restored);
-      const { value } = again.meta("lease", undefined, 9)[0]!;
+      const restoredBackend = new MemoryBackend();
+      await importDatabase(await openBytes(snapshotOf(source, saved)), restoredBackend, restored);
+      const { value } = restoredBackend.meta("lease", undefined, 9)[0]!;
       return decodeLeaseRow(value).remainingTtlSeconds;
     };
     const member = { keepsLeaseTimes: true };
@@ -177,7 +177,7 @@ describe("importing", () => {
     const { backend } = await importInto(snapshotOf(source), {
       index: 3 as RaftIndex,
       term: 1 as Term,
-      leaveOut: new Set(["members"]),
+      skipBuckets: new Set(["members"]),
       rows: [
         { bucket: "members", key: "1", value: Uint8Array.of(1) },
         { bucket: "meta", key: "confState", value: Uint8Array.of(2) },
@@ -222,11 +222,14 @@ describe("importing", () => {
     }
     assert.equal(rows.length, 3);
     assert.equal(rows[2], "00000000000003eb5f0000000000000000 0");
-    const { backend: again, imported } = await importInto(bytes, {});
+    const { backend: restoredBackend, imported } = await importInto(bytes, {});
     assert.equal(imported.revision, 1003);
     assert.equal(imported.compactRevision, 1003);
-    assert.deepEqual(historyOf(again), historyOf(bumped));
-    assert.deepEqual(finish(storeOf(again).hashByRevision(0)), finish(storeOf(bumped).hashByRevision(0)));
+    assert.deepEqual(historyOf(restoredBackend), historyOf(bumped));
+    assert.deepEqual(
+      finish(storeOf(restoredBackend).hashByRevision(0)),
+      finish(storeOf(bumped).hashByRevision(0)),
+    );
   });
 
   it("inserts the auth revision in key order among unknown rows", async () => {

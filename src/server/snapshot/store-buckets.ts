@@ -62,16 +62,16 @@ function withAuthRevision(copied: PackedRows): PackedRows {
   const rows = new PackedRows();
   const addRevision = () =>
     rows.add(fromBinaryKey(authRevisionKey), authRevisionRow(firstAuthRevision).value!);
-  let isThere = false;
+  let hasRevision = false;
   for (const batch of copied.batches()) {
     for (const { key, value } of batch) {
       const name = toBinaryKey(key);
-      if (!isThere && name > authRevisionKey) addRevision();
-      isThere ||= name >= authRevisionKey;
+      if (!hasRevision && name > authRevisionKey) addRevision();
+      hasRevision ||= name >= authRevisionKey;
       rows.add(key, value);
     }
   }
-  if (!isThere) addRevision();
+  if (!hasRevision) addRevision();
   return rows;
 }
 

@@ -8,11 +8,11 @@ import type { DiskFile } from "../../lib/disk.ts";
 export interface StoreSlots {
   readonly current: Backend;
   /** Name of the current store in error messages: its file path, if it has one. */
-  readonly where: string;
+  readonly displayName: string;
   /** A complete next store that was found at startup. */
   readonly next: Backend | undefined;
   /** Creates an empty next store, replacing any existing one. A crash before `completeNext` discards it. */
-  makeNext(): Promise<Backend>;
+  createNext(): Promise<Backend>;
   /** Marks the next store as complete and durable. */
   completeNext(): Promise<void>;
   /** Closes the next store, if there is one, and removes it. */
@@ -21,7 +21,7 @@ export interface StoreSlots {
    * Closes the next store, if any, on shutdown. No store is renamed or removed afterwards, even by operations
    * still in progress; the next start determines from the WAL which one it needs.
    */
-  leave(): Promise<void>;
+  close(): Promise<void>;
   /** Makes the next store current and returns the previous one. */
   useNext(): Backend;
   /** Removes the previous store, which must be closed. */
@@ -32,13 +32,13 @@ export interface StoreSlots {
 
 /** Store slots that do not outlive the process. `create` returns an empty store. */
 export class MemorySlots implements StoreSlots {
-  readonly where = "the store";
-  readonly #make: () => Backend;
+  readonly displayName = "the store";
+  readonly #create: () => Backend;
   #current: Backend;
   #next: Backend | undefined;
 
-  constructor(make: () => Backend, current: Backend = make()) {
-    this.#make = make;
+  constructor(create: () => Backend, current: Backend = create()) {
+    this.#create = create;
     this.#current = current;
   }
 
@@ -50,9 +50,9 @@ export class MemorySlots implements StoreSlots {
     return this.#next;
   }
 
-  async makeNext(): Promise<Backend> {
+  async createNext(): Promise<Backend> {
     await this.dropNext();
-    this.#next = this.#make();
+    this.#next = this.#create();
     return this.#next;
   }
 
@@ -64,7 +64,7 @@ export class MemorySlots implements StoreSlots {
     await next?.close();
   }
 
-  leave(): Promise<void> {
+  close(): Promise<void> {
     return this.dropNext();
   }
 

@@ -17,14 +17,14 @@ import type { KeyValueStore } from "../../mvcc/types.ts";
  */
 const readGraceMs = 30_000;
 /** Interval between checks for such reads. */
-const lookEveryMs = 20;
+const pollIntervalMs = 20;
 /** While a caller waits for a physical compaction, slow readers are preempted at this interval. */
 const preemptIntervalMs = 1_000;
 
 export interface CompactionPaceSettings {
   /** Versions removed between two sleeps. */
   readonly batchRows: number;
-  readonly restMs: number;
+  readonly sleepMs: number;
 }
 
 export interface CompactionRunnerOptions {
@@ -130,11 +130,11 @@ export class CompactionRunner {
 
   #waitForReads(revision: Revision): void {
     const { clock, store } = this.#options;
-    const giveUpMs = clock.monotonicMs() + readGraceMs;
-    const look = () => {
-      const isLate = clock.monotonicMs() >= giveUpMs;
+    const deadlineMs = clock.monotonicMs() + readGraceMs;
+    const poll = () => {
+      const isLate = clock.monotonicMs() >= deadlineMs;
       if (store.oldestReadRevision < revision && !isLate && !this.#abort.aborted) {
-        clock.after(lookEveryMs, look);
+        clock.after(pollIntervalMs, poll);
         return;
       }
       this.#waiting = false;
@@ -142,11 +142,11 @@ export class CompactionRunner {
       this.poke();
     };
     this.#waiting = true;
-    look();
+    poll();
   }
 
   /** Progress so far is kept, and the next run resumes from there. */
-  #waitForRoom(error: Error): void {
+  #waitForDiskSpace(error: Error): void {
     this.#waiting = true;
     this.#options.whenFull(error).then(
       () => {
@@ -175,7 +175,7 @@ export class CompactionRunner {
       if (this.#waiters.length > 0 && !this.#abort.aborted) await backend.sync();
     } catch (error) {
       if (isStoreFull(error)) {
-        this.#waitForRoom(error);
+        this.#waitForDiskSpace(error);
         return;
       }
       if (!(error instanceof BackendCorruptError)) {
@@ -195,13 +195,13 @@ export class CompactionRunner {
   #pace(): CompactionPace | undefined {
     const { pace } = this.#options;
     if (pace === undefined) return undefined;
-    return { batchRows: pace.batchRows, rest: () => this.#rest(pace.restMs) };
+    return { batchRows: pace.batchRows, rest: () => this.#sleep(pace.sleepMs) };
   }
 
-  #rest(restMs: number): Promise<void> {
+  #sleep(sleepMs: number): Promise<void> {
     if (this.#abort.aborted) return Promise.resolve();
     return new Promise((resolve) => {
-      const timer = this.#options.clock.after(restMs, () => this.#wakeUp?.());
+      const timer = this.#options.clock.after(sleepMs, () => this.#wakeUp?.());
       this.#wakeUp = () => {
         timer.cancel();
         this.#wakeUp = undefined;

@@ -32,7 +32,7 @@ export interface LogTrimmerOptions {
  * On a full disk, after this many consecutive trims that freed nothing, the WAL must grow by
  * `worthwhileBytes` before the next attempt.
  */
-const inVainMax = 5;
+const futileTrimsMax = 5;
 const worthwhileBytes = 1024 * 1024;
 
 /** WAL size up to which segments are kept for lagging followers. */
@@ -46,7 +46,7 @@ export class LogTrimmer {
   #stopped = false;
   #holds = 0;
   /** Consecutive trims on a full disk that freed nothing. */
-  #inVain = 0;
+  #futileTrims = 0;
 
   constructor(options: LogTrimmerOptions, lastIndex: RaftIndex) {
     this.#options = options;
@@ -77,13 +77,13 @@ export class LogTrimmer {
     const { backend, wal, maxWals } = this.#options;
     if (this.#running || this.#stopped || this.#holds > 0 || maxWals === 0) return false;
     const isNew = backend.position.appliedIndex > this.#lastIndex;
-    const mayHelp = this.#inVain < inVainMax || wal.sizeBytes - this.#lastBytes >= worthwhileBytes;
-    if (this.#inVain > 0 && !(isNew && mayHelp)) return false;
+    const mayHelp = this.#futileTrims < futileTrimsMax || wal.sizeBytes - this.#lastBytes >= worthwhileBytes;
+    if (this.#futileTrims > 0 && !(isNew && mayHelp)) return false;
     const beforeBytes = wal.sizeBytes;
     this.#running = this.#trim({ isDiskFull: true });
     await this.#running;
     const isShorter = wal.sizeBytes < beforeBytes;
-    this.#inVain = isShorter ? 0 : this.#inVain + 1;
+    this.#futileTrims = isShorter ? 0 : this.#futileTrims + 1;
     return isShorter;
   }
 

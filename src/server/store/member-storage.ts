@@ -14,15 +14,15 @@ import type { CorruptionPolicy } from "../corruption/corruption-policy.ts";
 import { loadState } from "../load-state.ts";
 import { SpaceQuota } from "../propose/space-quota.ts";
 import type { CooperativeScheduler } from "../reads/cooperative-scheduler.ts";
-import { type EtcdServerParts, quotaBytes } from "../server-parts.ts";
+import { type EtcdServerDependencies, quotaBytes } from "../server-options.ts";
 import type { DatabaseSnapshot, SnapshotReader } from "../snapshot/database-snapshot.ts";
 import { type IncomingSnapshot, SnapshotReceiver } from "../snapshot/receive-snapshot.ts";
 import { SnapshotSender } from "../snapshot/send-snapshot.ts";
 import { Storage } from "./storage.ts";
 
 export interface MemberStorageOptions {
-  readonly parts: EtcdServerParts;
-  readonly slices: CooperativeScheduler;
+  readonly deps: EtcdServerDependencies;
+  readonly scheduler: CooperativeScheduler;
   readonly corruption: Pick<CorruptionPolicy, "attach" | "writeFailed">;
   readonly raftLoop: () => RaftLoop;
   readonly propose: (request: ProposedRequest, done: ProposalDone<unknown>) => void;
@@ -51,12 +51,12 @@ export class MemberStorage {
 
   constructor(options: MemberStorageOptions) {
     this.#options = options;
-    const { stores, store } = options.parts;
-    this.#current = this.#makeStorage(stores.current, store);
-    this.#sender = this.#makeSender();
-    this.#receiver = this.#makeReceiver();
-    this.quota = this.#makeQuota();
-    options.parts.room.reclaim = () => this.#reclaim();
+    const { stores, store } = options.deps;
+    this.#current = this.#createStorage(stores.current, store);
+    this.#sender = this.#createSender();
+    this.#receiver = this.#createReceiver();
+    this.quota = this.#createQuota();
+    options.deps.diskSpace.reclaim = () => this.#reclaim();
   }
 
   /** Frees old WAL segments and the store's free pages. Resolves to false if nothing was freed. */
@@ -65,7 +65,7 @@ export class MemberStorage {
     const isShorter = await trimmer.trimNow();
     const { totalBytes, inUseBytes } = backend.sizes();
     if (totalBytes - inUseBytes < reclaimBytesMin || this.#isStopping) return isShorter;
-    const { logger } = this.#options.parts;
+    const { logger } = this.#options.deps;
     logger.info("defragmenting to reclaim disk space", { bytes: totalBytes - inUseBytes });
     try {
       await backend.defragment();
@@ -76,12 +76,12 @@ export class MemberStorage {
     }
   }
 
-  #makeQuota(): SpaceQuota {
-    const { parts, propose } = this.#options;
-    const { settings, cluster, logger } = parts;
+  #createQuota(): SpaceQuota {
+    const { deps, propose } = this.#options;
+    const { settings, cluster, logger } = deps;
     return new SpaceQuota({
       quotaBytes: quotaBytes(settings),
-      isDiskFull: () => parts.room.isFull,
+      isDiskFull: () => deps.diskSpace.isFull,
       usedBytes: () => this.#current.backend.sizes().inUseBytes + this.#current.store.overlayBytes,
       localId: cluster.localId,
       logger: logger.at("server/propose/space-quota.ts"),
@@ -89,10 +89,10 @@ export class MemberStorage {
     });
   }
 
-  #makeStorage(backend: Backend, store: MvccStore): Storage {
-    const { parts, slices, raftLoop, onFatal, corruption } = this.#options;
+  #createStorage(backend: Backend, store: MvccStore): Storage {
+    const { deps, scheduler, raftLoop, onFatal, corruption } = this.#options;
     corruption.attach(backend, store);
-    const { settings, clock, logger, metrics, node, wal, peers } = parts;
+    const { settings, clock, logger, metrics, node, wal, peers } = deps;
     return new Storage({
       backend,
       store,
@@ -106,24 +106,24 @@ export class MemberStorage {
       logBytesMax: settings.logBytesMax,
       maxWals: settings.maxWals,
       logHold: settings.logHold,
-      createTemporaryFile: parts.stores.createTemporaryFile?.bind(parts.stores),
+      createTemporaryFile: deps.stores.createTemporaryFile?.bind(deps.stores),
       compactionPace: settings.compactionPace,
       isBehind: () => raftLoop().staleness.isBehind(),
-      runSteps: (steps, done, failed, isCancelled) => slices.run(steps, done, failed, isCancelled),
+      runSteps: (steps, done, failed, isCancelled) => scheduler.run(steps, done, failed, isCancelled),
       onCorruptWrite: (error) => corruption.writeFailed(error),
       onFull: () => peers.pauseAppends(),
-      onRoom: () => peers.resumeAppends(),
-      whenFull: (error) => parts.room.whenFull(error),
-      beforeWrite: (bytes) => parts.room.waitForWalHeadroom(bytes),
+      onCapacity: () => peers.resumeAppends(),
+      whenFull: (error) => deps.diskSpace.whenFull(error),
+      beforeWrite: (bytes) => deps.diskSpace.waitForWalHeadroom(bytes),
       onFatal: (error) => {
-        if (!(this.#isStopping && parts.room.isFull)) onFatal(error);
+        if (!(this.#isStopping && deps.diskSpace.isFull)) onFatal(error);
       },
     });
   }
 
-  #makeSender(): SnapshotSender {
-    const { parts, raftLoop } = this.#options;
-    const { clock, logger, peers } = parts;
+  #createSender(): SnapshotSender {
+    const { deps, raftLoop } = this.#options;
+    const { clock, logger, peers } = deps;
     return new SnapshotSender({
       open: (reader) => this.openSnapshot(reader),
       peers,
@@ -133,9 +133,9 @@ export class MemberStorage {
     });
   }
 
-  #makeReceiver(): SnapshotReceiver {
-    const { parts, raftLoop } = this.#options;
-    const { clock, logger, node, stores } = parts;
+  #createReceiver(): SnapshotReceiver {
+    const { deps, raftLoop } = this.#options;
+    const { clock, logger, node, stores } = deps;
     return new SnapshotReceiver({
       stores,
       node,
@@ -176,29 +176,29 @@ export class MemberStorage {
   }
 
   /** Call when Raft has accepted a received snapshot. */
-  accept(mark: SnapshotMark): void {
-    this.#receiver.accept(mark);
+  accept(metadata: SnapshotMark): void {
+    this.#receiver.accept(metadata);
   }
 
   /**
    * Switches to the store built from a leader's snapshot and closes the old one in the background. Apply must
    * be halted. `onSwitched` is called synchronously with the switch, or not at all if the server stops first.
    */
-  async replace(inUse: (store: MvccStore) => void): Promise<void> {
-    const { parts, slices, isStopped } = this.#options;
-    const { stores, lessor, cluster, alarms, auth, settings, logger } = parts;
+  async replace(onSwitched: (store: MvccStore) => void): Promise<void> {
+    const { deps, scheduler, isStopped } = this.#options;
+    const { stores, lessor, cluster, alarms, auth, settings, logger } = deps;
     const old = this.#current;
     await old.halt();
-    parts.peers.resumeAppends();
+    deps.peers.resumeAppends();
     if (isStopped()) return;
     stores.useNext();
     const { current: backend } = stores;
     const store = new MvccStore({ ...settings, backend, leases: lessor });
     const steps = loadState(store, { cluster, alarms, lessor, auth }, logger);
-    await new Promise((resolve, reject) => slices.run(steps, resolve, reject, () => false));
+    await new Promise((resolve, reject) => scheduler.run(steps, resolve, reject, () => false));
     if (isStopped()) return backend.close();
-    this.#current = this.#makeStorage(backend, store);
-    inUse(store);
+    this.#current = this.#createStorage(backend, store);
+    onSwitched(store);
     this.#retire(old);
   }
 
@@ -208,7 +208,7 @@ export class MemberStorage {
   }
 
   #retire(old: Storage): void {
-    const { stores, logger } = this.#options.parts;
+    const { stores, logger } = this.#options.deps;
     const retired = old
       .retire()
       .then(() => stores.removeOld())
@@ -222,15 +222,15 @@ export class MemberStorage {
    * `beforeClose` is called after that and must stop further applies.
    */
   async stop({ flush, beforeClose }: StopOptions): Promise<void> {
-    const { wal, stores, room } = this.#options.parts;
+    const { wal, stores, diskSpace } = this.#options.deps;
     this.#isStopping = true;
     // Writes that wait for disk space can be aborted: they are either in the WAL or were never acknowledged.
-    room.stop();
+    diskSpace.stop();
     await this.#current.stop({ flush });
     beforeClose();
     await wal.close();
     await Promise.all(this.#retiring);
-    await stores.leave();
+    await stores.close();
     await this.#current.backend.close();
   }
 }

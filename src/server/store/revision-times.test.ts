@@ -9,7 +9,7 @@ import { putRequest, term } from "../../mvcc/testing/requests.ts";
 import { RevisionTimes, timesBucket } from "./revision-times.ts";
 
 /** A store that records the times of its puts as the server does. */
-function world() {
+function setUp() {
   const fixture = storeFixture();
   let nowMs = 1_000_000;
   const clock = { wallMs: () => nowMs };
@@ -31,7 +31,7 @@ function world() {
     put: (ms: number) => {
       nowMs = ms;
       store.applyPut(putRequest("k", String(ms)), fixture.next(), term);
-      times.note();
+      times.record();
       return store.revision;
     },
     compact: (revision: number) => fixture.compact(revision),
@@ -45,28 +45,29 @@ function world() {
   };
 }
 
-const says = (text: string) => (error: unknown) => error instanceof EtcdError && error.message.includes(text);
+const errorContaining = (text: string) => (error: unknown) =>
+  error instanceof EtcdError && error.message.includes(text);
 
 describe("RevisionTimes", () => {
   for (const where of ["the overlay", "the backend"]) {
     it(`finds the revision that was current at a time, in ${where}`, () => {
-      const { put, at, flush, setTime } = world();
-      const made: { ms: number; revision: number }[] = [];
-      for (let ms = 2_000_000; ms < 2_200_000; ms += 1_700) made.push({ ms, revision: put(ms) });
+      const { put, at, flush, setTime } = setUp();
+      const written: { ms: number; revision: number }[] = [];
+      for (let ms = 2_000_000; ms < 2_200_000; ms += 1_700) written.push({ ms, revision: put(ms) });
       if (where === "the backend") flush();
       setTime(2_300_000);
-      for (let i = 0; i < made.length; i++) {
-        const { ms, revision } = made[i]!;
+      for (let i = 0; i < written.length; i++) {
+        const { ms, revision } = written[i]!;
         for (const later of [0, 1, 1_699]) {
           assert.deepEqual(at(ms + later), { revision, latestRevision: revision, isUncertain: false });
         }
       }
-      assert.equal(at(2_300_000).revision, made.at(-1)!.revision);
+      assert.equal(at(2_300_000).revision, written.at(-1)!.revision);
     });
   }
 
   it("returns a revision range if several were written within a second", () => {
-    const { put, at, setTime, rows } = world();
+    const { put, at, setTime, rows } = setUp();
     const first = put(5_000_000);
     const second = put(5_000_400);
     const third = put(5_001_100);
@@ -78,31 +79,31 @@ describe("RevisionTimes", () => {
   });
 
   it("rejects times outside the index", () => {
-    const { put, at, setTime } = world();
-    assert.throws(() => at(900_000), says("no revision times"));
+    const { put, at, setTime } = setUp();
+    assert.throws(() => at(900_000), errorContaining("no revision times"));
     put(2_000_000);
-    assert.throws(() => at(1_999_999), says("before this member's record"));
-    assert.throws(() => at(2_000_001), says("in the future"));
+    assert.throws(() => at(1_999_999), errorContaining("before this member's record"));
+    assert.throws(() => at(2_000_001), errorContaining("in the future"));
     setTime(2_000_001);
     assert.equal(at(2_000_001).revision, 2);
   });
 
   it("rejects compacted revisions and prunes their rows", () => {
-    const { put, at, compact, rows, flush } = world();
+    const { put, at, compact, rows, flush } = setUp();
     for (let i = 0; i < 20; i++) put(2_000_000 + 2_000 * i);
     flush();
     compact(15);
     put(3_000_000);
     assert.equal(rows(), 8);
-    assert.throws(() => at(2_000_000), says("before this member's record"));
+    assert.throws(() => at(2_000_000), errorContaining("before this member's record"));
     assert.equal(at(2_000_000 + 2_000 * 13).revision, 15);
     assert.equal(at(2_000_000 + 2_000 * 14).revision, 16);
     compact(20);
-    assert.throws(() => at(2_000_000 + 2_000 * 14), says("compacted"));
+    assert.throws(() => at(2_000_000 + 2_000 * 14), errorContaining("compacted"));
   });
 
   it("returns the times of revisions that the index covers", () => {
-    const { put, of, compact, flush, restart } = world();
+    const { put, of, compact, flush, restart } = setUp();
     const first = put(2_000_000);
     const second = put(2_000_400);
     for (let ms = 2_002_000; ms < 2_100_000; ms += 2_000) put(ms);
@@ -122,7 +123,7 @@ describe("RevisionTimes", () => {
   });
 
   it("flags the first revision after a restart as uncertain", () => {
-    const { put, at, flush, restart, setTime } = world();
+    const { put, at, flush, restart, setTime } = setUp();
     const before = put(2_000_000);
     flush();
     restart();
@@ -134,7 +135,7 @@ describe("RevisionTimes", () => {
   });
 
   it("flags revisions applied while lagging as uncertain", () => {
-    const { put, at, of, setBehind, setTime } = world();
+    const { put, at, of, setBehind, setTime } = setUp();
     put(2_000_000);
     put(2_010_000);
     setBehind(true);
@@ -151,7 +152,7 @@ describe("RevisionTimes", () => {
   });
 
   it("discards later rows when the clock steps backwards", () => {
-    const { put, at, rows, setTime } = world();
+    const { put, at, rows, setTime } = setUp();
     put(2_000_000);
     for (let i = 0; i < 5; i++) put(9_000_000 + 2_000 * i);
     const revision = put(3_000_000);
@@ -162,7 +163,7 @@ describe("RevisionTimes", () => {
   });
 
   it("keeps its rows while the clock is unset, and resumes once it is set", () => {
-    const { put, at, rows, setTime, flush, restart } = world();
+    const { put, at, rows, setTime, flush, restart } = setUp();
     const first = put(2_000_000);
     const second = put(2_010_000);
     flush();

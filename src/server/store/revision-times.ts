@@ -23,8 +23,8 @@ export const timesBucket = "etclite_times";
  * An earlier wall-clock time means that the host has no battery-backed clock and has not set its time since
  * boot.
  */
-const leastWallMs = Date.UTC(2020, 0, 1);
-const rowEveryMs = 1000;
+const minWallMs = Date.UTC(2020, 0, 1);
+const rowIntervalMs = 1000;
 /** Maximum number of rows removed at a time, after a compaction or a backward clock step. */
 const rowsRemovedMax = 32;
 /** Number of rows copied at a time. */
@@ -63,7 +63,7 @@ export class RevisionTimes {
   readonly #store: TimesStore;
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #isBehind: () => boolean;
-  readonly #leastMs: number;
+  readonly #minMs: number;
   /** The latest revision that `record` has seen. */
   #seen: Revision;
   /** Time of the latest row; undefined until the first row since startup or since the clock was set. */
@@ -75,36 +75,31 @@ export class RevisionTimes {
    * while the clock is before `minMs`, because such a row would cause all later rows, written with a correct
    * clock, to be removed.
    */
-  constructor(
-    store: TimesStore,
-    clock: Pick<Clock, "wallMs">,
-    isBehind: () => boolean,
-    leastMs = leastWallMs,
-  ) {
+  constructor(store: TimesStore, clock: Pick<Clock, "wallMs">, isBehind: () => boolean, minMs = minWallMs) {
     this.#store = store;
     this.#clock = clock;
     this.#isBehind = isBehind;
-    this.#leastMs = leastMs;
+    this.#minMs = minMs;
     this.#seen = store.revision;
   }
 
   /** Call after entries are applied and before they are sealed into a generation. */
-  note(): void {
+  record(): void {
     const { revision } = this.#store;
     if (revision === this.#seen) return;
     const first = (this.#seen + 1) as Revision;
     const nowMs = this.#clock.wallMs();
     this.#seen = revision;
-    if (nowMs < this.#leastMs) {
+    if (nowMs < this.#minMs) {
       this.#lastMs = undefined;
       return;
     }
     const isFirst = this.#lastMs === undefined;
     const lastMs = this.#lastMs ?? this.#lastRowUpTo(Number.MAX_SAFE_INTEGER)?.timeMs ?? 0;
-    const wasSetBack = nowMs < lastMs - rowEveryMs;
+    const wasSetBack = nowMs < lastMs - rowIntervalMs;
     // Times must be unique and ordered, so discard the rows written while the clock was ahead.
-    if (wasSetBack && !this.#forgetAfter(nowMs)) return;
-    if (!isFirst && !wasSetBack && nowMs < lastMs + rowEveryMs) return;
+    if (wasSetBack && !this.#removeAfter(nowMs)) return;
+    if (!isFirst && !wasSetBack && nowMs < lastMs + rowIntervalMs) return;
     const timeMs = wasSetBack ? nowMs : Math.max(nowMs, lastMs + 1);
     this.#lastMs = timeMs;
     const value = encodeRow(first, isFirst || wasSetBack || this.#isBehind());
@@ -122,12 +117,16 @@ export class RevisionTimes {
     const after = this.#rowAfter(timeMs);
     if (before === undefined) {
       if (after === undefined) throw outOfRange("no revision times have been recorded yet");
-      const begin = new Date(after.timeMs).toISOString();
-      throw outOfRange(`the time is before this member's record of revision times, which starts at ${begin}`);
+      const startTime = new Date(after.timeMs).toISOString();
+      throw outOfRange(
+        `the time is before this member's record of revision times, which starts at ${startTime}`,
+      );
     }
     const latestRevision = (after === undefined ? this.#store.revision : after.revision - 1) as Revision;
-    const isSettled = timeMs >= before.timeMs + rowEveryMs;
-    const revision = isSettled ? latestRevision : (Math.min(before.revision, latestRevision) as Revision);
+    const isPastRowInterval = timeMs >= before.timeMs + rowIntervalMs;
+    const revision = isPastRowInterval
+      ? latestRevision
+      : (Math.min(before.revision, latestRevision) as Revision);
     if (revision < this.#store.compactRevision) throw errors.compacted();
     return { revision, latestRevision, isUncertain: after?.followsGap ?? false };
   }
@@ -136,8 +135,8 @@ export class RevisionTimes {
   *of(revisions: readonly Revision[]): Steps<TimeOfRevision[]> {
     const times: TimeOfRevision[] = [];
     for (const revision of revisions) {
-      const isMade = revision > 0 && revision <= this.#store.revision;
-      const row = isMade ? this.#lastRow((one) => one.revision <= revision) : undefined;
+      const exists = revision > 0 && revision <= this.#store.revision;
+      const row = exists ? this.#lastRow((candidate) => candidate.revision <= revision) : undefined;
       times.push({ revision, timeMs: row?.timeMs, isUncertain: row?.followsGap ?? false });
       yield undefined;
     }
@@ -179,7 +178,7 @@ export class RevisionTimes {
   }
 
   /** Removes rows after `timeMs`. Returns false if some remain because of `rowsRemovedMax`. */
-  #forgetAfter(timeMs: number): boolean {
+  #removeAfter(timeMs: number): boolean {
     for (let removed = 0; removed < rowsRemovedMax; removed++) {
       const row = this.#rowAfter(timeMs);
       if (row === undefined) return true;

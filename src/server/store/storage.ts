@@ -16,7 +16,7 @@ import type { RawNode } from "../../raft/raw-node.ts";
 import type { LogHold, Wal } from "../../wal/wal.ts";
 import { CompactionHashes } from "../corruption/compaction-hashes.ts";
 import type { ServerMetrics } from "../metrics/server-metrics.ts";
-import { SnapshotMaker, type SnapshotMakerOptions } from "../snapshot/database-snapshot.ts";
+import { SnapshotFactory, type SnapshotFactoryOptions } from "../snapshot/database-snapshot.ts";
 import { type CompactionPaceSettings, CompactionRunner } from "./compaction-runner.ts";
 import { LogTrimmer } from "./log-trimmer.ts";
 import { RevisionTimes } from "./revision-times.ts";
@@ -35,7 +35,7 @@ export interface StorageOptions {
   readonly logBytesMax: number;
   readonly maxWals: number;
   readonly logHold: (() => LogHold) | undefined;
-  readonly createTemporaryFile: SnapshotMakerOptions["createTemporaryFile"];
+  readonly createTemporaryFile: SnapshotFactoryOptions["createTemporaryFile"];
   readonly compactionPace: CompactionPaceSettings | undefined;
   /** Whether the entries being applied may have been committed more than a second ago. */
   readonly isBehind: () => boolean;
@@ -48,7 +48,7 @@ export interface StorageOptions {
   /** Called when the overlay exceeds its limit. */
   readonly onFull: () => void;
   /** Called when the overlay has capacity again. */
-  readonly onRoom: () => void;
+  readonly onCapacity: () => void;
   /** Called when the disk is full. Resolves when to retry; rejects if the server stops. */
   readonly whenFull: (error: Error) => Promise<void>;
   /**
@@ -65,7 +65,7 @@ export interface StorageOptions {
 const rowsUnusedMs = 60_000;
 /** How long reads of a replaced store may continue. */
 const retireGraceMs = 5_000;
-const retireLookMs = 100;
+const retirePollIntervalMs = 100;
 
 export class Storage {
   readonly backend: Backend;
@@ -74,7 +74,7 @@ export class Storage {
   readonly compaction: CompactionRunner;
   readonly hashes: CompactionHashes;
   readonly trimmer: LogTrimmer;
-  readonly snapshots: SnapshotMaker;
+  readonly snapshots: SnapshotFactory;
   readonly times: RevisionTimes;
   readonly #clock: Clock;
   #rowsTimer: Timer | undefined;
@@ -88,7 +88,7 @@ export class Storage {
     this.times = new RevisionTimes(store, clock, options.isBehind);
     this.writer = new StoreWriter({
       store,
-      note: () => unlessCorrupt(() => this.times.note()),
+      recordTimes: () => unlessCorrupt(() => this.times.record()),
       backend,
       clock,
       limits: options.limits,
@@ -98,9 +98,9 @@ export class Storage {
       onFatal: (error) =>
         error instanceof BackendCorruptError ? options.onCorruptWrite(error) : onFatal(error),
       onFull: options.onFull,
-      onRoom: options.onRoom,
+      onCapacity: options.onCapacity,
       onWritten: (applied) => {
-        if (isAlone(node.confState)) node.createSnapshot(applied, node.confState);
+        if (isSingleMember(node.confState)) node.createSnapshot(applied, node.confState);
         this.compaction.poke();
         this.trimmer.poke();
       },
@@ -139,7 +139,7 @@ export class Storage {
       },
       backend.durable.appliedIndex,
     );
-    this.snapshots = new SnapshotMaker({
+    this.snapshots = new SnapshotFactory({
       backend,
       createTemporaryFile: options.createTemporaryFile,
       holdWrites: () => this.writer.hold(),
@@ -148,14 +148,14 @@ export class Storage {
       monotonicMs: () => clock.monotonicMs(),
     });
     this.#countKeys(options.runSteps);
-    this.#forgetRows();
+    this.#scheduleRowEviction();
   }
 
   /** Periodically evicts unused rows from the cache for large ranges. */
-  #forgetRows(): void {
+  #scheduleRowEviction(): void {
     this.#rowsTimer = this.#clock.after(rowsUnusedMs, () => {
       this.store.forgetUnusedRows();
-      this.#forgetRows();
+      this.#scheduleRowEviction();
     });
   }
 
@@ -201,7 +201,7 @@ export class Storage {
   async retire(): Promise<void> {
     const endMs = this.#clock.monotonicMs() + retireGraceMs;
     while (this.store.pins.oldest !== undefined && this.#clock.monotonicMs() < endMs) {
-      await new Promise<void>((resolve) => this.#clock.after(retireLookMs, resolve));
+      await new Promise<void>((resolve) => this.#clock.after(retirePollIntervalMs, resolve));
     }
     this.store.pins.expireAll();
     await this.backend.close();
@@ -211,7 +211,7 @@ export class Storage {
 /**
  * In a single-member cluster no peer needs entries, so Raft can discard them as soon as the store has them.
  */
-function isAlone({ voters, votersOutgoing, learners, learnersNext }: ConfState): boolean {
+function isSingleMember({ voters, votersOutgoing, learners, learnersNext }: ConfState): boolean {
   return voters.length + votersOutgoing.length + learners.length + learnersNext.length === 1;
 }
 

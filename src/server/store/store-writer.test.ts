@@ -11,15 +11,15 @@ import { StoreWriter } from "./store-writer.ts";
 
 /** A backend whose writes complete or fail when the test calls `complete`. */
 class HeldBackend extends MemoryBackend {
-  settle: (error?: Error) => Promise<void> = async () => {};
+  complete: (error?: Error) => Promise<void> = async () => {};
   /** Applied index of the last generation passed to `write`. */
-  handed = 0;
+  lastIndex = 0;
 
   override write(generation: Generation): Promise<void> {
-    this.handed = generation.appliedIndex;
+    this.lastIndex = generation.appliedIndex;
     return new Promise((resolve, reject) => {
-      this.settle = async (error) => {
-        this.settle = async () => {};
+      this.complete = async (error) => {
+        this.complete = async () => {};
         if (error) reject(error);
         else resolve(super.write(generation));
         await new Promise((later) => setImmediate(later));
@@ -28,9 +28,9 @@ class HeldBackend extends MemoryBackend {
   }
 }
 
-const usual = { generationBytes: 1000, generationDelayMs: 50, overlayBytesMax: 10_000 };
+const defaultLimits = { generationBytes: 1000, generationDelayMs: 50, overlayBytesMax: 10_000 };
 
-function setUp(limits = usual) {
+function setUp(limits = defaultLimits) {
   const backend = new HeldBackend({});
   const store = new MvccStore({ backend, leases: { has: () => false } });
   const clock = new FakeClock();
@@ -43,10 +43,10 @@ function setUp(limits = usual) {
     entriesMax: 5,
     onFatal: (error) => fatal.push(error.message),
     onFull: () => {},
-    onRoom: () => {},
+    onCapacity: () => {},
     onWritten: () => {},
     onCommitTime: () => {},
-    note: () => {},
+    recordTimes: () => {},
   });
   const request = { ...emptyPutRequest(), key: new TextEncoder().encode("k") };
   let index = 0;
@@ -75,7 +75,7 @@ describe("StoreWriter", () => {
     put();
     const flushed = assert.rejects(writer.flush(), full);
     const stopped = writer.stop();
-    await backend.settle(full);
+    await backend.complete(full);
     await flushed;
     await stopped;
     assert.deepEqual(fatal, ["no space left"]);
@@ -86,10 +86,10 @@ describe("StoreWriter", () => {
   it("delays a small generation unless a compaction or log trimming needs it", async () => {
     const { backend, clock, put, compact } = setUp();
     const written = async () => {
-      await backend.settle();
-      while (backend.position.appliedIndex < backend.handed)
+      await backend.complete();
+      while (backend.position.appliedIndex < backend.lastIndex)
         await new Promise((later) => setImmediate(later));
-      return backend.handed;
+      return backend.lastIndex;
     };
     for (let i = 0; i < 4; i++) put();
     await clock.advance(49);
@@ -106,9 +106,9 @@ describe("StoreWriter", () => {
   });
 
   it("writes immediately if the overlay limit is below the generation size", () => {
-    const { backend, put } = setUp({ ...usual, overlayBytesMax: 100 });
+    const { backend, put } = setUp({ ...defaultLimits, overlayBytesMax: 100 });
     put();
-    assert.equal(backend.handed, 1);
+    assert.equal(backend.lastIndex, 1);
   });
 
   it("paces proposals when the overlay is more than half full", async () => {
@@ -120,7 +120,7 @@ describe("StoreWriter", () => {
     assert.equal(writer.admit(waiting), 1000, "nothing is being written");
     overlayOf(10);
     await clock.advance(1000);
-    await backend.settle();
+    await backend.complete();
     overlayOf(10);
     assert.equal(writer.admit(waiting), 1000, "the overlay has capacity");
     overlayOf(20);
@@ -130,7 +130,7 @@ describe("StoreWriter", () => {
     overlayOf(20);
     assert.equal(writer.admit(waiting), 0, "the overlay is full");
     await writer.halt();
-    await backend.settle();
+    await backend.complete();
   });
 
   it("admits a bounded amount of further proposals after a single large entry", async () => {
@@ -142,13 +142,13 @@ describe("StoreWriter", () => {
       writer.applied();
     };
     large();
-    assert.ok(store.overlayBytes > 2 * usual.overlayBytesMax);
+    assert.ok(store.overlayBytes > 2 * defaultLimits.overlayBytesMax);
     assert.equal(writer.admit(waiting), 1000);
-    for (let i = 0; i < 100 && writer.hasRoom; i++) put();
-    assert.equal(writer.hasRoom, false);
+    for (let i = 0; i < 100 && writer.hasCapacity; i++) put();
+    assert.equal(writer.hasCapacity, false);
     assert.equal(writer.admit(waiting), 0);
     const halted = writer.halt();
-    await backend.settle();
+    await backend.complete();
     await halted;
   });
 
@@ -159,7 +159,7 @@ describe("StoreWriter", () => {
     put();
     const halted = writer.halt();
     const after = writer.hold();
-    await backend.settle();
+    await backend.complete();
     await halted;
     for (const release of [await before, await after]) release();
   });

@@ -31,7 +31,7 @@ export interface StoreWriterOptions {
    */
   readonly entriesMax: number;
   /** Called after entries are applied and before a generation is sealed. */
-  readonly note: () => void;
+  readonly recordTimes: () => void;
   /**
    * Called when the disk is full. Resolves when to retry; rejects if the server stops. By default a full disk
    * is fatal.
@@ -47,7 +47,7 @@ export interface StoreWriterOptions {
   /** Called when the overlay exceeds its limit. */
   readonly onFull: () => void;
   /** Called when the overlay has capacity again. */
-  readonly onRoom: () => void;
+  readonly onCapacity: () => void;
   /** Called when a generation is readable in the backend. It may not be durable yet. */
   readonly onWritten: (applied: RaftIndex) => void;
   /** Reports the time taken to write a generation. */
@@ -92,7 +92,7 @@ export class StoreWriter {
   }
 
   /** False while the overlay is over its limit. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return !this.#full;
   }
 
@@ -102,20 +102,19 @@ export class StoreWriter {
     if (this.#failure) return entries.length;
     if (this.#full) return 0;
     const { store, limits, clock } = this.#options;
-    const roomBytes = limits.overlayBytesMax + this.#largeBytes - store.overlayBytes;
-    if (!this.#writing || roomBytes > limits.overlayBytesMax / 2) return entries.length;
-    return this.#pace.admit(entries, roomBytes, clock.monotonicMs());
+    const capacityBytes = limits.overlayBytesMax + this.#largeBytes - store.overlayBytes;
+    if (!this.#writing || capacityBytes > limits.overlayBytesMax / 2) return entries.length;
+    return this.#pace.admit(entries, capacityBytes, clock.monotonicMs());
   }
 
   /** Call after entries are applied. */
   applied(): void {
     const { store, limits, clock } = this.#options;
-    this.#options.note();
+    this.#options.recordTimes();
     const { overlayBytes } = store;
-    const broughtBytes = overlayBytes - this.#seenBytes;
+    const addedBytes = overlayBytes - this.#seenBytes;
     this.#seenBytes = overlayBytes;
-    if (broughtBytes > limits.overlayBytesMax / 4)
-      this.#largeBytes = Math.max(this.#largeBytes, broughtBytes);
+    if (addedBytes > limits.overlayBytesMax / 4) this.#largeBytes = Math.max(this.#largeBytes, addedBytes);
     if (!this.#full && overlayBytes > limits.overlayBytesMax + this.#largeBytes) {
       this.#full = true;
       this.#options.onFull();
@@ -202,18 +201,18 @@ export class StoreWriter {
     if (this.#holds > 0) return;
     const { store } = this.#options;
     if (store.writeInProgress) return; // `applied` is called when that write completes
-    this.#options.note();
+    this.#options.recordTimes();
     const generation = store.seal();
     if (!generation) return;
     this.#writing = true;
-    this.#pace.begin(store.overlayBytes, this.#options.clock.monotonicMs());
-    this.#writeOnceThereIsRoom(generation).then(
+    this.#pace.start(store.overlayBytes, this.#options.clock.monotonicMs());
+    this.#writeWithRetry(generation).then(
       () => this.#written(generation.appliedIndex),
       (error: unknown) => this.#failed(error instanceof Error ? error : new Error(String(error))),
     );
   }
 
-  async #writeOnceThereIsRoom(generation: Generation): Promise<void> {
+  async #writeWithRetry(generation: Generation): Promise<void> {
     const { backend, clock, onCommitTime, whenFull, beforeWrite, store } = this.#options;
     for (;;) {
       const mayWrite = beforeWrite?.(store.overlayBytes);
@@ -239,7 +238,7 @@ export class StoreWriter {
   }
 
   #written(applied: RaftIndex): void {
-    const { store, limits, onWritten, onRoom, clock } = this.#options;
+    const { store, limits, onWritten, onCapacity, clock } = this.#options;
     this.#writing = false;
     this.#pace.end(clock.monotonicMs());
     store.dropSealed();
@@ -251,7 +250,7 @@ export class StoreWriter {
     onWritten(applied);
     if (store.overlayBytes <= limits.overlayBytesMax / 2) {
       this.#largeBytes = 0;
-      if (this.#full) onRoom();
+      if (this.#full) onCapacity();
       this.#full = false;
     }
     if (this.#full || this.#holdWaiters.length > 0) this.#write();

@@ -19,9 +19,9 @@ const entries = (count: number, length = entryBytes): Entry[] =>
 /** The previous generation was 1 MB and took one second. The next, of equal size, starts at 1000 ms. */
 function setUp() {
   const pace = new WritePace();
-  pace.begin(1_000_000, 0);
+  pace.start(1_000_000, 0);
   pace.end(1000);
-  pace.begin(1_000_000, 1000);
+  pace.start(1_000_000, 1000);
   return pace;
 }
 
@@ -29,12 +29,12 @@ describe("WritePace", () => {
   it("spreads the remaining capacity over the remaining write time", () => {
     const pace = setUp();
     const waiting = entries(10_000);
-    let roomBytes = 1_000_000;
+    let capacityBytes = 1_000_000;
     const admitted: number[] = [];
     for (let nowMs = 1000; nowMs < 2000; nowMs += 5) {
-      const count = pace.admit(waiting, roomBytes, nowMs);
+      const count = pace.admit(waiting, capacityBytes, nowMs);
       admitted.push(count);
-      roomBytes -= count * bytesEach;
+      capacityBytes -= count * bytesEach;
     }
     const firstHalf = admitted.slice(0, 100).reduce((sum, count) => sum + count, 0);
     const all = admitted.reduce((sum, count) => sum + count, 0);
@@ -46,19 +46,19 @@ describe("WritePace", () => {
 
   it("admits less and less when a write takes longer than expected", () => {
     const pace = setUp();
-    let roomBytes = 1_000_000;
+    let capacityBytes = 1_000_000;
     for (let nowMs = 3000; nowMs < 9000; nowMs += 5) {
-      roomBytes -= pace.admit(entries(10_000), roomBytes, nowMs) * bytesEach;
+      capacityBytes -= pace.admit(entries(10_000), capacityBytes, nowMs) * bytesEach;
     }
-    assert.ok(roomBytes > -bytesEach);
+    assert.ok(capacityBytes > -bytesEach);
   });
 
   it("ignores an empty generation when estimating throughput", () => {
     const pace = setUp();
     pace.end(2000);
-    pace.begin(0, 2000);
+    pace.start(0, 2000);
     pace.end(2003);
-    pace.begin(1_000_000, 2003);
+    pace.start(1_000_000, 2003);
     assert.ok(pace.admit(entries(100), 1_000_000, 2010) > 0);
   });
 

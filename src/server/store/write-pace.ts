@@ -11,23 +11,23 @@ import { versionOverheadBytes } from "../../mvcc/overlay/generation.ts";
  * Lower bound of the estimated remaining write time. If a write overruns its estimate, the remaining capacity
  * is handed out in ever smaller amounts.
  */
-const leftMsMin = 100;
+const remainingMsMin = 100;
 /** Smaller generations are not used to estimate write throughput. */
 const measuredBytesMin = 64 * 1024;
 /** Credit accumulates for at most this long, so that an idle period is not followed by a burst. */
-const savedMsMax = 20;
+const creditMsMax = 20;
 
 export class WritePace {
   /** Write throughput of the last sufficiently large generation. */
   #bytesPerMs = Number.POSITIVE_INFINITY;
   #bytes = 0;
   #startMs = 0;
-  #lookedMs = 0;
+  #lastAdmitMs = 0;
   /** Bytes that may be admitted now; negative after a large entry. */
   #credit = 0;
 
   /** Call before a generation is written. */
-  begin(bytes: number, nowMs: number): void {
+  start(bytes: number, nowMs: number): void {
     this.#bytes = bytes;
     this.#startMs = nowMs;
   }
@@ -38,12 +38,12 @@ export class WritePace {
   }
 
   /** Returns how many leading entries may be proposed now, given the overlay's remaining capacity. */
-  admit(entries: readonly Entry[], roomBytes: number, nowMs: number): number {
-    const leftMs = Math.max(leftMsMin, this.#startMs + this.#bytes / this.#bytesPerMs - nowMs);
-    const sinceMs = Math.min(savedMsMax, nowMs - this.#lookedMs);
-    this.#lookedMs = nowMs;
-    const bytesPerMs = roomBytes / leftMs;
-    this.#credit = Math.min(this.#credit + bytesPerMs * sinceMs, bytesPerMs * savedMsMax);
+  admit(entries: readonly Entry[], capacityBytes: number, nowMs: number): number {
+    const remainingMs = Math.max(remainingMsMin, this.#startMs + this.#bytes / this.#bytesPerMs - nowMs);
+    const sinceMs = Math.min(creditMsMax, nowMs - this.#lastAdmitMs);
+    this.#lastAdmitMs = nowMs;
+    const bytesPerMs = capacityBytes / remainingMs;
+    this.#credit = Math.min(this.#credit + bytesPerMs * sinceMs, bytesPerMs * creditMsMax);
     let count = 0;
     while (count < entries.length && this.#credit > 0) {
       this.#credit -= entries[count++]!.data.length + versionOverheadBytes;

@@ -39,12 +39,13 @@ export interface TestServer {
   get(key: string): string | undefined;
 }
 
-const nobody = () => Promise.reject(new Error("could not retrieve cluster information from the given URLs"));
+const unreachable = () =>
+  Promise.reject(new Error("could not retrieve cluster information from the given URLs"));
 
 /** A finder for a server without peers. */
 const noFinder: ClusterFinder = {
-  cluster: nobody,
-  versions: nobody,
+  cluster: unreachable,
+  versions: unreachable,
   difference: async (a, b) => (a.join() === b.join() ? undefined : "other URLs"),
 };
 
@@ -71,9 +72,9 @@ export const testSettings: EtcdServerSettings = {
 };
 
 /** Returns an `openWal` function that presents `wal` as newly created. */
-export function newLog(wal: Wal): BootstrapOptions["openWal"] {
-  const nothing = { hardState: undefined, snapshot: undefined, entries: [], created: true };
-  const contents = { ...nothing, lastIndex: 0 as RaftIndex, lastTerm: 0 as Term };
+export function newWal(wal: Wal): BootstrapOptions["openWal"] {
+  const empty = { hardState: undefined, snapshot: undefined, entries: [], created: true };
+  const contents = { ...empty, lastIndex: 0 as RaftIndex, lastTerm: 0 as Term };
   return async (metadata) => ({ wal, contents: { ...contents, metadata } });
 }
 
@@ -81,12 +82,12 @@ export interface TestServerOptions extends Partial<BootstrapOptions> {
   /** The initial backend. Default: an empty in-memory one. */
   readonly backend?: Backend;
   /** Called with the server before it is started. */
-  readonly onMade?: (server: EtcdServer) => void;
+  readonly onCreated?: (server: EtcdServer) => void;
 }
 
 export async function startTestServer({
   backend,
-  onMade,
+  onCreated,
   ...options
 }: TestServerOptions = {}): Promise<TestServer> {
   const clock = new FakeClock();
@@ -99,7 +100,7 @@ export async function startTestServer({
     metrics: createServerMetrics(new Metrics()),
     stores: new MemorySlots(() => new MemoryBackend({}), backend),
     hasWal: false,
-    openWal: newLog(new MemoryWal(clock)),
+    openWal: newWal(new MemoryWal(clock)),
     initialClusterState: "new",
     initialCluster: async () => new Map([["a", ["http://a:2380"]]]),
     initialClusterToken: "token",
@@ -116,13 +117,13 @@ export async function startTestServer({
     ...options,
   });
   const run = async () => {
-    for (let quiet = 0; quiet < 3; ) {
+    for (let idleRounds = 0; idleRounds < 3; ) {
       await settle();
       // The memory backend needs real event-loop iterations.
       await new Promise((resolve) => setImmediate(resolve));
-      if (clock.pendingTurns === 0) quiet++;
+      if (clock.pendingTurns === 0) idleRounds++;
       else {
-        quiet = 0;
+        idleRounds = 0;
         clock.turn();
       }
     }
@@ -131,7 +132,7 @@ export async function startTestServer({
   starting.catch(() => {});
   await run();
   const server = await starting;
-  onMade?.(server);
+  onCreated?.(server);
   const started = server.start();
   await run();
   await started;
@@ -141,19 +142,19 @@ export async function startTestServer({
     bytes: Uint8Array,
     request: unknown,
   ): Promise<T> => {
-    const answer = new Promise<T>((resolve, reject) => {
+    const result = new Promise<T>((resolve, reject) => {
       server.propose({ kind, bytes, request }, (error, result) =>
         error ? reject(error) : resolve(result as T),
       );
     });
-    let ended = false;
-    const end = () => {
-      ended = true;
+    let isDone = false;
+    const markDone = () => {
+      isDone = true;
     };
-    answer.then(end, end);
+    result.then(markDone, markDone);
     await run();
-    for (let turns = 0; !ended && turns < 100; turns++) await run();
-    return answer;
+    for (let turns = 0; !isDone && turns < 100; turns++) await run();
+    return result;
   };
   return {
     server,
@@ -188,13 +189,13 @@ export async function startTestServer({
     },
     revoke: (id) => propose(requestKinds.leaseRevoke, encodeLeaseId(id as LeaseId), id),
     async keepAlive(id) {
-      const answer = new Promise<number>((resolve, reject) => {
+      const result = new Promise<number>((resolve, reject) => {
         server.leases.keepAlive(id as LeaseId, (error, ttlSeconds) =>
           error ? reject(error) : resolve(ttlSeconds),
         );
       });
       await run();
-      return answer;
+      return result;
     },
     get(key) {
       const kv = server.store.get(bytesOf(key));

@@ -26,7 +26,7 @@ import { nodeDisk } from "../../runtime/disk.ts";
 import { exists } from "../../runtime/exists.ts";
 import { isFileLocked } from "../../runtime/file-lock.ts";
 import { memberBuckets } from "../../server/snapshot/etcd-buckets.ts";
-import { readPosition, refuseNewerVersion } from "../../server/snapshot/file-position.ts";
+import { checkStorageVersion, readPosition } from "../../server/snapshot/file-position.ts";
 import { readFileRow } from "../../server/snapshot/file-row.ts";
 import type { Imported, ImportOptions } from "../../server/snapshot/import-database.ts";
 import { createBackendFromFile } from "./create-backend.ts";
@@ -156,7 +156,7 @@ async function openDatabase(
       term,
       storageVersion,
     } = await readPosition(file, (await readBuckets(file)).get(metaBucket));
-    refuseNewerVersion(path, storageVersion);
+    checkStorageVersion(path, storageVersion);
     const row = await readFileRow(file, metaBucket, confStateKey);
     const upTo = Math.max(stored, minIndex) as RaftIndex;
     const snapshot = await newestSnapshot(nodeDisk, join(from.member, "snap"), upTo || undefined);
@@ -175,7 +175,7 @@ async function openDatabase(
     const { confState, rows } = replayMembers(ids, snapshot, log.past, logger);
     // Up to etcd 3.4, the database does not store the term of its last entry.
     const lastTerm = log.term ?? (index === after ? snapshot?.metadata.term : undefined) ?? term;
-    return { file, options: { index, term: lastTerm, rows, leaveOut: memberBuckets }, confState, log };
+    return { file, options: { index, term: lastTerm, rows, skipBuckets: memberBuckets }, confState, log };
   } catch (error) {
     await file.close();
     throw error;

@@ -20,7 +20,7 @@ import type { AuditLog } from "../../../src/server/audit/audit-log.ts";
 import type { AuthenticationOptions } from "../../../src/server/auth/authentication.ts";
 import { FakeTokens, fakeAuthentication } from "../../../src/server/auth/testing/fake-tokens.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
-import { newLog, startTestServer } from "../../../src/server/testing/test-server.ts";
+import { newWal, startTestServer } from "../../../src/server/testing/test-server.ts";
 import type { GrpcRoutes } from "../../../src/transport/grpc.ts";
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
 import { MemoryWal } from "../../../src/wal/memory-wal.ts";
@@ -59,7 +59,7 @@ export class SecuredServer {
       clock: systemClock,
       authentication: fakeAuthentication(tokens, more),
       audit,
-      openWal: newLog(new MemoryWal(systemClock)),
+      openWal: newWal(new MemoryWal(systemClock)),
     });
     const routes = createRoutes(server, new HealthStatus());
     const fetch = createHttpHandler({ ...testHttpOptions(routes), cors: [] });

@@ -8,7 +8,7 @@ import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
 import { createRoutes } from "../../../src/rpc/services.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
 import type { EtcdServer } from "../../../src/server/etcd-server.ts";
-import { newLog, startTestServer } from "../../../src/server/testing/test-server.ts";
+import { newWal, startTestServer } from "../../../src/server/testing/test-server.ts";
 import { RpcServer } from "../../../src/transport/rpc-server.ts";
 import { RawClient } from "../../../src/transport/testing/raw-client.ts";
 import { waitFor } from "../../../src/transport/testing/wait-for.ts";
@@ -42,7 +42,7 @@ export class BoundedServer {
   static async start(sendLimits: AnswerLimits = limits): Promise<BoundedServer> {
     const { server } = await startTestServer({
       clock: systemClock,
-      openWal: newLog(new MemoryWal(systemClock)),
+      openWal: newWal(new MemoryWal(systemClock)),
     });
     const routes = createRoutes(server, new HealthStatus());
     const ports = new RpcServer({

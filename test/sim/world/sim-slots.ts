@@ -60,7 +60,7 @@ interface SimSlotsOptions {
 }
 
 export class SimSlots implements StoreSlots {
-  readonly where = "the store";
+  readonly displayName = "the store";
   readonly #images: SlotImages;
   readonly #delay: Delay;
   readonly #onStore: (store: DurableStore) => void;
@@ -84,7 +84,7 @@ export class SimSlots implements StoreSlots {
     return this.#images.unfinished === undefined ? this.#next?.store : undefined;
   }
 
-  async makeNext(): Promise<Backend> {
+  async createNext(): Promise<Backend> {
     await this.dropNext();
     const image = emptyImage();
     this.#images.unfinished = image;
@@ -109,7 +109,7 @@ export class SimSlots implements StoreSlots {
     this.#remove(next.image);
   }
 
-  async leave(): Promise<void> {
+  async close(): Promise<void> {
     this.#next = undefined;
   }
 

@@ -9,7 +9,7 @@ import { testHttpOptions } from "../../../src/http/testing/test-app.ts";
 import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
 import { createRoutes, extensionServices, services } from "../../../src/rpc/services.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
-import { newLog, startTestServer, type TestServer } from "../../../src/server/testing/test-server.ts";
+import { newWal, startTestServer, type TestServer } from "../../../src/server/testing/test-server.ts";
 import type { FetchHandler, GrpcRoutes, Peer } from "../../../src/transport/grpc.ts";
 import { LocalCall } from "../../../src/transport/local/local-call.ts";
 import { MemoryWal } from "../../../src/wal/memory-wal.ts";
@@ -47,7 +47,7 @@ export class LiveServer {
     this.#requests = 0;
     this.#running = await startTestServer({
       clock: systemClock,
-      openWal: newLog(new MemoryWal(systemClock)),
+      openWal: newWal(new MemoryWal(systemClock)),
     });
     this.routes = createRoutes(this.#running.server, new HealthStatus());
     this.fetch = createHttpHandler({

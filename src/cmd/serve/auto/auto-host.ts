@@ -15,7 +15,7 @@ import { memoryRecord, RecordFile } from "../../../server/members/auto/bootstrap
 import { isLostData } from "../../../server/members/auto/lost-data.ts";
 import type { UrlsByName } from "../../../server/members/auto/protocol.ts";
 import { joinCluster } from "../../../server/members/join-cluster.ts";
-import { requestTimeoutMs } from "../../../server/server-parts.ts";
+import { requestTimeoutMs } from "../../../server/server-options.ts";
 import { walExists } from "../../../wal/open.ts";
 import { initialClusterOf } from "../discover.ts";
 import { localAddressOf } from "../local-address.ts";

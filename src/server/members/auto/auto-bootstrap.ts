@@ -1,7 +1,7 @@
 /** The state machine of `--initial-cluster-state auto`, shared by the server and the simulation. DESIGN.md has the diagram. */
 import type { Clock } from "../../../lib/clock.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import type { AutoSettings } from "../../server-parts.ts";
+import type { AutoSettings } from "../../server-options.ts";
 import type { Identity } from "../identity.ts";
 import { clusterOf, type RecordStore } from "./bootstrap-record.ts";
 import { isLostData } from "./lost-data.ts";
@@ -109,7 +109,7 @@ async function step<Data, Server>(
       const decision = (await closingOnError(host, data, host.record.read()))?.decision;
       const server = await host.start(data, {
         identity,
-        settings: { ...host.flags, replacesDamagedData: host.replacesData, decision },
+        settings: { ...host.flags, replacesCorruptData: host.replacesData, decision },
         initialCluster: decision && clusterOf(decision, host.flags.token),
         validate: (local, client) => validate(host, local, client),
       });

@@ -18,7 +18,7 @@ import { alarmBucket } from "../../../requests/alarm/alarms.ts";
 
 import type { ProposedRequest, RequestKind } from "../../../requests/request-kind.ts";
 import { restOf } from "../../../server/snapshot/testing/snapshot-file.ts";
-import { newLog, startTestServer, type TestServer } from "../../../server/testing/test-server.ts";
+import { newWal, startTestServer, type TestServer } from "../../../server/testing/test-server.ts";
 import type { Wal, WalBatch } from "../../../wal/wal.ts";
 
 /** With one member all that is in the log is committed. */
@@ -83,7 +83,7 @@ export class BackedUpServer {
 
   static async start(): Promise<BackedUpServer> {
     const wal = new RecordingWal();
-    const test = await startTestServer({ openWal: newLog(wal) });
+    const test = await startTestServer({ openWal: newWal(wal) });
     return new BackedUpServer(test, wal);
   }
 
@@ -134,7 +134,7 @@ export class BackedUpServer {
   async snapshot(): Promise<void> {
     const { server } = this.#test;
     const snapshot = await this.#end(
-      server.openSnapshot({ isCancelled: () => false, onGivenUp: assert.fail }),
+      server.openSnapshot({ isCancelled: () => false, onAborted: assert.fail }),
     );
     const bytes = restOf(snapshot);
     snapshot.close();

@@ -57,7 +57,7 @@ export interface EtcdServerSettings {
    * The PriorityRequest feature gate: lease revocations are accepted even when other proposals are rejected
    * for overload.
    */
-  readonly revokesFirst?: boolean | undefined;
+  readonly prioritizesRevokes?: boolean | undefined;
   /** `--warning-apply-duration`: slower applies are logged. */
   readonly warningApplyDurationMs: number;
   /** For `--initial-cluster-state auto`. */
@@ -72,7 +72,7 @@ export interface AutoSettings extends AutoFlags {
    * `--replace-damaged-data`: on corruption, the server exits with an error that identifies it, so that the
    * data can be replaced.
    */
-  readonly replacesDamagedData: boolean;
+  readonly replacesCorruptData: boolean;
   /**
    * The bootstrap decision, for initial members that have not seen it yet. Undefined if this member did not
    * take part in it.
@@ -80,7 +80,7 @@ export interface AutoSettings extends AutoFlags {
   readonly decision: BootstrapDecision | undefined;
 }
 
-export interface EtcdServerParts {
+export interface EtcdServerDependencies {
   readonly settings: EtcdServerSettings;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -88,7 +88,7 @@ export interface EtcdServerParts {
   readonly node: RawNode;
   readonly wal: Wal;
   readonly stores: StoreSlots;
-  readonly room: DiskSpaceMonitor;
+  readonly diskSpace: DiskSpaceMonitor;
   /** The MVCC store on top of `stores.current`. */
   readonly store: MvccStore;
   readonly lessor: Lessor;
@@ -113,7 +113,7 @@ export interface EtcdServerParts {
 /** Progress of the backup that this member writes. */
 export interface BackupProgress {
   /** The latest restorable point in time, in Unix milliseconds; 0 if there is none yet. */
-  readonly newestMs: number;
+  readonly latestMs: number;
   /** Number of applied entries that are not backed up yet. */
   readonly waitingEntries: number;
 }
