@@ -1,4 +1,4 @@
-/** The program as a process: what goes to which stream, and with which status it ends. */
+/** Runs the binary as a subprocess and checks its output streams and exit status. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -19,7 +19,7 @@ describe("the program", () => {
   after(() => rmSync(dir, { recursive: true, force: true }));
 
   function run(args: string[], env: Record<string, string> = {}) {
-    // HOME is for runtimes that keep a cache there; the program itself needs none.
+    // Some runtimes keep a cache in HOME; etclite itself does not need it.
     const inherited = { PATH: process.env["PATH"] ?? "", HOME: process.env["HOME"] ?? "" };
     const { status, stdout, stderr } = spawnSync(process.execPath, [...deno, main, ...args], {
       cwd: dir,
@@ -30,7 +30,7 @@ describe("the program", () => {
     return { status, stdout, stderr };
   }
 
-  /** Lines of the log without their time. */
+  /** Parses log lines and strips their timestamps. */
   function lines(text: string): Record<string, unknown>[] {
     return text
       .trim()

@@ -9,7 +9,7 @@ import { Etcd } from "./index.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-/** Much for a machine that does nothing else. */
+/** Generous, to allow for a loaded host. */
 const timeout = 60_000;
 
 describe("the library", () => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Etcd } from "./index.ts";
 
-/** Much for a machine that does nothing else. */
+/** Generous, to allow for a loaded host. */
 const timeout = 60_000;
 
 describe("a lock of the library", () => {
@@ -72,7 +72,7 @@ describe("a lock of the library", () => {
   });
 });
 
-/** Resolves when so many hold or wait. */
+/** Resolves when `count` clients hold or wait for the lock. */
 async function waiting(etcd: Etcd, count: bigint): Promise<void> {
   while ((await etcd.client.kv.count("l/", { prefix: true })) < count);
 }

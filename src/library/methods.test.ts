@@ -4,7 +4,7 @@ import * as generated from "../gen/etcdserverpb/rpc_pb.ts";
 import { Explore } from "../gen/etclitepb/explore_pb.ts";
 import * as methods from "./methods.ts";
 
-/** Hash is etcd's own old one, and the others are for the console. */
+/** Hash is a legacy etcd RPC. The others serve only the console. */
 const leftOut = ["hash", "listLevel", "clusterState", "findKeys"];
 
 describe("the methods for a client", () => {

@@ -1,4 +1,4 @@
-/** etcdutl's commands: those that work on files, without a server. Each is loaded when it is asked for. */
+/** Command definitions of etcdutl, the offline tools. Each implementation is loaded on demand. */
 import { type Command, type CommandOutput, runCommand } from "../lib/command-line/command.ts";
 import { checkShell } from "../lib/command-line/completion-script.ts";
 import type { Flag } from "../lib/command-line/flags.ts";
@@ -179,7 +179,7 @@ export const utlCommands: Command = {
   ],
 };
 
-/** Gives the status to end with. */
+/** Runs an etcdutl command and resolves to the exit status. */
 export async function runUtl(words: readonly string[], output: CommandOutput): Promise<number> {
   if (words[0] === "__complete") {
     const { complete } = await import("../lib/command-line/complete.ts");

@@ -1,4 +1,4 @@
-/** `etcdutl migrate`: there is nothing to migrate, and it says what to do instead. */
+/** `etcdutl migrate`: explains that etclite needs no migration and what to do instead. */
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 

@@ -1,4 +1,4 @@
-/** What `etcdutl snapshot status` tells of a database file. */
+/** Computes the values that `etcdutl snapshot status` reports for a database file. */
 import { randomInt } from "node:crypto";
 import { checkFile } from "../bbolt/check-file.ts";
 import { type BucketRoot, DatabaseFile } from "../bbolt/database-file.ts";
@@ -13,13 +13,13 @@ import { decodeRevisionKey } from "../server/snapshot/revision-key.ts";
 import { LiveKeys } from "./live-keys.ts";
 
 export interface SnapshotStatus {
-  /** CRC-32C over the names of the buckets and all that is in them. */
+  /** CRC-32C over all bucket names, keys and values. */
   readonly hash: number;
-  /** Of the newest row. */
+  /** The revision of the last row. */
   readonly revision: number;
-  /** Keys that live at that revision. */
+  /** The number of keys that exist at that revision. */
   readonly totalKey: number;
-  /** Bytes of the database. */
+  /** Database size in bytes. */
   readonly totalSize: number;
   /** The storage version; empty before etcd 3.6. */
   readonly version: string;
@@ -27,7 +27,7 @@ export interface SnapshotStatus {
 
 const encoder = new TextEncoder();
 
-/** Rejects with an Error that says what is wrong with the file. */
+/** @throws Error if the file fails its integrity check. */
 export async function readStatus(disk: Disk, path: string): Promise<SnapshotStatus> {
   const file = await DatabaseFile.open(disk, path);
   try {

@@ -1,4 +1,4 @@
-/** Makes the data folder of a member of a new cluster from a snapshot. */
+/** Creates the data directory for a member of a new cluster from a snapshot. */
 import { basename, join } from "node:path";
 import { DatabaseFile } from "../bbolt/database-file.ts";
 import { goQuote } from "../lib/go-quote.ts";
@@ -18,11 +18,11 @@ import { verifyHash } from "./hash-trailer.ts";
 export interface RestoreOptions extends NewMemberOptions {
   readonly snapshotPath: string;
   readonly skipHashCheck: boolean;
-  /** Added to the newest revision, which then counts as compacted. */
+  /** Added to the latest revision, which is then marked as compacted. */
   readonly bumpRevision: number;
 }
 
-/** Rejects with an Error that says what to tell. */
+/** @throws Error with a message for the operator if the snapshot cannot be restored. */
 export async function restoreDataDir(options: RestoreOptions, logger: Logger): Promise<Imported> {
   const { snapshotPath, dataDir, bumpRevision } = options;
   await rejectNonEmpty(dataDir);

@@ -1,4 +1,7 @@
-/** The flags of what restores, apart from the commands so that their usage can be shown without loading them. */
+/**
+ * Flags of the restore commands. They are defined separately so that help can be printed without loading the
+ * commands.
+ */
 import type { Flag } from "../lib/command-line/flags.ts";
 
 const text = (name: string, value: string, usage: string): Flag => ({
@@ -10,7 +13,7 @@ const text = (name: string, value: string, usage: string): Flag => ({
 
 export const defaultClusterToken = "etcd-cluster";
 
-/** Which folder is made, and for which member of which cluster. */
+/** Flags that specify the output directory, the member and its cluster. */
 const newMemberFlags: readonly Flag[] = [
   text(
     "config-file",
@@ -37,7 +40,7 @@ const newMemberFlags: readonly Flag[] = [
   text("name", "default", "Human-readable name for this member"),
 ];
 
-/** Of `etcdutl snapshot restore`. */
+/** Flags of `etcdutl snapshot restore`. */
 export const restoreFlags: readonly Flag[] = [
   ...newMemberFlags,
   {
@@ -73,7 +76,7 @@ export const fromFlag: Flag = {
   isRequired: true,
 };
 
-/** Of `etclite utl restore`. */
+/** Flags of `etclite utl restore`. */
 export const backupRestoreFlags: readonly Flag[] = [
   text(
     "from",

@@ -1,4 +1,4 @@
-/** `etcdutl snapshot restore`: checks what it is told, then makes the folder (restore-data-folder.ts). */
+/** `etcdutl snapshot restore`: validates the flags and calls restore-data-dir.ts. */
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";

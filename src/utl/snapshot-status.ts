@@ -1,4 +1,4 @@
-/** `etcdutl snapshot status`: what a database file holds. */
+/** `etcdutl snapshot status`: prints a summary of a database file. */
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
 import { textTable } from "../lib/text-table.ts";

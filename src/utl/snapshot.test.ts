@@ -35,10 +35,9 @@ async function utl(...words: string[]): Promise<{ status: number; out: string; e
   return { status, out, err };
 }
 
-/** The last line of what went wrong. */
 const lastLine = (text: string) => text.trimEnd().split("\n").at(-1);
 
-/** A store of another cluster: three keys, one of them under a lease, and a deleted one. */
+/** Returns another cluster's backend with two keys, one of them leased, and a deleted key. */
 async function sourceStore(): Promise<MemoryBackend> {
   const backend = new MemoryBackend();
   const maker = new HistoryMaker()
@@ -173,7 +172,7 @@ describe("etcdutl snapshot restore", () => {
     assert.equal(status, 0, err);
     const backend = await openBackend({ kind: "sqlite", dir: join(dir, "member", "store"), sync: false });
     const rows = backend.meta("members", undefined, 10);
-    // What etcdutl 3.7.4 makes of the same command.
+    // The result of the same command with etcdutl 3.7.4.
     const expected = [
       '{"id":4432574188439790607,"peerURLs":["http://b:2380"],"name":"b"}',
       '{"id":5475618405737827493,"peerURLs":["http://c:2380"],"name":"c"}',

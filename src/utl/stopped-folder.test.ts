@@ -48,7 +48,7 @@ const entryAt = (index: number): Entry => ({
 });
 
 interface Shape {
-  /** Where the store ends; the log begins behind entry 5 and has two more. */
+  /** The backend's applied index. The WAL holds entries 6 and 7. */
   readonly applied?: number;
   readonly appliedTerm?: number;
   readonly confState?: string;
@@ -61,7 +61,7 @@ function fillHistory(maker: HistoryMaker): HistoryMaker {
 }
 
 let made = 0;
-/** The data folder of a member that was stopped. */
+/** Creates the data directory of a stopped member. */
 async function stopped({ applied = 5, appliedTerm = term, confState }: Shape = {}): Promise<string> {
   const dir = join(folder, `data-${made++}`);
   const member = join(dir, "member");
@@ -146,7 +146,7 @@ describe("utl check", () => {
   it("names the row of damage to the store", async () => {
     const dir = await stopped();
     const path = join(dir, "member", "store", "store.db");
-    // Free space of the file may hold the same bytes once more.
+    // Free pages may contain stale copies of the same bytes.
     const copies = [...readFileSync(path, "latin1").matchAll(/x{500}/g)];
     assert.ok(copies.length > 0);
     for (const { index } of copies) flip(path, index + 250);
@@ -210,7 +210,7 @@ describe("utl defrag", () => {
     const store = join(dir, "member", "store");
     const backend = await openBackend({ kind: "sqlite", dir: store });
     const maker = new HistoryMaker();
-    // What the store holds already.
+    // Skip the history that the backend already contains.
     fillHistory(maker).generation();
     for (let i = 0; i < 50; i++) maker.put(`filler/${i}`, "y");
     const last = { ...maker.generation(), appliedIndex: 7 as RaftIndex, appliedTerm: term };
@@ -246,7 +246,7 @@ describe("utl defrag", () => {
   });
 });
 
-/** Of the user whose service the data are. Any but root will do. */
+/** The UID of the service user. Any non-root UID works. */
 const ownerId = 65534;
 
 function giveAll(dir: string): void {
@@ -255,14 +255,14 @@ function giveAll(dir: string): void {
   }
 }
 
-/** What is in a folder and would keep its owner out. */
+/** Lists the root-owned files in `dir`, which its owner could not access. */
 const filesOfRoot = (dir: string): string[] =>
   readdirSync(dir, { recursive: true, encoding: "utf8" }).filter(
     (name) => statSync(join(dir, name)).uid === 0,
   );
 
 describe("utl, run by root on the folder of another user", () => {
-  // Nobody else can give files away.
+  // Only root can change file ownership.
   const isRoot = process.getuid?.() === 0;
 
   it("makes nothing that keeps the owner out", async () => {

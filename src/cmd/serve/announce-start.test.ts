@@ -4,7 +4,7 @@ import { configFromObject } from "../../config/from-object.ts";
 import { createLogger } from "../../lib/logger.ts";
 import { announceServing, announceStart } from "./announce-start.ts";
 
-/** The one line that `announce` logs. */
+/** Returns the single line that `announce` logs. */
 function lineOf(announce: (logger: ReturnType<typeof createLogger>) => void): Record<string, unknown> {
   const lines: string[] = [];
   announce(createLogger({ sink: { write: (line) => void lines.push(line) }, wallMs: () => 0 }));

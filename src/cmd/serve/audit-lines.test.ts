@@ -28,7 +28,7 @@ describe("the lines of an audit log", () => {
         if (kind === 0) lines.push('{"time":"t","address":"a","refused":"no"}');
         else if (kind === 1) lines.push(`{"request":{"revision":"5"},"revision":${revision}}`);
         else {
-          // Other members write the lines of the revisions between.
+          // The skipped revisions are logged by other members.
           revision += 1 + random.below(3);
           const key = kind === 2 ? "ü".repeat(random.below(40_000)) : `k"${i}`;
           const line = `{"time":"t","changes":[{"put":${JSON.stringify(key)}}],"revision":${revision}}`;

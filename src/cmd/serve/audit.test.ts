@@ -18,7 +18,7 @@ const call = { path: "/etcdserverpb.KV/Put", peer: { address: "10.0.0.7:4711" },
 async function open(...args: string[]) {
   const metrics = new Metrics();
   const { log, close } = openAudit((await loadGood({ args })).config, metrics)!;
-  /** Lines of about a kilobyte. */
+  /** Writes `count` lines of about 1 KB each. */
   const write = (count: number) => {
     for (let i = 0; i < count; i++)
       log.recordCall({ ...call, peer: { address: "n".repeat(900) } }, new Uint8Array(0));
@@ -35,7 +35,7 @@ describe("the file of --audit-log", () => {
 
   it("says how many lines it could not take", async () => {
     const { write, close, metric } = await open(`--audit-log=${path}`);
-    // More at once than may wait.
+    // More lines than the write queue holds.
     write(10_000);
     await close();
     const lines = readFileSync(path, "utf8").trimEnd().split("\n");

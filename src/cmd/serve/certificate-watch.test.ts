@@ -11,7 +11,7 @@ import { CertificateWatch } from "./certificate-watch.ts";
 
 const dayMs = 24 * 3_600_000;
 
-/** Begins now, for certificates are made with the machine's time. */
+/** Starts at the current time, because certificates are issued with the system clock. */
 class ClockFromNow extends FakeClock {
   readonly #startMs = Date.now();
 
@@ -50,7 +50,7 @@ it("tells each day of certificates that end within thirty, until there are other
   assert.deepEqual(told(), ["CN=server 20"]);
   assert.deepEqual(shown(), ["authority 33", "caller 400", "server 20"]);
 
-  /** The files are looked at by the system, which takes its time. */
+  /** Polls until the condition holds, because reloading the files uses real I/O. */
   const pass = async (ms: number, until: () => boolean) => {
     clock.pause(ms);
     while (!until()) {

@@ -11,13 +11,13 @@ after(() => rmSync(dir, { recursive: true, force: true }));
 
 const MiB = 1024 * 1024;
 const running = { aborted: false };
-/** Windows does not say how much a file takes. */
+/** Returns the allocated size. Windows does not report it, so the file size is used there. */
 const takenBytes = (path: string) =>
   process.platform === "win32" ? statSync(path).size : statSync(path).blocks * 512;
 
 describe("the disk of a data folder", () => {
   it("gets a reserve that takes room, which is given up in part or as a whole", async () => {
-    // The log's folder is not there before the first start.
+    // The WAL directory does not exist before the first start.
     const disks = await dataDisksOf({ stores: dir, log: join(dir, "member", "log") });
     assert.equal(disks.length, 1);
     const disk = disks[0]!;
@@ -33,7 +33,7 @@ describe("the disk of a data folder", () => {
     assert.equal(await disk.reservedBytes(), MiB);
     assert.ok(takenBytes(path) < 2 * MiB);
     await disk.shrinkReserve(0);
-    // An empty file is left, which says that there was one.
+    // An empty file remains, to record that a reserve existed.
     assert.deepEqual([await disk.reservedBytes(), takenBytes(path)], [0, 0]);
     rmSync(path);
   });

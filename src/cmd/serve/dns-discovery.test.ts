@@ -1,4 +1,4 @@
-/** Against a DNS server of the test's own. */
+/** Tests DNS discovery against a fake DNS server. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
@@ -37,7 +37,7 @@ describe("discovery by DNS", () => {
         host: async (name) => {
           const found = addresses[name.replace(/\.$/, "")];
           if (found === undefined) throw new Error(`lookup ${name}: no such host`);
-          // DNS servers tell them in another order each time.
+          // DNS servers vary the order of addresses.
           return found.reverse().map((address) => ({ address }));
         },
       },

@@ -41,7 +41,7 @@ describe("a data folder", () => {
     await close(await open(dir));
     assert.equal(readFileSync(notice(dir), "utf8"), text);
     assert.deepEqual(readdirSync(join(dir, "member", "snap")), ["db"]);
-    writeFileSync(notice(dir), `t${text.slice(1)}`); // damage to it is no reason not to start
+    writeFileSync(notice(dir), `t${text.slice(1)}`); // a corrupt guard file must not prevent startup
     await close(await open(dir));
     assert.equal(readFileSync(notice(dir), "utf8"), text);
   });
@@ -80,7 +80,7 @@ describe("a data folder", () => {
     assert.ok(existsSync(join(dir, "member", "store", "store.db")));
     rmSync(join(disk, "etclite"), { recursive: true });
     mkdirSync(join(dir, "member", "log"));
-    // A log that is there stays where it is.
+    // An existing WAL is not moved.
     const second = await open(dir);
     await close(second);
     assert.equal(second.walDir, join(dir, "member", "log"));

@@ -104,7 +104,7 @@ describe("a server that was removed from its cluster", () => {
       );
       assert.equal(hasEnded, false);
       await eventually("the end", () => hasEnded);
-      // Only now does the watch end.
+      // The watch stays open until this point.
       await running.stop();
       await answers.read().catch(() => {});
     } finally {

@@ -24,7 +24,7 @@ const open = (storeDir: string, isFilling: boolean) =>
     cacheBytes: 100_000,
     writerCacheBytes: 100_000,
     isFilling,
-    // No machine fails here, and syncs take long when many tests do them.
+    // No power failure is simulated, and fsync is slow when many tests run in parallel.
     sync: false,
   });
 
@@ -42,13 +42,13 @@ async function fill(backend: Backend, index: number): Promise<void> {
 
 const indexOf = (backend: Backend | undefined) => backend?.position.appliedIndex;
 
-/** Leaves a folder as a process that was killed leaves it, as far as a test in the same process can. */
+/** Closes the backends without cleanup, to approximate a killed process. */
 async function closeAll(slots: { current: Backend; next: Backend | undefined }): Promise<void> {
   await slots.next?.close();
   await slots.current.close();
 }
 
-/** Each opens and closes stores a dozen times, with a thread each. */
+/** Each test opens about a dozen backends, each with its own thread. */
 const slow = { timeout: 60_000 };
 
 describe("the stores of a data folder", () => {
@@ -114,7 +114,7 @@ describe("the stores of a data folder", () => {
     const old = again.useNext();
     await old.close();
     await again.removeOld();
-    // Another one takes the place of the first.
+    // A third backend reuses the first slot.
     await fill(await again.createNext(), 30);
     await again.completeNext();
     await closeAll(again);
@@ -135,7 +135,7 @@ describe("the stores of a data folder", () => {
     await ended.completeNext();
     await ended.close();
     await ended.current.close();
-    // Another server in the same process has the folder now.
+    // Another server in the same process now owns the directory.
     const slots = await openStoreSlots(dir, open);
     assert.equal(indexOf(slots.next), 20);
     await fill(await slots.createNext(), 40);
@@ -156,7 +156,7 @@ describe("the stores of a data folder", () => {
     await fill(await slots.createNext(), 20);
     await slots.completeNext();
     await closeAll(slots);
-    // A crash came when the mark was there and the files were going.
+    // Simulate a crash after the marker was written, during deletion.
     await writeFile(join(dir, "store.unfinished"), "");
     await rm(join(dir, "store"), { recursive: true });
     const again = await openStoreSlots(dir, open);

@@ -8,7 +8,7 @@ it("takes one Ctrl+C that comes twice, as under npx, for one", async () => {
   const { requested } = untilStopped(silentLogger);
   const [onSignal, ...others] = process.listeners("SIGINT").filter((listener) => !before.has(listener));
   assert.deepEqual(others, []);
-  // A second that was taken for impatience would end this process.
+  // If the second signal forced an exit, the test process would end here.
   onSignal!("SIGINT");
   onSignal!("SIGINT");
   assert.equal(await requested, 0);

@@ -61,7 +61,7 @@ async function restore(
   return { ...restored, dataDir, state };
 }
 
-/** Something of everything that goes through the log. */
+/** Proposes a random request of any replicated kind. */
 async function doSomething(server: BackedUpServer, random: Prng, step: number): Promise<void> {
   const key = bytesOf(`key ${random.below(30)}`);
   const value = bytesOf(`value ${step}`);
@@ -147,7 +147,7 @@ describe("a restore from a backup", () => {
     sameAs(latest.state, states.at(-1)!, "newest");
     assert.deepEqual([latest.moment.index, latest.next], [last.index, undefined]);
 
-    // The newest snapshot is damaged: the one before and more entries do as well.
+    // With the latest snapshot corrupt, the previous one and more entries give the same state.
     const [first, second] = [...target.files.keys()].filter((name) => name.includes("snapshot-")).sort();
     assert.ok(latest.snapshot.name === second && first !== undefined);
     target.files.get(second)![5000]! ^= 1;
@@ -161,7 +161,7 @@ describe("a restore from a backup", () => {
       const byTime = await restore(target, { goal: { atMs: state.atMs + random.below(1000) } });
       sameAs(byTime.state, state, `time ${state.atMs}`);
       const byRevision = await restore(target, { goal: { revision: state.revision } });
-      // What came later and made no revision is in it too: a compaction, a user.
+      // The state also includes later entries that created no revision, such as compactions and new users.
       const { revision, keys } = byRevision.state;
       assert.deepEqual(
         [revision, keys],
@@ -210,7 +210,7 @@ describe("a restore from a backup", () => {
         bumpRevision: 1000,
       });
       revisions.push(revision);
-      // What the restored cluster sends to the same place.
+      // Simulate the restored cluster backing up to the same target.
       const moment = {
         index: 9 as RaftIndex,
         revision: (revision + 300) as Revision,

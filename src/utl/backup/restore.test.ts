@@ -41,7 +41,7 @@ async function utl(...words: string[]): Promise<{ status: number; out: string; e
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 const lastLine = (text: string) => text.trimEnd().split("\n").at(-1);
 
-/** Two keys in the first two seconds, and in the fourth everything is deleted. */
+/** Creates a backup that puts two keys in the first two seconds and deletes all keys in the fourth. */
 async function makeBackups(dir: string): Promise<void> {
   const server = await BackedUpServer.start();
   const put = (key: string) =>
@@ -121,7 +121,7 @@ describe("etclite utl restore", () => {
     };
     const [a, b] = [await restoreMember("a"), await restoreMember("b")];
     assert.deepEqual(a, b);
-    // Another moment: the two would differ, so they must not come together.
+    // Members restored to different recovery points must not form one cluster.
     const other = await restoreMember("b", "--to-revision", "3");
     assert.notEqual(other.cluster, a.cluster);
   });

@@ -29,15 +29,15 @@ import { etcdMetadata, makeEtcdDir } from "./testing/etcd-folder.ts";
 const folder = mkdtempSync(join(tmpdir(), "etclite-adopt-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 const logger = silentLogger;
-/** In milliseconds: each waits for the disk many times. */
+/** In milliseconds. Each test performs many fsyncs. */
 const timeout = 60_000;
 
-/** Says where the database of such a folder ends. */
+/** The Raft snapshot file that records the database's position. */
 const raftSnapshot = "0000000000000002-0000000000000005.snap";
 
 const etcdDir = (name: string): Promise<string> => makeEtcdDir(join(folder, name));
 
-/** The folder is ours, with all that etcd had, and turns every etcd away. */
+/** Asserts that the directory was converted completely and has the guard file. */
 async function assertOurs(dir: string, walDir?: string): Promise<void> {
   const { stores, log } = await resolveDataPaths(dir, walDir);
   const backend = await openBackend({ kind: "sqlite", dir: join(stores, "store") });
@@ -57,7 +57,7 @@ async function assertOurs(dir: string, walDir?: string): Promise<void> {
 
 const databaseOf = (dir: string): string => join(dir, "member", "snap", "db");
 
-/** Every file below a folder, with what is in it. */
+/** Returns the contents of all files under `dir`, by relative path. */
 function filesIn(dir: string): Map<string, string> {
   const names = readdirSync(dir, { recursive: true, encoding: "utf8" }).sort();
   const files = names.filter((name) => statSync(join(dir, name)).isFile());
@@ -72,9 +72,9 @@ describe("a data folder of etcd", () => {
     assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["log", "snap", "store", "wal"]);
     assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [raftSnapshot, "db", "db.etcd"]);
     await assertOurs(dir);
-    await adoptEtcdDataDir(dir, undefined, logger); // and then it is ours
+    await adoptEtcdDataDir(dir, undefined, logger); // a second call changes nothing
     await assertOurs(dir);
-    // What the notice says: back to what etcd had.
+    // Follow the rollback instructions in the guard file.
     for (const name of ["store", "log"]) rmSync(join(dir, "member", name), { recursive: true });
     renameSync(`${databaseOf(dir)}.etcd`, databaseOf(dir));
     assert.deepEqual(filesIn(dir), before);
@@ -102,7 +102,7 @@ describe("a data folder of etcd", () => {
     ] as const) {
       mkdirSync(disk, { recursive: true });
       renameSync(join(dir, name), join(disk, to));
-      // On Windows a junction, which anybody may make.
+      // On Windows, junctions need no privileges.
       symlinkSync(join(disk, to), join(dir, name), "junction");
     }
     await adoptEtcdDataDir(dir, undefined, logger);
@@ -145,7 +145,7 @@ describe("a data folder of etcd", () => {
     for (const name of ["store", "log"]) mkdirSync(join(member, name));
     writeFileSync(`${databaseOf(dir)}.importing`, "");
     const { remove, syncDir } = nodeDisk;
-    /** As after a loss of power. */
+    /** The directory entries that would survive a power failure. */
     let onDisk = readdirSync(member);
     let found: string[] | undefined;
     nodeDisk.syncDir = async (path) => {
@@ -203,7 +203,7 @@ describe("a data folder of etcd", () => {
     await adoptEtcdDataDir(dir, undefined, logger);
     assert.deepEqual(readdirSync(member), ["snap"]);
     assert.ok(!(await isEtcdMember(member)));
-    // With a log it was one, and what is wrong then is said.
+    // With a WAL, etcd counts as a member, so the error is reported.
     renameSync(`${databaseOf(dir)}.etcd`, databaseOf(dir));
     mkdirSync(join(member, "wal"));
     writeFileSync(join(member, "wal", "0000000000000000-0000000000000000.wal"), "");
@@ -225,7 +225,8 @@ describe("a data folder of etcd", () => {
     mkdirSync(join(member, "store"));
     await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /holds data of etclite .* and of an etcd/);
     assert.deepEqual(readdirSync(member).sort(), ["snap", "store", "wal"]);
-    // An etcd that was refused at its start has left nothing to choose between. Ours may have its log in a folder of its own.
+    // An etcd that failed at startup left no data to conflict with. etclite's WAL may be in a separate
+    // directory.
     const walDir = join(folder, "mixed-wal");
     renameSync(join(member, "wal"), walDir);
     writeFileSync(databaseOf(dir), databaseBytes([{ name: "meta", rows: [] }]));
@@ -235,7 +236,10 @@ describe("a data folder of etcd", () => {
   });
 });
 
-/** Lets the disk be changed so often, and then fails every call, as if the process had been killed. Gives the end of that. */
+/**
+ * Allows `changes` disk modifications and then fails every call, as if the process were killed. Returns a
+ * function that restores the disk.
+ */
 function stopDiskAfter(changes: number): () => void {
   const real = { ...nodeDisk };
   let left = changes;

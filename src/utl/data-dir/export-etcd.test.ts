@@ -22,7 +22,7 @@ describe("a data folder for etcd", () => {
     const history = new HistoryMaker().put("a", "1").meta("meta", "confState", '{"voters":[42]}');
     await backend.write({ ...history.generation(), appliedIndex: 5 as RaftIndex, appliedTerm: 2 as Term });
     await backend.close();
-    // What is wrong with the log is found when the database is written.
+    // The missing hard state is detected only after the database has been written.
     const snapshot = { index: 5 as RaftIndex, term: 2 as Term, confState: emptyConfState };
     const contents = { metadata: etcdMetadata, snapshot, entries: [], hardState: undefined };
     await createWal(join(dataDir, "member", "log"), contents);

@@ -24,14 +24,14 @@ import { importEtcd } from "./import-etcd.ts";
 const dir = mkdtempSync(join(tmpdir(), "etclite-import-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
 
-/** Each import waits for the disk several times. */
+/** Each import performs several fsyncs. */
 const timeout = 60_000;
 
 const utf8 = (text: string) => new TextEncoder().encode(text);
 const id = (value: number) => BigInt(value) as MemberId;
 const term = 3 as Term;
 
-/** A log of entries from `first` on. */
+/** Returns consecutive entries starting at index `first`. */
 const logOf = (first: number, ...made: Omit<Entry, "index" | "term">[]): Entry[] =>
   made.map((entry, at) => ({ ...entry, term, index: (first + at) as RaftIndex }));
 const change = (type: ConfChangeType, node: number, context: unknown) => ({
@@ -51,7 +51,7 @@ interface OldEtcd {
   readonly entries: readonly Entry[];
 }
 
-/** A folder of an etcd with one key, whose database has only the rows that are given. */
+/** Creates an etcd data directory with one key and only the given metadata rows. */
 async function oldEtcd(name: string, { rows, entries }: OldEtcd) {
   const member = join(dir, name, "member");
   const snap = join(member, "snap");
@@ -85,7 +85,7 @@ async function oldEtcd(name: string, { rows, entries }: OldEtcd) {
   return { member, wal: join(member, "wal"), snap };
 }
 
-/** What becomes of it. */
+/** Imports the directory and summarizes the result. */
 async function imported(name: string, from: { readonly member: string; readonly wal: string }) {
   const to = { store: join(dir, name, "store"), log: join(dir, name, "log") };
   await importEtcd(from, to, silentLogger);
@@ -114,7 +114,7 @@ const consistentIndex = (index: number) => ({ consistent_index: encodeNumber(ind
 describe("the database of an old etcd", () => {
   it("gets its members, its voters and its term from the log", async () => {
     const from = await oldEtcd("stale", {
-      // As etcd 3.5 keeps them: what they were when they were added.
+      // etcd 3.5 keeps member rows as they were when the members were added.
       rows: {
         meta: consistentIndex(9),
         members: { "2a": '{"peerURLs":["http://a"]}', "2b": '{"isLearner":true}' },
@@ -124,14 +124,14 @@ describe("the database of an old etcd", () => {
         add(0x2a, "http://a"),
         attributes,
         change(ConfChangeType.addLearnerNode, 0x2b, { peerURLs: ["http://b"], isLearner: true }),
-        // A second learner is refused.
+        // A second learner is rejected.
         change(ConfChangeType.addLearnerNode, 0x2c, { peerURLs: ["http://c"], isLearner: true }),
         change(ConfChangeType.addNode, 0x2b, { isPromote: true }),
         change(ConfChangeType.updateNode, 0x2a, { peerURLs: ["https://a"] }),
         add(0x2d, "http://d"),
         change(ConfChangeType.removeNode, 0x2d, {}),
         nothing,
-        // Beyond the database.
+        // Not yet applied to the database.
         change(ConfChangeType.removeNode, 0x2b, {}),
       ),
     });
@@ -156,7 +156,7 @@ describe("the database of an old etcd", () => {
       data,
     });
     await writeSnapshotFile(nodeDisk, from.snap, snapshot(100, [id(0x2a)]));
-    // Newer than the database, which cannot be in one with it.
+    // This snapshot is newer than the database and must be ignored.
     await writeSnapshotFile(nodeDisk, from.snap, snapshot(103, [id(9)]));
     const found = await imported("snapshot", from);
     assert.deepEqual(found.members, ["2a first http://a http://a:2379 voter", "2b  http://b voter"]);
@@ -179,11 +179,11 @@ describe("the database of an old etcd", () => {
     const found = await restored("restored", nothing, nothing, nothing, add(0x2d, "http://d"));
     assert.equal(found.confState, '{"voters":[42,43,44],"auto_leave":false}');
     assert.deepEqual(found.mark?.confState, three);
-    // Since a member came or went, the row is that of this cluster.
+    // After a membership change, the row describes the current cluster.
     const remove = (node: number) => change(ConfChangeType.removeNode, node, {});
     const changed = await restored("changed", remove(0x2b), nothing, nothing);
     assert.equal(changed.confState, old);
-    // A change that was refused is in the log too.
+    // Rejected changes are also in the log.
     const refused = await restored("refused", remove(0x2e), nothing, nothing);
     assert.equal(refused.confState, found.confState);
   });
@@ -207,7 +207,7 @@ describe("the database of an old etcd", () => {
 
   it("may have nothing yet, and then all is in the log", async () => {
     const from = await oldEtcd("young", {
-      // An etcd 3.4 writes a member's row before it says how far it is.
+      // etcd 3.4 writes a member's row before the consistent index.
       rows: { meta: {}, members: { "2a": '{"peerURLs":["http://a"]}' } },
       entries: logOf(1, add(0x2a, "http://a"), nothing, attributes),
     });
@@ -235,7 +235,7 @@ describe("the database of an old etcd", () => {
   }, async () => {
     const alone = { rows: ofVersion("3.4.0", 2), entries: logOf(1, founders[0]!, nothing) };
     await imported("alone", await oldEtcd("alone", alone));
-    // What the members of the new cluster will be, the backup does not say.
+    // A snapshot does not reveal the version of the new cluster's members.
     const restored = { rows: ofVersion("3.4.0", 2), entries: logOf(1, ...founders) };
     await imported("restored-old", await oldEtcd("restored-old", restored));
   });

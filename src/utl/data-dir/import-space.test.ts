@@ -13,7 +13,7 @@ import { makeEtcdDir } from "./testing/etcd-folder.ts";
 const folder = mkdtempSync(join(tmpdir(), "etclite-room-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-/** In bytes: keys and values of each kind of history. */
+/** Key counts, and key and value sizes in bytes. */
 const shapes = [
   { count: 8_000, key: 8, value: 8 },
   { count: 3_000, key: 250, value: 10 },

@@ -1,4 +1,7 @@
-/** A server in memory whose committed entries and snapshots a test puts into a backup, with what it had at each moment. */
+/**
+ * An in-memory test server that writes its committed entries and snapshots to a backup, and records its state
+ * at each recovery point.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { authBuckets } from "../../../auth/auth-state.ts";
@@ -21,7 +24,7 @@ import { restOf } from "../../../server/snapshot/testing/snapshot-file.ts";
 import { newWal, startTestServer, type TestServer } from "../../../server/testing/test-server.ts";
 import type { Wal, WalBatch } from "../../../wal/wal.ts";
 
-/** With one member all that is in the log is committed. */
+/** Records all entries. With a single member, every entry is committed. */
 class RecordingWal implements Wal {
   readonly sizeBytes = 0;
   readonly entries: Entry[] = [];
@@ -36,14 +39,14 @@ class RecordingWal implements Wal {
   async close(): Promise<void> {}
 }
 
-/** Whatever has to be the same after a restore. */
+/** The state that a restore must reproduce. */
 export interface State {
   readonly revision: number;
   readonly hash: number;
   readonly compactRevision: number;
-  /** The keys that live, as text. */
+  /** The existing keys, as text. */
   readonly keys: string;
-  /** Of the buckets beside the keys, as text. */
+  /** The rows of the auth, alarm and lease buckets, as text. */
   readonly rows: string;
 }
 
@@ -63,12 +66,12 @@ export function stateOf(store: Pick<KeyValueStore, "readMeta" | "hashByRevision"
   return { revision: hashRevision, hash, compactRevision, keys, rows: rows.sort().join("\n") };
 }
 
-/** When these backups begin. Each step takes a second. */
+/** The start time of the backup. Each step adds one second. */
 const beginMs = Date.UTC(2026, 11, 23, 12);
 
 export class BackedUpServer {
   readonly target = new MemoryTarget();
-  /** What there was at each second, from the first one that is in the backup. */
+  /** The state at each second of the backup. */
   readonly states: (State & RecoveryPoint)[] = [];
   readonly #test: TestServer;
   readonly #wal: RecordingWal;
@@ -91,7 +94,7 @@ export class BackedUpServer {
     return this.#test;
   }
 
-  /** Proposes as root, and gives the error's text if it is refused. */
+  /** Proposes as root. Returns the error message if the request is rejected. */
   async propose<T>(kind: RequestKind<T, unknown>, bytes: Uint8Array): Promise<string | undefined> {
     const { server } = this.#test;
     const asked: ProposedRequest = { kind, request: kind.decode(bytes), bytes, caller: server.auth.asRoot };
@@ -100,7 +103,7 @@ export class BackedUpServer {
     return this.#end(end.promise);
   }
 
-  /** Lets time pass until something has ended. */
+  /** Advances the test clock until `promise` settles. */
   async #end<T>(promise: Promise<T>): Promise<T> {
     let isOver = false;
     promise.finally(() => {
@@ -111,7 +114,7 @@ export class BackedUpServer {
     return promise;
   }
 
-  /** A second is over: what was applied in it goes into the file of entries. */
+  /** Ends the current second: adds its applied entries and a recovery point to the entries file. */
   second(): RecoveryPoint {
     const { server } = this.#test;
     const index = server.raftStatus().appliedIndex;

@@ -1,4 +1,4 @@
-/** A data folder of etcd for tests, by way of one of ours. */
+/** Creates etcd data directories for tests by exporting etclite ones. */
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { openBackend } from "../../../backend/open.ts";
@@ -9,12 +9,12 @@ import { silentLogger } from "../../../lib/testing/silent-logger.ts";
 import { createWal } from "../create-wal.ts";
 import { exportToEtcd } from "../export-etcd.ts";
 
-/** etcdserverpb.Metadata of the member 2a. */
+/** The encoded `etcdserverpb.Metadata` of member 2a. */
 export const etcdMetadata = Uint8Array.of(8, 0x2a, 16, 7);
 
 const twoKeys = (): HistoryMaker => new HistoryMaker().put("a", "1").put("b", "2");
 
-/** Makes `dir`, applied up to entry 5, with one more entry in the log. Gives `dir`. */
+/** Creates and returns `dir`, with entries up to 5 applied and one more in the WAL. */
 export async function makeEtcdDir(dir: string, history = twoKeys()): Promise<string> {
   const ours = `${dir}-ours`;
   const member = join(ours, "member");
