@@ -11,7 +11,7 @@ import packageJson from "../../package.json" with { type: "json" };
 const main = fileURLToPath(new URL("./main.ts", import.meta.url));
 const deno = process.versions["deno"] === undefined ? [] : ["run", "-A", "--no-check"];
 
-describe("the program", () => {
+describe("the binary", () => {
   let dir = "";
   before(() => {
     dir = mkdtempSync(join(tmpdir(), "etclite-cmd-"));
@@ -56,7 +56,7 @@ describe("the program", () => {
     }
   });
 
-  it("tells people what there is, and every flag", () => {
+  it("prints the command overview and the flag reference", () => {
     const overview = run(["help"]);
     assert.match(overview.stdout, /^Usage:\n {2}etclite \[flags\]/m);
     assert.deepEqual([overview.status, overview.stderr], [0, ""]);
@@ -66,7 +66,7 @@ describe("the program", () => {
     assert.deepEqual(run(["version"]), run(["--version"]));
   });
 
-  it("guesses what was meant by a word that is no command", () => {
+  it("suggests a command for an unknown one", () => {
     const guesses: [words: string[], meant: string][] = [
       [["verison"], "version"],
       [["put", "a", "b"], "ctl put"],
@@ -79,13 +79,13 @@ describe("the program", () => {
       assert.deepEqual([status, stdout], [2, ""]);
       assert.match(
         stderr,
-        new RegExp(`^etclite: there is no command "\\w+"; did you mean "etclite ${meant}"\\?\n`),
+        new RegExp(`^etclite: unknown command "\\w+"; did you mean "etclite ${meant}"\\?\n`),
       );
     }
-    assert.match(run(["xyzzy"]).stderr, /^etclite: there is no command "xyzzy"\netclite help {2}shows/);
+    assert.match(run(["xyzzy"]).stderr, /^etclite: unknown command "xyzzy"\nRun "etclite help"/);
   });
 
-  it("answers as etcd does under its name", () => {
+  it("behaves like etcd when invoked as etcd", () => {
     const asEtcd = (...args: string[]) => {
       const words = [...deno, main, ...args];
       return spawnSync(process.execPath, words, { cwd: dir, argv0: "etcd", encoding: "utf8" });
@@ -99,7 +99,7 @@ describe("the program", () => {
     assert.deepEqual(asEtcd("etclite", "help", "run").stdout, run(["help", "run"]).stdout);
   });
 
-  it("ends with 2 and the usage for a command line that cannot be read", () => {
+  it("prints usage and exits with 2 for an invalid command line", () => {
     const { status, stdout, stderr } = run(["--listen-client-url=x"]);
     assert.deepEqual([status, stdout], [2, ""]);
     const shown = stderr.split("\n");
@@ -110,7 +110,7 @@ describe("the program", () => {
     ]);
   });
 
-  it("ends with 1 and etcd's lines for settings that do not go together", () => {
+  it("logs etcd's messages and exits with 1 for conflicting settings", () => {
     const { status, stdout, stderr } = run(["--listen-client-urls=http://127.0.0.1:37000"]);
     assert.deepEqual([status, stdout], [1, ""]);
     const error = "--advertise-client-urls is required when --listen-client-urls is set explicitly";
@@ -125,7 +125,7 @@ describe("the program", () => {
     assert.deepEqual(more, []);
   });
 
-  it("ends with 1 and a fatal line for a flag that is also a variable", () => {
+  it("logs a fatal error and exits with 1 if a flag is also set in the environment", () => {
     const { status, stderr } = run(["--name", "b"], { ETCD_NAME: "a" });
     assert.equal(status, 1);
     assert.deepEqual(lines(stderr).at(-1), {
@@ -136,7 +136,7 @@ describe("the program", () => {
     });
   });
 
-  it("writes refusals where the log goes", () => {
+  it("writes configuration errors to the configured log output", () => {
     const { status, stderr } = run([
       "--log-outputs=refused.log",
       "--log-format=console",
@@ -150,7 +150,7 @@ describe("the program", () => {
     );
   });
 
-  it("refuses a log that cannot be opened in etcd's words", () => {
+  it("reports etcd's error if the log output cannot be opened", () => {
     const { status, stderr } = run(["--log-outputs=no/such.log"]);
     assert.equal(status, 1);
     assert.equal(
@@ -159,7 +159,7 @@ describe("the program", () => {
     );
   });
 
-  it("says where a file is wrong", () => {
+  it("reports the location of an error in the configuration file", () => {
     writeFileSync(join(dir, "bad.yml"), "name: a\nnmae: b\n");
     const { status, stderr } = run(["--config-file", "bad.yml"]);
     assert.equal(status, 1);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { selectTool } from "./select-tool.ts";
 
-it("goes by the name the program was started under", () => {
+it("selects the tool by the executable's name", () => {
   const cases: [string, string[], string, string[]][] = [
     ["/usr/bin/etclite", ["--name", "a"], "server", ["--name", "a"]],
     ["etcd", ["--name", "a"], "server", ["--name", "a"]],
@@ -18,12 +18,12 @@ it("goes by the name the program was started under", () => {
   }
 });
 
-it("keeps words that etcd does not have from whoever says etcd", () => {
+it("ignores etclite's subcommands when invoked as etcd", () => {
   assert.equal(selectTool("etclite", ["run", "true"]).name, "run");
   assert.equal(selectTool("etcd", ["run", "true"]).name, "server");
 });
 
-it("goes by the first word", () => {
+it("selects the tool by the first argument", () => {
   assert.deepEqual(selectTool("etclite", ["ctl", "get", "a"]), {
     name: "ctl",
     args: ["get", "a"],

@@ -13,7 +13,7 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const timeout = 60_000;
 
 describe("the library", () => {
-  it("serves a client in the process, and any other by its endpoint", { timeout }, async () => {
+  it("serves in-process and network clients", { timeout }, async () => {
     await using etcd = await Etcd.start({ memory: true });
     const { kv } = etcd.client;
     const revision = await kv.put("a", "1");
@@ -35,7 +35,7 @@ describe("the library", () => {
     assert.match(etcd.metrics(), /^etcd_server_has_leader 1$/m);
   });
 
-  it("takes an empty key for the beginning of all keys", { timeout }, async () => {
+  it("treats an empty key as the start of the keyspace", { timeout }, async () => {
     await using etcd = await Etcd.start({ memory: true });
     const { kv } = etcd.client;
     for (const key of ["a", "b", "c"]) await kv.put(key, "");
@@ -45,7 +45,7 @@ describe("the library", () => {
     await assert.rejects(kv.delete(""), /key is not provided/);
   });
 
-  it("watches, with history and without", { timeout }, async () => {
+  it("watches from the current or a past revision", { timeout }, async () => {
     await using etcd = await Etcd.start({ memory: true });
     const { kv } = etcd.client;
     await kv.put("k", "old");
@@ -67,7 +67,7 @@ describe("the library", () => {
     assert.deepEqual(types, ["put", "put", "delete"]);
   });
 
-  it("lets everything else go on while it is asked again and again", { timeout }, async () => {
+  it("does not starve the event loop under continuous calls", { timeout }, async () => {
     await using etcd = await Etcd.start({ memory: true });
     const { kv } = etcd.client;
     let isOver = false;
@@ -80,7 +80,7 @@ describe("the library", () => {
     await put;
   });
 
-  it("gives leases", { timeout }, async () => {
+  it("grants, renews and revokes leases", { timeout }, async () => {
     await using etcd = await Etcd.start({ memory: true });
     const { kv, lease } = etcd.client;
     const id = await lease.grant(30);
@@ -92,7 +92,7 @@ describe("the library", () => {
     assert.equal(await lease.keepAliveOnce(id), 0);
   });
 
-  it("answers with etcd's errors, and minds limits of time", { timeout }, async () => {
+  it("returns etcd's errors, honors abort signals and validates options", { timeout }, async () => {
     await using etcd = await Etcd.start({ memory: true });
     const { kv } = etcd.client;
     await assert.rejects(kv.put("", "x"), {
@@ -105,7 +105,7 @@ describe("the library", () => {
     await assert.rejects(Etcd.start({ memory: true, nmae: "a" } as object), /did you mean "name"/);
   });
 
-  it("has many at a time in one process, and leaves nothing behind", { timeout }, async () => {
+  it("runs several servers in one process and closes them completely", { timeout }, async () => {
     const all = await Promise.all(Array.from({ length: 8 }, () => Etcd.start({ memory: true })));
     await Promise.all(all.map((etcd, i) => etcd.client.kv.put("who", String(i))));
     const values = await Promise.all(all.map(async (etcd) => (await etcd.client.kv.get("who"))?.value));
@@ -114,7 +114,7 @@ describe("the library", () => {
     const [first] = all;
     const watcher = await first!.client.watch("who");
     const waiting = async () => {
-      for await (const _ of watcher) assert.fail("nothing happens");
+      for await (const _ of watcher) assert.fail("unexpected watch event");
     };
     const ended = waiting();
     await Promise.all(all.map((etcd) => etcd.close()));
@@ -123,7 +123,7 @@ describe("the library", () => {
     await assert.rejects(fetch(`${first!.endpoint}/version`));
   });
 
-  it("keeps what is in a folder", { timeout }, async () => {
+  it("persists data in a data directory", { timeout }, async () => {
     const dataDir = join(mkdtempSync(join(tmpdir(), "etclite-library-")), "data");
     const lines: string[] = [];
     {

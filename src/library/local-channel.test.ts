@@ -5,7 +5,7 @@ import type { GrpcHandler } from "../transport/grpc.ts";
 import { EtcdClient } from "./etcd-client.ts";
 
 describe("a call to the server in this process", () => {
-  it("fails with the reason why the server could not go on", async () => {
+  it("fails with the server's fatal error as its cause", async () => {
     const stopped: GrpcHandler = { kind: "single", onRequest: (call) => call.fail(errors.stopped()) };
     const routes = new Map([["/etcdserverpb.KV/Put", stopped]]);
     const cause = new Error("disk I/O error");

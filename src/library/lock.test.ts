@@ -5,8 +5,8 @@ import { Etcd } from "./index.ts";
 /** Generous, to allow for a loaded host. */
 const timeout = 60_000;
 
-describe("a lock of the library", () => {
-  it("is held by one at a time, and handed on in order", { timeout }, async () => {
+describe("the library's lock", () => {
+  it("is exclusive and granted in FIFO order", { timeout }, async () => {
     await using etcd = await Etcd.start({ memory: true });
     const { client } = etcd;
     const first = await client.lock("l");
@@ -31,7 +31,7 @@ describe("a lock of the library", () => {
     assert.ok(last.revision > first.revision);
   });
 
-  it("leaves nothing behind when it is waited for no longer", { timeout }, async () => {
+  it("removes the waiter's key when the wait is aborted", { timeout }, async () => {
     await using etcd = await Etcd.start({ memory: true });
     const { client } = etcd;
     await using held = await client.lock("l");
@@ -49,7 +49,7 @@ describe("a lock of the library", () => {
     });
   });
 
-  it("is free when its holder lost it", { timeout }, async () => {
+  it("is released when its lease is revoked", { timeout }, async () => {
     await using etcd = await Etcd.start({ memory: true });
     const { client } = etcd;
     const held = await client.lock("l", { ttlSeconds: 2 });
@@ -59,7 +59,7 @@ describe("a lock of the library", () => {
     await (await client.lock("l")).release();
   });
 
-  it("is lost when the server is closed, by all who hold one", { timeout }, async () => {
+  it("is lost by all holders when the server closes", { timeout }, async () => {
     const etcd = await Etcd.start({ memory: true });
     const other = etcd.clientAs({ name: "", password: "" });
     const held = await Promise.all([

@@ -7,8 +7,8 @@ import * as methods from "./methods.ts";
 /** Hash is a legacy etcd RPC. The others serve only the console. */
 const leftOut = ["hash", "listLevel", "clusterState", "findKeys"];
 
-describe("the methods for a client", () => {
-  it("are those of the services", () => {
+describe("the exported method descriptors", () => {
+  it("match the service definitions", () => {
     const { Auth, Cluster, KV, Lease, Maintenance, Watch } = generated;
     const wanted = [Auth, Cluster, Explore, KV, Lease, Maintenance, Watch].flatMap((service) =>
       service.methods

@@ -7,7 +7,7 @@ const keyOf = (number: number) => new TextEncoder().encode(`/registry/pods/defau
 
 describe("counting live keys", () => {
   for (const seed of [1, 2, 3]) {
-    it(`comes to what a set comes to (seed ${seed})`, () => {
+    it(`matches a Set (seed ${seed})`, () => {
       const random = new Prng(seed);
       const set = new Set<number>();
       const live = new LiveKeys([seed, seed * 77]);
@@ -23,7 +23,7 @@ describe("counting live keys", () => {
     });
   }
 
-  it("knows the empty key, and a deletion of what never was", () => {
+  it("handles the empty key and deletion of an unknown key", () => {
     const live = new LiveKeys([0, 0]);
     live.set(new Uint8Array(0), true);
     live.set(keyOf(1), false);

@@ -15,7 +15,7 @@ async function utl(...words: string[]): Promise<{ status: number; out: string; e
   return { status, ...texts };
 }
 
-it("makes scripts for shells, and answers them", async () => {
+it("generates shell completion scripts and completes arguments", async () => {
   const { status, out } = await utl("completion", "bash");
   assert.equal(status, 0);
   assert.match(out, /^complete -o default -F __etcdutl_complete etcdutl$/m);

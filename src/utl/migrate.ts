@@ -6,8 +6,8 @@ export async function migrate({ output }: CommandCall): Promise<number> {
   return failWith(
     output,
     ExitCode.error,
-    "a data directory of etclite has one form, whatever version of etcd it stands for, and needs no migration. " +
-      "To go to etcd, or to another version of it, make its data directory with `etclite utl export --to-etcd DIR`, " +
-      "and migrate that with etcdutl; a cluster goes back a version with `etcdctl downgrade`",
+    "etclite data directories have the same format for every etcd version and need no migration. " +
+      "To switch to etcd, create an etcd data directory with `etclite utl export --to-etcd DIR`, " +
+      "and migrate that with etcdutl; to downgrade a cluster, use `etcdctl downgrade`",
   );
 }

@@ -22,7 +22,7 @@ export async function importCommand({ flags, args, output }: CommandCall): Promi
   try {
     const member = join(from, "member");
     if (!(await isEtcdMember(member)))
-      throw new Error(`${from} is no data directory of etcd: no database in member/snap/db`);
+      throw new Error(`${from} is not an etcd data directory: no database in member/snap/db`);
     await stageMember({ dataDir, walDir: walDir || undefined }, "import", async (staged) => {
       await checkDiskSpaceForImport({ database: databaseIn(member), ...staged });
       await importEtcd(

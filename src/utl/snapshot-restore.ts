@@ -30,7 +30,7 @@ export async function snapshotRestore(call: CommandCall): Promise<number> {
       !flags.isGiven("initial-cluster-token") || options.initialClusterToken === defaultClusterToken;
     if (options.initialCluster.size > 1 && mayReuseToken) {
       logger.warn(
-        "a running cluster with the same members and token takes this member for its own, whatever data it has: " +
+        "a running cluster with the same members and token would accept this member regardless of its data: " +
           "stop all members, and restore the same file on each with a new --initial-cluster-token",
       );
     }

@@ -71,7 +71,7 @@ const newDir = () => join(dir, `data-${files++}`);
 const goodSnapshot = async () => saved(withHash(snapshotOf(await sourceStore())));
 
 describe("etcdutl snapshot status", () => {
-  it("tells what etcdutl tells, in its formats", async () => {
+  it("reports the same values and formats as etcdutl", async () => {
     const path = await goodSnapshot();
     const json = JSON.parse((await utl("snapshot", "status", path, "-w", "json")).out);
     const { hash, ...rest } = json;
@@ -88,7 +88,7 @@ describe("etcdutl snapshot status", () => {
     });
   });
 
-  it("says what is wrong with a file", async () => {
+  it("reports invalid files", async () => {
     const bytes = readFileSync(await goodSnapshot());
     const cut = await utl("snapshot", "status", saved(bytes.subarray(0, 30_000)));
     assert.equal(cut.status, 1);
@@ -114,7 +114,7 @@ describe("etcdutl snapshot restore", () => {
   const cluster = ["--name", "b", "--initial-advertise-peer-urls", "http://b:2380"];
   const members = ["--initial-cluster", "a=http://a:2380,b=http://b:2380,c=http://c:2380"];
 
-  it("makes a folder that a server starts from", async () => {
+  it("creates a data directory that a server can start from", async () => {
     const dir = newDir();
     const peers = ["--initial-cluster", "b=http://b:2380"];
     const { status, err } = await utl(
@@ -162,7 +162,7 @@ describe("etcdutl snapshot restore", () => {
     await stopping;
   });
 
-  it("derives ids as etcd does, and forgets the old cluster", async () => {
+  it("derives IDs as etcd does and drops the old membership", async () => {
     const dir = newDir();
     const path = await goodSnapshot();
     const { status, err } = await utl(
@@ -201,7 +201,7 @@ describe("etcdutl snapshot restore", () => {
     await wal.close();
   });
 
-  it("warns of a member that its old cluster would take for its own", async () => {
+  it("warns if the old cluster would accept the restored member", async () => {
     const path = await goodSnapshot();
     const warnings = async (...words: string[]) => {
       const { status, out, err } = await utl("snapshot", "restore", path, "--data-dir", newDir(), ...words);
@@ -213,7 +213,7 @@ describe("etcdutl snapshot restore", () => {
     assert.deepEqual(await warnings(), []);
   });
 
-  it("puts the log where it is told to", async () => {
+  it("writes the WAL to --wal-dir", async () => {
     const dir = newDir();
     const walDir = newDir();
     const { status, err } = await utl(
@@ -230,7 +230,7 @@ describe("etcdutl snapshot restore", () => {
     assert.equal(readdirSync(walDir).filter((name) => name.endsWith(".wal")).length, 1);
   });
 
-  it("bumps the revision when told to", async () => {
+  it("applies --bump-revision", async () => {
     const dir = newDir();
     const bump = ["--bump-revision", "1000", "--mark-compacted"];
     const { status, err } = await utl(
@@ -256,7 +256,7 @@ describe("etcdutl snapshot restore", () => {
     }
   });
 
-  it("refuses what etcdutl refuses", async () => {
+  it("rejects the same input as etcdutl", async () => {
     const path = await goodSnapshot();
     const bytes = readFileSync(path);
     const bare = saved(bytes.subarray(0, bytes.length - 32));

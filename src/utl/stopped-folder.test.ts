@@ -97,7 +97,7 @@ function flip(path: string, at: number): void {
 }
 
 describe("utl check", () => {
-  it("finds a good folder good, and says what is in it", async () => {
+  it("summarizes an intact data directory", async () => {
     const dir = await stopped();
     const { status, out, err } = await utl("check", "--data-dir", dir);
     assert.deepEqual([status, err], [0, ""]);
@@ -112,7 +112,7 @@ describe("utl check", () => {
     assert.deepEqual([json.problems, json.log.lastIndex, json.store.revision], [[], 7, 55]);
   });
 
-  it("finds the store of a member that got a leader's snapshot", async () => {
+  it("finds the backend after a leader's snapshot was installed", async () => {
     const dir = await stopped();
     const [store, second] = ["store", "store.2"].map((name) => join(dir, "member", name)) as [string, string];
     renameSync(store, second);
@@ -124,7 +124,7 @@ describe("utl check", () => {
     assert.match((await utl("check", "--data-dir", dir)).err, /snapshot is being installed/);
   });
 
-  it("changes nothing in the log and the store", async () => {
+  it("does not modify the WAL or the backend", async () => {
     const dir = await stopped();
     const store = join(dir, "member", "store", "store.db");
     const before = [readFileSync(store), readFileSync(logFile(dir))];
@@ -132,7 +132,7 @@ describe("utl check", () => {
     assert.deepEqual([readFileSync(store), readFileSync(logFile(dir))], before);
   });
 
-  it("names the file and the offset of damage to the log", async () => {
+  it("reports the file and offset of WAL corruption", async () => {
     const dir = await stopped();
     const path = logFile(dir);
     const at = readFileSync(path).indexOf(Buffer.alloc(20, 6));
@@ -143,7 +143,7 @@ describe("utl check", () => {
     assert.match(out, /^1 problem found\n$/m);
   });
 
-  it("names the row of damage to the store", async () => {
+  it("reports the row of backend corruption", async () => {
     const dir = await stopped();
     const path = join(dir, "member", "store", "store.db");
     // Free pages may contain stale copies of the same bytes.
@@ -156,7 +156,7 @@ describe("utl check", () => {
     assert.match(out, /^\d+ problems found\n$/m);
   });
 
-  it("finds that store and log do not belong together", async () => {
+  it("detects a mismatch between the backend and the WAL", async () => {
     const problemsOf = async (shape: Shape) => {
       const { status, out } = await utl("check", "--data-dir", await stopped(shape));
       return [status, ...out.split("\n").filter((line) => line.startsWith("problem"))].join("\n");
@@ -170,11 +170,14 @@ describe("utl check", () => {
       /^1\nproblem: .*ends with entry 7, but .* applied up to entry 9/,
     );
     assert.match(await problemsOf({ applied: 6, appliedTerm: 1 }), /^1\nproblem: .*entry 6 is of term 2/);
-    assert.match(await problemsOf({ confState: "{" }), /^1\nproblem: .*who votes cannot be read/);
+    assert.match(
+      await problemsOf({ confState: "{" }),
+      /^1\nproblem: .*the voter configuration cannot be read/,
+    );
     assert.match(await problemsOf({ confState: '{"voters":[43]}' }), /^1\nproblem: .*2b takes part in Raft/);
   });
 
-  it("finds that the store has lost what the log calls synced", async () => {
+  it("detects a backend that is behind the WAL's snapshot record", async () => {
     const dir = await stopped();
     await createWal(join(dir, "member", "log"), {
       metadata: Uint8Array.of(8, 0x2a, 16, 7),
@@ -190,7 +193,7 @@ describe("utl check", () => {
     );
   });
 
-  it("refuses a folder that a server uses, and one that is none", async () => {
+  it("rejects a directory that is in use or does not exist", async () => {
     const dir = await stopped();
     const lock = await lockDir(join(dir, "member"));
     const busy = await utl("check", "--data-dir", dir, "--timeout", "60ms");
@@ -205,7 +208,7 @@ describe("utl check", () => {
 });
 
 describe("utl defrag", () => {
-  it("makes the file of a store smaller, and keeps what is in it", async () => {
+  it("shrinks the backend file and preserves its contents", async () => {
     const dir = await stopped();
     const store = join(dir, "member", "store");
     const backend = await openBackend({ kind: "sqlite", dir: store });
@@ -228,7 +231,7 @@ describe("utl defrag", () => {
     assert.equal((await utl("check", "--data-dir", dir)).status, 0);
   });
 
-  it("says why it cannot", async () => {
+  it("reports why it cannot run", async () => {
     const dir = await stopped();
     const lock = await lockDir(join(dir, "member"));
     const busy = await utl("defrag", "--data-dir", dir, "--timeout", "60ms");
@@ -261,11 +264,11 @@ const filesOfRoot = (dir: string): string[] =>
     (name) => statSync(join(dir, name)).uid === 0,
   );
 
-describe("utl, run by root on the folder of another user", () => {
+describe("utl run as root on another user's directory", () => {
   // Only root can change file ownership.
   const isRoot = process.getuid?.() === 0;
 
-  it("makes nothing that keeps the owner out", async () => {
+  it("creates no root-owned files", async () => {
     if (!isRoot) return;
     for (const words of [["check", "--data-dir"], ["defrag", "--data-dir"], ["hashkv"]]) {
       const dir = await stopped();
@@ -279,7 +282,7 @@ describe("utl, run by root on the folder of another user", () => {
     }
   });
 
-  it("makes data folders that belong to the owner of the folder around them", async () => {
+  it("creates data directories owned by the owner of the enclosing directory", async () => {
     if (!isRoot) return;
     const existing = (name: string): string => {
       const dir = join(folder, name);

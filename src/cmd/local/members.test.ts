@@ -26,8 +26,8 @@ const namesIn = ({ servers }: LocalCluster): string[] =>
     .map(({ name, isLearner }) => (isLearner ? `${name} (learner)` : name))
     .toSorted();
 
-describe("a cluster in this process", () => {
-  it("keeps its data, and has more members the next time, on whatever ports", {
+describe("an in-process cluster", () => {
+  it("keeps its data and can grow across restarts on different ports", {
     timeout: 120_000,
   }, async () => {
     const dataDir = join(dir, "grows");
@@ -49,25 +49,25 @@ describe("a cluster in this process", () => {
     }
     await assert.rejects(start({ members: 2, dataDir }), (error) => {
       assert.ok(error instanceof ConfigError);
-      assert.match(error.message, /has the data of 3 members: --members is 2, and has to be 3 or more$/);
+      assert.match(error.message, /contains data for 3 members: --members is 2, but must be at least 3$/);
       return true;
     });
     assert.deepEqual(fatal, []);
   });
 
-  it("ends when one of its members cannot start, though the others wait for it", {
+  it("fails if one member cannot start while the others wait for it", {
     timeout: 60_000,
   }, async () => {
     const dataDir = join(dir, "broken");
     mkdirSync(dataDir);
-    writeFileSync(join(dataDir, "m2"), "no folder");
+    writeFileSync(join(dataDir, "m2"), "not a directory");
     await assert.rejects(start({ members: 3, dataDir }), /m2/);
     rmSync(join(dataDir, "m2"));
     const cluster = await start({ members: 3, dataDir });
     await cluster.close();
   });
 
-  it("ends when it is told to while members wait for each other", { timeout: 60_000 }, async () => {
+  it("aborts startup while members wait for each other", { timeout: 60_000 }, async () => {
     const reason = new Error("enough");
     const dataDir = join(dir, "stopped");
     await assert.rejects(start({ members: 3, dataDir, signal: AbortSignal.abort(reason) }), reason);

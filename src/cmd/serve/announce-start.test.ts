@@ -12,7 +12,7 @@ function lineOf(announce: (logger: ReturnType<typeof createLogger>) => void): Re
   return JSON.parse(lines[0] as string) as Record<string, unknown>;
 }
 
-describe("the line that says what a member runs with", () => {
+describe("the startup log line", () => {
   const config = configFromObject({
     name: "a",
     dataDir: "/data",
@@ -48,7 +48,7 @@ describe("the line that says what a member runs with", () => {
     for (const [field, value] of Object.entries(shown)) assert.deepEqual(started[field], value, field);
   });
 
-  it("has no password", () => {
+  it("contains no passwords", () => {
     assert.equal(started["discovery-user"], "...");
     assert.doesNotMatch(JSON.stringify(started), /secret/);
     const discovering = { ...config, discoveryEndpoints: ["http://user:secret@host:2379"] };
@@ -58,7 +58,7 @@ describe("the line that says what a member runs with", () => {
     assert.equal(line["discovery-endpoints"], "http://...@host:2379");
   });
 
-  it("is followed, once the ports are open, by one that says which they are", () => {
+  it("is followed by a line with the listen URLs", () => {
     const serving = lineOf((logger) => announceServing(config, "8e9e05c52164694d", logger));
     assert.equal(serving["msg"], "now serving peer/client/metrics");
     assert.equal(serving["local-member-id"], "8e9e05c52164694d");

@@ -7,14 +7,14 @@ import { Prng } from "../../lib/prng.ts";
 import { currentLines } from "../../server/audit/timelines.ts";
 import { auditLinesAt } from "./audit-lines.ts";
 
-describe("the lines of an audit log", () => {
+describe("audit log lookup", () => {
   let dir: string;
   before(() => {
     dir = mkdtempSync(join(tmpdir(), "etclite-audit-"));
   });
   after(() => rmSync(dir, { recursive: true }));
 
-  it("are found by revisions, in all files, among refusals and long lines", async () => {
+  it("finds records by revision across files, among denials and long lines", async () => {
     const seed = Math.floor(Math.random() * 2 ** 31);
     const random = new Prng(seed);
     const path = join(dir, "audit.log");
@@ -50,7 +50,7 @@ describe("the lines of an audit log", () => {
     assert.deepEqual(found.toSorted(), wanted.toSorted(), `seed ${seed}`);
   });
 
-  it("are none in an empty log", async () => {
+  it("finds nothing in an empty log", async () => {
     writeFileSync(join(dir, "empty.log"), "");
     assert.deepEqual(await auditLinesAt(join(dir, "empty.log"), [1, 2]), []);
     await assert.rejects(auditLinesAt(join(dir, "none.log"), [1]), /ENOENT/);

@@ -29,11 +29,11 @@ async function open(...args: string[]) {
 }
 
 describe("the file of --audit-log", () => {
-  it("is none without the flag", async () => {
+  it("is not created without the flag", async () => {
     assert.equal(openAudit((await loadGood({})).config, new Metrics()), undefined);
   });
 
-  it("says how many lines it could not take", async () => {
+  it("records the number of dropped lines", async () => {
     const { write, close, metric } = await open(`--audit-log=${path}`);
     // More lines than the write queue holds.
     write(10_000);
@@ -46,7 +46,7 @@ describe("the file of --audit-log", () => {
     assert.equal(metric("lines_total"), 10_001);
   });
 
-  it("begins anew when it is full, and old ones go", async () => {
+  it("rotates when full and deletes old files", async () => {
     const { write, close } = await open(
       `--audit-log=${path}`,
       "--audit-log-maxsize=1",
@@ -91,7 +91,7 @@ describe("the file of --audit-log", () => {
     assert.equal(JSON.parse(readFileSync(own, "utf8")).timeline_start, 7);
   });
 
-  it("is named when it cannot be had", async () => {
+  it("is named in the error if it cannot be opened", async () => {
     const { config } = await loadGood({ args: [`--audit-log=${dir}`] });
     const wrong = () => openAudit(config, new Metrics());
     assert.throws(

@@ -5,7 +5,7 @@ import { refusal } from "../../config/testing/load.ts";
 import { isInDataDir, openBackups } from "./backups.ts";
 
 describe("--backup-to", () => {
-  it("is refused with what cannot be meant", async () => {
+  it("rejects invalid settings", async () => {
     const wrong: readonly (readonly [flags: string[], words: string])[] = [
       [
         ["--backup-to=b", "--storage-backend=memory"],
@@ -17,7 +17,7 @@ describe("--backup-to", () => {
     for (const [args, words] of wrong) assert.equal((await refusal({ args })).error, words);
   });
 
-  it("is told of when it lies in the data folder", () => {
+  it("detects a target inside the data directory", () => {
     const places = {
       "/data/backups": true,
       "/data": true,
@@ -31,7 +31,7 @@ describe("--backup-to", () => {
     assert.equal(isInDataDir({ backupTo: "n1.etcd/backups", dataDir: "./n1.etcd" }), true);
   });
 
-  it("ends the start for a place that is none", async () => {
+  it("fails startup for an invalid target", async () => {
     for (const place of ["ftp://host/folder", "s3:/bucket/folder"]) {
       const config = configFromObject({ backupTo: place });
       await assert.rejects(openBackups(config), {

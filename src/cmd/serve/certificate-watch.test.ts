@@ -26,7 +26,7 @@ before(async () => {
 });
 after(() => dir.remove());
 
-it("tells each day of certificates that end within thirty, until there are others in their files", async () => {
+it("warns daily about certificates that expire within 30 days, until they are renewed", async () => {
   const authority = await TestAuthority.make("authority", { untilDays: 33.5 });
   const host = { dns: ["localhost"], ips: ["127.0.0.1"] };
   await dir.put("ca.crt", authority.cert);
@@ -70,7 +70,7 @@ it("tells each day of certificates that end within thirty, until there are other
   watch.stop();
 });
 
-it("takes certificates that name hosts and no subject", async () => {
+it("accepts certificates with host names but no subject", async () => {
   const authority = await TestAuthority.make();
   await dir.putPair("server", await authority.issue({ dns: ["localhost"], untilDays: 20.5 }));
   const logger = recordingLogger();

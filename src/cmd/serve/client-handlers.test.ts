@@ -15,7 +15,7 @@ import { joinParts, LocalCall } from "../../transport/local/local-call.ts";
 import { MemoryWal } from "../../wal/memory-wal.ts";
 import { createClientHandlers } from "./client-handlers.ts";
 
-it("lets those wait who ask whether calls are served, and says no once it stops", async () => {
+it("health checks wait for startup and fail during shutdown", async () => {
   const openLog = newWal(new MemoryWal(systemClock));
   const { server } = await startTestServer({ clock: systemClock, openWal: openLog });
   const config = configFromObject({ storageBackend: "memory" });

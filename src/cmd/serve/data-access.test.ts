@@ -6,7 +6,7 @@ import { after, before, describe, it } from "node:test";
 import { createLogger } from "../../lib/logger.ts";
 import { ensureAccessibleDir } from "./data-access.ts";
 
-describe("the data folder", () => {
+describe("the data directory", () => {
   let dir: string;
   const lines: string[] = [];
   const logger = createLogger({
@@ -21,7 +21,7 @@ describe("the data folder", () => {
   });
   after(() => rm(dir, { recursive: true, force: true }));
 
-  it("is made for its owner alone", async () => {
+  it("is created with owner-only permissions", async () => {
     const made = join(dir, "a", "b");
     await ensureAccessibleDir("data", made, logger);
     assert.equal((await stat(made)).mode & 0o777, 0o700);
@@ -29,7 +29,7 @@ describe("the data folder", () => {
     assert.deepEqual(lines, []);
   });
 
-  it("is warned of when others may read it", async () => {
+  it("causes a warning if other users can read it", async () => {
     if (process.platform === "win32") return;
     const open = join(dir, "open");
     await ensureAccessibleDir("member", open, logger);
@@ -41,7 +41,7 @@ describe("the data folder", () => {
     assert.match(error, /exist, but the permission is "drwxr-x---"\. The recommended permission is/);
   });
 
-  it("is refused with the user who may not write there", async () => {
+  it("is rejected, naming the user, if it is not writable", async () => {
     if (process.platform === "win32" || process.getuid?.() === 0) return;
     const closed = join(dir, "closed");
     await mkdir(closed, { mode: 0o500 });
@@ -50,7 +50,7 @@ describe("the data folder", () => {
     });
   });
 
-  it("is no file", async () => {
+  it("is rejected if it is a file", async () => {
     const file = join(dir, "file");
     await writeFile(file, "");
     await assert.rejects(ensureAccessibleDir("member", file, logger), {

@@ -15,8 +15,8 @@ const running = { aborted: false };
 const takenBytes = (path: string) =>
   process.platform === "win32" ? statSync(path).size : statSync(path).blocks * 512;
 
-describe("the disk of a data folder", () => {
-  it("gets a reserve that takes room, which is given up in part or as a whole", async () => {
+describe("a data disk", () => {
+  it("allocates a reserve that can be released partly or completely", async () => {
     // The WAL directory does not exist before the first start.
     const disks = await dataDisksOf({ stores: dir, log: join(dir, "member", "log") });
     assert.equal(disks.length, 1);
@@ -38,7 +38,7 @@ describe("the disk of a data folder", () => {
     rmSync(path);
   });
 
-  it("has no reserve when a copy has made a hole of it", { timeout: 60_000 }, async () => {
+  it("does not count a sparse file as a reserve", { timeout: 60_000 }, async () => {
     const [disk] = await dataDisksOf({ stores: dir, log: dir });
     const path = join(dir, reserveName);
     writeFileSync(path, "");
@@ -48,14 +48,14 @@ describe("the disk of a data folder", () => {
     rmSync(path);
   });
 
-  it("gets none from a server that stops meanwhile", async () => {
+  it("leaves no reserve file if allocation is aborted", async () => {
     const [disk] = await dataDisksOf({ stores: dir, log: dir });
     await disk!.createReserve({ aborted: true });
     assert.deepEqual(readdirSync(dir), []);
   });
 });
 
-it("a file that is to take room does so in any case", async () => {
+it("preallocation allocates disk blocks", async () => {
   const path = join(dir, "blocks");
   await takeBlocks(path, 3 * MiB + 5, running);
   assert.equal(statSync(path).size, 3 * MiB + 5);

@@ -44,17 +44,17 @@ describe("discovery by DNS", () => {
       silentLogger,
     );
 
-  it("finds the members, and this one among them by its address", async () => {
+  it("finds the members and identifies the local one by address", async () => {
     const cluster = await discover("plain.test", "", "http://two.plain.test:2380");
     assert.equal(cluster, "0=http://one.plain.test:2380,me=http://two.plain.test:2380");
   });
 
-  it("asks for secure members, and for those of a name", async () => {
+  it("queries the TLS service and applies the service name suffix", async () => {
     const cluster = await discover("secure.test", "blue", "https://one.secure.test:2380");
     assert.equal(cluster, "me=https://one.secure.test:2380");
   });
 
-  it("says what it did not find", async () => {
+  it("reports what could not be found", async () => {
     await assert.rejects(discover("plain.test", "", "http://one.secure.test:2380"), {
       message: 'error setting up initial cluster: cannot find local etcd member "me" in SRV records',
     });

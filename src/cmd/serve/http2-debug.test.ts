@@ -19,7 +19,7 @@ describe("GODEBUG=http2debug=2", () => {
     assert.match(lines[1]!, / = "say \\"x\\""\n$/);
   });
 
-  it("keeps tokens to itself", () => {
+  it("redacts tokens", () => {
     const lines = linesOf("http2debug=2", ["token", "simple.1", "authorization", "Bearer y"]);
     assert.equal(lines.length, 2);
     for (const line of lines) assert.match(line, / = "" \(sensitive\)\n$/);

@@ -14,8 +14,8 @@ function addressFor(urls: readonly string[], gate = "SetMemberLocalAddr=true"): 
   return localAddressOf(config, silentLogger);
 }
 
-describe("the address from which members call each other", () => {
-  it("is the first of those it is known by that is an address of a network", () => {
+describe("the source address of peer connections", () => {
+  it("is the first advertised non-loopback IP address", () => {
     assert.equal(
       addressFor(["http://127.0.0.1:2380", "http://10.0.0.7:2380", "http://10.0.0.8:2380"]),
       "10.0.0.7",
@@ -24,7 +24,7 @@ describe("the address from which members call each other", () => {
     assert.equal(addressFor(["http://10.0.0.7:2380"], ""), undefined);
   });
 
-  it("is the system's choice if there is none", () => {
+  it("is left to the OS if there is no such address", () => {
     assert.equal(addressFor(["http://localhost:2380", "http://127.0.0.1:2380"]), undefined);
   });
 });

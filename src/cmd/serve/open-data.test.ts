@@ -29,10 +29,10 @@ async function close(data: DataDir): Promise<void> {
   data.release();
 }
 
-describe("a data folder", () => {
+describe("a data directory", () => {
   const notice = (dir: string): string => join(dir, "member", "snap", "db");
 
-  it("turns every etcd away from its first start on, and one of an earlier version from the next", async () => {
+  it("gets an etcd guard file, which is restored if missing or corrupt", async () => {
     const dir = join(folder, "new");
     await close(await open(dir));
     const text = readFileSync(notice(dir), "utf8");
@@ -46,7 +46,7 @@ describe("a data folder", () => {
     assert.equal(readFileSync(notice(dir), "utf8"), text);
   });
 
-  it("of an etcd is taken over by one of two servers that are started at once", async () => {
+  it("written by etcd is converted by only one of two concurrent servers", async () => {
     const dir = await makeEtcdDir(join(folder, "two"));
     const both = await Promise.allSettled([open(dir), open(dir)]);
     const [opened] = both.filter((one) => one.status === "fulfilled");
@@ -56,12 +56,12 @@ describe("a data folder", () => {
     await close(opened!.value);
   });
 
-  it("of an etcd is refused while its database is on a disk that is not there", async () => {
+  it("written by etcd is rejected while the database's disk is not mounted", async () => {
     const dir = await makeEtcdDir(join(folder, "unmounted"));
     const [snap, disk] = [join(dir, "member", "snap"), join(folder, "away")];
     renameSync(snap, disk);
     mkdirSync(snap);
-    await assert.rejects(open(dir), /wal holds the log of an etcd, but its database, .*snap.db, is missing/);
+    await assert.rejects(open(dir), /wal contains an etcd WAL, but its database, .*snap.db, is missing/);
     rmSync(snap, { recursive: true });
     renameSync(disk, snap);
     const data = await open(dir);
@@ -69,7 +69,7 @@ describe("a data folder", () => {
     await close(data);
   });
 
-  it("has its log where etcd's would be when that is behind a link, and where it was otherwise", async () => {
+  it("puts the WAL behind a member/wal symlink unless a WAL already exists", async () => {
     const [dir, disk] = [join(folder, "linked"), join(folder, "disk")];
     mkdirSync(join(dir, "member"), { recursive: true });
     mkdirSync(disk);

@@ -33,8 +33,8 @@ describe("a server that cannot be started", () => {
   });
 });
 
-describe("a server that is told to listen on port 0", () => {
-  it("logs the ports that it got, as etcd does, and tells clients", { timeout: 60_000 }, async () => {
+describe("a server configured with port 0", () => {
+  it("logs and advertises the bound ports", { timeout: 60_000 }, async () => {
     const url = "http://127.0.0.1:0";
     const urls = { listenClientUrls: url, advertiseClientUrls: url, listenPeerUrls: url };
     const config = configFromObject({ storageBackend: "memory", ...urls });
@@ -66,7 +66,9 @@ describe("a server that is told to listen on port 0", () => {
 });
 
 describe("a server that was removed from its cluster", () => {
-  it("sends clients to the others at once, and ends what they have begun", { timeout: 60_000 }, async () => {
+  it("closes its client ports immediately and lets in-flight calls continue", {
+    timeout: 60_000,
+  }, async () => {
     const url = "http://127.0.0.1:0";
     const config = configFromObject({
       storageBackend: "memory",
@@ -96,14 +98,14 @@ describe("a server that was removed from its cluster", () => {
       const answers = watch.body!.getReader();
       assert.match(new TextDecoder().decode((await answers.read()).value), /"created":true/);
       running.server.wasRemoved();
-      await eventually("nobody listens", () =>
+      await eventually("the client port is closed", () =>
         fetch(`${address}/health`).then(
           () => false,
           () => true,
         ),
       );
       assert.equal(hasEnded, false);
-      await eventually("the end", () => hasEnded);
+      await eventually("onRemoved is called", () => hasEnded);
       // The watch stays open until this point.
       await running.stop();
       await answers.read().catch(() => {});

@@ -51,8 +51,8 @@ async function closeAll(slots: { current: Backend; next: Backend | undefined }):
 /** Each test opens about a dozen backends, each with its own thread. */
 const slow = { timeout: 60_000 };
 
-describe("the stores of a data folder", () => {
-  it("are one, and the same after a restart", slow, async () => {
+describe("backend slots", () => {
+  it("start with one backend that survives a restart", slow, async () => {
     const dir = await freshDir();
     const slots = await openStoreSlots(dir, open);
     assert.equal(slots.next, undefined);
@@ -65,7 +65,7 @@ describe("the stores of a data folder", () => {
     await closeAll(again);
   });
 
-  it("are exchanged, over and over, and the old one is removed", slow, async () => {
+  it("can be swapped repeatedly, removing the old backend", slow, async () => {
     const dir = await freshDir();
     let slots = await openStoreSlots(dir, open);
     await fill(slots.current, 5);
@@ -87,7 +87,7 @@ describe("the stores of a data folder", () => {
     await closeAll(slots);
   });
 
-  it("that were not filled to their end are gone after a crash", slow, async () => {
+  it("discard an incomplete backend after a crash", slow, async () => {
     const dir = await freshDir();
     const slots = await openStoreSlots(dir, open);
     await fill(slots.current, 5);
@@ -102,7 +102,7 @@ describe("the stores of a data folder", () => {
     await closeAll(again);
   });
 
-  it("that are both complete are told apart by how far they are", slow, async () => {
+  it("order two complete backends by applied index", slow, async () => {
     const dir = await freshDir();
     const slots = await openStoreSlots(dir, open);
     await fill(slots.current, 5);
@@ -127,7 +127,7 @@ describe("the stores of a data folder", () => {
     assert.deepEqual(await readdir(dir), ["store"]);
   });
 
-  it("are left alone by what a server has under way when it ends", slow, async () => {
+  it("are not modified by a stopped server's pending work", slow, async () => {
     const dir = await freshDir();
     const ended = await openStoreSlots(dir, open);
     await fill(ended.current, 5);
@@ -149,7 +149,7 @@ describe("the stores of a data folder", () => {
     await closeAll(slots);
   });
 
-  it("that were being removed are removed", slow, async () => {
+  it("finish an interrupted removal", slow, async () => {
     const dir = await freshDir();
     const slots = await openStoreSlots(dir, open);
     await fill(slots.current, 5);

@@ -3,7 +3,7 @@ import { it } from "node:test";
 import { silentLogger } from "../../lib/logger.ts";
 import { untilStopped } from "./until-stopped.ts";
 
-it("takes one Ctrl+C that comes twice, as under npx, for one", async () => {
+it("treats a duplicated SIGINT, as under npx, as one signal", async () => {
   const before = new Set(process.listeners("SIGINT"));
   const { requested } = untilStopped(silentLogger);
   const [onSignal, ...others] = process.listeners("SIGINT").filter((listener) => !before.has(listener));

@@ -118,7 +118,7 @@ async function enableAuth(server: BackedUpServer): Promise<void> {
 }
 
 describe("a restore from a backup", () => {
-  it("gives the state of each moment", async () => {
+  it("reproduces the state at each recovery point", async () => {
     const seed = Date.now() % 1_000_000;
     const random = new Prng(seed);
     const server = await BackedUpServer.start();
@@ -171,7 +171,7 @@ describe("a restore from a backup", () => {
     }
   });
 
-  it("has the users of the moment before the next revision, whatever came in between", async () => {
+  it("includes auth changes made before the next revision", async () => {
     const server = await BackedUpServer.start();
     await server.snapshot();
     const key = bytesOf("a");
@@ -196,7 +196,7 @@ describe("a restore from a backup", () => {
     assert.equal(next?.text, 'delete_range:<key:"a">');
   });
 
-  it("goes on above what an earlier restore has come to", async () => {
+  it("bumps the revision above that of an earlier restore", async () => {
     const server = await BackedUpServer.start();
     await server.snapshot();
     const put = encode(PutRequestSchema, { key: bytesOf("a"), value: bytesOf("1") });
@@ -244,7 +244,7 @@ describe("a restore from a backup", () => {
     await assert.rejects(restore(server.target), /entries-\S+: an entry cannot be decoded.*--to-revision 1 /);
   });
 
-  it("does not give another moment when the only snapshot behind a gap is damaged", async () => {
+  it("fails instead of restoring another point if the only snapshot after a gap is corrupt", async () => {
     const server = await BackedUpServer.start();
     await server.snapshot();
     const put = encode(PutRequestSchema, { key: bytesOf("a"), value: bytesOf("1") });

@@ -77,7 +77,7 @@ describe("etclite utl restore", () => {
     return { dir, ...(await utl("restore", "--from", from, "--data-dir", dir, ...words)) };
   };
 
-  it("restores the second before everything was deleted, and says what it left out", async () => {
+  it("restores to just before a deletion and reports the first omitted request", async () => {
     const { status, out, err, dir } = await restore("--to-time", "2026-12-23T12:00:03Z");
     assert.equal(status, 0, err);
     assert.match(
@@ -94,7 +94,7 @@ describe("etclite utl restore", () => {
     assert.equal((await utl("check", "--data-dir", dir)).status, 0);
   });
 
-  it("says when the time is in the future", async () => {
+  it("warns if the time is in the future", async () => {
     const { out } = await restore("--to-time", "2999-12-31T12:00:00Z");
     assert.match(
       out,
@@ -104,7 +104,7 @@ describe("etclite utl restore", () => {
     assert.doesNotMatch(past, /future/);
   });
 
-  it("keeps revisions when told to", async () => {
+  it("preserves revisions with --keep-revisions", async () => {
     const { status, out, err, dir } = await restore("--to-revision", "2", "--keep-revisions");
     assert.equal(status, 0, err);
     assert.match(out, /revision 2 .*\nLeft out, .*: put:<key:"b" value_size:1>\n$/);
@@ -134,7 +134,7 @@ describe("etclite utl restore", () => {
       const remaining = existsSync(dir) ? readdirSync(dir, { recursive: true, encoding: "utf8" }) : [];
       assert.match(remaining.sort().join(), /^(member\.restoring,member\.restoring.lock)?$/);
     };
-    await refuses(/give one/, "--to-revision", "2", "--to-time", "2026-12-23");
+    await refuses(/mutually exclusive/, "--to-revision", "2", "--to-time", "2026-12-23");
     await refuses(/"yesterday" is not a time as/, "--to-time", "yesterday");
     await refuses(/begins at 2026-12-23T12:00:00\.000Z/, "--to-time", "2026-12-23T11:59:59Z");
     await refuses(/revision 9 is not in the backup, which has revisions 1 to 4/, "--to-revision", "9");
@@ -146,7 +146,7 @@ describe("etclite utl restore", () => {
     await refuses(/one\.db is a file: `etclite utl snapshot restore`/, "--from", join(folder, "one.db"));
   });
 
-  it("restores what is before a damaged file, and says how", async () => {
+  it("restores up to a corrupt file and names the last restorable revision", async () => {
     const branch = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!);
     const last = readdirSync(branch)
       .filter((name) => name.startsWith("entries"))
@@ -167,7 +167,7 @@ describe("etclite utl restore", () => {
     }
   });
 
-  it("says when a file between others is missing", async () => {
+  it("reports a missing intermediate file", async () => {
     const branch = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!);
     const names = readdirSync(branch).filter((name) => name.startsWith("entries"));
     const [first, last] = names.sort().map((name) => join(branch, name)) as [string, string];
@@ -232,7 +232,7 @@ describe("etclite utl restore", () => {
     }
   });
 
-  it("lists and verifies backups, and does not restore damaged ones", async () => {
+  it("lists and verifies backups, and does not restore corrupt ones", async () => {
     const listed = await utl("backups", "--from", from, "--verify");
     assert.equal(listed.status, 0, listed.err);
     const times = "2026-12-23T12:00:00.000Z to 2026-12-23T12:00:04.000Z";

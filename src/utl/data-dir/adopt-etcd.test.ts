@@ -64,8 +64,8 @@ function filesIn(dir: string): Map<string, string> {
   return new Map(files.map((name) => [name, readFileSync(join(dir, name), "latin1")]));
 }
 
-describe("a data folder of etcd", () => {
-  it("is taken over in its place, and what etcd had stays beside", { timeout }, async () => {
+describe("an etcd data directory", () => {
+  it("is converted in place, preserving etcd's files", { timeout }, async () => {
     const dir = await etcdDir("plain");
     const before = filesIn(dir);
     await adoptEtcdDataDir(dir, undefined, logger);
@@ -80,7 +80,7 @@ describe("a data folder of etcd", () => {
     assert.deepEqual(filesIn(dir), before);
   });
 
-  it("keeps its log in the folder that it was given", { timeout }, async () => {
+  it("keeps its WAL in --wal-dir", { timeout }, async () => {
     const dir = await etcdDir("apart");
     const walDir = join(folder, "apart-wal");
     renameSync(join(dir, "member", "wal"), walDir);
@@ -92,7 +92,7 @@ describe("a data folder of etcd", () => {
     assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["snap", "store"]);
   });
 
-  it("keeps each part on its disk when that is behind a link", { timeout }, async () => {
+  it("keeps the backend and the WAL on their symlinked disks", { timeout }, async () => {
     const dir = await etcdDir("linked");
     const disk = join(folder, "disk");
     for (const [name, to] of [
@@ -112,7 +112,9 @@ describe("a data folder of etcd", () => {
     assert.deepEqual(readdirSync(join(disk, "member")).sort(), ["snap", "wal"]);
   });
 
-  it("is etcd's or ours, and whole, wherever a takeover stops", { timeout: 2 * timeout }, async () => {
+  it("is intact in one of the two formats wherever a conversion is interrupted", {
+    timeout: 2 * timeout,
+  }, async () => {
     const made = await etcdDir("stopped");
     const before = filesIn(made);
     const ends = new Set<string>();
@@ -139,7 +141,7 @@ describe("a data folder of etcd", () => {
     assert.deepEqual([...ends], ["etcd's", "ours", "done"]);
   });
 
-  it("loses what a takeover has left before the mark of that", { timeout }, async () => {
+  it("has leftovers removed durably before the import marker", { timeout }, async () => {
     const dir = await etcdDir("left");
     const member = join(dir, "member");
     for (const name of ["store", "log"]) mkdirSync(join(member, name));
@@ -165,7 +167,7 @@ describe("a data folder of etcd", () => {
     await assertOurs(dir);
   });
 
-  it("is taken over once more beside what is left of an earlier time", { timeout }, async () => {
+  it("is converted again without overwriting an earlier preserved database", { timeout }, async () => {
     const dir = await etcdDir("twice");
     writeFileSync(`${databaseOf(dir)}.etcd`, "earlier");
     await adoptEtcdDataDir(dir, undefined, logger);
@@ -174,7 +176,7 @@ describe("a data folder of etcd", () => {
     assert.ok(existsSync(`${databaseOf(dir)}.etcd.2`));
   });
 
-  it("is refused with a damaged log, and left as it was", { timeout }, async () => {
+  it("is rejected and unchanged if its WAL is corrupt", { timeout }, async () => {
     const dir = await etcdDir("damaged");
     const [name] = readdirSync(join(dir, "member", "wal"));
     writeFileSync(join(dir, "member", "wal", name!), new Uint8Array(100).fill(9));
@@ -183,18 +185,15 @@ describe("a data folder of etcd", () => {
     assert.deepEqual(filesIn(dir), before);
   });
 
-  it("is refused without its log, and left as it was", async () => {
+  it("is rejected and unchanged if its WAL is missing", async () => {
     const dir = await etcdDir("elsewhere");
     renameSync(join(dir, "member", "wal"), join(dir, "..", "elsewhere-wal"));
     const before = filesIn(dir);
-    await assert.rejects(
-      adoptEtcdDataDir(dir, undefined, logger),
-      /no log of the etcd in .*wal: .*--wal-dir/,
-    );
+    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /no etcd WAL in .*wal: .*--wal-dir/);
     assert.deepEqual(filesIn(dir), before);
   });
 
-  it("is set aside when the etcd that made it never was a member", async () => {
+  it("has its database moved aside if etcd never became a member", async () => {
     const dir = join(folder, "unused");
     const member = join(dir, "member");
     mkdirSync(join(member, "snap"), { recursive: true });
@@ -211,7 +210,7 @@ describe("a data folder of etcd", () => {
     assert.ok(await isEtcdMember(member));
   });
 
-  it("is set aside too when that etcd was killed while it made its database", async () => {
+  it("has its database moved aside if etcd was killed while creating it", async () => {
     const dir = join(folder, "empty");
     mkdirSync(join(dir, "member", "snap"), { recursive: true });
     writeFileSync(databaseOf(dir), "");
@@ -219,11 +218,14 @@ describe("a data folder of etcd", () => {
     assert.ok(!(await isEtcdMember(join(dir, "member"))));
   });
 
-  it("does not take the place of data of ours", { timeout }, async () => {
+  it("does not replace existing etclite data", { timeout }, async () => {
     const dir = await etcdDir("mixed");
     const member = join(dir, "member");
     mkdirSync(join(member, "store"));
-    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /holds data of etclite .* and of an etcd/);
+    await assert.rejects(
+      adoptEtcdDataDir(dir, undefined, logger),
+      /contains data of both etclite .* and etcd/,
+    );
     assert.deepEqual(readdirSync(member).sort(), ["snap", "store", "wal"]);
     // An etcd that failed at startup left no data to conflict with. etclite's WAL may be in a separate
     // directory.

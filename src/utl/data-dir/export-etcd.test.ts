@@ -15,8 +15,8 @@ import { etcdMetadata } from "./testing/etcd-folder.ts";
 const dir = mkdtempSync(join(tmpdir(), "etclite-export-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
 
-describe("a data folder for etcd", () => {
-  it("has all of it or nothing", async () => {
+describe("an export to etcd", () => {
+  it("is marked as incomplete if it fails", async () => {
     const dataDir = join(dir, "ours");
     const backend = await openBackend({ kind: "sqlite", dir: join(dataDir, "member", "store") });
     const history = new HistoryMaker().put("a", "1").meta("meta", "confState", '{"voters":[42]}');
@@ -28,7 +28,7 @@ describe("a data folder for etcd", () => {
     await createWal(join(dataDir, "member", "log"), contents);
     const to = join(dir, "etcds");
     const exporting = exportToEtcd({ dataDir, walDir: undefined, to }, silentLogger);
-    await assert.rejects(exporting, /does not say what is committed/);
+    await assert.rejects(exporting, /has no hard state/);
     // etcd fails on this file, and would start empty without it.
     assert.match(readFileSync(join(to, "member", "snap", "db"), "utf8"), /data directory is incomplete/);
     assert.deepEqual(readdirSync(join(to, "member.exporting")), ["lock"]);

@@ -111,8 +111,8 @@ async function imported(name: string, from: { readonly member: string; readonly 
 
 const consistentIndex = (index: number) => ({ consistent_index: encodeNumber(index) });
 
-describe("the database of an old etcd", () => {
-  it("gets its members, its voters and its term from the log", async () => {
+describe("importing an older etcd database", () => {
+  it("derives members, voters and term from the WAL", async () => {
     const from = await oldEtcd("stale", {
       // etcd 3.5 keeps member rows as they were when the members were added.
       rows: {
@@ -144,7 +144,7 @@ describe("the database of an old etcd", () => {
     assert.deepEqual(found.mark?.confState.voters, [42n, 43n]);
   });
 
-  it("gets them from a snapshot of Raft and the log since", async () => {
+  it("derives them from a Raft snapshot and the following entries", async () => {
     const from = await oldEtcd("snapshot", {
       rows: { meta: consistentIndex(102) },
       entries: logOf(101, attributes, add(0x2b, "http://b"), nothing),
@@ -164,7 +164,7 @@ describe("the database of an old etcd", () => {
     assert.deepEqual([found.position, found.entries], [[102, 3, 2], [103]]);
   });
 
-  it("may say who voted in the cluster that a restored backup was of", { timeout }, async () => {
+  it("ignores the old cluster's voters in a restored snapshot", { timeout }, async () => {
     const old = '{"voters":[42],"auto_leave":false}';
     const rows = { meta: { confState: old, ...consistentIndex(4), storageVersion: "3.6.0" } };
     const three = { ...emptyConfState, voters: [id(0x2a), id(0x2b), id(0x2c)] };
@@ -188,7 +188,7 @@ describe("the database of an old etcd", () => {
     assert.equal(refused.confState, found.confState);
   });
 
-  it("may end before the member itself was added, and be somebody else's", { timeout }, async () => {
+  it("accepts a joining member and rejects another member's database", { timeout }, async () => {
     const entries = logOf(1, add(0x2b, "http://b"), nothing, nothing);
     const at = (index: number) => ({ rows: { meta: consistentIndex(index) }, entries });
     const found = await imported("joining", await oldEtcd("joining", at(3)));
@@ -197,7 +197,7 @@ describe("the database of an old etcd", () => {
     await assert.rejects(imported("other", await oldEtcd("other", at(4))), other);
   });
 
-  it("may be newer than what is known here, and its snapshots too", async () => {
+  it("rejects a newer storage version", async () => {
     const rows = { meta: { confState: "{}", ...consistentIndex(2), storageVersion: "3.8.0" } };
     const from = await oldEtcd("newer", { rows, entries: logOf(2, nothing) });
     const metadata = { index: 1 as RaftIndex, term, confState: emptyConfState };
@@ -205,7 +205,7 @@ describe("the database of an old etcd", () => {
     await assert.rejects(imported("newer", from), /3\.8/);
   });
 
-  it("may have nothing yet, and then all is in the log", async () => {
+  it("accepts a database with no applied entries", async () => {
     const from = await oldEtcd("young", {
       // etcd 3.4 writes a member's row before the consistent index.
       rows: { meta: {}, members: { "2a": '{"peerURLs":["http://a"]}' } },
@@ -222,15 +222,15 @@ describe("the database of an old etcd", () => {
     meta: consistentIndex(index),
   });
 
-  it("is refused where other members may still be of etcd 3.4", { timeout }, async () => {
+  it("rejects a cluster that may still have etcd 3.4 members", { timeout }, async () => {
     const entries = logOf(1, ...founders, nothing);
     const old = await oldEtcd("old", { rows: ofVersion("3.4.0", 2), entries });
-    await assert.rejects(imported("old", old), /members of etcd 3\.4, .*take all members to etcd 3\.5 first/);
+    await assert.rejects(imported("old", old), /etcd 3\.4 members, .*upgrade all members to etcd 3\.5 first/);
     for (const version of ["3.5.0", "3.0.0"])
       await imported(version, await oldEtcd(version, { rows: ofVersion(version, 3), entries }));
   });
 
-  it("is taken from etcd 3.4 where there are no others, and from a backup that was restored", {
+  it("accepts etcd 3.4 data of a single member or a restored snapshot", {
     timeout,
   }, async () => {
     const alone = { rows: ofVersion("3.4.0", 2), entries: logOf(1, founders[0]!, nothing) };

@@ -29,8 +29,8 @@ async function databaseOf({ count, key, value }: (typeof shapes)[number]): Promi
   return join(dir, "member", "snap", "db");
 }
 
-describe("room for a copy of etcd's data", () => {
-  it("is what the store takes then, or little more", { timeout: 60_000 }, async () => {
+describe("the disk space estimate for an import", () => {
+  it("is at least the actual backend size and at most 40% more", { timeout: 60_000 }, async () => {
     for (const shape of shapes) {
       const path = await databaseOf(shape);
       const file = await DatabaseFile.open(nodeDisk, path);
@@ -45,7 +45,7 @@ describe("room for a copy of etcd's data", () => {
     }
   });
 
-  it("is asked for on the disk that has too little", async () => {
+  it("names the disk that has too little space", async () => {
     const database = join(await makeEtcdDir(join(folder, "small")), "member", "snap", "db");
     const [store, log] = [join(folder, "small", "store"), join(folder, "logs", "log")];
     const where = join(folder, "small");
@@ -53,8 +53,8 @@ describe("room for a copy of etcd's data", () => {
     const refused = checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 5_000_000 : 1e9));
     await assert.rejects(refused, {
       message:
-        `no room for a copy of the data of etcd: about 17 MB are needed in ${where}, and 5.0 MB are free there. ` +
-        "Nothing was changed: etcd can go on with its data",
+        `not enough disk space to copy etcd's data: about 17 MB are needed in ${where}, and 5.0 MB are free there. ` +
+        "Nothing was changed: etcd can still use its data",
     });
     await assert.rejects(
       checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 1e9 : 0)),

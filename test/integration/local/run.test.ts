@@ -42,8 +42,8 @@ describe("etclite run", () => {
     const cases: [args: string[], status: number, says: string][] = [
       [["no-such-command"], 127, "etclite run: no-such-command: command not found\n"],
       [["sh", "-c", "kill -TERM $$"], 143, ""],
-      [["--members=7", "true"], 125, "etclite run: --members is 7, and has to be from 1 to 6\n"],
-      [[], 125, "etclite run: there is no command: etclite run -- COMMAND [ARGUMENT...]\n"],
+      [["--members=7", "true"], 125, "etclite run: --members is 7, but must be between 1 and 6\n"],
+      [[], 125, "etclite run: missing command; usage: etclite run -- COMMAND [ARGUMENT...]\n"],
     ];
     for (const [args, status, message] of cases) {
       const result = await run(...args);

@@ -65,7 +65,7 @@ async function injectErrorAndRepair(member: MemberProcess, image: string, trigge
   };
   await Promise.allSettled(Array.from({ length: writers }, (_, writer) => write(writer)));
   assert.equal(await member.ended, 1);
-  assert.match(lastLine(member), /"the server cannot go on".*read-only file system/);
+  assert.match(lastLine(member), /"fatal error; stopping the server".*read-only file system/);
 
   member.start(flagsOf([member]));
   assert.equal(await member.ended, 1);

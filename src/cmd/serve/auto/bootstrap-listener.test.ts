@@ -6,7 +6,7 @@ import { freePorts } from "../../../runtime/free-ports.ts";
 import { openBootstrapListener } from "./bootstrap-listener.ts";
 
 describe("a member that waits for its cluster", () => {
-  it("is alive and not ready, until it leaves the port to the server", { timeout: 60_000 }, async () => {
+  it("is live but not ready, and releases its ports on close", { timeout: 60_000 }, async () => {
     const [port] = await freePorts([0]);
     const url = `http://127.0.0.1:${port}`;
     const config = configFromObject({

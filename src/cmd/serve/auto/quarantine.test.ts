@@ -9,7 +9,7 @@ import { checkDiskSpaceForSnapshot, quarantineDataDir } from "./quarantine.ts";
 const root = mkdtempSync(join(tmpdir(), "etclite-aside-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
-it("a member that loses its data twice in a second keeps both", async () => {
+it("two quarantines in the same second keep both sets of data", async () => {
   const dataDir = join(root, "twice");
   const member = join(dataDir, "member");
   const now = new Date("2026-12-23T20:00:00.5Z");
@@ -30,7 +30,7 @@ it("a member that loses its data twice in a second keeps both", async () => {
   assert.deepEqual(kept.map(textIn), [["first"], ["first"], ["second"], ["second"]]);
 });
 
-it("a member that cannot use its data says what to remove when there is no disk space for a copy", async () => {
+it("the error for insufficient snapshot space names the data to remove", async () => {
   const dataDir = join(root, "full");
   const config = configFromObject({ dataDir });
   const member = join(dataDir, "member");
