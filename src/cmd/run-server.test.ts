@@ -46,13 +46,13 @@ describe("the binary", () => {
     for (const args of [["--version"], ["-version"], ["--name", "a", "--version=true"]]) {
       const { status, stdout, stderr } = run(args);
       assert.deepEqual([status, stderr], [0, ""]);
-      const shown = stdout.split("\n");
-      assert.equal(shown[0], "etcd Version: 3.7.5");
-      assert.match(shown[1] ?? "", /^Git SHA: \S/);
-      assert.match(shown[2] ?? "", /^Go Version: none \((Bun|Node|Deno) \d+\.\d+\.\d+/);
-      assert.match(shown[3] ?? "", /^Go OS\/Arch: [a-z]+\/[a-z0-9]+$/);
-      assert.equal(shown[4], `etclite Version: ${packageJson.version}`);
-      assert.equal(shown.length, 6);
+      const printed = stdout.split("\n");
+      assert.equal(printed[0], "etcd Version: 3.7.5");
+      assert.match(printed[1] ?? "", /^Git SHA: \S/);
+      assert.match(printed[2] ?? "", /^Go Version: none \((Bun|Node|Deno) \d+\.\d+\.\d+/);
+      assert.match(printed[3] ?? "", /^Go OS\/Arch: [a-z]+\/[a-z0-9]+$/);
+      assert.equal(printed[4], `etclite Version: ${packageJson.version}`);
+      assert.equal(printed.length, 6);
     }
   });
 
@@ -60,7 +60,7 @@ describe("the binary", () => {
     const overview = run(["help"]);
     assert.match(overview.stdout, /^Usage:\n {2}etclite \[flags\]/m);
     assert.deepEqual([overview.status, overview.stderr], [0, ""]);
-    for (const word of ["--help", "-h"]) assert.deepEqual(run([word]), overview);
+    for (const arg of ["--help", "-h"]) assert.deepEqual(run([arg]), overview);
     assert.match(run(["help", "flags"]).stdout, /\n {2}--listen-client-urls 'http:\/\/localhost:2379'\n/);
     assert.deepEqual(run(["help", "run"]), run(["run", "--help"]));
     assert.deepEqual(run(["version"]), run(["--version"]));
@@ -74,8 +74,8 @@ describe("the binary", () => {
       [["help", "gatway"], "gateway"],
       [["start"], "\\[flags\\]"],
     ];
-    for (const [words, meant] of guesses) {
-      const { status, stdout, stderr } = run(words);
+    for (const [input, meant] of guesses) {
+      const { status, stdout, stderr } = run(input);
       assert.deepEqual([status, stdout], [2, ""]);
       assert.match(
         stderr,
@@ -87,8 +87,8 @@ describe("the binary", () => {
 
   it("behaves like etcd when invoked as etcd", () => {
     const asEtcd = (...args: string[]) => {
-      const words = [...deno, main, ...args];
-      return spawnSync(process.execPath, words, { cwd: dir, argv0: "etcd", encoding: "utf8" });
+      const input = [...deno, main, ...args];
+      return spawnSync(process.execPath, input, { cwd: dir, argv0: "etcd", encoding: "utf8" });
     };
     const help = asEtcd("--help");
     assert.match(help.stderr, /^Usage:\n/);
@@ -102,8 +102,8 @@ describe("the binary", () => {
   it("prints usage and exits with 2 for an invalid command line", () => {
     const { status, stdout, stderr } = run(["--listen-client-url=x"]);
     assert.deepEqual([status, stdout], [2, ""]);
-    const shown = stderr.split("\n");
-    assert.deepEqual(shown.slice(0, 3), [
+    const printed = stderr.split("\n");
+    assert.deepEqual(printed.slice(0, 3), [
       "flag provided but not defined: -listen-client-url",
       "did you mean --listen-client-urls?",
       "Usage:",

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { runUtl } from "./main.ts";
 
-async function utl(...words: string[]): Promise<{ status: number; out: string; err: string }> {
+async function utl(...argv: string[]): Promise<{ status: number; out: string; err: string }> {
   const texts = { out: "", err: "" };
-  const status = await runUtl(words, {
+  const status = await runUtl(argv, {
     out: (text) => {
       texts.out += text;
     },

@@ -180,11 +180,11 @@ export const utlCommands: Command = {
 };
 
 /** Runs an etcdutl command and resolves to the exit status. */
-export async function runUtl(words: readonly string[], output: CommandOutput): Promise<number> {
-  if (words[0] === "__complete") {
+export async function runUtl(argv: readonly string[], output: CommandOutput): Promise<number> {
+  if (argv[0] === "__complete") {
     const { complete } = await import("../lib/command-line/complete.ts");
-    output.out(complete(utlCommands, words.slice(1)));
+    output.out(complete(utlCommands, argv.slice(1)));
     return ExitCode.success;
   }
-  return runCommand(utlCommands, words, output);
+  return runCommand(utlCommands, argv, output);
 }

@@ -79,13 +79,13 @@ class StatusReader {
   }
 
   #readVersion(page: number, key: Uint8Array, value: Uint8Array): void {
-    const place = decodeRevisionKey(key);
-    if (place === undefined) this.#file.fail(page, "a row of bucket key has no revision for its key");
-    this.#revision = place.main;
+    const revisionKey = decodeRevisionKey(key);
+    if (revisionKey === undefined) this.#file.fail(page, "a row of bucket key has no revision for its key");
+    this.#revision = revisionKey.main;
     try {
-      this.#live.set(decodeKeyValue(value).key, !place.isTombstone);
+      this.#live.set(decodeKeyValue(value).key, !revisionKey.isTombstone);
     } catch {
-      this.#file.fail(page, `row ${place.main}_${place.sub} of bucket key cannot be read`);
+      this.#file.fail(page, `row ${revisionKey.main}_${revisionKey.sub} of bucket key cannot be read`);
     }
   }
 }

@@ -2,7 +2,7 @@
 import type { CommandCall } from "../lib/command-line/command.ts";
 import { ExitCode, failWith } from "./exit-codes.ts";
 import { loggerTo } from "./log-lines.ts";
-import { type RestoreOptions, restoreDataDir } from "./restore-data-folder.ts";
+import { type RestoreOptions, restoreDataDir } from "./restore-data-dir.ts";
 import { restoreMemberOf } from "./restore-member.ts";
 import { defaultClusterToken } from "./snapshot-restore-flags.ts";
 

@@ -20,7 +20,7 @@ import { runUtl } from "./main.ts";
 const dir = mkdtempSync(join(tmpdir(), "etclite-utl-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
 
-async function utl(...words: string[]): Promise<{ status: number; out: string; err: string }> {
+async function utl(...argv: string[]): Promise<{ status: number; out: string; err: string }> {
   let out = "";
   let err = "";
   const output = {
@@ -31,7 +31,7 @@ async function utl(...words: string[]): Promise<{ status: number; out: string; e
       err += text;
     },
   };
-  const status = await runUtl(words, output);
+  const status = await runUtl(argv, output);
   return { status, out, err };
 }
 
@@ -94,10 +94,10 @@ describe("etcdutl snapshot status", () => {
     assert.equal(cut.status, 1);
     assert.match(cut.err, /^Error: bbolt: .*snapshot-\d+\.db: invalid database: the file is cut off/);
     bytes[5 * 4096] = 99;
-    const damaged = await utl("snapshot", "status", saved(bytes));
-    assert.equal(damaged.status, 1);
+    const corrupt = await utl("snapshot", "status", saved(bytes));
+    assert.equal(corrupt.status, 1);
     assert.match(
-      damaged.err,
+      corrupt.err,
       /integrity check failed\. 1 errors found\.\nbbolt: .*: page 5: says that it is page 99\n$/,
     );
     const missing = await utl("snapshot", "status", "/nowhere");
@@ -203,8 +203,8 @@ describe("etcdutl snapshot restore", () => {
 
   it("warns if the old cluster would accept the restored member", async () => {
     const path = await goodSnapshot();
-    const warnings = async (...words: string[]) => {
-      const { status, out, err } = await utl("snapshot", "restore", path, "--data-dir", newDir(), ...words);
+    const warnings = async (...argv: string[]) => {
+      const { status, out, err } = await utl("snapshot", "restore", path, "--data-dir", newDir(), ...argv);
       assert.deepEqual([status, out], [0, ""]);
       return err.split("\n").filter((line) => line.includes("\twarn\t"));
     };
@@ -250,9 +250,9 @@ describe("etcdutl snapshot restore", () => {
     await backend.close();
     const one = await utl("snapshot", "restore", "x", "--mark-compacted");
     const other = await utl("snapshot", "restore", "x", "--bump-revision", "3");
-    for (const { status: refused, err: why } of [one, other]) {
+    for (const { status: refused, err: reason } of [one, other]) {
       assert.equal(refused, 128);
-      assert.equal(why, "Error: --mark-compacted required if --revision-bump > 0\n");
+      assert.equal(reason, "Error: --mark-compacted required if --revision-bump > 0\n");
     }
   });
 
@@ -261,7 +261,7 @@ describe("etcdutl snapshot restore", () => {
     const bytes = readFileSync(path);
     const bare = saved(bytes.subarray(0, bytes.length - 32));
     bytes[9 * 4096]! ^= 1;
-    const damaged = saved(bytes);
+    const corrupt = saved(bytes);
     const full = newDir();
     mkdirSync(join(full, "member"), { recursive: true });
     writeFileSync(join(full, "0000000000000000-0000000000000000.wal"), "");
@@ -271,7 +271,7 @@ describe("etcdutl snapshot restore", () => {
       [[path, "--data-dir", full], `data-dir "${full}" not empty or could not be read`],
       [[path, ...to, "--wal-dir", full], `wal-dir "${full}" exists`],
       [[bare, ...to], "snapshot missing hash but --skip-hash-check=false"],
-      [[damaged, ...to], "expected sha256 ["],
+      [[corrupt, ...to], "expected sha256 ["],
       [["/nowhere", ...to], "open /nowhere: no such file or directory"],
       [[path, ...to, "--name", "x"], `couldn't find local name "x" in the initial cluster configuration`],
       [[path, ...to, "--initial-cluster", "a=b"], "URL scheme must be http, https, unix, or unixs: b"],
@@ -280,9 +280,9 @@ describe("etcdutl snapshot restore", () => {
         "--initial-cluster has default=http://localhost:2380 but missing from --initial-advertise-peer-urls=http://localhost:99",
       ],
     ];
-    for (const [words, message] of cases) {
-      const { status, err } = await utl("snapshot", "restore", ...words);
-      assert.equal(status, 1, words.join(" "));
+    for (const [argv, message] of cases) {
+      const { status, err } = await utl("snapshot", "restore", ...argv);
+      assert.equal(status, 1, argv.join(" "));
       assert.ok(lastLine(err)!.startsWith(`Error: ${message}`), err);
     }
     const skipped = await utl("snapshot", "restore", bare, ...to, "--skip-hash-check");
@@ -296,8 +296,8 @@ describe("etcdutl snapshot restore", () => {
     bytes[at + 1] = 0x7f;
     const dir = newDir();
     const walDir = newDir();
-    const words = ["snapshot", "restore", saved(bytes), "--data-dir", dir, "--wal-dir", walDir];
-    const { status, err } = await utl(...words, "--skip-hash-check");
+    const argv = ["snapshot", "restore", saved(bytes), "--data-dir", dir, "--wal-dir", walDir];
+    const { status, err } = await utl(...argv, "--skip-hash-check");
     assert.equal(status, 1);
     assert.match(lastLine(err)!, /^Error: bbolt: .*: page \d+: row \d+_0 of bucket key cannot be read/);
     assert.deepEqual(readdirSync(dir), ["member.restoring"]);

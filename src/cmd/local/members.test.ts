@@ -14,10 +14,10 @@ const fatal: Error[] = [];
 const start = (options: Partial<LocalClusterOptions> & { members: number }): Promise<LocalCluster> =>
   startLocalCluster({ logger: silentLogger, onFatal: (error) => fatal.push(error), ...options });
 
-async function call<Answer>(endpoint: string, path: string, request: object): Promise<Answer> {
-  const answer = await fetch(`${endpoint}/v3/${path}`, { method: "POST", body: JSON.stringify(request) });
-  assert.equal(answer.status, 200);
-  return (await answer.json()) as Answer;
+async function call<Body>(endpoint: string, path: string, request: object): Promise<Body> {
+  const response = await fetch(`${endpoint}/v3/${path}`, { method: "POST", body: JSON.stringify(request) });
+  assert.equal(response.status, 200);
+  return (await response.json()) as Body;
 }
 
 const namesIn = ({ servers }: LocalCluster): string[] =>

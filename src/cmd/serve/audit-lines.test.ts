@@ -38,15 +38,15 @@ describe("audit log lookup", () => {
       }
       writeFileSync(join(dir, name), `${lines.join("\n")}\n`);
     }
-    const asked = [
+    const requested = [
       1,
       2,
       revision,
       revision + 1,
       ...Array.from({ length: 150 }, () => random.below(revision)),
     ];
-    const found = currentLines([await auditLinesAt(path, asked)]);
-    const wanted = [...new Set(asked)].flatMap((each) => byRevision.get(each) ?? []);
+    const found = currentLines([await auditLinesAt(path, requested)]);
+    const wanted = [...new Set(requested)].flatMap((each) => byRevision.get(each) ?? []);
     assert.deepEqual(found.toSorted(), wanted.toSorted(), `seed ${seed}`);
   });
 

@@ -14,28 +14,28 @@ describe("--backup-to", () => {
       [["--backup-delay=-1s"], "--backup-delay must not be negative (set to -1s)"],
       [["--backup-snapshot-interval=0s"], "--backup-snapshot-interval must be >0 (set to 0s)"],
     ];
-    for (const [args, words] of wrong) assert.equal((await refusal({ args })).error, words);
+    for (const [args, input] of wrong) assert.equal((await refusal({ args })).error, input);
   });
 
   it("detects a target inside the data directory", () => {
-    const places = {
+    const targets = {
       "/data/backups": true,
       "/data": true,
       "/data2": false,
       "/": false,
       "s3://data/x": false,
     };
-    for (const [backupTo, isInside] of Object.entries(places)) {
+    for (const [backupTo, isInside] of Object.entries(targets)) {
       assert.equal(isInDataDir({ backupTo, dataDir: "/data" }), isInside, backupTo);
     }
     assert.equal(isInDataDir({ backupTo: "n1.etcd/backups", dataDir: "./n1.etcd" }), true);
   });
 
   it("fails startup for an invalid target", async () => {
-    for (const place of ["ftp://host/folder", "s3:/bucket/folder"]) {
-      const config = configFromObject({ backupTo: place });
+    for (const target of ["ftp://host/folder", "s3:/bucket/folder"]) {
+      const config = configFromObject({ backupTo: target });
       await assert.rejects(openBackups(config), {
-        message: new RegExp(`^invalid backup target "${place}"`),
+        message: new RegExp(`^invalid backup target "${target}"`),
       });
     }
   });

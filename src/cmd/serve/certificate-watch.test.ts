@@ -42,12 +42,12 @@ it("warns daily about certificates that expire within 30 days, until they are re
   const metrics = new Metrics();
   const identity = await TlsIdentity.open(settings, silentLogger);
   const watch = new CertificateWatch({ identities: [identity], clock, logger, metrics });
-  const told = () => logger.lines.map(({ fields }) => `${fields["subject"]} ${fields["days-left"]}`);
+  const warnings = () => logger.lines.map(({ fields }) => `${fields["subject"]} ${fields["days-left"]}`);
   const shown = () =>
     [...metrics.expose().matchAll(/^etclite_certificate_days_left\{.*subject="CN=(\w+)".*\} (\S+)$/gm)]
       .map(([, name, days]) => `${name} ${Math.floor(Number(days))}`)
       .toSorted();
-  assert.deepEqual(told(), ["CN=server 20"]);
+  assert.deepEqual(warnings(), ["CN=server 20"]);
   assert.deepEqual(shown(), ["authority 33", "caller 400", "server 20"]);
 
   /** Polls until the condition holds, because reloading the files uses real I/O. */
@@ -58,15 +58,15 @@ it("warns daily about certificates that expire within 30 days, until they are re
       await new Promise((later) => setImmediate(later));
     }
   };
-  await pass(dayMs, () => told().length > 1);
-  assert.deepEqual(told(), ["CN=server 20", "CN=server 19"]);
-  await pass(3 * dayMs, () => told().length > 3);
-  assert.deepEqual(told().slice(2).toSorted(), ["CN=authority 29", "CN=server 16"]);
+  await pass(dayMs, () => warnings().length > 1);
+  assert.deepEqual(warnings(), ["CN=server 20", "CN=server 19"]);
+  await pass(3 * dayMs, () => warnings().length > 3);
+  assert.deepEqual(warnings().slice(2).toSorted(), ["CN=authority 29", "CN=server 16"]);
 
   await dir.putPair("server", await authority.issue({ commonName: "renewed", ...host, untilDays: 90.5 }));
   await pass(0, () => shown().includes("renewed 86"));
-  await pass(dayMs, () => told().length > 4);
-  assert.deepEqual(told().slice(4), ["CN=authority 28"]);
+  await pass(dayMs, () => warnings().length > 4);
+  assert.deepEqual(warnings().slice(4), ["CN=authority 28"]);
   watch.stop();
 });
 

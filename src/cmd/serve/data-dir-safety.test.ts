@@ -23,7 +23,7 @@ import { isLostData } from "../../server/members/auto/lost-data.ts";
 import { initialMembers } from "../../server/members/initial-members.ts";
 import { createWal } from "../../utl/data-dir/create-wal.ts";
 import { databaseIn, isEtcdMember } from "../../utl/data-dir/etcd-guard-file.ts";
-import { etcdMetadata, makeEtcdDir } from "../../utl/data-dir/testing/etcd-folder.ts";
+import { createEtcdDir, etcdMetadata } from "../../utl/data-dir/testing/etcd-dir.ts";
 import { runUtl } from "../../utl/main.ts";
 import { verifyWal } from "../../wal/verify.ts";
 import { type DataDir, openData } from "./open-data.ts";
@@ -55,7 +55,7 @@ async function mustUtl(...args: string[]): Promise<void> {
 
 let etcdDir: Promise<string> | undefined;
 /** An etcd data directory at revision 3. */
-const etcd = (): Promise<string> => (etcdDir ??= makeEtcdDir(join(root, "etcd")));
+const etcd = (): Promise<string> => (etcdDir ??= createEtcdDir(join(root, "etcd")));
 const restoreArgs = async () => [
   "snapshot",
   "restore",

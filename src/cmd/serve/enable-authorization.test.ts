@@ -139,13 +139,13 @@ describe("a root user without a password", () => {
     const root = { name: "root", hashedPassword: "", options: { noPassword: true } };
     test.server.propose({ ...proposalOf(authUserAdd, root), caller: undefined }, () => {});
     await test.run();
-    const place = { isTerminal: false, file: "", given: "chosen" };
-    const refused = assert.rejects(
-      enableAuthorization(test.server, silentLogger, place),
+    const target = { isTerminal: false, file: "", given: "chosen" };
+    const rejected = assert.rejects(
+      enableAuthorization(test.server, silentLogger, target),
       /^ConfigError: --enable-authorization: the user root has no password, .*user delete root/,
     );
     await test.run();
-    await refused;
+    await rejected;
   });
 
   it("is allowed with client certificates or externally issued tokens", async () => {

@@ -16,11 +16,11 @@ import { after, describe, it } from "node:test";
 import { configFromObject } from "../../config/from-object.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { DirInUseError } from "../../runtime/dir-lock.ts";
-import { makeEtcdDir } from "../../utl/data-dir/testing/etcd-folder.ts";
+import { createEtcdDir } from "../../utl/data-dir/testing/etcd-dir.ts";
 import { type DataDir, openData } from "./open-data.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-data-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const root = mkdtempSync(join(tmpdir(), "etclite-data-"));
+after(() => rmSync(root, { recursive: true, force: true }));
 
 const open = (dataDir: string): Promise<DataDir> => openData(configFromObject({ dataDir }), silentLogger);
 
@@ -30,35 +30,35 @@ async function close(data: DataDir): Promise<void> {
 }
 
 describe("a data directory", () => {
-  const notice = (dir: string): string => join(dir, "member", "snap", "db");
+  const guardFile = (dir: string): string => join(dir, "member", "snap", "db");
 
   it("gets an etcd guard file, which is restored if missing or corrupt", async () => {
-    const dir = join(folder, "new");
+    const dir = join(root, "new");
     await close(await open(dir));
-    const text = readFileSync(notice(dir), "utf8");
+    const text = readFileSync(guardFile(dir), "utf8");
     assert.match(text, /etclite utl export --to-etcd/);
     rmSync(join(dir, "member", "snap"), { recursive: true });
     await close(await open(dir));
-    assert.equal(readFileSync(notice(dir), "utf8"), text);
+    assert.equal(readFileSync(guardFile(dir), "utf8"), text);
     assert.deepEqual(readdirSync(join(dir, "member", "snap")), ["db"]);
-    writeFileSync(notice(dir), `t${text.slice(1)}`); // a corrupt guard file must not prevent startup
+    writeFileSync(guardFile(dir), `t${text.slice(1)}`); // a corrupt guard file must not prevent startup
     await close(await open(dir));
-    assert.equal(readFileSync(notice(dir), "utf8"), text);
+    assert.equal(readFileSync(guardFile(dir), "utf8"), text);
   });
 
   it("written by etcd is converted by only one of two concurrent servers", async () => {
-    const dir = await makeEtcdDir(join(folder, "two"));
+    const dir = await createEtcdDir(join(root, "two"));
     const both = await Promise.allSettled([open(dir), open(dir)]);
     const [opened] = both.filter((one) => one.status === "fulfilled");
-    const [refused] = both.filter((one) => one.status === "rejected");
-    assert.ok(refused?.reason instanceof DirInUseError);
+    const [rejected] = both.filter((one) => one.status === "rejected");
+    assert.ok(rejected?.reason instanceof DirInUseError);
     assert.equal(Number(opened?.value.stores.current.position.revision), 3);
     await close(opened!.value);
   });
 
   it("written by etcd is rejected while the database's disk is not mounted", async () => {
-    const dir = await makeEtcdDir(join(folder, "unmounted"));
-    const [snap, disk] = [join(dir, "member", "snap"), join(folder, "away")];
+    const dir = await createEtcdDir(join(root, "unmounted"));
+    const [snap, disk] = [join(dir, "member", "snap"), join(root, "away")];
     renameSync(snap, disk);
     mkdirSync(snap);
     await assert.rejects(open(dir), /wal contains an etcd WAL, but its database, .*snap.db, is missing/);
@@ -70,7 +70,7 @@ describe("a data directory", () => {
   });
 
   it("puts the WAL behind a member/wal symlink unless a WAL already exists", async () => {
-    const [dir, disk] = [join(folder, "linked"), join(folder, "disk")];
+    const [dir, disk] = [join(root, "linked"), join(root, "disk")];
     mkdirSync(join(dir, "member"), { recursive: true });
     mkdirSync(disk);
     symlinkSync(disk, join(dir, "member", "wal"), "junction");

@@ -95,8 +95,8 @@ describe("a server that was removed from its cluster", () => {
         method: "POST",
         body: '{"create_request":{"key":"YQ=="}}',
       });
-      const answers = watch.body!.getReader();
-      assert.match(new TextDecoder().decode((await answers.read()).value), /"created":true/);
+      const responses = watch.body!.getReader();
+      assert.match(new TextDecoder().decode((await responses.read()).value), /"created":true/);
       running.server.wasRemoved();
       await eventually("the client port is closed", () =>
         fetch(`${address}/health`).then(
@@ -108,7 +108,7 @@ describe("a server that was removed from its cluster", () => {
       await eventually("onRemoved is called", () => hasEnded);
       // The watch stays open until this point.
       await running.stop();
-      await answers.read().catch(() => {});
+      await responses.read().catch(() => {});
     } finally {
       await running.stop();
       data.release();

@@ -29,7 +29,7 @@ export interface Reached {
    * The recovery point reached. `atMs` is when the member applied its last entry, accurate to about one
    * second.
    */
-  readonly moment: RecoveryPoint;
+  readonly point: RecoveryPoint;
   /** The first data request after the recovery point. Undefined if the backup is not known to contain one. */
   readonly next: NextRequest | undefined;
   /** Why the following entries are unknown: a file is corrupt or missing. */
@@ -91,7 +91,7 @@ export async function applyEntries(
         if (remaining.length < between.length) reached = { ...positionOf(replay), atMs: recoveryPoint.atMs };
         isGoalReached ||= remaining.length > 0;
         const text = firstChange(remaining);
-        if (text !== undefined) return { moment: reached, next: { text, atMs: recoveryPoint.atMs } };
+        if (text !== undefined) return { point: reached, next: { text, atMs: recoveryPoint.atMs } };
         between = [];
       }
       if (!isGoalReached && replay.position.appliedIndex < file.index) {
@@ -113,11 +113,11 @@ export async function applyEntries(
       throw error;
     const { revision } = replay.position;
     if (isGoalReached || (goal.revision !== undefined && revision >= goal.revision)) {
-      return { moment: reached, next: undefined, problem: error.message };
+      return { point: reached, next: undefined, problem: error.message };
     }
     throw new Error(`${error.message}; --to-revision ${revision} restores what is before it`);
   }
-  return { moment: reached, next: undefined };
+  return { point: reached, next: undefined };
 }
 
 function positionOf({ position }: Replay): Pick<RecoveryPoint, "index" | "revision"> {

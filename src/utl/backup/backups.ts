@@ -121,8 +121,17 @@ function toJson({ histories, timelines }: Catalog): object {
       })),
     ),
     branches: [...timelines.values()].map(({ id, info, parent, bytes }) => {
-      const { clusterId, memberId, memberName, host, beginMs } = info ?? {};
-      return { id, clusterId, memberId, memberName, host, beginMs, parent: linkToJson(parent), bytes };
+      const { clusterId, memberId, memberName, host, beginMs: startMs } = info ?? {};
+      return {
+        id,
+        clusterId,
+        memberId,
+        memberName,
+        host,
+        beginMs: startMs,
+        parent: linkToJson(parent),
+        bytes,
+      };
     }),
   };
 }

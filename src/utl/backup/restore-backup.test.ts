@@ -62,7 +62,7 @@ async function restore(
 }
 
 /** Proposes a random request of any replicated kind. */
-async function doSomething(server: BackedUpServer, random: Prng, step: number): Promise<void> {
+async function proposeRandom(server: BackedUpServer, random: Prng, step: number): Promise<void> {
   const key = bytesOf(`key ${random.below(30)}`);
   const value = bytesOf(`value ${step}`);
   const lease = BigInt(1 + random.below(5));
@@ -124,7 +124,7 @@ describe("a restore from a backup", () => {
     const server = await BackedUpServer.start();
     await server.snapshot();
     for (let step = 1; step <= 200; step++) {
-      await doSomething(server, random, step);
+      await proposeRandom(server, random, step);
       if (step === 100) {
         await enableAuth(server);
       }
@@ -145,7 +145,7 @@ describe("a restore from a backup", () => {
       assert.deepEqual(found, { revision, hash, compactRevision, keys, rows }, `seed ${seed}, ${what}`);
     };
     sameAs(latest.state, states.at(-1)!, "newest");
-    assert.deepEqual([latest.moment.index, latest.next], [last.index, undefined]);
+    assert.deepEqual([latest.point.index, latest.next], [last.index, undefined]);
 
     // With the latest snapshot corrupt, the previous one and more entries give the same state.
     const [first, second] = [...target.files.keys()].filter((name) => name.includes("snapshot-")).sort();
@@ -191,8 +191,8 @@ describe("a restore from a backup", () => {
     await server.propose(requestKinds.put, encode(PutRequestSchema, { key, value: key }));
     server.second();
     await server.endFile();
-    const { state, moment, next } = await restore(server.target, { goal: { revision: 2 as Revision } });
-    assert.deepEqual({ ...state, index: moment.index }, wanted);
+    const { state, point, next } = await restore(server.target, { goal: { revision: 2 as Revision } });
+    assert.deepEqual({ ...state, index: point.index }, wanted);
     assert.equal(next?.text, 'delete_range:<key:"a">');
   });
 

@@ -72,7 +72,7 @@ export async function restoreBackup(options: BackupRestoreOptions, logger: Logge
       const reached = await applyEntries(target, plan, snapshot, goal, replay);
       await replay.finish();
       // Members with different data must not become one cluster.
-      const { index, revision } = reached.moment;
+      const { index, revision } = reached.point;
       const bumpRevision = bumpBeyond(catalog, revision, options.bumpRevision);
       const data = `entry ${index} revision ${revision + bumpRevision}`;
       filled = await finalizeBackend(backend, createCluster(data), bumpRevision);

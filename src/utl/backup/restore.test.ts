@@ -22,12 +22,12 @@ import { requestKinds } from "../../requests/all-kinds.ts";
 import { runUtl } from "../main.ts";
 import { BackedUpServer } from "./testing/backed-up-server.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-backups-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const root = mkdtempSync(join(tmpdir(), "etclite-backups-"));
+after(() => rmSync(root, { recursive: true, force: true }));
 
-async function utl(...words: string[]): Promise<{ status: number; out: string; err: string }> {
+async function utl(...argv: string[]): Promise<{ status: number; out: string; err: string }> {
   let [out, err] = ["", ""];
-  const status = await runUtl(words, {
+  const status = await runUtl(argv, {
     out: (text: string) => {
       out += text;
     },
@@ -42,7 +42,7 @@ const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 const lastLine = (text: string) => text.trimEnd().split("\n").at(-1);
 
 /** Creates a backup that puts two keys in the first two seconds and deletes all keys in the fourth. */
-async function makeBackups(dir: string): Promise<void> {
+async function createBackups(dir: string): Promise<void> {
   const server = await BackedUpServer.start();
   const put = (key: string) =>
     server.propose(requestKinds.put, encode(PutRequestSchema, { key: bytesOf(key), value: bytesOf("1") }));
@@ -68,13 +68,13 @@ async function makeBackups(dir: string): Promise<void> {
 }
 
 describe("etclite utl restore", () => {
-  const from = join(folder, "backups");
-  before(() => makeBackups(from));
+  const from = join(root, "backups");
+  before(() => createBackups(from));
 
   let dirs = 0;
-  const restore = async (...words: string[]) => {
-    const dir = join(folder, `data-${dirs++}`);
-    return { dir, ...(await utl("restore", "--from", from, "--data-dir", dir, ...words)) };
+  const restore = async (...argv: string[]) => {
+    const dir = join(root, `data-${dirs++}`);
+    return { dir, ...(await utl("restore", "--from", from, "--data-dir", dir, ...argv)) };
   };
 
   it("restores to just before a deletion and reports the first omitted request", async () => {
@@ -127,23 +127,23 @@ describe("etclite utl restore", () => {
   });
 
   it("reports what is wrong, and leaves no data behind", async () => {
-    const refuses = async (expected: RegExp, ...words: string[]) => {
-      const { status, err, dir } = await restore(...words);
+    const rejects = async (expected: RegExp, ...argv: string[]) => {
+      const { status, err, dir } = await restore(...argv);
       assert.equal(status, 1);
       assert.match(lastLine(err)!, expected);
       const remaining = existsSync(dir) ? readdirSync(dir, { recursive: true, encoding: "utf8" }) : [];
       assert.match(remaining.sort().join(), /^(member\.restoring,member\.restoring.lock)?$/);
     };
-    await refuses(/mutually exclusive/, "--to-revision", "2", "--to-time", "2026-12-23");
-    await refuses(/"yesterday" is not a time as/, "--to-time", "yesterday");
-    await refuses(/begins at 2026-12-23T12:00:00\.000Z/, "--to-time", "2026-12-23T11:59:59Z");
-    await refuses(/revision 9 is not in the backup, which has revisions 1 to 4/, "--to-revision", "9");
-    await refuses(/has no timeline x/, "--timeline", "x");
-    await refuses(/has no timeline y/, "--branch", "y");
-    await refuses(/couldn't find local name "c"/, "--name", "c");
-    await refuses(/nothing|no snapshot/, "--from", join(folder, "none"));
-    writeFileSync(join(folder, "one.db"), "");
-    await refuses(/one\.db is a file: `etclite utl snapshot restore`/, "--from", join(folder, "one.db"));
+    await rejects(/mutually exclusive/, "--to-revision", "2", "--to-time", "2026-12-23");
+    await rejects(/"yesterday" is not a time as/, "--to-time", "yesterday");
+    await rejects(/begins at 2026-12-23T12:00:00\.000Z/, "--to-time", "2026-12-23T11:59:59Z");
+    await rejects(/revision 9 is not in the backup, which has revisions 1 to 4/, "--to-revision", "9");
+    await rejects(/has no timeline x/, "--timeline", "x");
+    await rejects(/has no timeline y/, "--branch", "y");
+    await rejects(/couldn't find local name "c"/, "--name", "c");
+    await rejects(/nothing|no snapshot/, "--from", join(root, "none"));
+    writeFileSync(join(root, "one.db"), "");
+    await rejects(/one\.db is a file: `etclite utl snapshot restore`/, "--from", join(root, "one.db"));
   });
 
   it("restores up to a corrupt file and names the last restorable revision", async () => {
@@ -153,8 +153,8 @@ describe("etclite utl restore", () => {
       .sort()
       .at(-1)!;
     const path = join(branch, last);
-    const whole = readFileSync(path);
-    writeFileSync(path, whole.subarray(0, whole.length >> 1));
+    const intact = readFileSync(path);
+    writeFileSync(path, intact.subarray(0, intact.length >> 1));
     try {
       const latest = await restore();
       assert.equal(latest.status, 1);
@@ -163,7 +163,7 @@ describe("etclite utl restore", () => {
       assert.equal(status, 0, err);
       assert.match(out, /T12:00:02\.000Z, revision 3 .*\nIt is not known what came next: .*corrupt/);
     } finally {
-      writeFileSync(path, whole);
+      writeFileSync(path, intact);
     }
   });
 
@@ -171,7 +171,7 @@ describe("etclite utl restore", () => {
     const branch = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!);
     const names = readdirSync(branch).filter((name) => name.startsWith("entries"));
     const [first, last] = names.sort().map((name) => join(branch, name)) as [string, string];
-    renameSync(first, join(folder, "lost"));
+    renameSync(first, join(root, "lost"));
     try {
       const missing = `entries \\d+ to \\d+ are missing before .*/${basename(last)}`;
       const verified = await utl("backups", "--from", from, "--verify");
@@ -186,34 +186,34 @@ describe("etclite utl restore", () => {
       assert.equal(status, 0, err);
       assert.match(out, new RegExp(`, revision 1 .*\nIt is not known what came next: ${missing}\n`));
     } finally {
-      renameSync(join(folder, "lost"), first);
+      renameSync(join(root, "lost"), first);
     }
   });
 
   it("fails verification if the snapshot is gone, or if there is no backup", async () => {
     const timeline = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!);
     const snapshot = join(timeline, readdirSync(timeline).find((name) => name.startsWith("snapshot"))!);
-    renameSync(snapshot, join(folder, "lost"));
+    renameSync(snapshot, join(root, "lost"));
     try {
-      for (const target of [from, join(folder, "none")]) {
+      for (const target of [from, join(root, "none")]) {
         const { status, err } = await utl("backups", "--from", target, "--verify");
         assert.equal(status, 1);
         assert.match(err, /^Incomplete: .* has no snapshot/);
       }
     } finally {
-      renameSync(join(folder, "lost"), snapshot);
+      renameSync(join(root, "lost"), snapshot);
     }
   });
 
   it("fails verification if a timeline's metadata is missing", async () => {
     const metadata = join(from, readdirSync(from).find((name) => name.startsWith("2026"))!, "branch.json");
-    renameSync(metadata, join(folder, "lost"));
+    renameSync(metadata, join(root, "lost"));
     try {
       const { status, err } = await utl("backups", "--from", from, "--verify");
       assert.equal(status, 1);
       assert.match(err, /^Incomplete: .*branch\.json is missing/);
     } finally {
-      renameSync(join(folder, "lost"), metadata);
+      renameSync(join(root, "lost"), metadata);
     }
   });
 

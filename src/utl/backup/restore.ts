@@ -68,13 +68,9 @@ function goalOf(revision: bigint, time: string): Goal {
   throw new Error(`--to-time ${JSON.stringify(time)} is not ${timeWords}`);
 }
 
-function textOf(
-  { moment, next, problem, plan, revision }: Restored,
-  dataDir: string,
-  { atMs }: Goal,
-): string {
+function textOf({ point, next, problem, plan, revision }: Restored, dataDir: string, { atMs }: Goal): string {
   const lines = [
-    `${dataDir} is as the cluster was at ${timeText(moment)}, revision ${moment.revision} (timeline ${plan.history.tip.id}).`,
+    `${dataDir} is as the cluster was at ${timeText(point)}, revision ${point.revision} (timeline ${plan.history.tip.id}).`,
   ];
   if (problem !== undefined) lines.push(`It is not known what came next: ${problem}`);
   else if (next === undefined) lines.push("The backup has no later change of data.");
@@ -82,7 +78,7 @@ function textOf(
   if (atMs !== undefined && atMs > systemClock.wallMs()) {
     lines.push(`${timeText({ atMs })} is in the future: a local time is written without the Z.`);
   }
-  if (revision > moment.revision) {
+  if (revision > point.revision) {
     lines.push(`Revisions go on after ${revision}, so that programs that watch read everything anew.`);
   }
   return `${lines.join("\n")}\n`;

@@ -24,10 +24,10 @@ import { openWal } from "../../wal/open.ts";
 import { adoptEtcdDataDir } from "./adopt-etcd.ts";
 import { resolveDataPaths } from "./data-paths.ts";
 import { isEtcdMember } from "./etcd-guard-file.ts";
-import { etcdMetadata, makeEtcdDir } from "./testing/etcd-folder.ts";
+import { createEtcdDir, etcdMetadata } from "./testing/etcd-dir.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-adopt-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const root = mkdtempSync(join(tmpdir(), "etclite-adopt-"));
+after(() => rmSync(root, { recursive: true, force: true }));
 const logger = silentLogger;
 /** In milliseconds. Each test performs many fsyncs. */
 const timeout = 60_000;
@@ -35,10 +35,10 @@ const timeout = 60_000;
 /** The Raft snapshot file that records the database's position. */
 const raftSnapshot = "0000000000000002-0000000000000005.snap";
 
-const etcdDir = (name: string): Promise<string> => makeEtcdDir(join(folder, name));
+const etcdDir = (name: string): Promise<string> => createEtcdDir(join(root, name));
 
 /** Asserts that the directory was converted completely and has the guard file. */
-async function assertOurs(dir: string, walDir?: string): Promise<void> {
+async function assertConverted(dir: string, walDir?: string): Promise<void> {
   const { stores, log } = await resolveDataPaths(dir, walDir);
   const backend = await openBackend({ kind: "sqlite", dir: join(stores, "store") });
   assert.equal(Number(backend.position.appliedIndex), 5);
@@ -71,9 +71,9 @@ describe("an etcd data directory", () => {
     await adoptEtcdDataDir(dir, undefined, logger);
     assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["log", "snap", "store", "wal"]);
     assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [raftSnapshot, "db", "db.etcd"]);
-    await assertOurs(dir);
+    await assertConverted(dir);
     await adoptEtcdDataDir(dir, undefined, logger); // a second call changes nothing
-    await assertOurs(dir);
+    await assertConverted(dir);
     // Follow the rollback instructions in the guard file.
     for (const name of ["store", "log"]) rmSync(join(dir, "member", name), { recursive: true });
     renameSync(`${databaseOf(dir)}.etcd`, databaseOf(dir));
@@ -82,11 +82,11 @@ describe("an etcd data directory", () => {
 
   it("keeps its WAL in --wal-dir", { timeout }, async () => {
     const dir = await etcdDir("apart");
-    const walDir = join(folder, "apart-wal");
+    const walDir = join(root, "apart-wal");
     renameSync(join(dir, "member", "wal"), walDir);
     const before = filesIn(walDir);
     await adoptEtcdDataDir(dir, walDir, logger);
-    await assertOurs(dir, walDir);
+    await assertConverted(dir, walDir);
     const after = filesIn(walDir);
     for (const [name, bytes] of before) assert.equal(after.get(name), bytes);
     assert.deepEqual(readdirSync(join(dir, "member")).sort(), ["snap", "store"]);
@@ -94,7 +94,7 @@ describe("an etcd data directory", () => {
 
   it("keeps the backend and the WAL on their symlinked disks", { timeout }, async () => {
     const dir = await etcdDir("linked");
-    const disk = join(folder, "disk");
+    const disk = join(root, "disk");
     for (const [name, to] of [
       ["member/wal", "log"],
       ["member/snap", "database"],
@@ -106,7 +106,7 @@ describe("an etcd data directory", () => {
       symlinkSync(join(disk, to), join(dir, name), "junction");
     }
     await adoptEtcdDataDir(dir, undefined, logger);
-    await assertOurs(dir);
+    await assertConverted(dir);
     assert.ok(existsSync(join(disk, "database", "etclite", "store", "store.db")));
     assert.equal(readdirSync(join(disk, "log", "etclite")).length, 1);
     assert.deepEqual(readdirSync(join(disk, "member")).sort(), ["snap", "wal"]);
@@ -119,7 +119,7 @@ describe("an etcd data directory", () => {
     const before = filesIn(made);
     const ends = new Set<string>();
     for (let changes = 0, done = false; !done; changes++) {
-      const dir = join(folder, `stopped-${changes}`);
+      const dir = join(root, `stopped-${changes}`);
       cpSync(made, dir, { recursive: true });
       const restart = stopDiskAfter(changes);
       done = await adoptEtcdDataDir(dir, undefined, logger).then(
@@ -134,7 +134,7 @@ describe("an etcd data directory", () => {
         ends.add("etcd's");
       } else ends.add(done ? "done" : "ours");
       await adoptEtcdDataDir(dir, undefined, logger);
-      await assertOurs(dir);
+      await assertConverted(dir);
       assert.deepEqual(readdirSync(join(dir, "member", "snap")).sort(), [raftSnapshot, "db", "db.etcd"]);
       rmSync(dir, { recursive: true });
     }
@@ -164,14 +164,14 @@ describe("an etcd data directory", () => {
       Object.assign(nodeDisk, { remove, syncDir });
     }
     assert.deepEqual(found?.sort(), ["snap", "wal"]);
-    await assertOurs(dir);
+    await assertConverted(dir);
   });
 
   it("is converted again without overwriting an earlier preserved database", { timeout }, async () => {
     const dir = await etcdDir("twice");
     writeFileSync(`${databaseOf(dir)}.etcd`, "earlier");
     await adoptEtcdDataDir(dir, undefined, logger);
-    await assertOurs(dir);
+    await assertConverted(dir);
     assert.equal(readFileSync(`${databaseOf(dir)}.etcd`, "latin1"), "earlier");
     assert.ok(existsSync(`${databaseOf(dir)}.etcd.2`));
   });
@@ -194,7 +194,7 @@ describe("an etcd data directory", () => {
   });
 
   it("has its database moved aside if etcd never became a member", async () => {
-    const dir = join(folder, "unused");
+    const dir = join(root, "unused");
     const member = join(dir, "member");
     mkdirSync(join(member, "snap"), { recursive: true });
     const row = { key: Buffer.from("storageVersion"), value: Buffer.from("3.6.0") };
@@ -211,7 +211,7 @@ describe("an etcd data directory", () => {
   });
 
   it("has its database moved aside if etcd was killed while creating it", async () => {
-    const dir = join(folder, "empty");
+    const dir = join(root, "empty");
     mkdirSync(join(dir, "member", "snap"), { recursive: true });
     writeFileSync(databaseOf(dir), "");
     await adoptEtcdDataDir(dir, undefined, logger);
@@ -229,7 +229,7 @@ describe("an etcd data directory", () => {
     assert.deepEqual(readdirSync(member).sort(), ["snap", "store", "wal"]);
     // An etcd that failed at startup left no data to conflict with. etclite's WAL may be in a separate
     // directory.
-    const walDir = join(folder, "mixed-wal");
+    const walDir = join(root, "mixed-wal");
     renameSync(join(member, "wal"), walDir);
     writeFileSync(databaseOf(dir), databaseBytes([{ name: "meta", rows: [] }]));
     await adoptEtcdDataDir(dir, walDir, logger);
@@ -246,10 +246,10 @@ function stopDiskAfter(changes: number): () => void {
   const real = { ...nodeDisk };
   let left = changes;
   for (const [name, call] of Object.entries(real)) {
-    const counted = async (...words: unknown[]): Promise<unknown> => {
-      if (name !== "list" && words[1] !== "read") left--;
+    const counted = async (...argv: unknown[]): Promise<unknown> => {
+      if (name !== "list" && argv[1] !== "read") left--;
       if (left < 0) throw new Error("stopped");
-      return (call as (...words: unknown[]) => Promise<unknown>)(...words);
+      return (call as (...argv: unknown[]) => Promise<unknown>)(...argv);
     };
     Object.assign(nodeDisk, { [name]: counted });
   }

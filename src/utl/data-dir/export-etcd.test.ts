@@ -10,7 +10,7 @@ import { emptyConfState } from "../../lib/raft-entry.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { createWal } from "./create-wal.ts";
 import { exportToEtcd } from "./export-etcd.ts";
-import { etcdMetadata } from "./testing/etcd-folder.ts";
+import { etcdMetadata } from "./testing/etcd-dir.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "etclite-export-"));
 after(() => rmSync(dir, { recursive: true, force: true }));

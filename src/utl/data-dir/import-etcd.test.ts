@@ -216,14 +216,14 @@ describe("importing an older etcd database", () => {
     assert.deepEqual(found, { ...none, position: [0, 0, 1], entries: [1, 2, 3] });
   });
 
-  const founders = [add(0x2a, "http://a"), add(0x2b, "http://b")];
+  const initialMembers = [add(0x2a, "http://a"), add(0x2b, "http://b")];
   const ofVersion = (version: string, index: number) => ({
     cluster: { clusterVersion: version },
     meta: consistentIndex(index),
   });
 
   it("rejects a cluster that may still have etcd 3.4 members", { timeout }, async () => {
-    const entries = logOf(1, ...founders, nothing);
+    const entries = logOf(1, ...initialMembers, nothing);
     const old = await oldEtcd("old", { rows: ofVersion("3.4.0", 2), entries });
     await assert.rejects(imported("old", old), /etcd 3\.4 members, .*upgrade all members to etcd 3\.5 first/);
     for (const version of ["3.5.0", "3.0.0"])
@@ -233,10 +233,10 @@ describe("importing an older etcd database", () => {
   it("accepts etcd 3.4 data of a single member or a restored snapshot", {
     timeout,
   }, async () => {
-    const alone = { rows: ofVersion("3.4.0", 2), entries: logOf(1, founders[0]!, nothing) };
-    await imported("alone", await oldEtcd("alone", alone));
+    const single = { rows: ofVersion("3.4.0", 2), entries: logOf(1, initialMembers[0]!, nothing) };
+    await imported("alone", await oldEtcd("alone", single));
     // A snapshot does not reveal the version of the new cluster's members.
-    const restored = { rows: ofVersion("3.4.0", 2), entries: logOf(1, ...founders) };
+    const restored = { rows: ofVersion("3.4.0", 2), entries: logOf(1, ...initialMembers) };
     await imported("restored-old", await oldEtcd("restored-old", restored));
   });
 });

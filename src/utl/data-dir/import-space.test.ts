@@ -8,10 +8,10 @@ import { DatabaseFile } from "../../bbolt/database-file.ts";
 import { nodeDisk } from "../../runtime/disk.ts";
 import { createBackendFromFile } from "./create-backend.ts";
 import { checkDiskSpaceForImport, storeBytes } from "./import-space.ts";
-import { makeEtcdDir } from "./testing/etcd-folder.ts";
+import { createEtcdDir } from "./testing/etcd-dir.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-room-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const root = mkdtempSync(join(tmpdir(), "etclite-room-"));
+after(() => rmSync(root, { recursive: true, force: true }));
 
 /** Key counts, and key and value sizes in bytes. */
 const shapes = [
@@ -25,7 +25,7 @@ const shapes = [
 async function databaseOf({ count, key, value }: (typeof shapes)[number]): Promise<string> {
   const history = new HistoryMaker();
   for (let i = 0; i < count; i++) history.put(String(i).padStart(key, "k"), "v".repeat(value));
-  const dir = await makeEtcdDir(join(folder, `${key}-${value}`), history);
+  const dir = await createEtcdDir(join(root, `${key}-${value}`), history);
   return join(dir, "member", "snap", "db");
 }
 
@@ -35,7 +35,7 @@ describe("the disk space estimate for an import", () => {
       const path = await databaseOf(shape);
       const file = await DatabaseFile.open(nodeDisk, path);
       const expected = await storeBytes(file);
-      const dir = join(folder, "store");
+      const dir = join(root, "store");
       await createBackendFromFile(dir, file, {});
       const taken = statSync(join(dir, "store.db")).size;
       const sizes = JSON.stringify({ shape, expected, taken, database: file.bytes });
@@ -46,9 +46,9 @@ describe("the disk space estimate for an import", () => {
   });
 
   it("names the disk that has too little space", async () => {
-    const database = join(await makeEtcdDir(join(folder, "small")), "member", "snap", "db");
-    const [store, log] = [join(folder, "small", "store"), join(folder, "logs", "log")];
-    const where = join(folder, "small");
+    const database = join(await createEtcdDir(join(root, "small")), "member", "snap", "db");
+    const [store, log] = [join(root, "small", "store"), join(root, "logs", "log")];
+    const where = join(root, "small");
     const wanted = { database, store, log };
     const refused = checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 5_000_000 : 1e9));
     await assert.rejects(refused, {
@@ -58,7 +58,7 @@ describe("the disk space estimate for an import", () => {
     });
     await assert.rejects(
       checkDiskSpaceForImport(wanted, async (dir) => (dir === where ? 1e9 : 0)),
-      new RegExp(`are needed in ${folder}, and 0 B`),
+      new RegExp(`are needed in ${root}, and 0 B`),
     );
     await checkDiskSpaceForImport(wanted, async () => 20_000_000);
     await checkDiskSpaceForImport(wanted);

@@ -109,8 +109,8 @@ async function whenUnlocked(lock: () => Promise<DirLock>, timeoutMs: number | un
     try {
       return await lock();
     } catch (error) {
-      const isOver = timeoutMs === undefined || (timeoutMs > 0 && performance.now() - started >= timeoutMs);
-      if (!(error instanceof DirInUseError) || isOver) throw error;
+      const isDone = timeoutMs === undefined || (timeoutMs > 0 && performance.now() - started >= timeoutMs);
+      if (!(error instanceof DirInUseError) || isDone) throw error;
     }
     await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
   }

@@ -67,7 +67,7 @@ export function stateOf(store: Pick<KeyValueStore, "readMeta" | "hashByRevision"
 }
 
 /** The start time of the backup. Each step adds one second. */
-const beginMs = Date.UTC(2026, 11, 23, 12);
+const startMs = Date.UTC(2026, 11, 23, 12);
 
 export class BackedUpServer {
   readonly target = new MemoryTarget();
@@ -75,7 +75,7 @@ export class BackedUpServer {
   readonly states: (State & RecoveryPoint)[] = [];
   readonly #test: TestServer;
   readonly #wal: RecordingWal;
-  readonly #timeline = timelineId(beginMs, 1);
+  readonly #timeline = timelineId(startMs, 1);
   #writer = new EntriesWriter();
   #sent = 0;
 
@@ -97,20 +97,25 @@ export class BackedUpServer {
   /** Proposes as root. Returns the error message if the request is rejected. */
   async propose<T>(kind: RequestKind<T, unknown>, bytes: Uint8Array): Promise<string | undefined> {
     const { server } = this.#test;
-    const asked: ProposedRequest = { kind, request: kind.decode(bytes), bytes, caller: server.auth.asRoot };
+    const proposal: ProposedRequest = {
+      kind,
+      request: kind.decode(bytes),
+      bytes,
+      caller: server.auth.asRoot,
+    };
     const end = Promise.withResolvers<string | undefined>();
-    server.propose(asked, (error) => end.resolve(error?.message));
+    server.propose(proposal, (error) => end.resolve(error?.message));
     return this.#end(end.promise);
   }
 
   /** Advances the test clock until `promise` settles. */
   async #end<T>(promise: Promise<T>): Promise<T> {
-    let isOver = false;
+    let isDone = false;
     promise.finally(() => {
-      isOver = true;
+      isDone = true;
     });
     await this.#test.run();
-    while (!isOver) await this.#test.pass(50);
+    while (!isDone) await this.#test.pass(50);
     return promise;
   }
 
@@ -118,7 +123,7 @@ export class BackedUpServer {
   second(): RecoveryPoint {
     const { server } = this.#test;
     const index = server.raftStatus().appliedIndex;
-    const moment = { index, revision: server.store.revision, atMs: beginMs + this.states.length * 1000 };
+    const moment = { index, revision: server.store.revision, atMs: startMs + this.states.length * 1000 };
     this.states.push({ ...stateOf(server.store), ...moment });
     for (const entry of this.#wal.entries.slice(this.#sent, index)) this.#writer.addEntry(entry);
     if (index > this.#sent) this.#writer.addRecoveryPoint(moment);

@@ -26,16 +26,16 @@ export interface RestoreOptions extends NewMemberOptions {
 export async function restoreDataDir(options: RestoreOptions, logger: Logger): Promise<Imported> {
   const { snapshotPath, dataDir, bumpRevision } = options;
   await rejectNonEmpty(dataDir);
-  const places = {
+  const paths = {
     path: snapshotPath,
     "wal-dir": options.walDir ?? join(dataDir, "member", "log"),
     "data-dir": dataDir,
     "store-dir": join(dataDir, "member", "store"),
   };
-  logger.info("restoring snapshot", places);
+  logger.info("restoring snapshot", paths);
   let imported: Imported | undefined;
-  const local = await createMemberDir(options, logger, async (dir, makeCluster) => {
-    const cluster = makeCluster();
+  const local = await createMemberDir(options, logger, async (dir, createCluster) => {
+    const cluster = createCluster();
     const file = await openSnapshot(options);
     try {
       imported = await createBackendFromFile(dir, file, {
@@ -54,7 +54,7 @@ export async function restoreDataDir(options: RestoreOptions, logger: Logger): P
   const { revision, compactRevision, versions, ignoredBuckets } = imported!;
   if (ignoredBuckets.length > 0) logger.warn("ignored unknown buckets", { buckets: ignoredBuckets });
   const reached = { revision, "compact-revision": compactRevision, versions };
-  logger.info("restored snapshot", { ...places, ...reached, "member-id": formatId(local.id) });
+  logger.info("restored snapshot", { ...paths, ...reached, "member-id": formatId(local.id) });
   return imported!;
 }
 

@@ -15,9 +15,9 @@ export const etcdMetadata = Uint8Array.of(8, 0x2a, 16, 7);
 const twoKeys = (): HistoryMaker => new HistoryMaker().put("a", "1").put("b", "2");
 
 /** Creates and returns `dir`, with entries up to 5 applied and one more in the WAL. */
-export async function makeEtcdDir(dir: string, history = twoKeys()): Promise<string> {
-  const ours = `${dir}-ours`;
-  const member = join(ours, "member");
+export async function createEtcdDir(dir: string, history = twoKeys()): Promise<string> {
+  const etcliteDir = `${dir}-ours`;
+  const member = join(etcliteDir, "member");
   const term = 2 as Term;
   mkdirSync(member, { recursive: true });
   const backend = await openBackend({ kind: "sqlite", dir: join(member, "store") });
@@ -30,7 +30,7 @@ export async function makeEtcdDir(dir: string, history = twoKeys()): Promise<str
     entries: [{ type: EntryType.normal, term, index: 6 as RaftIndex, data: new Uint8Array(0) }],
     hardState: { term, vote: noMember, commit: 5 as RaftIndex },
   });
-  await exportToEtcd({ dataDir: ours, walDir: undefined, to: dir }, silentLogger);
-  rmSync(ours, { recursive: true });
+  await exportToEtcd({ dataDir: etcliteDir, walDir: undefined, to: dir }, silentLogger);
+  rmSync(etcliteDir, { recursive: true });
   return dir;
 }

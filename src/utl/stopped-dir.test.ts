@@ -20,15 +20,15 @@ import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.t
 import { type Entry, EntryType, emptyConfState } from "../lib/raft-entry.ts";
 import { lockDir } from "../runtime/dir-lock.ts";
 import { createWal } from "./data-dir/create-wal.ts";
-import { makeEtcdDir } from "./data-dir/testing/etcd-folder.ts";
+import { createEtcdDir } from "./data-dir/testing/etcd-dir.ts";
 import { runUtl } from "./main.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-stopped-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const root = mkdtempSync(join(tmpdir(), "etclite-stopped-"));
+after(() => rmSync(root, { recursive: true, force: true }));
 
-async function utl(...words: string[]): Promise<{ status: number; out: string; err: string }> {
+async function utl(...argv: string[]): Promise<{ status: number; out: string; err: string }> {
   const texts = { out: "", err: "" };
-  const status = await runUtl(words, {
+  const status = await runUtl(argv, {
     out: (text) => {
       texts.out += text;
     },
@@ -63,7 +63,7 @@ function fillHistory(maker: HistoryMaker): HistoryMaker {
 let made = 0;
 /** Creates the data directory of a stopped member. */
 async function stopped({ applied = 5, appliedTerm = term, confState }: Shape = {}): Promise<string> {
-  const dir = join(folder, `data-${made++}`);
+  const dir = join(root, `data-${made++}`);
   const member = join(dir, "member");
   mkdirSync(member, { recursive: true });
   const backend = await openBackend({ kind: "sqlite", dir: join(member, "store") });
@@ -200,7 +200,7 @@ describe("utl check", () => {
     lock.release();
     assert.equal(busy.status, 1);
     assert.match(busy.err, /^Error: the directory .* is in use by another server\n$/);
-    const none = await utl("check", "--data-dir", join(folder, "none"));
+    const none = await utl("check", "--data-dir", join(root, "none"));
     assert.deepEqual([none.status, none.out], [1, ""]);
     assert.match(none.err, /^Error: stat .*store\.db: no such file or directory\n$/);
     assert.match((await utl("check")).err, /^Error: required flag\(s\) "data-dir" not set\nUsage:/);
@@ -242,7 +242,7 @@ describe("utl defrag", () => {
       /^Error: Failed to defragment etcd data\[.*\] \(the directory .* in use by another server\)$/m,
     );
     assert.match((await utl("defrag")).err, /^Error: required flag\(s\) "data-dir" not set\nUsage:/);
-    const etcd = join(folder, "etcd");
+    const etcd = join(root, "etcd");
     mkdirSync(join(etcd, "member", "snap"), { recursive: true });
     writeFileSync(join(etcd, "member", "snap", "db"), "");
     assert.match((await utl("defrag", "--data-dir", etcd)).err, /holds the data of an etcd: use etcdutl/);
@@ -252,7 +252,7 @@ describe("utl defrag", () => {
 /** The UID of the service user. Any non-root UID works. */
 const ownerId = 65534;
 
-function giveAll(dir: string): void {
+function chownAll(dir: string): void {
   for (const name of ["", ...readdirSync(dir, { recursive: true, encoding: "utf8" })]) {
     chownSync(join(dir, name), ownerId, ownerId);
   }
@@ -270,32 +270,32 @@ describe("utl run as root on another user's directory", () => {
 
   it("creates no root-owned files", async () => {
     if (!isRoot) return;
-    for (const words of [["check", "--data-dir"], ["defrag", "--data-dir"], ["hashkv"]]) {
+    for (const argv of [["check", "--data-dir"], ["defrag", "--data-dir"], ["hashkv"]]) {
       const dir = await stopped();
       for (const end of ["-wal", "-shm"])
         rmSync(join(dir, "member", "store", `store.db${end}`), { force: true });
-      giveAll(dir);
-      const { status, err } = await utl(...words, dir);
+      chownAll(dir);
+      const { status, err } = await utl(...argv, dir);
       assert.equal(status, 0, err);
       assert.ok(readdirSync(join(dir, "member")).includes("lock"));
-      assert.deepEqual(filesOfRoot(dir), [], words[0]);
+      assert.deepEqual(filesOfRoot(dir), [], argv[0]);
     }
   });
 
   it("creates data directories owned by the owner of the enclosing directory", async () => {
     if (!isRoot) return;
     const existing = (name: string): string => {
-      const dir = join(folder, name);
+      const dir = join(root, name);
       mkdirSync(dir);
       chownSync(dir, ownerId, ownerId);
       return dir;
     };
     const [imported, exported, restored] = [existing("imported"), existing("exported"), existing("restored")];
-    const etcd = await makeEtcdDir(join(folder, "from-etcd"));
+    const etcd = await createEtcdDir(join(root, "from-etcd"));
     const snapshot = join(etcd, "member", "snap", "db");
-    const wal = join(folder, "restored-wal");
-    const mustRun = async (...words: string[]): Promise<void> => {
-      const { status, err } = await utl(...words);
+    const wal = join(root, "restored-wal");
+    const mustRun = async (...argv: string[]): Promise<void> => {
+      const { status, err } = await utl(...argv);
       assert.equal(status, 0, err);
     };
     await mustRun("import", "--from-etcd", etcd, "--data-dir", imported);
