@@ -1,4 +1,4 @@
-/** The checker finds what is wrong even when SQLite and every checksum are content. */
+/** `checkStore` detects inconsistencies that SQLite and the checksums miss. */
 import assert from "node:assert/strict";
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,7 +14,7 @@ import { fileName } from "./schema.ts";
 const folder = mkdtempSync(join(tmpdir(), "etclite-check-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-/** A change that no checksum sees, or that the checker has to say more about, and what it says. */
+/** Statements that corrupt the store, each with the problem that must be reported. */
 const changes: readonly { readonly sql: string; readonly finds: RegExp }[] = [
   {
     sql: "DELETE FROM milestone WHERE seq = (SELECT max(seq) FROM milestone)",

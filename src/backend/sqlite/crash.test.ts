@@ -1,4 +1,4 @@
-/** A process that is killed at any instant leaves a whole store that has everything it was told is written. */
+/** A process that is killed at any time leaves an intact store with every acknowledged write. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -16,7 +16,7 @@ import { checkStore } from "./check.ts";
 
 const crashes = Number(process.env["ETCLITE_TEST_CRASHES"] ?? 6);
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
-/** Then a new store is begun: the model gets slow. */
+/** Start a new store after this many crashes, because the model slows down as it grows. */
 const crashesPerStore = 6;
 
 const child = fileURLToPath(new URL("../testing/crash-child.ts", import.meta.url));
@@ -30,7 +30,7 @@ interface Told {
   durable: number;
 }
 
-/** Runs the child until it has been open for `lifeMs`, and has written something if `mustWrite` says so, and kills it. */
+/** Kills the child `lifeMs` after it opens the store; with `mustWrite`, not before its first write. */
 async function runAndKill(dir: string, lifeMs: number, mustWrite: boolean): Promise<Told> {
   const told: Told = { opened: -1, written: 0, durable: 0 };
   const started = spawn(process.execPath, [...launch, dir, String(seed)], {
@@ -92,7 +92,7 @@ for (let first = 0; first < crashes; first += crashesPerStore) {
     let applied = 0;
     for (let crash = first; crash < first + count; crash++) {
       try {
-        // On a busy machine all the others may end before their first write.
+        // On a busy host, all earlier runs may be killed before their first write.
         const mustWrite = applied === 0 && crash === first + count - 1;
         const lifeMs = random.below(random.pick([5, 50, 300]));
         applied = await inspect(dir, await runAndKill(dir, lifeMs, mustWrite), applied);

@@ -1,4 +1,7 @@
-/** A few bytes of what `npm run suite -- crash --only sweep` does with all: each change is reported, and never served. */
+/**
+ * A sample of the exhaustive `npm run suite -- crash --only sweep`: every corrupt byte is reported and never
+ * served.
+ */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -42,7 +45,7 @@ describe("a changed byte of a store", () => {
 
   it(`is reported in the file's header too (seed ${seed})`, { timeout: 120_000 }, async () => {
     const random = new Prng(seed);
-    // What SQLite writes there and does not look at, or only now and then.
+    // Header fields that SQLite writes but rarely or never reads.
     await sweep([18, 19, 25, 45, 47, 50, 59, 67, 72, 91, 92, 95], random);
   });
 
@@ -77,7 +80,7 @@ describe("a changed byte of a store", () => {
   });
 });
 
-/** Changes that make the number of a page in an inner page of an index that of the page after it. */
+/** Yields byte changes that make a child pointer in an interior index page equal to the next one. */
 function* doubledPages({ bytes, used }: SweptStore): Generator<readonly [offset: number, change: number]> {
   const pageSize = bytes.readUInt16BE(16);
   for (let page = pageSize; page < bytes.length; page += pageSize) {
@@ -91,5 +94,5 @@ function* doubledPages({ bytes, used }: SweptStore): Generator<readonly [offset:
   }
 }
 
-/** What SQLite writes first into an inner page of an index, or of a table without row numbers. */
+/** SQLite's page type for an interior page of an index or a WITHOUT ROWID table. */
 const innerIndexPage = 2;

@@ -1,4 +1,4 @@
-/** Damage to the files is noticed, named and never served. */
+/** Corruption is detected, reported with its location, and never served. */
 import assert from "node:assert/strict";
 import {
   copyFileSync,
@@ -32,7 +32,7 @@ const history = { seed: 7, keys: 200, transactionsMax: 40, compactions: 0 };
 const folder = mkdtempSync(join(tmpdir(), "etclite-damage-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-/** A copy of a store, to be damaged. */
+/** Copies a store so that it can be corrupted. */
 function copyOf(store: string, withWal: boolean): string {
   const dir = mkdtempSync(join(folder, "copy-"));
   copyFileSync(join(store, fileName), join(dir, fileName));
@@ -46,7 +46,7 @@ function flip(file: string, offset: number, bit: number): void {
   writeFileSync(file, bytes);
 }
 
-/** Opens and reads everything. Returns the error that named the damage, or undefined if everything was right. */
+/** Reads the entire store. Returns the corruption error, or undefined if all data was correct. */
 async function readAll(
   dir: string,
   expected: (store: SqliteBackend) => Expected,
@@ -66,8 +66,8 @@ async function readAll(
 }
 
 /**
- * What neither a row's checksum nor SQLite covers: how many rows a page has, and which pages are below an inner page.
- * Only `checkStore` finds damage there; DESIGN.md says how likely it is.
+ * The offsets that neither row checksums nor SQLite protect: cell counts and child pointers. Only
+ * `checkStore` detects corruption there (see DESIGN.md).
  */
 function uncovered(bytes: Buffer): Set<number> {
   const offsets = new Set<number>();
@@ -123,7 +123,7 @@ describe("damage to a closed store", () => {
       }
       rmSync(copy, { recursive: true });
     }
-    // The rest hits bytes that are not in use.
+    // The other flips hit unused bytes.
     assert.ok(found > runs / 2, `${found} of ${runs} were found`);
   });
 
@@ -158,7 +158,7 @@ describe("damage to a closed store", () => {
       return error instanceof BackendCorruptError && /not a database/.test(error.message);
     });
     const foreign = copyOf(dir, false);
-    // The numbers in SQLite's header: user_version and application_id.
+    // Offsets 71 and 63 are in application_id and user_version.
     flip(join(foreign, fileName), 71, 0);
     await assert.rejects(openLocally(foreign), /belongs to another program/);
     const newer = copyOf(dir, false);
@@ -321,7 +321,7 @@ describe("a full disk", () => {
   });
 });
 
-/** Where incremental vacuums find the disk full while `isFull` says so. */
+/** Wraps a driver so that incremental vacuums fail with a full disk while `isFull` returns true. */
 function failingVacuums(driver: SqliteDriver, isFull: () => boolean): SqliteDriver {
   return {
     name: driver.name,

@@ -25,7 +25,7 @@ it("a filter of the keys loses none of them, and spares most searches for others
       const key = `key ${random.below(1e9)}`;
       keys.push(key);
       maker.put(key, key);
-      // Some are removed, and some of these come back.
+      // Delete some keys as well.
       if (i % 7 === 0) maker.delete(keys[random.below(keys.length)]!);
     }
     await store.write(maker.generation());
@@ -40,7 +40,7 @@ it("a filter of the keys loses none of them, and spares most searches for others
   };
   await write(1_000);
   for (let i = 0; i < 5_000; i++) assert.equal(store.newestHead(`other ${i}`), undefined);
-  // The filter is filled while more is written.
+  // Keep writing while the filter is being built.
   for (let i = 0; i < 10; i++) {
     await write(100);
     if (i % 5 === 0) check();
@@ -60,7 +60,7 @@ it("no key is missed while a growing file gets one filter after the other", { ti
   const background: Promise<unknown>[] = [];
   let made = 0;
   for (let round = 0; round < 120; round++) {
-    // What else is done behind the writes holds up the filters, and several may be due.
+    // Other background work delays the filter builds, so several may be due at once.
     if (random.below(4) === 0) background.push(store.compact(maker.revision as Revision));
     const first = made;
     made += 10 + random.below(10 + 4 * round);

@@ -8,7 +8,7 @@ import { schema } from "./schema.ts";
 
 const at = (revision: number, sub = 0) => ({ revision: revision as Revision, sub });
 
-/** A row of a log in which each revision has one. */
+/** A position in a `log` that has one row per revision. */
 const rowAt = (seq: number): LogPosition => ({ seq, main: seq, sub: 0 });
 
 describe("reading the log ahead", () => {
@@ -34,7 +34,7 @@ describe("reading the log ahead", () => {
         if (reading) waits++;
         await reading;
         assert.ok(place + batchRows <= read, `read from ${place}, but the log is read up to ${read}`);
-        // Who goes over it is slower than the disk at times.
+        // The reader is sometimes slower than the disk.
         if (random.chance(0.7)) await new Promise(setImmediate);
       }
       assert.ok(waits < reads, `${waits} waits for ${reads} reads`);
@@ -56,7 +56,7 @@ describe("reading the log ahead", () => {
     const insert = db.prepare("INSERT INTO log VALUES (?, ?, ?, 1, 1, NULL, 0, 0, 0, 0, ?, ?)");
     const places = new Map<number, string>();
     for (let n = 1; n <= 3000; n++) {
-      // With holes, as compaction leaves them, and several changes in a revision.
+      // Include gaps, as left by compaction, and several changes per revision.
       const [seq, main, sub] = [n * 3, Math.floor(n / 4), n % 4];
       insert.run(seq, main, sub, Uint8Array.of(1), new Uint8Array(n > 1000 && n < 1100 ? 900_000 : 10));
       places.set(seq, `${main}.${sub}`);

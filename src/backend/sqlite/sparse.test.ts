@@ -1,4 +1,4 @@
-/** Ranges of which most keys are dead: right at every revision, without a look at each key, and damage is noticed. */
+/** Scans of mostly deleted ranges are correct at every revision, skip tombstones and detect corruption. */
 import assert from "node:assert/strict";
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,7 +23,7 @@ after(() => rmSync(folder, { recursive: true, force: true }));
 const keyCount = 1600;
 const name = (i: number) => `/registry/events/${String(i).padStart(5, "0")}`;
 
-/** All of a span, a part at a time. */
+/** Scans an entire span in parts. */
 function scanAll(store: SqliteBackend, span: KeySpan, options: ScanPartOptions): string[] {
   const lines: string[] = [];
   let rest: KeySpan | undefined = span;
@@ -75,7 +75,7 @@ type Live = ReadonlyMap<string, string>;
 
 describe("a range of which most keys are dead", () => {
   const dir = join(folder, "store");
-  /** What lives at revisions before, between and after the deletions. */
+  /** The live keys at revisions before, between and after the deletions. */
   const states: { readonly at: Revision; readonly live: Live }[] = [];
   const fetched = { rows: 0 };
   let store: SqliteBackend;
@@ -101,7 +101,7 @@ describe("a range of which most keys are dead", () => {
     };
     for (let i = 0; i < keyCount; i++) put(name(i), `first ${i}`, i % 50 === 0 ? 3n : 0n);
     await write();
-    // Runs of every length: of the first thousand nearly all go, then more and more stay.
+    // Create tombstone runs of all lengths: the probability of deletion decreases along the range.
     for (let i = 0; i < keyCount; i++) {
       if (!random.chance((i / keyCount) ** 2)) remove(name(i));
       if (i === 1000) note();
@@ -149,7 +149,7 @@ describe("a range of which most keys are dead", () => {
       fetched.rows = 0;
       const part = store.scanPart(span, { atRevision, limit: 256, visits: 2048, keysOnly });
       assert.equal(part.rest, undefined);
-      // To those that live come the first of the dead, and what is read about each stretch.
+      // Allow for the first few tombstones and the per-segment queries.
       const most = part.rows.length + 100;
       assert.ok(fetched.rows < most, `${fetched.rows} rows fetched for ${part.rows.length} of 1000 keys`);
     }
@@ -157,13 +157,13 @@ describe("a range of which most keys are dead", () => {
 
   it("does not leave out what is dead by damage", async () => {
     const { at: atRevision, live } = states.at(-1)!;
-    // The first that lives after the first run.
+    // The first live key after the first run of tombstones.
     const first = [...live.keys()].sort().find((key) => key > name(450))!;
     assert.ok(first < name(keyCount - 1), first);
     const dead = name(460);
     const damages = [
       { key: first, sql: "version = 0", at: atRevision },
-      // It lived at the first of the revisions.
+      // This key was live at the first revision.
       { key: dead, sql: "main = 1", at: states[0]!.at },
       { key: dead, sql: "seq = 1", at: states[0]!.at },
     ];

@@ -30,7 +30,7 @@ for (const name of sqliteDriverNames) {
     await sqliteDriver(name);
     drivers.push(name);
   } catch {
-    // Not here.
+    // Not available on this runtime.
   }
 }
 const { name: preferred } = await sqliteDriver();
@@ -41,7 +41,7 @@ it("has a driver on every runtime", () => {
 });
 
 it("keeps its files from others", async () => {
-  if (process.platform === "win32") return; // has other rights
+  if (process.platform === "win32") return; // no POSIX permissions
   const dir = join(folder, "private");
   const store = await openSqliteBackend({ dir });
   await store.write(new HistoryMaker().put("secret").generation());
@@ -122,7 +122,7 @@ it("does not take for readable what its reader does not see", async () => {
   }));
   const maker = new HistoryMaker();
   await store.write(maker.put("a").generation());
-  // A transaction that is left open sees what was before, whatever is written.
+  // An open transaction keeps its old snapshot.
   reader!.exec("BEGIN");
   assert.equal(store.versionAt("a", 2 as Revision)?.version, 1);
   await assert.rejects(store.write(maker.delete("a").generation()), /revision 3 was written, and 2 is read/);

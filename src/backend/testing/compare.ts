@@ -1,4 +1,4 @@
-/** Compares all of a store with the naive model. */
+/** Compares an entire store with the naive model. */
 import assert from "node:assert/strict";
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import type { Backend, BinaryKey, Version } from "../backend.ts";
@@ -9,7 +9,7 @@ const leases = [1n, 2n, 3n] as LeaseId[];
 const rowsMax = 1e6;
 const bytesMax = Number.POSITIVE_INFINITY;
 
-/** What a store should answer: computed once, because the model is slow and is compared with many stores. */
+/** The expected query results. Computed once, because the model is slow and is compared with many stores. */
 export interface Expected {
   readonly revision: Revision;
   readonly compactRevision: Revision;
@@ -24,7 +24,7 @@ export interface Expected {
 
 type Live = ReadonlyMap<BinaryKey, string>;
 
-/** A row as text, which compares quickly and shows well. */
+/** Formats a row for fast comparison and readable failures. */
 function line(row: Version): string {
   const { key, modRevision, sub, createRevision, version, lease, value } = row;
   const text = Buffer.from(value).toString("latin1");
@@ -64,8 +64,8 @@ function same(actual: readonly string[], expected: readonly string[], what: stri
 }
 
 /**
- * Every question that the contract answers for certain: about revisions from the compact revision on. Whoever damages
- * the store on purpose catches what is thrown.
+ * Checks every read whose result the contract guarantees, that is, at or above the compact revision.
+ * Corruption errors propagate.
  */
 export function compareWith(backend: Backend, expected: Expected): void {
   for (const { at, lines, live } of expected.rows) {
@@ -93,7 +93,7 @@ export function compareWith(backend: Backend, expected: Expected): void {
   same(backend.meta("lease", undefined, rowsMax).map(metaLine), expected.meta, "meta");
 }
 
-/** Counts are right too, unless the store is damaged: they are not verified row by row. */
+/** Checks counts. Only for intact stores, because counts do not verify rows. */
 export function compareCounts(backend: Backend, expected: Expected): void {
   for (const { at, lines } of expected.rows) {
     assert.equal(countAll(backend, everything, at, 1000), lines.length, `count at ${at}`);

@@ -1,4 +1,4 @@
-/** What can be seen of backups from outside. Only servers with `--backup-to` have these. */
+/** Backup metrics. Registered only on servers with `--backup-to`. */
 import type { Metrics } from "../../lib/metrics.ts";
 import type { BackupProgress } from "../../server/server-options.ts";
 
@@ -15,7 +15,7 @@ export function createBackupMetrics(metrics: Metrics) {
   };
 }
 
-/** `progress` gives undefined on a member that is not in charge. */
+/** `progress` returns undefined on a member that is not the leader. */
 export function registerProgress(metrics: Metrics, progress: () => BackupProgress | undefined): void {
   const gauge = (name: string, help: string, read: (progress: BackupProgress) => number) =>
     metrics.collected("gauge", name, help, () => {

@@ -1,21 +1,21 @@
 /**
- * The points of a member in a file beside its data, so that they outlast a restart: what is in the log, and not in the backup yet, can then
- * still be restored to a time. Nobody waits for it, and a line that is lost only makes times less exact.
+ * Persists a member's recovery points, so that entries not yet backed up keep their timestamps across a
+ * restart. Writes are best-effort: a lost line only reduces the precision of point-in-time recovery.
  */
 import { appendFile, readFile, rename, writeFile } from "node:fs/promises";
 import type { RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import type { LogPosition } from "../../wal/entry-runs.ts";
 import type { RecoveryPoint } from "../names.ts";
 
-/** A point with the term of its entry, by which the log's reader knows that it has the right one. */
+/** A recovery point with its entry's term, which the WAL reader uses to verify the entry. */
 export type AppliedPoint = RecoveryPoint & LogPosition;
 
-/** Lines of points that are forgotten, before the file is written anew. */
+/** Number of obsolete lines after which the file is rewritten. */
 const staleLinesMax = 4096;
 
-/** Where the text is; a test has it in memory. */
+/** A small text file. Tests use an in-memory implementation. */
 export interface TextFile {
-  /** Empty if there is none. */
+  /** Returns an empty string if the file does not exist. */
   read(): Promise<string>;
   append(text: string): Promise<void>;
   replace(text: string): Promise<void>;
@@ -32,7 +32,7 @@ export const textIn = (path: string): TextFile => ({
 
 export class RecoveryPointsFile {
   readonly #text: TextFile;
-  /** The first line: points of another member or cluster mean nothing here. */
+  /** The header line. Points written by another member or cluster are ignored. */
   readonly #head: string;
   #lines = 0;
   #work: Promise<void> = Promise.resolve();
@@ -54,7 +54,7 @@ export class RecoveryPointsFile {
     return lines.flatMap((line) => pointOf(line) ?? []);
   }
 
-  /** `kept` are all that are still of use, this one included. */
+  /** Appends `point`. `kept` lists all points still needed, including this one. */
   add(point: AppliedPoint, kept: readonly AppliedPoint[]): void {
     if (++this.#lines > kept.length + staleLinesMax) this.replace(kept);
     else this.#then(() => this.#text.append(lineOf(point)));

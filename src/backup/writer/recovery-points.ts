@@ -1,12 +1,15 @@
-/** What the member had applied when: noted every second while something is written, so that a restore can find a time. */
+/**
+ * Maps times to applied indexes for point-in-time recovery. A point is recorded every second while there are
+ * writes.
+ */
 import type { AppliedPoint, RecoveryPointsFile } from "./recovery-points-file.ts";
 
-/** Some hours of writes without a pause. Beyond it older points lie further apart. */
+/** Enough for several hours of continuous writes. Beyond that, points are downsampled. */
 const pointsMax = 16_384;
 
-/** One that was noted since the start. */
+/** A recovery point in memory. */
 export interface NotedPoint extends AppliedPoint {
-  /** Milliseconds of the monotonic clock, which nobody sets back. */
+  /** When the point was recorded, in monotonic milliseconds. Absent for points from before a restart. */
   readonly notedMs?: number;
 }
 
@@ -20,7 +23,7 @@ export class RecoveryPointIndex {
     this.#points = known;
   }
 
-  /** With those of the time before a restart. */
+  /** Loads the points persisted before a restart. */
   static async open(file: RecoveryPointsFile): Promise<RecoveryPointIndex> {
     const known = await file.read();
     return new RecoveryPointIndex(
@@ -38,18 +41,20 @@ export class RecoveryPointIndex {
     this.#file.add(point, this.#points);
   }
 
-  /** The first one behind an entry. */
+  /** Returns the first point after `index`. */
   after(index: number): NotedPoint | undefined {
     return this.#points[this.#firstAfter(index)];
   }
 
-  /** Forgets those up to an entry. */
+  /** Discards the points up to `index`. */
   forget(index: number): void {
-    // The last one stays: the next is compared with it.
+    // Keep the last point: the next one is compared with it.
     this.#points.splice(0, Math.min(this.#firstAfter(index), this.#points.length - 1));
   }
 
-  /** Forgets those behind the last entry that there is: they are of data that were exchanged. */
+  /**
+   * Discards the points after `index`, the last applied entry. They belong to data that has been replaced.
+   */
   forgetAfter(index: number): void {
     this.#points.length = this.#firstAfter(index);
   }
@@ -65,7 +70,7 @@ export class RecoveryPointIndex {
     return low;
   }
 
-  /** The oldest have been through this most often. */
+  /** Drops every second point, so the oldest points end up the sparsest. */
   #thinOut(): void {
     const last = this.#points.length - 1;
     this.#points = this.#points.filter((_, at) => (last - at) % 2 === 0);

@@ -1,16 +1,16 @@
-/** A snapshot of the running store as a file's content: etcd's database with its SHA-256 behind it, made while it is sent. */
+/** Streams a snapshot of the running store as an etcd database file followed by its SHA-256. */
 import { createHash } from "node:crypto";
 import { type DiskSteps, isPause } from "../../lib/steps.ts";
 import type { DatabaseSnapshot } from "../../server/snapshot/database-snapshot.ts";
 import type { BackedUpServer } from "./dependencies.ts";
 
-/** What is made in one go. */
+/** Bytes produced per batch. */
 const piecesBytes = 1024 * 1024;
 const hashBytes = 32;
 
 export const contentBytes = ({ totalBytes }: DatabaseSnapshot): number => totalBytes + hashBytes;
 
-/** Throws the signal's reason when the server gives the snapshot up. */
+/** Throws the signal's reason if the server aborts the snapshot. */
 export async function* snapshotContent(
   server: BackedUpServer,
   snapshot: DatabaseSnapshot,
@@ -30,7 +30,7 @@ export async function* snapshotContent(
   yield hash.digest();
 }
 
-/** Empty at the end. */
+/** Returns an empty array at the end. */
 function* nextPieces({ chunks }: DatabaseSnapshot): DiskSteps<Uint8Array[]> {
   const pieces: Uint8Array[] = [];
   for (let bytes = 0; bytes < piecesBytes; ) {
@@ -47,7 +47,7 @@ function* nextPieces({ chunks }: DatabaseSnapshot): DiskSteps<Uint8Array[]> {
   return pieces;
 }
 
-/** Steps that are cancelled tell nobody. */
+/** Rejects on abort, because cancelled steps call neither callback. */
 async function untilAborted<T>(
   signal: AbortSignal,
   run: (resolve: (value: T) => void, reject: (error: Error) => void) => void,

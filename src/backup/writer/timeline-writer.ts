@@ -86,7 +86,7 @@ export class TimelineWriter {
         context.points,
         context.deps.server.isRejected,
       );
-      // A label in the future does not tell the snapshot's age. Members' clocks may differ slightly.
+      // A label in the future gives no usable age. Members' clocks may differ slightly.
       const ageMs = clock.wallMs() - chain.snapshot.atMs;
       if (ageMs > -60_000)
         writer.#snapshotDueMs = clock.monotonicMs() + settings.snapshotIntervalMs - Math.max(0, ageMs);

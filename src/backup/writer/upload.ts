@@ -1,14 +1,14 @@
-/** Puts a file into the target, and notices when the target takes nothing any more. */
+/** Uploads a file and detects a stalled target. */
 import type { Clock } from "../../lib/clock.ts";
 import { type BackupContent, type BackupTarget, BackupTargetError, NameTakenError } from "../target.ts";
 
-/** A target gets this long for an answer, */
+/** Base timeout for an upload that makes no progress. */
 const patienceMs = 60_000;
-/** and longer for what it may have taken and not passed on yet: for so many bytes, at so many a second. */
+/** The timeout is extended by the time needed to drain this many buffered bytes at the slowest rate. */
 const bufferedBytesMax = 64 * 1024 * 1024;
 const slowestBytesPerSecond = 64 * 1024;
 
-/** A file that was written is not there any more. What follows it cannot be restored. */
+/** An uploaded file no longer exists, so the entries after it cannot be restored. */
 export class FileGoneError extends Error {
   constructor(name: string) {
     super(`${name} is gone from the backup`);
@@ -22,15 +22,15 @@ export interface Upload {
   readonly name: string;
   readonly content: BackupContent;
   readonly totalBytes: number;
-  /** The file that this one follows: a folder may have been unmounted for a while, or removed. */
+  /** The preceding file, which must still exist. The directory may have been unmounted or removed. */
   readonly after?: string | undefined;
-  /** Ends the upload, with its reason. */
+  /** Aborts the upload. */
   readonly signal: AbortSignal;
-  /** Hears at once that the target does not answer: a call to a file system may go on for as long as that hangs. */
+  /** Called as soon as the timeout expires, because a call to a hung file system may never return. */
   readonly onSilence: (error: Error) => void;
 }
 
-/** Rejects with a FileGoneError, the target's error, the content's or the signal's reason. */
+/** @throws FileGoneError, an error from the target or the content, or the signal's reason. */
 export async function upload(options: Upload): Promise<void> {
   const { target, clock, name, content, totalBytes, after, signal, onSilence } = options;
   const silence = new AbortController();
@@ -57,7 +57,7 @@ export async function upload(options: Upload): Promise<void> {
     if (after !== undefined && !(await target.has(after))) throw new FileGoneError(after);
     await target.create(name, watched(), totalBytes, AbortSignal.any([signal, silence.signal]));
   } catch (error) {
-    // The names are this member's own: an attempt that seemed to fail has done it.
+    // Names are unique to this member, so an earlier attempt that appeared to fail created the file.
     if (!(error instanceof NameTakenError)) throw error;
   } finally {
     timer.cancel();
