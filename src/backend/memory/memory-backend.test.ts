@@ -10,6 +10,6 @@ contractSuite(subject);
 propertySuite(subject);
 importSuite(subject);
 
-it("has a size without data too: etcdctl divides by it", () => {
+it("reports a nonzero size when empty, because etcdctl divides by it", () => {
   assert.ok(new MemoryBackend().sizes().totalBytes > 0);
 });

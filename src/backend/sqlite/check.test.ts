@@ -59,7 +59,7 @@ const changes: readonly { readonly sql: string; readonly finds: RegExp }[] = [
   { sql: "DROP TABLE milestone", finds: /not the ones this program made/ },
 ];
 
-describe("the checker", () => {
+describe("checkStore", () => {
   const dir = join(folder, "store");
   let versions = 0;
 
@@ -76,17 +76,17 @@ describe("the checker", () => {
     await store.close();
   });
 
-  it("is content with a store that is whole", async () => {
+  it("accepts an intact store", async () => {
     const parts = new Set<string>();
     const report = await checkStore(dir, undefined, (part) => parts.add(part));
-    assert.deepEqual([...parts], ["structure"], "a small store has no more to tell of");
+    assert.deepEqual([...parts], ["structure"], "a small store reports only the first phase");
     assert.deepEqual(report.problems, []);
     assert.equal(report.versions, versions);
     assert.ok(report.keys > 40 && report.keys <= 60);
     assert.equal(report.state?.compacted_revision, 100);
   });
 
-  it("says that a store is not there", async () => {
+  it("reports a missing store", async () => {
     assert.match((await checkStore(join(folder, "nowhere"))).problems[0]!, /missing/);
   });
 

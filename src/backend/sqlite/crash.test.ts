@@ -59,19 +59,22 @@ async function runAndKill(dir: string, lifeMs: number, mustWrite: boolean): Prom
     if (isOver && told.written > 0) started.kill("SIGKILL");
   });
   const [status, signal] = (await once(started, "close")) as [number | null, string | null];
-  assert.equal(signal, "SIGKILL", `the child ended with ${status}: ${errors}`);
+  assert.equal(signal, "SIGKILL", `child exited with status ${status}: ${errors}`);
   return told;
 }
 
 async function inspect(dir: string, told: Told, before: number): Promise<number> {
-  assert.equal(told.opened, before, "what was found before is not found again");
+  assert.equal(told.opened, before, "the applied index changed between opens");
   const report = await checkStore(dir);
   assert.deepEqual(report.problems, []);
   const store = await openLocally(dir);
   try {
     const { appliedIndex, compactRevision, compactedRevision } = store.position;
     const atLeast = Math.max(told.opened, told.written, told.durable);
-    assert.ok(appliedIndex >= atLeast, `${atLeast} was told to be written, ${appliedIndex} is there`);
+    assert.ok(
+      appliedIndex >= atLeast,
+      `index ${atLeast} was acknowledged, but the store is at ${appliedIndex}`,
+    );
     assert.ok(compactedRevision <= compactRevision);
     const model = new KnownHistory({ ...crashHistory, seed }).modelAt(appliedIndex);
     assert.ok(model, `between two generations: ${appliedIndex}`);

@@ -16,7 +16,7 @@ const trials = Number(process.env["ETCLITE_TEST_DAMAGES"] ?? 40);
 const folder = mkdtempSync(join(tmpdir(), "etclite-sweep-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-describe("a changed byte of a store", () => {
+describe("a corrupt byte in a store", () => {
   let store: SweptStore;
   before(async () => {
     const dir = join(folder, "store");
@@ -43,13 +43,13 @@ describe("a changed byte of a store", () => {
     );
   });
 
-  it(`is reported in the file's header too (seed ${seed})`, { timeout: 120_000 }, async () => {
+  it(`is reported in the file header (seed ${seed})`, { timeout: 120_000 }, async () => {
     const random = new Prng(seed);
     // Header fields that SQLite writes but rarely or never reads.
     await sweep([18, 19, 25, 45, 47, 50, 59, 67, 72, 91, 92, 95], random);
   });
 
-  it("is reported in the name of a table, which SQLite takes for the same in capitals", async () => {
+  it("is reported in a table name, although SQLite ignores case", async () => {
     const names = store.bytes.indexOf("statestate");
     const toUpperCase = 32;
     for (const offset of [names, names + 9]) {
@@ -58,7 +58,7 @@ describe("a changed byte of a store", () => {
     }
   });
 
-  it("is noticed by the order of the keys when an inner page leads to the same page twice", async () => {
+  it("is detected by key order when an interior page references a child twice", async () => {
     let changed = 0;
     for (const [offset, change] of doubledPages(store)) {
       changed++;
@@ -69,7 +69,7 @@ describe("a changed byte of a store", () => {
     assert.ok(changed > 3, `${changed} pages`);
   });
 
-  it(`does no harm where nothing is (seed ${seed})`, { timeout: 120_000 }, async () => {
+  it(`is harmless in unused space (seed ${seed})`, { timeout: 120_000 }, async () => {
     const random = new Prng(seed);
     const unused = [...store.used.keys()].filter((offset) => store.used[offset] === ByteUse.none);
     for (let i = 0; i < trials / 4; i++) {

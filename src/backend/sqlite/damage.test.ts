@@ -87,7 +87,7 @@ function uncovered(bytes: Buffer): Set<number> {
   return offsets;
 }
 
-describe("damage to a closed store", () => {
+describe("corruption in a closed store", () => {
   const dir = join(folder, "closed");
   const made = new KnownHistory(history);
   let expected: Expected;
@@ -103,7 +103,7 @@ describe("damage to a closed store", () => {
     assert.deepEqual((await checkStore(dir)).problems, []);
   });
 
-  it(`is found wherever a bit flips (seed ${seed})`, async () => {
+  it(`is detected for any bit flip (seed ${seed})`, async () => {
     const random = new Prng(seed);
     const good = readFileSync(join(dir, fileName));
     const excluded = uncovered(good);
@@ -127,7 +127,7 @@ describe("damage to a closed store", () => {
     assert.ok(found > runs / 2, `${found} of ${runs} were found`);
   });
 
-  it("is found by the checker where it is found by a reader", async () => {
+  it("is detected by checkStore whenever a read detects it", async () => {
     const random = new Prng(seed + 1);
     const good = readFileSync(join(dir, fileName));
     for (let run = 0; run < 25; run++) {
@@ -141,7 +141,7 @@ describe("damage to a closed store", () => {
     }
   });
 
-  it("is found when the file is cut off", async () => {
+  it("is detected when the file is truncated", async () => {
     const length = readFileSync(join(dir, fileName)).length;
     for (const left of [1, 100, pageSize, 5000, length >> 1, length - 5000, length - 1]) {
       const copy = copyOf(dir, false);
@@ -151,7 +151,7 @@ describe("damage to a closed store", () => {
     }
   });
 
-  it("refuses what is not a store of this format", async () => {
+  it("rejects a file in another format", async () => {
     const copy = copyOf(dir, false);
     writeFileSync(join(copy, fileName), "not a database, but long enough to be one ".repeat(100));
     await assert.rejects(openLocally(copy), (error: Error) => {
@@ -167,7 +167,7 @@ describe("damage to a closed store", () => {
   });
 });
 
-describe("damage to the -wal file of a store that was not closed", () => {
+describe("corruption in the WAL of a store that was not closed", () => {
   const dir = join(folder, "open");
   const written: number[] = [];
   const known = new Map<number, Expected>();
@@ -191,7 +191,7 @@ describe("damage to the -wal file of a store that was not closed", () => {
   });
   after(() => store.close());
 
-  it("loses nothing when it is whole", async () => {
+  it("loses nothing if the WAL is intact", async () => {
     const copy = copyOf(dir, true);
     const again = await openLocally(copy);
     assert.equal(again.position.appliedIndex, written.at(-1));
@@ -200,7 +200,7 @@ describe("damage to the -wal file of a store that was not closed", () => {
     assert.deepEqual((await checkStore(copy)).problems, []);
   });
 
-  it(`leaves whole generations where it is cut off or flipped (seed ${seed})`, async () => {
+  it(`recovers complete generations after a truncation or bit flip (seed ${seed})`, async () => {
     const random = new Prng(seed);
     const length = readFileSync(join(dir, `${fileName}-wal`)).length;
     const positions = new Set<number>();
@@ -224,9 +224,9 @@ describe("damage to the -wal file of a store that was not closed", () => {
   });
 });
 
-describe("a damaged version that nobody needs any more", () => {
+describe("a corrupt superseded version", () => {
   for (const column of ["head_check", "key"]) {
-    it(`is removed like others (${column})`, async () => {
+    it(`is removed by compaction (${column})`, async () => {
       const dir = mkdtempSync(join(folder, "superseded-"));
       const maker = new HistoryMaker();
       let store = await openLocally(dir);
@@ -251,7 +251,7 @@ describe("a damaged version that nobody needs any more", () => {
 });
 
 describe("a full disk", () => {
-  it("fails the write, says so, keeps what was there, and takes the same write once there is room", async () => {
+  it("fails the write, keeps existing data, and accepts a retry once space is available", async () => {
     const dir = join(folder, "full");
     mkdirSync(dir);
     let file: SqliteDatabase | undefined;
@@ -295,7 +295,7 @@ describe("a full disk", () => {
     assert.deepEqual((await checkStore(dir)).problems, []);
   });
 
-  it("fails a defragmentation, which changes nothing, and nothing else", async () => {
+  it("fails a defragmentation without affecting the store", async () => {
     const dir = join(folder, "full-vacuum");
     mkdirSync(dir);
     let isFull = true;

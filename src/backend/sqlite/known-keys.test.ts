@@ -12,7 +12,7 @@ import { openSqliteBackend } from "./sqlite-backend.ts";
 const folder = mkdtempSync(join(tmpdir(), "etclite-keys-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-it("a filter of the keys loses none of them, and spares most searches for others", {
+it("the key filter has no false negatives", {
   timeout: 60_000,
 }, async () => {
   const seed = Math.floor(Math.random() * 1e9);
@@ -51,7 +51,7 @@ it("a filter of the keys loses none of them, and spares most searches for others
   await store.close();
 });
 
-it("no key is missed while a growing file gets one filter after the other", { timeout: 60_000 }, async () => {
+it("no key is missed while the filter is rebuilt for a growing file", { timeout: 60_000 }, async () => {
   const seed = Math.floor(Math.random() * 1e9);
   const random = new Prng(seed);
   const dir = join(folder, "growing");
@@ -76,7 +76,7 @@ it("no key is missed while a growing file gets one filter after the other", { ti
   await store.close();
 });
 
-it("a filter is made when many keys were looked for in vain, and again when the file has twice the size", () => {
+it("the filter is built after many misses, and rebuilt when the file has doubled", () => {
   const known = new KnownKeys();
   const search = (times: number) => {
     for (let i = 0; i < times; i++) known.recordMiss();
@@ -86,14 +86,14 @@ it("a filter is made when many keys were looked for in vain, and again when the 
   search(1);
   assert.equal(known.isDue(1_000_000), true);
   const memory = known.begin(1_000_000);
-  assert.equal(known.isDue(1_000_000), false, "it is being made");
-  assert.equal(known.isMissing(new Uint8Array(3)), false, "it does not count before it is whole");
+  assert.equal(known.isDue(1_000_000), false, "a build is in progress");
+  assert.equal(known.isMissing(new Uint8Array(3)), false, "an incomplete filter is not used");
   known.complete(memory);
   assert.equal(known.isMissing(new Uint8Array(3)), true);
   search(5_000);
   assert.equal(known.isDue(1_900_000), false);
   assert.equal(known.isDue(2_000_000), true);
   assert.equal(known.begin(1e12).byteLength, 4 * 1024 * 1024);
-  assert.equal(known.isMissing(new Uint8Array(3)), false, "the old one lacks what is written meanwhile");
-  assert.equal(known.isDue(1e13), false, "one is made after the other");
+  assert.equal(known.isMissing(new Uint8Array(3)), false, "the old filter lacks recent writes");
+  assert.equal(known.isDue(1e13), false, "only one build runs at a time");
 });

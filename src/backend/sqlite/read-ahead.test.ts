@@ -11,9 +11,9 @@ const at = (revision: number, sub = 0) => ({ revision: revision as Revision, sub
 /** A position in a `log` that has one row per revision. */
 const rowAt = (seq: number): LogPosition => ({ seq, main: seq, sub: 0 });
 
-describe("reading the log ahead", () => {
+describe("history prefetch", () => {
   for (const seed of [1, 2, 3]) {
-    it(`never lets anybody beyond what was read (seed ${seed})`, async () => {
+    it(`never lets the reader pass the prefetched rows (seed ${seed})`, async () => {
       const random = new Prng(seed);
       const batchRows = 512;
       const rows = 200_000;
@@ -41,7 +41,7 @@ describe("reading the log ahead", () => {
     });
   }
 
-  it("does not wait at the end, nor when nothing can be read", async () => {
+  it("does not wait at the end or after a read error", async () => {
     for (const read of [() => Promise.resolve(undefined), () => Promise.reject(new Error("no disk"))]) {
       const ahead = new LogPrefetcher(read);
       await ahead.before(at(0));
@@ -50,7 +50,7 @@ describe("reading the log ahead", () => {
     }
   });
 
-  it("goes over all rows, of whatever length", async () => {
+  it("covers all rows, regardless of their size", async () => {
     const db = (await sqliteDriver()).open(":memory:", { readOnly: false });
     for (const statement of schema) db.exec(statement);
     const insert = db.prepare("INSERT INTO log VALUES (?, ?, ?, 1, 1, NULL, 0, 0, 0, 0, ?, ?)");

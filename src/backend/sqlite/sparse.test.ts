@@ -73,7 +73,7 @@ function counting(driver: SqliteDriver, count: { rows: number }): SqliteDriver {
 
 type Live = ReadonlyMap<string, string>;
 
-describe("a range of which most keys are dead", () => {
+describe("a range of mostly deleted keys", () => {
   const dir = join(folder, "store");
   /** The live keys at revisions before, between and after the deletions. */
   const states: { readonly at: Revision; readonly live: Live }[] = [];
@@ -114,7 +114,7 @@ describe("a range of which most keys are dead", () => {
   });
   after(() => store.close());
 
-  it(`is right at every revision, with every limit (seed ${seed})`, { timeout: 120_000 }, () => {
+  it(`is scanned correctly at every revision and limit (seed ${seed})`, { timeout: 120_000 }, () => {
     const random = new Prng(seed);
     const spans: KeySpan[] = [
       everything,
@@ -142,7 +142,7 @@ describe("a range of which most keys are dead", () => {
     }
   });
 
-  it("does not fetch the rows of the dead", () => {
+  it("does not fetch tombstone rows", () => {
     const span = { from: name(0), to: name(1000) };
     const { at: atRevision } = states.at(-1)!;
     for (const keysOnly of [false, true]) {
@@ -155,7 +155,7 @@ describe("a range of which most keys are dead", () => {
     }
   });
 
-  it("does not leave out what is dead by damage", async () => {
+  it("does not skip a row that only appears deleted because of corruption", async () => {
     const { at: atRevision, live } = states.at(-1)!;
     // The first live key after the first run of tombstones.
     const first = [...live.keys()].sort().find((key) => key > name(450))!;

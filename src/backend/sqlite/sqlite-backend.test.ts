@@ -40,7 +40,7 @@ it("has a driver on every runtime", () => {
   assert.ok(drivers.includes(preferred));
 });
 
-it("keeps its files from others", async () => {
+it("makes its files accessible only to the owner", async () => {
   if (process.platform === "win32") return; // no POSIX permissions
   const dir = join(folder, "private");
   const store = await openSqliteBackend({ dir });
@@ -51,7 +51,7 @@ it("keeps its files from others", async () => {
   await store.close();
 });
 
-it("says across threads what went wrong", async () => {
+it("preserves error types across threads", async () => {
   const dir = mkdtempSync(join(folder, "full-"));
   const store = await openSqliteBackend({ dir, sync: false, fileBytesMax: 200_000 });
   const maker = new HistoryMaker();
@@ -105,12 +105,12 @@ for (const driver of drivers) {
   });
   importSuite({
     ...subject,
-    name: `sqlite on ${driver}, with seven keys gathered`,
+    name: `sqlite on ${driver}, with an import buffer of seven keys`,
     open: () => openLocally(mkdtempSync(join(folder, "gathered-")), { importKeysMax: 7, isFilling: true }),
   });
 }
 
-it("does not take for readable what its reader does not see", async () => {
+it("fails a write that the read connection cannot see", async () => {
   let reader: SqliteDatabase | undefined;
   const store = await openLocally(mkdtempSync(join(folder, "stale-")), {}, (driver) => ({
     name: driver.name,
@@ -131,7 +131,7 @@ it("does not take for readable what its reader does not see", async () => {
   await store.close();
 });
 
-it("is filled, and then survives what others survive", async () => {
+it("becomes a regular durable store after a bulk load", async () => {
   const dir = mkdtempSync(join(folder, "filling-"));
   const store = await openSqliteBackend({ dir, isFilling: true });
   const maker = new HistoryMaker().put("a").put("b");
@@ -147,7 +147,7 @@ it("is filled, and then survives what others survive", async () => {
   await assert.rejects(openSqliteBackend({ dir, isFilling: true }), /bulk load requires a new database/);
 });
 
-it("holds nobody to a store that is half imported", async () => {
+it("rejects a regular write during an import", async () => {
   const store = await openSqliteBackend({ dir: mkdtempSync(join(folder, "half-")), isFilling: true });
   const maker = new HistoryMaker().put("a");
   await store.write({ ...maker.generation(), isImport: true, importGoesOn: true });
@@ -155,7 +155,7 @@ it("holds nobody to a store that is half imported", async () => {
   await store.close();
 });
 
-it("ends a walk over lengths at a row that does not follow the one before", async () => {
+it("throws from historySizes on an out-of-order row", async () => {
   const dir = mkdtempSync(join(folder, "lengths-"));
   const maker = new HistoryMaker().put("a").put("b").put("c").put("d");
   const store = await openSqliteBackend({ dir });
