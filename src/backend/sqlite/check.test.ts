@@ -11,8 +11,8 @@ import { openLocally } from "../testing/local-client.ts";
 import { checkStore } from "./check.ts";
 import { fileName } from "./schema.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-check-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const tempDir = mkdtempSync(join(tmpdir(), "etclite-check-"));
+after(() => rmSync(tempDir, { recursive: true, force: true }));
 
 /** Statements that corrupt the store, each with the problem that must be reported. */
 const changes: readonly { readonly sql: string; readonly finds: RegExp }[] = [
@@ -60,7 +60,7 @@ const changes: readonly { readonly sql: string; readonly finds: RegExp }[] = [
 ];
 
 describe("checkStore", () => {
-  const dir = join(folder, "store");
+  const dir = join(tempDir, "store");
   let versions = 0;
 
   before(async () => {
@@ -87,12 +87,12 @@ describe("checkStore", () => {
   });
 
   it("reports a missing store", async () => {
-    assert.match((await checkStore(join(folder, "nowhere"))).problems[0]!, /missing/);
+    assert.match((await checkStore(join(tempDir, "nowhere"))).problems[0]!, /missing/);
   });
 
   for (const [i, { sql, finds }] of changes.entries()) {
     it(`finds: ${sql}`, async () => {
-      const copy = join(folder, `changed-${i}`);
+      const copy = join(tempDir, `changed-${i}`);
       mkdirSync(copy);
       copyFileSync(join(dir, fileName), join(copy, fileName));
       const db = (await sqliteDriver()).open(join(copy, fileName), { readOnly: false });

@@ -21,18 +21,18 @@ const crashesPerStore = 6;
 
 const child = fileURLToPath(new URL("../testing/crash-child.ts", import.meta.url));
 const launch = "Deno" in globalThis ? ["run", "-A", "--no-check", child] : [child];
-const folder = mkdtempSync(join(tmpdir(), "etclite-crash-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const tempDir = mkdtempSync(join(tmpdir(), "etclite-crash-"));
+after(() => rmSync(tempDir, { recursive: true, force: true }));
 
-interface Told {
+interface Acknowledged {
   opened: number;
   written: number;
   durable: number;
 }
 
 /** Kills the child `lifeMs` after it opens the store; with `mustWrite`, not before its first write. */
-async function runAndKill(dir: string, lifeMs: number, mustWrite: boolean): Promise<Told> {
-  const told: Told = { opened: -1, written: 0, durable: 0 };
+async function runAndKill(dir: string, lifeMs: number, mustWrite: boolean): Promise<Acknowledged> {
+  const acknowledged: Acknowledged = { opened: -1, written: 0, durable: 0 };
   const started = spawn(process.execPath, [...launch, dir, String(seed)], {
     stdio: ["ignore", "pipe", "pipe"],
   });
@@ -48,29 +48,29 @@ async function runAndKill(dir: string, lifeMs: number, mustWrite: boolean): Prom
     for (const line of lines) {
       const [what, index] = line.split(" ") as [string, string];
       if (what === "open") {
-        told.opened = Number(index);
+        acknowledged.opened = Number(index);
         setTimeout(() => {
           isOver = true;
-          if (!mustWrite || told.written > 0) started.kill("SIGKILL");
+          if (!mustWrite || acknowledged.written > 0) started.kill("SIGKILL");
         }, lifeMs);
-      } else if (what === "written") told.written = Number(index);
-      else if (what === "durable") told.durable = Number(index);
+      } else if (what === "written") acknowledged.written = Number(index);
+      else if (what === "durable") acknowledged.durable = Number(index);
     }
-    if (isOver && told.written > 0) started.kill("SIGKILL");
+    if (isOver && acknowledged.written > 0) started.kill("SIGKILL");
   });
   const [status, signal] = (await once(started, "close")) as [number | null, string | null];
   assert.equal(signal, "SIGKILL", `child exited with status ${status}: ${errors}`);
-  return told;
+  return acknowledged;
 }
 
-async function inspect(dir: string, told: Told, before: number): Promise<number> {
-  assert.equal(told.opened, before, "the applied index changed between opens");
+async function inspect(dir: string, acknowledged: Acknowledged, before: number): Promise<number> {
+  assert.equal(acknowledged.opened, before, "the applied index changed between opens");
   const report = await checkStore(dir);
   assert.deepEqual(report.problems, []);
   const store = await openLocally(dir);
   try {
     const { appliedIndex, compactRevision, compactedRevision } = store.position;
-    const atLeast = Math.max(told.opened, told.written, told.durable);
+    const atLeast = Math.max(acknowledged.opened, acknowledged.written, acknowledged.durable);
     assert.ok(
       appliedIndex >= atLeast,
       `index ${atLeast} was acknowledged, but the store is at ${appliedIndex}`,
@@ -91,7 +91,7 @@ for (let first = 0; first < crashes; first += crashesPerStore) {
   const count = Math.min(crashesPerStore, crashes - first);
   it(`survives ${count} kills (seed ${seed}, from ${first})`, { timeout: 120_000 }, async () => {
     const random = new Prng(seed, first);
-    const dir = join(folder, String(first));
+    const dir = join(tempDir, String(first));
     let applied = 0;
     for (let crash = first; crash < first + count; crash++) {
       try {

@@ -13,13 +13,13 @@ import { ByteUse } from "../testing/used-bytes.ts";
 
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
 const trials = Number(process.env["ETCLITE_TEST_DAMAGES"] ?? 40);
-const folder = mkdtempSync(join(tmpdir(), "etclite-sweep-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const tempDir = mkdtempSync(join(tmpdir(), "etclite-sweep-"));
+after(() => rmSync(tempDir, { recursive: true, force: true }));
 
 describe("a corrupt byte in a store", () => {
   let store: SweptStore;
   before(async () => {
-    const dir = join(folder, "store");
+    const dir = join(tempDir, "store");
     mkdirSync(dir);
     store = await storeToSweep(dir, seed);
   });
@@ -27,7 +27,7 @@ describe("a corrupt byte in a store", () => {
   const sweep = async (offsets: readonly number[], changes: Prng) => {
     const objections: string[] = [];
     for (const offset of offsets) {
-      const objection = objectionTo(await tryByte(join(folder, "copy"), store, offset, someChange(changes)));
+      const objection = objectionTo(await tryByte(join(tempDir, "copy"), store, offset, someChange(changes)));
       if (objection) objections.push(objection);
     }
     assert.deepEqual(objections, [], `seed ${seed}`);
@@ -53,7 +53,7 @@ describe("a corrupt byte in a store", () => {
     const names = store.bytes.indexOf("statestate");
     const toUpperCase = 32;
     for (const offset of [names, names + 9]) {
-      const objection = objectionTo(await tryByte(join(folder, "copy"), store, offset, toUpperCase));
+      const objection = objectionTo(await tryByte(join(tempDir, "copy"), store, offset, toUpperCase));
       assert.equal(objection, undefined);
     }
   });
@@ -62,7 +62,7 @@ describe("a corrupt byte in a store", () => {
     let changed = 0;
     for (const [offset, change] of doubledPages(store)) {
       changed++;
-      const { reported, read } = await tryByte(join(folder, "copy"), store, offset, change);
+      const { reported, read } = await tryByte(join(tempDir, "copy"), store, offset, change);
       assert.ok(reported, `byte ${offset}`);
       assert.equal(typeof read, "string", `byte ${offset}, changed by ${change}: ${JSON.stringify(read)}`);
     }
@@ -73,7 +73,7 @@ describe("a corrupt byte in a store", () => {
     const random = new Prng(seed);
     const unused = [...store.used.keys()].filter((offset) => store.used[offset] === ByteUse.none);
     for (let i = 0; i < trials / 4; i++) {
-      const trial = await tryByte(join(folder, "copy"), store, random.pick(unused), someChange(random));
+      const trial = await tryByte(join(tempDir, "copy"), store, random.pick(unused), someChange(random));
       const { offset, reported, read, counted } = trial;
       assert.deepEqual([reported, read, counted], [false, "right", "right"], `byte ${offset}, seed ${seed}`);
     }

@@ -29,12 +29,12 @@ const runs = Number(process.env["ETCLITE_TEST_DAMAGES"] ?? 60);
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
 const history = { seed: 7, keys: 200, transactionsMax: 40, compactions: 0 };
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-damage-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const tempDir = mkdtempSync(join(tmpdir(), "etclite-damage-"));
+after(() => rmSync(tempDir, { recursive: true, force: true }));
 
 /** Copies a store so that it can be corrupted. */
 function copyOf(store: string, withWal: boolean): string {
-  const dir = mkdtempSync(join(folder, "copy-"));
+  const dir = mkdtempSync(join(tempDir, "copy-"));
   copyFileSync(join(store, fileName), join(dir, fileName));
   if (withWal) copyFileSync(join(store, `${fileName}-wal`), join(dir, `${fileName}-wal`));
   return dir;
@@ -88,7 +88,7 @@ function uncovered(bytes: Buffer): Set<number> {
 }
 
 describe("corruption in a closed store", () => {
-  const dir = join(folder, "closed");
+  const dir = join(tempDir, "closed");
   const made = new KnownHistory(history);
   let expected: Expected;
 
@@ -134,8 +134,8 @@ describe("corruption in a closed store", () => {
       const copy = copyOf(dir, false);
       const offset = random.below(good.length);
       flip(join(copy, fileName), offset, random.below(8));
-      const damaged = copyOf(copy, false);
-      const { problems } = await checkStore(damaged);
+      const corrupted = copyOf(copy, false);
+      const { problems } = await checkStore(corrupted);
       const error = await readAll(copy, () => expected).catch((wrong: Error) => wrong);
       if (error) assert.ok(problems.length > 0, `a flip at ${offset}: ${error.message}`);
     }
@@ -168,7 +168,7 @@ describe("corruption in a closed store", () => {
 });
 
 describe("corruption in the WAL of a store that was not closed", () => {
-  const dir = join(folder, "open");
+  const dir = join(tempDir, "open");
   const written: number[] = [];
   const known = new Map<number, Expected>();
   const expectedAt = ({ position: { appliedIndex } }: SqliteBackend): Expected => {
@@ -227,7 +227,7 @@ describe("corruption in the WAL of a store that was not closed", () => {
 describe("a corrupt superseded version", () => {
   for (const column of ["head_check", "key"]) {
     it(`is removed by compaction (${column})`, async () => {
-      const dir = mkdtempSync(join(folder, "superseded-"));
+      const dir = mkdtempSync(join(tempDir, "superseded-"));
       const maker = new HistoryMaker();
       let store = await openLocally(dir);
       // The newest version of "a" is a milestone.
@@ -252,7 +252,7 @@ describe("a corrupt superseded version", () => {
 
 describe("a full disk", () => {
   it("fails the write, keeps existing data, and accepts a retry once space is available", async () => {
-    const dir = join(folder, "full");
+    const dir = join(tempDir, "full");
     mkdirSync(dir);
     let file: SqliteDatabase | undefined;
     const store = await openLocally(dir, { pageSize, pagesMax: 60 }, (driver) => ({
@@ -296,7 +296,7 @@ describe("a full disk", () => {
   });
 
   it("fails a defragmentation without affecting the store", async () => {
-    const dir = join(folder, "full-vacuum");
+    const dir = join(tempDir, "full-vacuum");
     mkdirSync(dir);
     let isFull = true;
     const store = await openLocally(dir, { pageSize }, (driver) => failingVacuums(driver, () => isFull));

@@ -9,15 +9,15 @@ import { HistoryMaker } from "../testing/history-maker.ts";
 import { KnownKeys } from "./known-keys.ts";
 import { openSqliteBackend } from "./sqlite-backend.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-keys-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const tempDir = mkdtempSync(join(tmpdir(), "etclite-keys-"));
+after(() => rmSync(tempDir, { recursive: true, force: true }));
 
 it("the key filter has no false negatives", {
   timeout: 60_000,
 }, async () => {
   const seed = Math.floor(Math.random() * 1e9);
   const random = new Prng(seed);
-  const store = await openSqliteBackend({ dir: folder, sync: false });
+  const store = await openSqliteBackend({ dir: tempDir, sync: false });
   const maker = new HistoryMaker();
   const keys: string[] = [];
   const write = async (count: number) => {
@@ -54,7 +54,7 @@ it("the key filter has no false negatives", {
 it("no key is missed while the filter is rebuilt for a growing file", { timeout: 60_000 }, async () => {
   const seed = Math.floor(Math.random() * 1e9);
   const random = new Prng(seed);
-  const dir = join(folder, "growing");
+  const dir = join(tempDir, "growing");
   const store = await openSqliteBackend({ dir, sync: false, searchesBeforeFilter: 0 });
   const maker = new HistoryMaker();
   const background: Promise<unknown>[] = [];

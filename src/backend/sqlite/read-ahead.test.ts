@@ -29,11 +29,11 @@ describe("history prefetch", () => {
         return { last: rowAt(read), lastBatch: batches > 1 ? rowAt(read - batchRows) : undefined };
       });
       let waits = 0;
-      for (let place = 0; place < rows; place += 1 + random.below(batchRows)) {
-        const reading = ahead.before(at(place));
+      for (let position = 0; position < rows; position += 1 + random.below(batchRows)) {
+        const reading = ahead.before(at(position));
         if (reading) waits++;
         await reading;
-        assert.ok(place + batchRows <= read, `read from ${place}, but the log is read up to ${read}`);
+        assert.ok(position + batchRows <= read, `read from ${position}, but the log is read up to ${read}`);
         // The reader is sometimes slower than the disk.
         if (random.chance(0.7)) await new Promise(setImmediate);
       }
@@ -54,28 +54,28 @@ describe("history prefetch", () => {
     const db = (await sqliteDriver()).open(":memory:", { readOnly: false });
     for (const statement of schema) db.exec(statement);
     const insert = db.prepare("INSERT INTO log VALUES (?, ?, ?, 1, 1, NULL, 0, 0, 0, 0, ?, ?)");
-    const places = new Map<number, string>();
+    const positions = new Map<number, string>();
     for (let n = 1; n <= 3000; n++) {
       // Include gaps, as left by compaction, and several changes per revision.
       const [seq, main, sub] = [n * 3, Math.floor(n / 4), n % 4];
       insert.run(seq, main, sub, Uint8Array.of(1), new Uint8Array(n > 1000 && n < 1100 ? 900_000 : 10));
-      places.set(seq, `${main}.${sub}`);
+      positions.set(seq, `${main}.${sub}`);
     }
     const toucher = new LogPrefetchReader(db);
     for (const withValues of [true, false]) {
-      let stretches = 0;
+      let windows = 0;
       let seq = 0;
-      for (let touched = toucher.touch(seq, withValues); touched !== undefined; stretches++) {
+      for (let touched = toucher.touch(seq, withValues); touched !== undefined; windows++) {
         const { last, lastBatch } = touched;
         assert.ok(last.seq > (lastBatch?.seq ?? seq));
-        for (const place of [last, lastBatch ?? last]) {
-          assert.equal(places.get(place.seq), `${place.main}.${place.sub}`);
+        for (const position of [last, lastBatch ?? last]) {
+          assert.equal(positions.get(position.seq), `${position.main}.${position.sub}`);
         }
         seq = last.seq;
         touched = toucher.touch(seq, withValues);
       }
       // 90 MB of values are read 8 MiB at a time.
-      if (withValues) assert.ok(stretches >= 8, `${stretches} stretches`);
+      if (withValues) assert.ok(windows >= 8, `${windows} stretches`);
     }
     db.close();
   });

@@ -17,8 +17,8 @@ import { fileName } from "./schema.ts";
 import type { SqliteBackend } from "./sqlite-backend.ts";
 
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
-const folder = mkdtempSync(join(tmpdir(), "etclite-sparse-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const tempDir = mkdtempSync(join(tmpdir(), "etclite-sparse-"));
+after(() => rmSync(tempDir, { recursive: true, force: true }));
 
 const keyCount = 1600;
 const name = (i: number) => `/registry/events/${String(i).padStart(5, "0")}`;
@@ -74,7 +74,7 @@ function counting(driver: SqliteDriver, count: { rows: number }): SqliteDriver {
 type Live = ReadonlyMap<string, string>;
 
 describe("a range of mostly deleted keys", () => {
-  const dir = join(folder, "store");
+  const dir = join(tempDir, "store");
   /** The live keys at revisions before, between and after the deletions. */
   const states: { readonly at: Revision; readonly live: Live }[] = [];
   const fetched = { rows: 0 };
@@ -161,7 +161,7 @@ describe("a range of mostly deleted keys", () => {
     const first = [...live.keys()].sort().find((key) => key > name(450))!;
     assert.ok(first < name(keyCount - 1), first);
     const dead = name(460);
-    const damages = [
+    const corruptions = [
       { key: first, sql: "version = 0", at: atRevision },
       // This key was live at the first revision.
       { key: dead, sql: "main = 1", at: states[0]!.at },
@@ -169,20 +169,20 @@ describe("a range of mostly deleted keys", () => {
     ];
     await store.sync();
     await store.close();
-    for (const [i, { key, sql, at }] of damages.entries()) {
-      const copy = join(folder, `damaged-${i}`);
+    for (const [i, { key, sql, at }] of corruptions.entries()) {
+      const copy = join(tempDir, `damaged-${i}`);
       mkdirSync(copy);
       copyFileSync(join(dir, fileName), join(copy, fileName));
       const db = (await sqliteDriver()).open(join(copy, fileName), { readOnly: false });
       db.exec(`UPDATE cur SET ${sql} WHERE key = CAST('${key}' AS BLOB)`);
       db.close();
-      const damaged = await openLocally(copy);
+      const corrupted = await openLocally(copy);
       assert.throws(
-        () => scanAll(damaged, everything, { atRevision: at, limit: 256, visits: 2048 }),
+        () => scanAll(corrupted, everything, { atRevision: at, limit: 256, visits: 2048 }),
         (error) => error instanceof BackendCorruptError && error.message.includes(key),
         sql,
       );
-      await damaged.close();
+      await corrupted.close();
     }
     store = await openLocally(dir);
   });

@@ -20,8 +20,8 @@ import { checkStore } from "./check.ts";
 import { fileName } from "./schema.ts";
 import { openSqliteBackend, SqliteBackend } from "./sqlite-backend.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "etclite-backend-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const tempDir = mkdtempSync(join(tmpdir(), "etclite-backend-"));
+after(() => rmSync(tempDir, { recursive: true, force: true }));
 
 /** The drivers that this runtime has. */
 const drivers: SqliteDriverName[] = [];
@@ -42,7 +42,7 @@ it("has a driver on every runtime", () => {
 
 it("makes its files accessible only to the owner", async () => {
   if (process.platform === "win32") return; // no POSIX permissions
-  const dir = join(folder, "private");
+  const dir = join(tempDir, "private");
   const store = await openSqliteBackend({ dir });
   await store.write(new HistoryMaker().put("secret").generation());
   assert.equal(statSync(dir).mode & 0o777, 0o700);
@@ -52,7 +52,7 @@ it("makes its files accessible only to the owner", async () => {
 });
 
 it("preserves error types across threads", async () => {
-  const dir = mkdtempSync(join(folder, "full-"));
+  const dir = mkdtempSync(join(tempDir, "full-"));
   const store = await openSqliteBackend({ dir, sync: false, fileBytesMax: 200_000 });
   const maker = new HistoryMaker();
   for (let i = 0; i < 400; i++) maker.put(`k${i}`, new Uint8Array(1000));
@@ -83,7 +83,7 @@ for (const driver of drivers) {
   });
   const subject = {
     name: `sqlite on ${driver}`,
-    open: () => openSqliteBackend(options(mkdtempSync(join(folder, "store-")))),
+    open: () => openSqliteBackend(options(mkdtempSync(join(tempDir, "store-")))),
     reopen: async (backend: unknown) => {
       assert.ok(backend instanceof SqliteBackend);
       await backend.close();
@@ -101,18 +101,18 @@ for (const driver of drivers) {
     ...subject,
     name: `sqlite on ${driver}, filled without a journal`,
     open: () =>
-      openSqliteBackend({ ...options(mkdtempSync(join(folder, "filled-"))), sync: true, isFilling: true }),
+      openSqliteBackend({ ...options(mkdtempSync(join(tempDir, "filled-"))), sync: true, isFilling: true }),
   });
   importSuite({
     ...subject,
     name: `sqlite on ${driver}, with an import buffer of seven keys`,
-    open: () => openLocally(mkdtempSync(join(folder, "gathered-")), { importKeysMax: 7, isFilling: true }),
+    open: () => openLocally(mkdtempSync(join(tempDir, "gathered-")), { importKeysMax: 7, isFilling: true }),
   });
 }
 
 it("fails a write that the read connection cannot see", async () => {
   let reader: SqliteDatabase | undefined;
-  const store = await openLocally(mkdtempSync(join(folder, "stale-")), {}, (driver) => ({
+  const store = await openLocally(mkdtempSync(join(tempDir, "stale-")), {}, (driver) => ({
     name: driver.name,
     open: (file, options) => {
       const db = driver.open(file, options);
@@ -132,7 +132,7 @@ it("fails a write that the read connection cannot see", async () => {
 });
 
 it("becomes a regular durable store after a bulk load", async () => {
-  const dir = mkdtempSync(join(folder, "filling-"));
+  const dir = mkdtempSync(join(tempDir, "filling-"));
   const store = await openSqliteBackend({ dir, isFilling: true });
   const maker = new HistoryMaker().put("a").put("b");
   await store.write({ ...maker.generation(), isImport: true, importGoesOn: true });
@@ -148,7 +148,7 @@ it("becomes a regular durable store after a bulk load", async () => {
 });
 
 it("rejects a regular write during an import", async () => {
-  const store = await openSqliteBackend({ dir: mkdtempSync(join(folder, "half-")), isFilling: true });
+  const store = await openSqliteBackend({ dir: mkdtempSync(join(tempDir, "half-")), isFilling: true });
   const maker = new HistoryMaker().put("a");
   await store.write({ ...maker.generation(), isImport: true, importGoesOn: true });
   await assert.rejects(store.write(maker.put("b").generation()), /regular write during an unfinished import/);
@@ -156,19 +156,19 @@ it("rejects a regular write during an import", async () => {
 });
 
 it("throws from historySizes on an out-of-order row", async () => {
-  const dir = mkdtempSync(join(folder, "lengths-"));
+  const dir = mkdtempSync(join(tempDir, "lengths-"));
   const maker = new HistoryMaker().put("a").put("b").put("c").put("d");
   const store = await openSqliteBackend({ dir });
   await store.write(maker.generation());
   await store.close();
   const db = (await sqliteDriver()).open(join(dir, fileName), { readOnly: false });
   const rowOfC = "WHERE seq = 3";
-  for (const damage of ["main = 3", "main = 3, sub = -1", "main = 1"]) {
-    db.exec(`UPDATE log SET ${damage} ${rowOfC}`);
-    const damaged = await openSqliteBackend({ dir });
+  for (const corruption of ["main = 3", "main = 3, sub = -1", "main = 1"]) {
+    db.exec(`UPDATE log SET ${corruption} ${rowOfC}`);
+    const corrupted = await openSqliteBackend({ dir });
     const start = { revision: 0 as Revision, sub: 0 };
-    assert.throws(() => damaged.historySizes(start, 10), /row 3 of log/, damage);
-    await damaged.close();
+    assert.throws(() => corrupted.historySizes(start, 10), /row 3 of log/, corruption);
+    await corrupted.close();
   }
   db.close();
 });

@@ -97,7 +97,7 @@ export class BackupWriter {
     const first = this.#points.after(index);
     if (first === undefined) return this.#pollIntervalMs;
     const ms =
-      first.notedMs === undefined ? clock.wallMs() - first.atMs : clock.monotonicMs() - first.notedMs;
+      first.recordedMs === undefined ? clock.wallMs() - first.atMs : clock.monotonicMs() - first.recordedMs;
     return Math.abs(ms) + this.#pollIntervalMs;
   }
 
@@ -144,7 +144,7 @@ export class BackupWriter {
 
   #recordApplied(): void {
     const { server, clock } = this.#deps;
-    this.#points.note({ ...server.applied, atMs: clock.wallMs(), notedMs: clock.monotonicMs() });
+    this.#points.record({ ...server.applied, atMs: clock.wallMs(), recordedMs: clock.monotonicMs() });
   }
 
   /** Never rejects. */
@@ -211,7 +211,7 @@ export class BackupWriter {
   async #startTimeline(): Promise<TimelineWriter> {
     const deps = this.#deps;
     const { target, server, logger } = deps;
-    this.#points.forgetAfter(server.applied.index);
+    this.#points.discardAfter(server.applied.index);
     const found = this.#mustStartHistory ? undefined : await this.#findParent();
     const fields = {
       target: target.location,

@@ -80,7 +80,7 @@ export class EntriesGatherer {
         this.#last = index === point.index ? point : { ...this.#last, index, atMs: point.atMs };
         writer.addRecoveryPoint(this.#last);
         // Entries from before a restart are due immediately.
-        this.#sinceMs ??= point.notedMs ?? Number.NEGATIVE_INFINITY;
+        this.#sinceMs ??= point.recordedMs ?? Number.NEGATIVE_INFINITY;
       }
     }
     return true;

@@ -21,7 +21,7 @@ export interface TextFile {
   replace(text: string): Promise<void>;
 }
 
-export const textIn = (path: string): TextFile => ({
+export const textFileAt = (path: string): TextFile => ({
   read: () => readFile(path, "utf8").catch(() => ""),
   append: (text) => appendFile(path, text, { mode: 0o600 }),
   async replace(text) {
@@ -33,23 +33,23 @@ export const textIn = (path: string): TextFile => ({
 export class RecoveryPointsFile {
   readonly #text: TextFile;
   /** The header line. Points written by another member or cluster are ignored. */
-  readonly #head: string;
+  readonly #header: string;
   #lines = 0;
   #work: Promise<void> = Promise.resolve();
 
   constructor(text: TextFile, owner: string) {
     this.#text = text;
-    this.#head = `moments of ${owner}\n`;
+    this.#header = `moments of ${owner}\n`;
   }
 
   /** Never rejects. */
   async read(): Promise<AppliedPoint[]> {
     const text = await this.#text.read();
-    if (!text.startsWith(this.#head)) {
+    if (!text.startsWith(this.#header)) {
       this.replace([]);
       return [];
     }
-    const lines = text.slice(this.#head.length).split("\n").slice(0, -1);
+    const lines = text.slice(this.#header.length).split("\n").slice(0, -1);
     this.#lines = lines.length;
     return lines.flatMap((line) => pointOf(line) ?? []);
   }
@@ -57,16 +57,16 @@ export class RecoveryPointsFile {
   /** Appends `point`. `kept` lists all points still needed, including this one. */
   add(point: AppliedPoint, kept: readonly AppliedPoint[]): void {
     if (++this.#lines > kept.length + staleLinesMax) this.replace(kept);
-    else this.#then(() => this.#text.append(lineOf(point)));
+    else this.#enqueue(() => this.#text.append(lineOf(point)));
   }
 
   replace(points: readonly AppliedPoint[]): void {
     this.#lines = points.length;
-    const text = this.#head + points.map(lineOf).join("");
-    this.#then(() => this.#text.replace(text));
+    const text = this.#header + points.map(lineOf).join("");
+    this.#enqueue(() => this.#text.replace(text));
   }
 
-  #then(write: () => Promise<void>): void {
+  #enqueue(write: () => Promise<void>): void {
     this.#work = this.#work.then(write).catch(() => {});
   }
 }

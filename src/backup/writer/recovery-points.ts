@@ -8,15 +8,15 @@ import type { AppliedPoint, RecoveryPointsFile } from "./recovery-points-file.ts
 const pointsMax = 16_384;
 
 /** A recovery point in memory. */
-export interface NotedPoint extends AppliedPoint {
+export interface RecordedPoint extends AppliedPoint {
   /** When the point was recorded, in monotonic milliseconds. Absent for points from before a restart. */
-  readonly notedMs?: number;
+  readonly recordedMs?: number;
 }
 
 export class RecoveryPointIndex {
   readonly #file: RecoveryPointsFile;
   /** In log order. Time labels go backwards when the clock does. */
-  #points: NotedPoint[];
+  #points: RecordedPoint[];
 
   private constructor(file: RecoveryPointsFile, known: AppliedPoint[]) {
     this.#file = file;
@@ -33,21 +33,21 @@ export class RecoveryPointIndex {
   }
 
   /** Adds a point if anything was applied since the last one. */
-  note(point: NotedPoint): void {
+  record(point: RecordedPoint): void {
     const last = this.#points.at(-1);
     if (last !== undefined && point.index <= last.index) return;
     this.#points.push(point);
-    if (this.#points.length > pointsMax) this.#thinOut();
+    if (this.#points.length > pointsMax) this.#downsample();
     this.#file.add(point, this.#points);
   }
 
   /** Returns the first point after `index`. */
-  after(index: number): NotedPoint | undefined {
+  after(index: number): RecordedPoint | undefined {
     return this.#points[this.#firstAfter(index)];
   }
 
   /** Discards the points up to `index`. */
-  forget(index: number): void {
+  discardThrough(index: number): void {
     // Keep the last point: the next one is compared with it.
     this.#points.splice(0, Math.min(this.#firstAfter(index), this.#points.length - 1));
   }
@@ -55,7 +55,7 @@ export class RecoveryPointIndex {
   /**
    * Discards the points after `index`, the last applied entry. They belong to data that has been replaced.
    */
-  forgetAfter(index: number): void {
+  discardAfter(index: number): void {
     this.#points.length = this.#firstAfter(index);
   }
 
@@ -71,7 +71,7 @@ export class RecoveryPointIndex {
   }
 
   /** Drops every second point, so the oldest points end up the sparsest. */
-  #thinOut(): void {
+  #downsample(): void {
     const last = this.#points.length - 1;
     this.#points = this.#points.filter((_, at) => (last - at) % 2 === 0);
   }

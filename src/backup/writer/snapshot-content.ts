@@ -5,7 +5,7 @@ import type { DatabaseSnapshot } from "../../server/snapshot/database-snapshot.t
 import type { BackedUpServer } from "./dependencies.ts";
 
 /** Bytes produced per batch. */
-const piecesBytes = 1024 * 1024;
+const batchBytes = 1024 * 1024;
 const hashBytes = 32;
 
 export const contentBytes = ({ totalBytes }: DatabaseSnapshot): number => totalBytes + hashBytes;
@@ -18,33 +18,33 @@ export async function* snapshotContent(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const hash = createHash("sha256");
   for (;;) {
-    const pieces = await untilAborted<Uint8Array[]>(signal, (resolve, reject) =>
-      server.runSteps(nextPieces(snapshot), resolve, reject, () => signal.aborted),
+    const batch = await untilAborted<Uint8Array[]>(signal, (resolve, reject) =>
+      server.runSteps(nextBatch(snapshot), resolve, reject, () => signal.aborted),
     );
-    if (pieces.length === 0) break;
-    for (const piece of pieces) {
-      hash.update(piece);
-      yield piece;
+    if (batch.length === 0) break;
+    for (const chunk of batch) {
+      hash.update(chunk);
+      yield chunk;
     }
   }
   yield hash.digest();
 }
 
 /** Returns an empty array at the end. */
-function* nextPieces({ chunks }: DatabaseSnapshot): DiskSteps<Uint8Array[]> {
-  const pieces: Uint8Array[] = [];
-  for (let bytes = 0; bytes < piecesBytes; ) {
+function* nextBatch({ chunks }: DatabaseSnapshot): DiskSteps<Uint8Array[]> {
+  const batch: Uint8Array[] = [];
+  for (let bytes = 0; bytes < batchBytes; ) {
     const { done, value: chunk } = chunks.next();
     if (done) break;
     if (isPause(chunk)) {
       yield chunk;
       continue;
     }
-    pieces.push(chunk);
+    batch.push(chunk);
     bytes += chunk.length;
     yield undefined;
   }
-  return pieces;
+  return batch;
 }
 
 /** Rejects on abort, because cancelled steps call neither callback. */

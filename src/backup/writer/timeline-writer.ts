@@ -28,7 +28,7 @@ export interface WriterContext {
   readonly restoredFrom: TimelineLink | undefined;
   /** Never rejects. */
   readonly saveCheckpoint: (checkpoint: Checkpoint) => Promise<void>;
-  readonly onSilence: (error: Error) => void;
+  readonly onStall: (error: Error) => void;
 }
 
 interface OpenTimeline extends Pick<TimelineInfo, "beginMs" | "parent" | "grandparent" | "followsGap"> {
@@ -201,7 +201,7 @@ export class TimelineWriter {
       const { index, revision, atMs } = file;
       this.#sent = { index, revision, atMs };
       deps.metrics.entries.inc(file.index - file.firstIndex + 1);
-      points.forget(file.index);
+      points.discardThrough(file.index);
     }
   }
 
@@ -338,7 +338,7 @@ export class TimelineWriter {
     signal: AbortSignal,
     after?: string,
   ): Promise<void> {
-    const { deps, onSilence } = this.#context;
+    const { deps, onStall } = this.#context;
     return upload({
       target: deps.target,
       clock: deps.clock,
@@ -347,7 +347,7 @@ export class TimelineWriter {
       totalBytes,
       after,
       signal,
-      onSilence,
+      onStall,
     });
   }
 

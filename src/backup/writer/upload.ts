@@ -3,7 +3,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { type BackupContent, type BackupTarget, BackupTargetError, NameTakenError } from "../target.ts";
 
 /** Base timeout for an upload that makes no progress. */
-const patienceMs = 60_000;
+const baseTimeoutMs = 60_000;
 /** The timeout is extended by the time needed to drain this many buffered bytes at the slowest rate. */
 const bufferedBytesMax = 64 * 1024 * 1024;
 const slowestBytesPerSecond = 64 * 1024;
@@ -27,35 +27,35 @@ export interface Upload {
   /** Aborts the upload. */
   readonly signal: AbortSignal;
   /** Called as soon as the timeout expires, because a call to a hung file system may never return. */
-  readonly onSilence: (error: Error) => void;
+  readonly onStall: (error: Error) => void;
 }
 
 /** @throws FileGoneError, an error from the target or the content, or the signal's reason. */
 export async function upload(options: Upload): Promise<void> {
-  const { target, clock, name, content, totalBytes, after, signal, onSilence } = options;
-  const silence = new AbortController();
+  const { target, clock, name, content, totalBytes, after, signal, onStall } = options;
+  const stall = new AbortController();
   const bufferedSeconds = Math.min(totalBytes, bufferedBytesMax) / slowestBytesPerSecond;
-  const waitMs = Math.round(patienceMs + bufferedSeconds * 1000);
-  const waitAgain = () =>
+  const waitMs = Math.round(baseTimeoutMs + bufferedSeconds * 1000);
+  const startTimer = () =>
     clock.after(waitMs, () => {
       const seconds = Math.round(waitMs / 1000);
       const error = new BackupTargetError(
         `${target.location}: no answer for ${seconds} seconds while writing ${name}`,
       );
-      onSilence(error);
-      silence.abort(error);
+      onStall(error);
+      stall.abort(error);
     });
-  let timer = waitAgain();
+  let timer = startTimer();
   async function* watched(): AsyncGenerator<Uint8Array, void, undefined> {
-    for await (const piece of content) {
+    for await (const chunk of content) {
       timer.cancel();
-      timer = waitAgain();
-      yield piece;
+      timer = startTimer();
+      yield chunk;
     }
   }
   try {
     if (after !== undefined && !(await target.has(after))) throw new FileGoneError(after);
-    await target.create(name, watched(), totalBytes, AbortSignal.any([signal, silence.signal]));
+    await target.create(name, watched(), totalBytes, AbortSignal.any([signal, stall.signal]));
   } catch (error) {
     // Names are unique to this member, so an earlier attempt that appeared to fail created the file.
     if (!(error instanceof NameTakenError)) throw error;

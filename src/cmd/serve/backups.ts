@@ -7,7 +7,7 @@ import type { BackupTarget } from "../../backup/target.ts";
 import { Backlog } from "../../backup/writer/backlog.ts";
 import { BackupWriter } from "../../backup/writer/backup-writer.ts";
 import { createBackupMetrics, registerProgress } from "../../backup/writer/metrics.ts";
-import { RecoveryPointsFile, textIn } from "../../backup/writer/recovery-points-file.ts";
+import { RecoveryPointsFile, textFileAt } from "../../backup/writer/recovery-points-file.ts";
 import type { Config } from "../../config/config.ts";
 import { assert } from "../../lib/assert.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -112,10 +112,10 @@ async function startWriter(
     log: { disk: nodeDisk, clock: systemClock, dir: walDir, recent },
     backlog,
     points: new RecoveryPointsFile(
-      textIn(join(resolve(config.dataDir), "member", "backup-moments")),
+      textFileAt(join(resolve(config.dataDir), "member", "backup-moments")),
       `${memberId} in ${clusterId}`,
     ),
-    checkpoint: textIn(join(resolve(config.dataDir), "member", checkpointFileName)),
+    checkpoint: textFileAt(join(resolve(config.dataDir), "member", checkpointFileName)),
     peerCheckpoints: () => peerCheckpoints(server, peerPort),
     member: { clusterId, memberId, memberName: config.name, host: hostname() },
     clock: systemClock,
