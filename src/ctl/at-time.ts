@@ -1,11 +1,13 @@
-/** `--at-time`: from what people write for a time to the revision that was the newest then. */
+/** `--at-time`: resolves a point in time to the revision that was current then. */
 import type { Client } from "../client/client.ts";
 import { ClientError } from "../client/client-error.ts";
 import * as explore from "../client/methods/explore.ts";
 import { GrpcCode } from "../errors/etcd-error.ts";
 import type { CtlCall } from "./call.ts";
 
-/** Says on standard error how sure the answer is, if it is not. */
+/**
+ * Returns the revision at `timeMs` (Unix milliseconds), with a warning on stderr if the result is imprecise.
+ */
 export async function revisionAt(call: CtlCall, client: Client, timeMs: number): Promise<bigint> {
   const { io } = call;
   const answer = await client

@@ -1,4 +1,4 @@
-/** What the servers' audit logs say of one key: asked of the servers, or read in files. */
+/** Finds a key's changes in the audit logs, either by querying the servers or by reading the files. */
 import { createReadStream } from "node:fs";
 import { createInterface } from "node:readline";
 import { pipeline } from "node:stream";
@@ -10,14 +10,14 @@ import { gzipped, withOlder } from "../runtime/rotated-files.ts";
 import { currentRecords, parseRecord, type TimelineRecord } from "../server/audit/timelines.ts";
 import type { CtlCall } from "./call.ts";
 
-/** A line of the log that tells of a change. */
+/** An audit record that describes a change. */
 export interface AuditLine {
   readonly time: string;
   readonly user?: string;
   readonly certificate?: string;
   readonly address?: string;
   readonly call?: string;
-  /** Why a member changed it by itself. */
+  /** Set if the member made the change itself; gives the reason. */
   readonly cause?: string;
   readonly changes: readonly Change[];
   readonly revision: number;
@@ -33,13 +33,13 @@ interface Change {
 
 export interface KeyChange {
   readonly line: AuditLine;
-  /** "range": the key is in a range that was deleted, whether or not it was there. */
+  /** "range" means that a range containing the key was deleted, whether or not the key existed. */
   readonly what: "put" | "delete" | "range";
 }
 
 /**
- * Returns the key's changes in the current history, by revision. Rejects with the system's error.
- * @param paths One log per member; rotated files are found beside it.
+ * Returns the key's changes in the current timeline, by revision. Rejects if a file cannot be read.
+ * @param paths One log per member. Rotated files in the same directory are included.
  */
 export async function changesOf(
   paths: readonly string[],
@@ -54,7 +54,7 @@ interface KeyRecord extends TimelineRecord {
   readonly change?: KeyChange;
 }
 
-/** The key's changes, the timeline markers, and the last revision before each marker. */
+/** Returns the key's changes, the timeline markers, and the last revision before each marker. */
 async function recordsOf(path: string, key: Uint8Array): Promise<KeyRecord[]> {
   const records: KeyRecord[] = [];
   let revision = 0;
@@ -75,7 +75,7 @@ async function recordsOf(path: string, key: Uint8Array): Promise<KeyRecord[]> {
 
 async function* linesIn(file: string): AsyncGenerator<string> {
   const bytes = createReadStream(file);
-  // What goes wrong reaches the reader of the last stream.
+  // Pipeline errors propagate to the reader of the last stream.
   const input = file.endsWith(gzipped) ? pipeline(bytes, createGunzip(), () => {}) : bytes;
   try {
     yield* createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY });
@@ -84,10 +84,13 @@ async function* linesIn(file: string): AsyncGenerator<string> {
   }
 }
 
-/** Lines of one answer. */
+/** Maximum number of revisions per request. */
 const askedMax = 200;
 
-/** What the members know of revisions, the newest first. Nothing if they have no such logs, or the user may not ask. */
+/**
+ * Queries the members' audit logs for `revisions`, latest first. Returns nothing if audit logging is off or
+ * the user lacks permission.
+ */
 export async function askedChanges(
   call: CtlCall,
   client: Client,
@@ -99,7 +102,7 @@ export async function askedChanges(
     const asked = revisions.slice(Math.max(0, end - askedMax), end);
     try {
       const { lines } = await client.unary(auditLines, { revisions: asked }, call.timeout);
-      // Who knows nothing of the newest has no log, and would be asked in vain a hundred times for a long history.
+      // No record for the latest revisions means that audit logging is off: skip the remaining pages.
       if (lines.length === 0) return found;
       for (const line of lines) {
         const change = changeIn(parseRecord(line), key);

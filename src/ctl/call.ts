@@ -1,4 +1,4 @@
-/** One run of a command: its flags and arguments, the client it needs, and where its result goes. */
+/** One invocation of a command: its flags, arguments, client connections and output. */
 import type { Client, ClientOptions, FailedAttempt, RequestOptions } from "../client/client.ts";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import type { Flag, FlagValues } from "../lib/command-line/flags.ts";
@@ -11,7 +11,7 @@ import type { Trouble } from "./trouble.ts";
 export class CtlCall {
   readonly flags: FlagValues;
   readonly args: readonly string[];
-  /** The whole command line. */
+  /** The complete command line. */
   readonly words: readonly string[];
   readonly io: CtlIo;
   readonly #inherited: readonly Flag[];
@@ -27,7 +27,7 @@ export class CtlCall {
     this.#inherited = inherited;
   }
 
-  /** Reads contexts and variables, and checks what all commands with a client check. Once. */
+  /** Applies environment variables and the context to the flags. Runs only once. */
   async prepare(): Promise<void> {
     if (this.#isPrepared) return;
     this.#isPrepared = true;
@@ -59,20 +59,23 @@ export class CtlCall {
     }
   }
 
-  /** Whose lines of log are told: "etcd-client", or the name that a command gives its clients. */
+  /** The logger name in log lines: "etcd-client" unless the command overrides it. */
   loggerName = "etcd-client";
 
-  /** A client as the flags say. */
+  /** Connects a client configured from the flags. */
   async client(): Promise<Client> {
     return this.connect(await this.clientOptions());
   }
 
-  /** By the name etcdctl, a command ends as etcdctl does. */
+  /** Whether the binary was invoked as etcdctl, in which case commands must fail as etcdctl's do. */
   get isNamedEtcdctl(): boolean {
     return !this.#trouble.speaksFirst;
   }
 
-  /** Ends the program with `status` if it cannot log in. */
+  /**
+   * Connects a client.
+   * @throws Exit with `status` if authentication fails.
+   */
   async connect(options: ClientOptions, status: ExitCode = ExitCode.badConnection): Promise<Client> {
     const { Client } = await import("../client/client.ts");
     return orExit(
@@ -85,12 +88,15 @@ export class CtlCall {
     );
   }
 
-  /** For a command that goes on for long: from now on it tells itself what becomes of its calls. */
+  /**
+   * Stops connection hints and retry warnings. Long-running commands call this and then report failures
+   * themselves.
+   */
   hasAnswer(): void {
     this.#trouble.isWaiting = false;
   }
 
-  /** Before the command goes on: what it says of the failure comes behind. */
+  /** Logs a failed attempt. It is awaited so that the log line precedes the command's own error message. */
   async #tellFailed(attempt: FailedAttempt, { endpoints }: ClientOptions): Promise<void> {
     this.#trouble.lastRefusal = attempt.error.message;
     if (!this.#trouble.isWaiting || (this.#trouble.speaksFirst && !this.flags.bool("debug"))) return;
@@ -98,7 +104,7 @@ export class CtlCall {
     tellFailedAttempt(this.io, attempt, endpoints, this.loggerName);
   }
 
-  /** For a command that should not take long: --command-timeout from now on. */
+  /** Request options with a deadline of --command-timeout from now. */
   get timeout(): RequestOptions {
     return { deadlineMs: performance.now() + this.flags.durationMs("command-timeout") };
   }
@@ -107,7 +113,7 @@ export class CtlCall {
     return this.flags.string("write-out") as Format;
   }
 
-  /** Prints a result in the format that was asked for. */
+  /** Prints a result in the --write-out format. */
   async display<K extends keyof Results>(kind: K, result: Results[K]): Promise<void> {
     const { display } = await import("./print/display.ts");
     await display(this.io, { format: this.format, isHex: this.flags.bool("hex") }, kind, result);

@@ -1,4 +1,4 @@
-/** What a client needs, from the flags: endpoints, certificates, who is asking. */
+/** Builds client options from the flags: endpoints, TLS and credentials. */
 import type { ConnectionOptions } from "node:tls";
 import type { ClientOptions } from "../client/client.ts";
 import type { CtlCall } from "./call.ts";
@@ -37,7 +37,7 @@ export function limitsFromFlags({ flags }: CtlCall): Partial<ClientOptions> {
   }
   return {
     keepAlive: {
-      // A server ends connections that ping it more often than every ten seconds: grpc-go does not do it either.
+      // Like grpc-go, ping at most every 10 s. Servers close connections that ping too often.
       timeMs: Math.max(10_000, flags.durationMs("keepalive-time")),
       timeoutMs: flags.durationMs("keepalive-timeout"),
     },
@@ -80,14 +80,17 @@ function pathsFromFlags({ flags }: CtlCall): Paths {
 }
 
 export interface TlsSettings extends Paths {
-  /** Whom the certificate has to be for; empty for the endpoint's own host. */
+  /** The name to verify in the server certificate; empty means the endpoint's host. */
   readonly serverName: string;
-  /** Without certificates, connections are without TLS. */
+  /** Use plaintext unless certificates are configured. */
   readonly isPlain: boolean;
   readonly skipsVerify: boolean;
 }
 
-/** Undefined for connections without TLS. Ends the program if a file holds something else than it should. */
+/**
+ * Returns the TLS options, or undefined for plaintext.
+ * @throws Exit if a certificate or key file is invalid.
+ */
 export async function tlsFrom(settings: TlsSettings): Promise<ConnectionOptions | undefined> {
   const { cert, key, cacert, serverName, isPlain, skipsVerify } = settings;
   if ((cert === "") !== (key === "")) {
@@ -115,7 +118,7 @@ async function userFromFlags(call: CtlCall): Promise<Who> {
   return { user: await userFrom(call, flags.string("user"), flags.string("password"), "Password: ") };
 }
 
-/** `name`, `name:password`, or a name and a password apart; asks for what is missing. */
+/** Parses `name` or `name:password`, or takes a separate password. Prompts if there is none. */
 export async function userFrom(
   { io }: CtlCall,
   user: string,

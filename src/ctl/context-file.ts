@@ -1,4 +1,4 @@
-/** The configuration file: sets of flags by name, one of them the current. */
+/** The configuration file, which holds named sets of flags (contexts) and the name of the current one. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Flag, FlagValues } from "../lib/command-line/flags.ts";
@@ -9,11 +9,14 @@ import type { CtlIo } from "./io.ts";
 export interface ContextFile {
   readonly path: string;
   readonly current: string | undefined;
-  /** Values of flags, by their names, by the name of the context. */
+  /** Maps context name to flag name to value. */
   readonly contexts: ReadonlyMap<string, ReadonlyMap<string, string>>;
 }
 
-/** Left out, too, if one of those behind it was given: the two would not be parts of one login, or name one cluster. */
+/**
+ * A context's flag is also ignored if one of the listed flags was given, to avoid mixing two sets of
+ * credentials or two clusters.
+ */
 const replacedBy: Readonly<Record<string, readonly string[]>> = {
   "auth-jwt-token": ["user"],
   "discovery-srv": ["endpoints"],
@@ -21,7 +24,7 @@ const replacedBy: Readonly<Record<string, readonly string[]>> = {
   user: ["auth-jwt-token"],
 };
 
-/** Where the file is, or would be; undefined for somebody without a home. */
+/** Returns the file's path, whether or not it exists, or undefined if there is no home directory. */
 export function contextPath({ env }: CtlIo): string | undefined {
   const named = env[configVariable];
   if (named) return named;
@@ -29,7 +32,7 @@ export function contextPath({ env }: CtlIo): string | undefined {
   return dir ? join(dir, "etclite", "ctl.yaml") : undefined;
 }
 
-/** Sets the flags that neither the command line nor a variable has set. */
+/** Sets the flags that neither the command line nor an environment variable has set. */
 export async function applyContext(flags: FlagValues, known: readonly Flag[], io: CtlIo): Promise<void> {
   const wanted = flags.string("context");
   const path = contextPath(io);
@@ -49,7 +52,7 @@ export async function applyContext(flags: FlagValues, known: readonly Flag[], io
   }
   const isLeftOut = (flagName: string): boolean =>
     [flagName, ...(replacedBy[flagName] ?? [])].some((given) => flags.isGiven(given));
-  // What is set from here on counts as given, too.
+  // Compute this first, because flags set by the loop below also count as given.
   const leftOut = new Set([...settings.keys()].filter(isLeftOut));
   for (const [flagName, value] of settings) {
     const flag = known.find((one) => one.name === flagName && one.name !== "context");

@@ -1,6 +1,6 @@
 /**
- * Why no connection to a server stands, in a sentence that says what to do. Looked into only when one has failed: the port
- * is asked once more, without a look at its certificate, and without TLS.
+ * Diagnoses a failed connection and suggests a fix. It probes the port again, with TLS but no certificate
+ * verification, and in plaintext.
  */
 import { X509Certificate } from "node:crypto";
 import { connect as connectPlain, isIPv6 } from "node:net";
@@ -11,18 +11,18 @@ import { alternativeNamesOf, nameInLine, shownCertificate } from "../transport/t
 
 export interface Diagnosis {
   readonly text: string;
-  /** It does not go away by waiting. */
+  /** Retrying will not help. */
   readonly isLasting: boolean;
 }
 
-/** Connections that only look wait no longer. */
+/** Timeout for a probe connection. */
 const lookMs = 1_500;
 const dayMs = 86_400_000;
 
 const lasting = (text: string): Diagnosis => ({ text, isLasting: true });
 const passing = (text: string): Diagnosis => ({ text, isLasting: false });
 
-/** `error`: what the attempt to connect has failed with. `tls`: what it was made with, if the flags name anything. */
+/** Explains why connecting to `endpoint` failed with `error`. `tls` holds the TLS options used, if any. */
 export async function diagnose(
   endpoint: Endpoint,
   error: Error,
@@ -60,13 +60,15 @@ export async function diagnose(
   return isSecure ? ofSecure(endpoint, error, tls ?? {}) : ofPlain(endpoint);
 }
 
-/** What is no port is taken for a part of the host's name. */
+/** An invalid port ends up in the parsed host name, which is how it is detected. */
 function isAddress({ target, address }: Endpoint): boolean {
   if ("path" in address) return true;
   return target !== "" && address.port <= 65_535 && (!address.host.includes(":") || isIPv6(address.host));
 }
 
-/** Of an endpoint that neither takes a connection nor refuses it, or says nothing on it. */
+/**
+ * The hint for an endpoint that neither accepts nor refuses connections, or accepts them and sends nothing.
+ */
 export const silenceOf = ({ target }: Endpoint): string =>
   `${target} does not answer: is that the address of etcd's client port, or does a firewall drop what is sent?`;
 
@@ -96,7 +98,8 @@ async function ofSecure(endpoint: Endpoint, error: Error, tls: ConnectionOptions
   const fault = certificate && faultOf(where, endpoint.serverName, certificate, error.message, tls);
   if (fault !== undefined) return lasting(fault);
   if (!speaksTls) return passing(`${where} does not answer as etcd's client port does: ${error.message}`);
-  // Without a certificate to look at, the handshake itself was refused: in TLS 1.2 for want of the client's, or else.
+  // No server certificate means that the handshake itself failed. In TLS 1.2 a missing client certificate
+  // causes that; rule it out first.
   if (certificate === undefined && !/certificate|handshake failure/i.test(error.message)) {
     return lasting(`${where} speaks TLS, but not with this client: ${error.message}`);
   }
@@ -106,7 +109,7 @@ async function ofSecure(endpoint: Endpoint, error: Error, tls: ConnectionOptions
   );
 }
 
-/** What is wrong with the server's certificate. */
+/** Describes the problem with the server's certificate, if there is one. */
 function faultOf(
   where: string,
   host: string,
@@ -133,7 +136,7 @@ function faultOf(
   return `${whose} is not good: ${message.replace(/^.*x509: /, "")}`;
 }
 
-/** What is wrong with the certificate that this program shows, as far as can be seen from here. */
+/** Describes any problem with the client certificate that can be detected locally. */
 function clientFault(where: string, { cert }: ConnectionOptions): string | undefined {
   if (cert === undefined) {
     return `${where} asks for a client certificate: name one that its authority has signed, with --cert FILE --key FILE`;
@@ -161,7 +164,7 @@ function daysText(ms: number): string {
 const commonNameIn = (name: string | undefined): string =>
   /^CN=(.*)$/m.exec(name ?? "")?.[1] ?? nameInLine(name);
 
-/** What the server said of it, if it said anything. */
+/** Returns the server's TLS alert in parentheses, or "" if it sent none. */
 function reasonIn({ message }: Error): string {
   const reason = /remote error: tls: (.*)/.exec(message)?.[1];
   return reason === undefined ? "" : ` (${reason})`;
@@ -172,7 +175,7 @@ interface TlsLook {
   readonly certificate?: X509Certificate | undefined;
 }
 
-/** A handshake that takes any certificate. */
+/** Attempts a TLS handshake without verifying the certificate. */
 function lookByTls({ address, serverName }: Endpoint, tls: ConnectionOptions): Promise<TlsLook> {
   return new Promise((resolve) => {
     const isName = !/^[\d.]+$|:/.test(serverName) && serverName !== "";
@@ -191,13 +194,13 @@ function lookByTls({ address, serverName }: Endpoint, tls: ConnectionOptions): P
     };
     const timer = setTimeout(() => end({ speaksTls: false }), lookMs);
     socket.once("secureConnect", () => end({ speaksTls: true, certificate: shownCertificate(socket) }));
-    // An alert is an answer in TLS.
+    // An alert proves that the server speaks TLS.
     socket.once("error", ({ message }) => end({ speaksTls: /alert/i.test(message) }));
     socket.once("close", () => end({ speaksTls: false }));
   });
 }
 
-/** Whether a server without TLS greets as HTTP/2 has it. */
+/** Whether the server responds to a plaintext HTTP/2 preface with a SETTINGS frame. */
 function speaksPlainHttp2({ address }: Endpoint): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connectPlain(address);

@@ -1,10 +1,10 @@
-/** Endpoints one by one: those of the flags, or with --cluster those of all members. */
+/** Iterates over --endpoints or, with --cluster, over the endpoints of all members. */
 import type { Client, ClientOptions } from "../client/client.ts";
 import { memberList } from "../client/methods/cluster.ts";
 import type { CtlCall } from "./call.ts";
 import { ExitCode, orExit } from "./exit.ts";
 
-/** Members that have not said where they listen are left out. */
+/** Members that have not published client URLs are omitted. */
 export async function endpointsOf(call: CtlCall, options: ClientOptions): Promise<readonly string[]> {
   if (!call.flags.bool("cluster")) return call.flags.strings("endpoints");
   const client = await call.connect(options);
@@ -20,7 +20,10 @@ export async function endpointsOf(call: CtlCall, options: ClientOptions): Promis
   }
 }
 
-/** Runs `work` on each with a client of its own. That rejects where the user cannot log in; etcdctl does not go on then. */
+/**
+ * Runs `work` on each endpoint with its own client. `connecting` rejects if authentication fails; when
+ * invoked as etcdctl, that aborts the loop.
+ */
 export async function eachEndpoint(
   call: CtlCall,
   work: (connecting: Promise<Client>, endpoint: string) => Promise<void>,

@@ -1,4 +1,4 @@
-/** ETCDCTL_* variables: each flag that the command line leaves out may come from one. */
+/** ETCDCTL_* environment variables, which supply the flags omitted from the command line. */
 import type { Flag, FlagValues } from "../lib/command-line/flags.ts";
 import { Exit, ExitCode, QuietExit } from "./exit.ts";
 import type { CtlIo } from "./io.ts";
@@ -6,14 +6,14 @@ import type { CtlIo } from "./io.ts";
 const prefix = "ETCDCTL_";
 /** Read by `watch` itself. */
 const watchNames = ["ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"];
-/** Ours: the file with contexts. */
+/** An etclite extension: the path of the context file. */
 export const configVariable = "ETCDCTL_CONFIG";
 
 export const variableOf = (flag: string): string => prefix + flag.toUpperCase().replaceAll("-", "_");
 
 /**
- * Sets flags from variables. A variable for a flag that was given ends the program, as with etcdctl: it would be a
- * riddle which of the two holds. Unknown ones are warned of. `speaksPlainly`: in our words, and not in a line of etcdctl's log.
+ * Sets flags from environment variables and warns about unknown ones. As in etcdctl, setting both a flag and
+ * its variable is fatal. `plainErrors` reports that as a plain message instead of etcdctl's log line.
  */
 export async function applyEnvironment(
   flags: FlagValues,
@@ -32,7 +32,7 @@ export async function applyEnvironment(
       try {
         flags.set(flag, value);
       } catch {
-        // etcdctl goes on with the default, and so do scripts that have it wrong.
+        // etcdctl ignores an invalid value, and existing scripts may depend on that.
       }
     }
   }

@@ -1,4 +1,4 @@
-/** How etcdctl ends when something is wrong, and with which status. */
+/** etcdctl's exit statuses, and the errors that terminate a command. */
 
 export const ExitCode = {
   success: 0,
@@ -11,7 +11,7 @@ export const ExitCode = {
 } as const;
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
-/** Ends the program: `Error: message` on standard error, and that status. */
+/** Terminates the command with `status` after printing `Error: message` to stderr. */
 export class Exit extends Error {
   readonly status: number;
 
@@ -22,7 +22,7 @@ export class Exit extends Error {
   }
 }
 
-/** Ends the program without a word: all that is to be said has been. */
+/** Terminates the command without a message, because the error has already been printed. */
 export class QuietExit extends Error {
   readonly status: number;
 
@@ -37,7 +37,10 @@ export function badArguments(message: string): never {
   throw new Exit(ExitCode.badArguments, message);
 }
 
-/** `work`, whose failure ends the program with `status`, and `prefix` before what is wrong. */
+/**
+ * Awaits `work`.
+ * @throws Exit with `status` if it rejects, with the message formatted by `format`.
+ */
 export async function orExit<T>(
   work: Promise<T>,
   status: number = ExitCode.error,

@@ -1,4 +1,4 @@
-/** The line of log that etcdctl writes for each attempt that failed. */
+/** The log line that etcdctl writes for each failed RPC attempt. */
 import type { FailedAttempt } from "../client/client.ts";
 import { parseEndpoint } from "../client/endpoint.ts";
 import { goStatusText } from "../errors/table.ts";

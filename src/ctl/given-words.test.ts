@@ -11,7 +11,7 @@ describe("the command line's bytes", () => {
   const path = join(dir, "cmdline");
   after(() => rmSync(dir, { recursive: true }));
 
-  /** The words after the program, as Linux tells them and as a runtime does. */
+  /** Writes a fake /proc/self/cmdline and recovers the arguments from their lossy UTF-8 decoding. */
   function given(...words: Buffer[]): readonly string[] | undefined {
     const all = [Buffer.from("etclite"), Buffer.from("ctl"), ...words];
     writeFileSync(path, Buffer.concat(all.flatMap((word) => [word, Buffer.of(0)])));

@@ -1,10 +1,13 @@
-/** The command line with the bytes that were typed. Runtimes read it as UTF-8, and put U+FFFD in the place of all else. */
+/**
+ * Recovers the raw bytes of the command line. Runtimes decode it as UTF-8 and replace invalid bytes with
+ * U+FFFD.
+ */
 import { readFileSync } from "node:fs";
 import { wordOf } from "./words.ts";
 
 /**
- * `words` are the last ones of the command line, as the runtime has them. Undefined where a byte may be lost: no other system
- * than Linux tells the bytes.
+ * `words` are the trailing arguments as the runtime decoded them. Returns undefined if bytes may have been
+ * lost and cannot be recovered, which is possible only on Linux.
  */
 export function givenWords(
   words: readonly string[],
@@ -17,7 +20,7 @@ export function givenWords(
   } catch {
     return undefined;
   }
-  // Each word ends with a zero byte.
+  // Each argument is terminated by a NUL byte.
   const all = commandLine.split("\0").slice(0, -1);
   const given = all.slice(-words.length).map((word) => Buffer.from(word, "latin1"));
   return words.every((word, at) => given[at]?.toString() === word) ? given.map(wordOf) : undefined;

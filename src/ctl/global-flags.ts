@@ -1,4 +1,4 @@
-/** The flags that every command of etcdctl takes. */
+/** The global flags, which every etcdctl command accepts. */
 import type { Flag } from "../lib/command-line/flags.ts";
 
 const text = (name: string, usage: string): Flag => ({ name, kind: "string", default: "", usage });
@@ -77,7 +77,7 @@ const flags: readonly Flag[] = [
   },
 ];
 
-/** Ours alone: read before all others, and not shown among etcdctl's. */
+/** An etclite extension. It is not listed among etcdctl's flags. */
 export const contextFlag: Flag = {
   name: "context",
   kind: "string",
@@ -86,11 +86,11 @@ export const contextFlag: Flag = {
   usage: "name of the context to use from the configuration file",
 };
 
-/** Every one hidden: `etcdctl options` shows them. */
+/** All are hidden from help; `etcdctl options` lists them. */
 export const globalFlags: readonly Flag[] = [...flags, contextFlag].map((one) => ({
   ...one,
   isHidden: true,
 }));
 
-/** As `etcdctl options` shows them. */
+/** The flags that `etcdctl options` lists. */
 export const shownFlags: readonly Flag[] = flags;

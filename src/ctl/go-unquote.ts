@@ -1,4 +1,4 @@
-/** Strings as Go writes them in quotes, and lines cut into words as etcdctl cuts them. */
+/** Parses Go string literals and splits lines into arguments as etcdctl does. */
 import { Exit, ExitCode } from "./exit.ts";
 import { fromStrayByte } from "./words.ts";
 
@@ -17,7 +17,10 @@ const simple: Readonly<Record<string, string>> = {
 const escapes =
   /\\(?:x([0-9a-fA-F]{2})|([0-7]{3})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|([abfnrtv\\"]))|([^\\])|(\\)/gsu;
 
-/** What stands between double quotes, read; undefined if it is not well formed. Bytes may be \xff, see bytesOf. */
+/**
+ * Decodes the contents of a double-quoted literal, or returns undefined if it is malformed. For raw bytes
+ * such as \xff, see `bytesOf`.
+ */
 export function unquote(inside: string): string | undefined {
   let out = "";
   for (const match of inside.matchAll(escapes)) {
@@ -40,7 +43,7 @@ export function unquote(inside: string): string | undefined {
 
 const quoted = /^\s*(?:"((?:[^"\\\n]|\\.)*)"|`([^`]*)`)/;
 
-/** A quoted string at the beginning of `text`, and what comes after it. */
+/** Parses a quoted string at the start of `text` and returns it with the remaining text. */
 export function takeQuoted(text: string): { readonly value: string; readonly rest: string } | undefined {
   const match = quoted.exec(text);
   if (match === null) return undefined;
@@ -50,7 +53,7 @@ export function takeQuoted(text: string): { readonly value: string; readonly res
 
 const words = /"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;
 
-/** Words parted by blanks; quotes of either kind hold one together. */
+/** Splits on whitespace. Single or double quotes group words. */
 export function splitLine(line: string): string[] {
   return (line.match(words) ?? []).map((word) => {
     if (word.startsWith("'")) return word.slice(1, -1);

@@ -1,37 +1,40 @@
-/** What a command reads and writes. */
+/** A command's input, output and environment. */
 import { writeSync } from "node:fs";
 import { bytesOf, wordOf } from "./words.ts";
 
 export interface CtlIo {
   out(data: string | Uint8Array): void;
   err(text: string): void;
-  /** A line of standard input without its end; undefined at the end of all. What has no line break at its end counts. */
+  /**
+   * Reads a line from stdin without its newline, including an unterminated last line. Returns undefined at
+   * EOF.
+   */
   readLine(): Promise<InputLine | undefined>;
-  /** The rest of standard input. */
+  /** Reads the rest of stdin. */
   readAll(): Promise<Uint8Array>;
-  /** Asks for a word that is not shown. */
+  /** Prompts for input without echoing it. */
   askSecret(prompt: string): Promise<string>;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Somebody watches: progress is shown. */
+  /** Whether stderr is a terminal, in which case progress is shown. */
   readonly isTerminal: boolean;
-  /** What output is shown on, if that is a terminal. */
+  /** Set if stdout is a terminal. */
   readonly screen?: Screen | undefined;
 }
 
 export interface Screen {
   readonly columns: number;
-  /** Hears of each key that is pressed, and shows none of them, until what it gives is called. */
+  /** Calls `callback` for each key press, without echo, until the returned function is called. */
   onKey(callback: (key: string) => void): () => void;
 }
 
 export interface InputLine {
-  /** As `wordOf` has it. */
+  /** Decoded with `wordOf`. */
   readonly text: string;
-  /** False for a last line that input ended in the middle of. */
+  /** False for a last line without a newline. */
   readonly isWhole: boolean;
 }
 
-/** Input and output of this process. */
+/** Returns the I/O of the current process. */
 export function processIo(): CtlIo {
   const input = new Input();
   return {
@@ -66,7 +69,9 @@ const terminalScreen: Screen = {
   },
 };
 
-/** Whole, also into a pipe that is full for the moment. Ends the program when nobody reads any more, or a disk is full. */
+/**
+ * Writes all of `data`, waiting while a pipe is full. Exits the process on EPIPE or any other write error.
+ */
 function writeAll(fd: number, data: string | Uint8Array): void {
   const bytes = typeof data === "string" ? bytesOf(data) : data;
   for (let at = 0; at < bytes.length; ) {
@@ -125,7 +130,7 @@ const backspace = [8, 127];
 const controlC = 3;
 const controlD = 4;
 
-/** A script may write the answer into a pipe. */
+/** Reads the secret from stdin when that is not a terminal. */
 async function askPipe(prompt: string, input: Input): Promise<string> {
   writeAll(1, prompt);
   const line = await input.line();

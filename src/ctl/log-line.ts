@@ -1,4 +1,4 @@
-/** etcdctl's own log: zap's JSON lines on standard error, which scripts know to filter out. */
+/** etcdctl's diagnostic log: zap-style JSON lines on stderr, which existing scripts know how to filter. */
 import { createLogger, type Logger } from "../lib/logger.ts";
 import { localZone, preciseWallMs } from "../runtime/wall-clock.ts";
 import type { CtlIo } from "./io.ts";

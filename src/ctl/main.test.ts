@@ -333,7 +333,7 @@ describe("etcdctl", () => {
     const refused = await ctl(["gett"]);
     assert.equal(refused.status, 1);
     assert.match(refused.err, /^Error: unknown command "gett" for "etcdctl"\n\nDid you mean this\?\n\tget\n/);
-    // No letter of it is in "ls".
+    // "rm" shares no letter with "ls", so nothing is suggested.
     assert.doesNotMatch((await ctl(["rm"])).err, /Did you mean/);
     const restore = /etclite utl snapshot restore/;
     assert.match((await ctl(["snapshot", "restore", "a.db"])).out, restore);

@@ -1,4 +1,4 @@
-/** etcdctl: its commands, and ours beyond them. Each is loaded when it is asked for. */
+/** The entry point for etcdctl's commands and etclite's extensions. Each command is loaded on demand. */
 import { type Command, runCommand } from "../lib/command-line/command.ts";
 import { Exit, QuietExit } from "./exit.ts";
 import { globalFlags } from "./global-flags.ts";
@@ -12,7 +12,7 @@ import { concurrencyCommands, utilityCommands } from "./tree/utility.ts";
 import { Trouble } from "./trouble.ts";
 
 export interface CtlOptions {
-  /** Shows the commands and flags that etcdctl does not have. They work in any case. */
+  /** Lists the etclite extensions in help. They work either way. */
   readonly showsBeyond: boolean;
 }
 
@@ -44,7 +44,7 @@ export function ctlCommands(
 const helpEnd =
   'Use "etcdctl options" for a list of global command-line options (applies to all commands).\n';
 
-/** Gives the status to end with. */
+/** Runs a command line and returns the exit status. */
 export async function runCtl(words: readonly string[], io: CtlIo, options: CtlOptions): Promise<number> {
   const trouble = new Trouble(io, options.showsBeyond);
   const commands = ctlCommands(io, options, trouble);
@@ -68,11 +68,13 @@ export async function runCtl(words: readonly string[], io: CtlIo, options: CtlOp
   }
 }
 
-/** What etcdctl says of whatever is wrong with a connection. */
+/** etcdctl's generic messages for connection problems. */
 const vague =
   /^(?:context (?:deadline exceeded|canceled)|.*connection error: desc = .*|etcdserver: (?:no leader|request timed out.*)|watch is canceled by the server)$/;
 
-/** Tells why a command has failed, and what to do about its connections. Under etcdctl's name, etcdctl's words come first. */
+/**
+ * Prints a command's error and any connection hints. When invoked as etcdctl, etcdctl's message comes first.
+ */
 async function explain(io: CtlIo, trouble: Trouble, message: string | undefined): Promise<void> {
   const isVague = message !== undefined && vague.test(message);
   const comesFirst = message !== undefined && !(trouble.speaksFirst && isVague);

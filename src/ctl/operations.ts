@@ -1,4 +1,4 @@
-/** Requests from the flags and arguments of get, put and del; lines of `txn` have the same. */
+/** Builds requests from the flags and arguments of get, put and del. Also used for the lines of `txn`. */
 import { prefixEnd } from "../client/prefix-end.ts";
 import type { PlainInit } from "../codec/plain-init.ts";
 import type { DeleteRangeRequest, PutRequest, RangeRequest } from "../gen/plain/etcdserverpb/rpc.ts";
@@ -7,7 +7,7 @@ import { badArguments, Exit, ExitCode } from "./exit.ts";
 import type { CtlIo } from "./io.ts";
 import { bytesOf, parseLeaseId } from "./words.ts";
 
-/** What a request is made from. */
+/** The parsed flags and arguments of a request. */
 export interface Words {
   readonly flags: FlagValues;
   readonly args: readonly string[];
@@ -23,7 +23,9 @@ function oneOf(isFirst: boolean, first: string, isSecond: boolean, second: strin
   }
 }
 
-/** A key alone, [key, end), a prefix, or all from a key on. */
+/**
+ * Returns the range selected by the arguments: a single key, [key, end), a prefix, or all keys from a key.
+ */
 export function keyRange({ flags, args }: Words): { key: Uint8Array; range_end?: Uint8Array } {
   const [word = "", end] = args;
   const isPrefix = flags.bool("prefix");
@@ -39,7 +41,10 @@ export function keyRange({ flags, args }: Words): { key: Uint8Array; range_end?:
   return end === undefined ? { key } : { key, range_end: bytesOf(end) };
 }
 
-/** `told` is the value that the error names. For `member list`, etcdctl names the default of `get` there. */
+/**
+ * `reported` is the value shown in the error. For `member list`, etcdctl shows the default of `get` instead
+ * of the actual value.
+ */
 export function isSerializable(consistency: string, told = consistency): boolean {
   if (consistency !== "l" && consistency !== "s") {
     throw new Exit(ExitCode.badFeature, `unknown consistency flag ${JSON.stringify(told)}`);
@@ -86,7 +91,7 @@ export function getRequest(words: Words): PlainInit<RangeRequest> {
   };
 }
 
-/** A sort target without an order is sorted by, ascending; by key in ascending order is what the server does anyway. */
+/** Ascending by key is the server's default order, so it is sent as no sorting. */
 function sorting(order: number, target: number): { sort_order: number; sort_target: number } {
   if (target === 0 && order === 1) return { sort_order: 0, sort_target: 0 };
   return { sort_order: order, sort_target: target };
@@ -136,7 +141,9 @@ export async function putRequest({ flags, args }: Words, io: CtlIo): Promise<Pla
   };
 }
 
-/** Gives people time to think when a range might have been a mistake. */
+/**
+ * Builds a delete request. Warns and pauses if a range is given without --range, since that may be a mistake.
+ */
 export async function delRequest(words: Words, io: CtlIo): Promise<PlainInit<DeleteRangeRequest>> {
   const { flags, args } = words;
   if (args.length === 0 || args.length > 2) {

@@ -1,9 +1,9 @@
-/** Runs a program that writes where we write, and reads nothing. */
+/** Runs a child process that inherits stdout and stderr and has no stdin. */
 import { spawn } from "node:child_process";
 
 export interface ChildEnd {
   readonly status: number;
-  /** How Go says it; undefined for a good end. */
+  /** The error in Go's wording, or undefined on success. */
   readonly problem: string | undefined;
 }
 

@@ -1,6 +1,6 @@
-/** SIGINT and SIGTERM, for commands that tidy up before they end. */
+/** SIGINT and SIGTERM handling for commands that clean up before exiting. */
 
-/** Aborts at the first of them. */
+/** Returns a signal that aborts on the first SIGINT or SIGTERM. */
 export function untilSignal(): AbortSignal {
   const stop = new AbortController();
   for (const name of ["SIGINT", "SIGTERM"] as const) process.once(name, () => stop.abort());

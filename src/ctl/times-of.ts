@@ -1,4 +1,4 @@
-/** When revisions were made, as the member knows that is asked. */
+/** Fetches revision timestamps from the connected member. */
 import type { Client } from "../client/client.ts";
 import { ClientError } from "../client/client-error.ts";
 import * as explore from "../client/methods/explore.ts";
@@ -6,10 +6,13 @@ import { GrpcCode } from "../errors/etcd-error.ts";
 import type { RevisionTime } from "../gen/plain/etclitepb/explore.ts";
 import type { CtlCall } from "./call.ts";
 
-/** A server tells no more at once. */
+/** The server's limit per request. */
 const revisionsMax = 1000;
 
-/** By revision; those that the server has no record of are missing, and with a real etcd that is all of them. */
+/**
+ * Returns timestamps by revision, omitting those that the server has not recorded. Against etcd the result is
+ * empty.
+ */
 export async function timesOf(
   call: CtlCall,
   client: Client,

@@ -1,13 +1,13 @@
-/** What `top` shows: a line for each member that fits the terminal, and below them what is wrong. */
+/** Renders `top`: one row per member, fitted to the terminal width, followed by any problems. */
 import type { StatusResponse } from "../gen/plain/etcdserverpb/rpc.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
 
-/** One look at a member. */
+/** The result of polling one member. */
 export interface Look {
   readonly atMs: number;
   readonly endpoint: string;
   readonly name: string;
-  /** Undefined if it did not answer. */
+  /** Undefined if the member did not respond. */
   readonly status: StatusResponse | undefined;
   readonly problem: string;
   readonly tookMs: number;
@@ -15,7 +15,7 @@ export interface Look {
 
 interface Column {
   readonly head: string;
-  /** Columns with a higher number go first when there is too little room. */
+  /** Columns with a higher rank are dropped first when the terminal is too narrow. */
   readonly rank: number;
   readonly text: (look: Look, status: StatusResponse) => string;
   readonly isLeft?: boolean;
@@ -24,7 +24,7 @@ interface Column {
 const gap = "  ";
 const nameCharsMax = 24;
 
-/** `columns`: those of the terminal; all is shown without one. */
+/** `columns` is the terminal width. If it is undefined, all columns are shown. */
 export function drawMembers(now: readonly Look[], before: readonly Look[], columns?: number): string {
   const width = columns ?? Number.POSITIVE_INFINITY;
   const table = columnsFor(now, before).map((column) => ({
@@ -107,7 +107,7 @@ function writesPerSecond(look: Look, before: readonly Look[]): string {
   return (Number(revisions) / ((look.atMs - earlier.atMs) / 1000)).toFixed(0);
 }
 
-/** In lines of at most so many characters, as far as words allow. */
+/** Wraps text at spaces into lines of at most `width` characters where possible. */
 function wrapped(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = "";

@@ -1,4 +1,4 @@
-/** What a command says when it does not get through to its servers. */
+/** Tests the hints that a command prints when it cannot reach its servers. */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -60,7 +60,7 @@ describe("a command that does not get through", () => {
     file("stranger.crt", stranger.cert);
   });
 
-  /** Runs `body` with the address of a server that shows a certificate. */
+  /** Runs `body` with the address of a TLS server whose certificate matches `spec`. */
   async function withTls(
     spec: CertificateSpec,
     body: (address: string) => Promise<void>,
@@ -77,7 +77,7 @@ describe("a command that does not get through", () => {
     }
   }
 
-  /** What `get` says, which has to come at once: the deadline is far. */
+  /** Returns the error of a `get`. The deadline is long, so the command must fail without waiting for it. */
   async function said(address: string, ...flags: string[]): Promise<string> {
     const { status, err } = await ctl(["get", "a", "--endpoints", address, "--command-timeout=5m", ...flags]);
     assert.equal(status, 1);
@@ -221,7 +221,7 @@ describe("a command that does not get through", () => {
     const get = ["get", "a", "--endpoints", `127.0.0.1:${port}`, "--command-timeout=1500ms"];
     const nobody = `nothing listens on 127.0.0.1:${port}: is the server started, and is that its client port? One that waits for other members says so in its log`;
     assert.deepEqual(await ctl(get), { status: 1, out: "", err: `waiting: ${nobody}\nError: ${nobody}\n` });
-    // Not even etcdctl's own limit ends these.
+    // etcdctl applies no timeout to this command.
     const list = await ctl(["lease", "list", "--endpoints", `127.0.0.1:${port}`, "--command-timeout=500ms"]);
     assert.deepEqual([list.status, list.err.split("\n").at(-2)], [2, `Error: ${nobody}`]);
     const named = await ctl(get, { isNamed: true });
@@ -344,7 +344,7 @@ describe("a command that does not get through", () => {
       assert.match(out, /^127\.0\.0\.1:\d+, 0, 3\.7\.9, .*\n$/);
       assert.match(err, /^Failed to get the status of endpoint 127\.0\.0\.1:1 /m);
       assert.match(err, /nothing listens on 127\.0\.0\.1:1:/);
-      // etcdctl ends at the first one.
+      // etcdctl exits at the first failure.
       const named = await ctl(words, { isNamed: true });
       assert.deepEqual([named.status, named.out], [2, ""]);
     } finally {

@@ -1,22 +1,22 @@
 /**
- * What stands between a command and its servers, in sentences that say what to do, in the place of "context deadline exceeded".
- * Under etcdctl's name they come behind what etcdctl says.
+ * Produces actionable hints about connection problems in place of "context deadline exceeded". When invoked
+ * as etcdctl, the hints follow etcdctl's own message.
  */
 import type { ClientOptions } from "../client/client.ts";
 import type { Endpoint } from "../client/endpoint.ts";
 import type { Diagnosis } from "./diagnose.ts";
 import type { CtlIo } from "./io.ts";
 
-/** A server that is just being started is waited for, without a word so long. */
+/** Delay before the first hint, so that a server that is just starting causes none. */
 const patienceMs = 700;
 const firstRetryMs = 100;
-/** For the question whether there is a leader. */
+/** Timeout for the leader check. */
 const statusMs = 1_000;
 
 const notLoggedIn =
   "authentication is on, and nobody is logged in: say --user NAME, and a password that is not empty";
 
-/** Connections of one client. */
+/** The connection state of one client. */
 interface Connecting {
   readonly options: ClientOptions;
   isConnected: boolean;
@@ -26,14 +26,17 @@ interface Connecting {
 
 export class Trouble {
   readonly #io: CtlIo;
-  /** A command ends as soon as waiting is of no use, and says at once what it waits for. */
+  /**
+   * Whether commands fail as soon as waiting is pointless and print hints while they wait. False when invoked
+   * as etcdctl.
+   */
   readonly speaksFirst: boolean;
   readonly #clients: Connecting[] = [];
-  /** False once the command has what it has asked for. */
+  /** False once the command has received its response. */
   isWaiting = true;
-  /** What the last call that failed was answered. */
+  /** The error message of the most recent failed call. */
   lastRefusal = "";
-  /** What was said while the command waited. */
+  /** Hints already printed while waiting. */
   readonly #told = new Set<string>();
 
   constructor(io: CtlIo, speaksFirst: boolean) {
@@ -41,7 +44,10 @@ export class Trouble {
     this.speaksFirst = speaksFirst;
   }
 
-  /** The part of a client's options that tells of its connections. The first of them is waited for as long as an answer is. */
+  /**
+   * Returns the client options that report connection attempts. The first connection is awaited for up to
+   * `timeoutMs`.
+   */
   watch(options: ClientOptions, answerMs: number): Pick<ClientOptions, "onConnect" | "firstRetryMs"> {
     const giveUpMs = performance.now() + answerMs;
     const client: Connecting = { options, isConnected: false, diagnoses: new Map(), failures: new Map() };
@@ -61,7 +67,7 @@ export class Trouble {
     };
   }
 
-  /** For a command that has failed with `message`, if it has one. */
+  /** Returns the hints for a command that failed with `message`. */
   async sentences(message: string): Promise<readonly string[]> {
     const found: string[] = [];
     if (this.speaksFirst && /user name is empty/.test(this.lastRefusal + message)) found.push(notLoggedIn);
@@ -89,8 +95,10 @@ export class Trouble {
     return diagnosis.isLasting;
   }
 
-  /** Why none of a client's connections stands. Silence means nothing before the command `hasWaited` for an answer: it may have ended
-   * for another reason. */
+  /**
+   * Diagnoses each endpoint of a client that never connected. A silent endpoint counts only if the command
+   * `hasWaited`, since it may have failed for another reason.
+   */
   async #faultsOf({ options, failures, diagnoses }: Connecting, hasWaited: boolean): Promise<Diagnosis[]> {
     const { diagnose, silenceOf } = await import("./diagnose.ts");
     const { parseEndpoint } = await import("../client/endpoint.ts");
@@ -104,7 +112,10 @@ export class Trouble {
     );
   }
 
-  /** Once, and only while the command waits: what has failed for good has its own words soon. */
+  /**
+   * Prints each hint once while the command waits. Permanent failures are skipped because they are reported
+   * as errors shortly.
+   */
   async #tellWait(client: Connecting): Promise<void> {
     if (!this.isWaiting) return;
     const texts = client.isConnected
@@ -118,7 +129,9 @@ export class Trouble {
   }
 }
 
-/** Undefined if all members that answer have a leader, or none answers. */
+/**
+ * Returns a hint about a missing leader, or undefined if every responding member has one or none responds.
+ */
 async function noLeader(options: ClientOptions): Promise<string | undefined> {
   const leads = await Promise.all(options.endpoints.map((endpoint) => hasLeader(options, endpoint)));
   const alone = options.endpoints.filter((_, at) => leads[at] === false);
@@ -136,8 +149,8 @@ async function noLeader(options: ClientOptions): Promise<string | undefined> {
 }
 
 /**
- * Undefined for a member that does not answer. Asked without a user, because nobody can log in without a leader: a member that
- * has none says so before it asks who it is.
+ * Returns undefined if the member does not respond. The call is unauthenticated because logging in requires a
+ * leader; a member reports a missing leader before it checks credentials.
  */
 async function hasLeader(options: ClientOptions, endpoint: string): Promise<boolean | undefined> {
   const { Client } = await import("../client/client.ts");

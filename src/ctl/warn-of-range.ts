@@ -1,4 +1,4 @@
-/** The pause before a range of keys is deleted. */
+/** The warning and pause before a range deletion. */
 import { setTimeout as delay } from "node:timers/promises";
 import type { CtlIo } from "./io.ts";
 import { goQuoteBytes } from "./print/go-bytes.ts";

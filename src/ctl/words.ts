@@ -1,10 +1,13 @@
-/** Words of a command line as bytes and numbers. */
+/** Converts command-line arguments to bytes and numbers. */
 import { isUtf8 } from "node:buffer";
 import { type GoIntegerRange, goInt64, goUint64 } from "../lib/go-number.ts";
 import { goQuote } from "../lib/go-quote.ts";
 import { badArguments } from "./exit.ts";
 
-/** A byte that is no character, such as \xff in a line of `txn`, is U+DC00 plus itself in a word. */
+/**
+ * A byte that is not valid UTF-8, such as \xff in a `txn` line, is represented in a string as U+DC00 plus its
+ * value.
+ */
 const strayByte = 0xdc00;
 const hasStrayByte = (word: string): boolean => /[\udc80-\udcff]/u.test(word);
 
@@ -16,7 +19,7 @@ export function wordOf(bytes: Uint8Array): string {
   return text.replace(/[\x80-\xff]/g, (byte) => fromStrayByte(byte.charCodeAt(0)));
 }
 
-/** For names and passwords: gRPC has them as text. */
+/** Validates a name or password, which the API requires to be UTF-8. */
 export function textOf(word: string): string {
   if (hasStrayByte(word)) badArguments("a name or password has bytes that are no UTF-8");
   return word;
@@ -33,7 +36,10 @@ export function bytesOf(word: string): Uint8Array {
   return Buffer.concat(pieces);
 }
 
-/** Go's strconv.ParseInt or ParseUint with a given base. Throws an Error in its words. */
+/**
+ * Parses like Go's strconv.ParseInt or ParseUint.
+ * @throws Error with Go's message.
+ */
 export function parseInteger(text: string, base: 10 | 16, range: GoIntegerRange = goInt64): bigint {
   const isSigned = range.min < 0n;
   const name = isSigned ? "ParseInt" : "ParseUint";

@@ -3,7 +3,7 @@ import { alarm } from "../../client/methods/maintenance.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
 
-/** What an AlarmRequest asks for. */
+/** Values of AlarmRequest.action. */
 const action = { get: 0, activate: 1, deactivate: 2 } as const;
 
 export async function list(call: CtlCall): Promise<undefined> {
@@ -12,7 +12,7 @@ export async function list(call: CtlCall): Promise<undefined> {
   await call.display("alarm", await orExit(client.unary(alarm, { action: action.get }, call.timeout)));
 }
 
-/** Each alarm of each member that has one. The answer lists those that were raised. */
+/** Disarms every alarm of every member and prints the disarmed alarms. */
 export async function disarm(call: CtlCall): Promise<undefined> {
   if (call.args.length > 0) badArguments("alarm disarm command accepts no arguments");
   const client = await call.client();

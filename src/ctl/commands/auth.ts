@@ -14,7 +14,7 @@ export async function status(call: CtlCall): Promise<undefined> {
   await call.display("authStatus", await orExit(client.unary(methods.authStatus, {}, call.timeout)));
 }
 
-/** A user root without the role root is given it first. */
+/** Enables authentication, first granting the root role to the root user if necessary. */
 export async function enable(call: CtlCall): Promise<undefined> {
   noArguments(call, "enable");
   const client = await call.client();

@@ -1,4 +1,4 @@
-/** `check datascale`: how much memory a server takes for so many keys. */
+/** `check datascale`: measures a server's memory usage for a given number of keys. */
 import type { ConnectionOptions } from "node:tls";
 import { put } from "../../client/methods/kv.ts";
 import { progressBar } from "../../lib/progress-bar.ts";

@@ -1,4 +1,4 @@
-/** `check perf`: a minute of puts at a steady rate, judged by how many were done and how long they took. */
+/** `check perf`: issues puts at a steady rate for one minute and checks throughput and latency. */
 import { setTimeout as delay } from "node:timers/promises";
 import { put } from "../../client/methods/kv.ts";
 import { progressBar } from "../../lib/progress-bar.ts";
@@ -53,7 +53,10 @@ export async function checkPerf(call: CtlCall): Promise<number> {
   return judge(call, load, report);
 }
 
-/** As many at once as there are clients; what could not begin in time begins as soon as one is free. */
+/**
+ * Runs `work` at the load's rate with concurrency limited to the number of clients. Overdue requests start as
+ * soon as a slot is free.
+ */
 async function atSteadyRate(
   { io }: CtlCall,
   { perSecond, clients }: Load,

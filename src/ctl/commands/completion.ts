@@ -1,4 +1,4 @@
-/** `completion`: a script for a shell, which asks this program what may come next. */
+/** `completion`: prints a shell script that calls back into this binary for completions. */
 import type { shells } from "../../lib/command-line/complete.ts";
 import { completionScript } from "../../lib/command-line/completion-script.ts";
 import type { CtlCall } from "../call.ts";

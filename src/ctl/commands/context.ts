@@ -1,4 +1,4 @@
-/** `context`: lists the contexts, or makes one the current. */
+/** `context`: lists the contexts or sets the current one. */
 import { closeSync, existsSync, fsyncSync, openSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import type { CtlCall } from "../call.ts";
 import { contextPath, readContexts } from "../context-file.ts";
@@ -22,7 +22,7 @@ export async function context({ args, io }: CtlCall): Promise<undefined> {
   io.out(`${name} is the current context\n`);
 }
 
-/** What else stands in the file, comments too, stays as it is. */
+/** Sets `current-context` and preserves the rest of the file, including comments. */
 async function makeCurrent(path: string, name: string): Promise<void> {
   const { parseDocument } = await import("yaml");
   const document = parseDocument(readFileSync(path, "utf8"));
@@ -30,7 +30,7 @@ async function makeCurrent(path: string, name: string): Promise<void> {
   const unfinished = openSync(`${path}.new`, "w", 0o600);
   try {
     writeFileSync(unfinished, document.toString());
-    // Or a loss of power could leave the name with an empty file.
+    // Without this, a power failure after the rename could leave an empty file.
     fsyncSync(unfinished);
   } finally {
     closeSync(unfinished);

@@ -1,4 +1,4 @@
-/** `diff`: which keys differ between two revisions. Both are read side by side in order, a page at a time. */
+/** `diff`: lists the keys that differ between two revisions by merging two paginated range reads. */
 import type { Client } from "../../client/client.ts";
 import { range } from "../../client/methods/kv.ts";
 import { prefixEnd } from "../../client/prefix-end.ts";
@@ -51,7 +51,7 @@ async function* rows(call: CtlCall, client: Client, prefix: Uint8Array, revision
     yield* page.kvs;
     const last = page.kvs.at(-1);
     if (!page.more || last === undefined) return undefined;
-    // All pages of "now" are of one moment.
+    // Pin the revision so that all pages come from the same snapshot.
     if (revision === 0n) revision = page.header?.revision ?? 0n;
     key = Buffer.concat([last.key, zero]);
   }

@@ -1,4 +1,4 @@
-/** What becomes of a text that was typed. */
+/** Tests what happens to the edited text on success and on failure. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -18,7 +18,7 @@ import { ctl, type Ran } from "../testing/run-ctl.ts";
 const kv = { key: Buffer.from("k"), value: Buffer.from("old"), mod_revision: 7n };
 
 describe("edit", () => {
-  if (process.platform === "win32") return; // has no /bin/sh
+  if (process.platform === "win32") return; // Windows has no /bin/sh
   let dir = "";
   const { TMPDIR } = process.env;
   before(() => {
@@ -31,7 +31,7 @@ describe("edit", () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  /** Edits a value that is "old" with a shell's command in the place of an editor. */
+  /** Edits a key whose value is "old", using a shell command as the editor. */
   async function edited(
     editor: string,
     onTxn: (GrpcHandler & { kind: "single" })["onRequest"],

@@ -1,4 +1,4 @@
-/** `edit`: a value in an editor, written back only if nobody else has written meanwhile. */
+/** `edit`: opens a value in an editor and writes it back unless the key was modified concurrently. */
 import { spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -21,7 +21,7 @@ export async function edit(call: CtlCall): Promise<undefined> {
   const { kvs } = await orExit(client.unary(range, { key }, call.timeout));
   const [old] = kvs;
   const before = old?.value ?? new Uint8Array(0);
-  // The folder and the file are their owner's alone: a value may be a secret.
+  // The directory and file are private to the user, because the value may be a secret.
   const dir = mkdtempSync(join(tmpdir(), "etclite-edit-"));
   const path = join(dir, "value");
   let isKept = false;
@@ -51,7 +51,7 @@ export async function edit(call: CtlCall): Promise<undefined> {
 
 async function runEditor(env: CtlCall["io"]["env"], path: string): Promise<void> {
   const editor = env["VISUAL"] || env["EDITOR"] || "vi";
-  // Ctrl+C is for the editor, which may go on after it.
+  // Ignore Ctrl+C: the editor handles it and may keep running.
   const ignore = (): void => {};
   process.on("SIGINT", ignore);
   const status = await new Promise<number | null>((resolve, reject) => {
@@ -62,7 +62,10 @@ async function runEditor(env: CtlCall["io"]["env"], path: string): Promise<void>
   if (status !== 0) throw new Error(`${editor} ended with status ${status}; nothing is written`);
 }
 
-/** Undefined if the file holds what it held before. A line break that editors add behind the last line is not kept. */
+/**
+ * Returns the edited value, or undefined if it is unchanged. A trailing newline added by the editor is
+ * removed.
+ */
 function typedIn(path: string, before: Uint8Array): Uint8Array | undefined {
   const after = readFileSync(path);
   const isAdded = before.at(-1) !== 10 && after.at(-1) === 10 && before.length > 0;

@@ -1,4 +1,4 @@
-/** `elect`: stands for election with a proposal, or with -l shows who leads. */
+/** `elect`: campaigns with a proposal or, with -l, observes the leader. */
 import { Election, observe } from "../../client/concurrency/election.ts";
 import { Session } from "../../client/concurrency/session.ts";
 import { range } from "../../client/methods/kv.ts";
@@ -34,7 +34,7 @@ async function watchLeaders(call: CtlCall, client: ConnectedClient, name: string
     for await (const leader of observe(client, name, signal)) await call.display("get", leader);
   } catch (error) {
     if (error instanceof Exit) throw error;
-    // Told below.
+    // Reported below.
   }
   if (!signal.aborted) throw new Exit(ExitCode.error, "elect: observer lost");
 }

@@ -1,4 +1,4 @@
-/** `endpoint health`: whether each endpoint can read through consensus, and has no alarm. */
+/** `endpoint health`: checks that each endpoint serves a linearizable read and has no alarms. */
 import type { ClientOptions } from "../../client/client.ts";
 import { range } from "../../client/methods/kv.ts";
 import { alarm } from "../../client/methods/maintenance.ts";
@@ -14,7 +14,7 @@ export async function endpointHealth(call: CtlCall): Promise<undefined> {
   const options = await call.clientOptions();
   const endpoints = await endpointsOf(call, options);
   call.loggerName = "client";
-  // In the order in which they answer, as etcdctl has it.
+  // Results are in response order, as in etcdctl.
   const list: EndpointHealth[] = [];
   await Promise.all(
     endpoints.map(async (endpoint) => {
@@ -48,7 +48,7 @@ async function healthOf(call: CtlCall, options: ClientOptions, endpoint: string)
     await client.unary(range, { key: Buffer.from("health") }, timeout);
   } catch (error) {
     const { message } = error as Error;
-    // To be refused takes a healthy member.
+    // A permission error proves that the member is healthy.
     if (message !== errors.permissionDenied.text) {
       const result = { endpoint, health: false, took: took(), error: message };
       client.close();

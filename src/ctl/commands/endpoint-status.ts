@@ -8,7 +8,7 @@ import type { EndpointStatus } from "../print/results.ts";
 
 export const endpointStatus = (call: CtlCall): Promise<number> => statusOf(call, async () => {});
 
-/** Says below how old the backup is, for people: on stderr, so that what scripts read is as etcdctl's. */
+/** Also reports the backup's age. That goes to stderr so that stdout stays identical to etcdctl's. */
 export async function endpointStatusWithBackup(call: CtlCall): Promise<number> {
   let line = "";
   const result = await statusOf(call, async (endpoint) => {
@@ -18,8 +18,10 @@ export async function endpointStatusWithBackup(call: CtlCall): Promise<number> {
   return result;
 }
 
-/** Empty where the member does not write the backup. A real etcd does not know the question, which is no reason for a warning: the client
- * is another one. */
+/**
+ * Returns the backup summary, or "" if this member does not write the backup. Uses a separate client so that
+ * etcd, which lacks this RPC, causes no retry warning.
+ */
 async function backupLine(endpoint: string, call: CtlCall): Promise<string> {
   const client = await Client.connect({ ...(await call.clientOptions()), endpoints: [endpoint] });
   const state = await client.unary(backupState, {}, call.timeout).catch(() => undefined);

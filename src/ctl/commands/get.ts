@@ -35,7 +35,7 @@ export async function get(call: CtlCall): Promise<undefined> {
 type Asked = ReturnType<typeof getRequest>;
 type ConnectedClient = Awaited<ReturnType<CtlCall["client"]>>;
 
-/** The parts of the answer put together. */
+/** Reads with the RangeStream RPC and merges the chunks into one response. */
 async function streamed(call: CtlCall, client: ConnectedClient, request: Asked): Promise<RangeResponse> {
   const whole: RangeResponse = { header: undefined, kvs: [], more: false, count: 0n };
   for await (const { range_response: part } of await client.serverStream(

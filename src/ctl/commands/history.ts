@@ -1,6 +1,6 @@
 /**
- * `history`: every version of a key that is not compacted, as a watch from the beginning tells it, and when it was made. Audit
- * logs know by whom, and their files also what is compacted.
+ * `history`: lists the uncompacted versions of a key with their timestamps, using a watch from the first
+ * revision. Audit logs supply the authors, and their files also supply compacted changes.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "../../client/client.ts";
@@ -16,13 +16,13 @@ import { goJson, type Json, messageJson } from "../print/go-json.ts";
 import { timesOf } from "../times-of.ts";
 import { bytesOf } from "../words.ts";
 
-/** Between two questions how far the watch is: a watch that is behind does not answer them. */
+/** Interval between progress requests. They must be repeated because an unsynced watch ignores them. */
 const askMs = 50;
 
-/** What is known of one change of the key: from the store, from an audit log, or from both. */
+/** One change to the key, as known from the store, an audit log or both. */
 interface Version {
   readonly revision: bigint;
-  /** Undefined for one that is compacted. */
+  /** Undefined if the change has been compacted. */
   readonly event: Event | undefined;
   readonly time: RevisionTime | undefined;
   readonly change: KeyChange | undefined;
@@ -53,7 +53,7 @@ export async function history(call: CtlCall): Promise<undefined> {
   }
 }
 
-/** Oldest first, and of those the newest `--limit`. */
+/** Returns the latest `--limit` versions, oldest first. */
 async function versionsOf(call: CtlCall, client: Client, key: Uint8Array): Promise<Version[]> {
   const { flags } = call;
   const paths = flags.strings("audit-log");
@@ -63,7 +63,8 @@ async function versionsOf(call: CtlCall, client: Client, key: Uint8Array): Promi
     paths.length > 0
       ? await changesOf(paths, key)
       : await askedChanges(call, client, key, [...events.keys()]);
-  // Of what is not compacted the store knows all: a range that was deleted without the key changed nothing of it.
+  // Use audit records only for compacted revisions. For later ones the store is authoritative, and a range
+  // deletion may not have affected the key.
   const gone = [...changes.keys()].filter((revision) => revision <= compacted && !events.has(revision));
   const revisions = [...gone, ...events.keys()].sort((a, b) => (a < b ? -1 : 1));
   const limit = Number(flags.int("limit"));
@@ -79,11 +80,13 @@ async function versionsOf(call: CtlCall, client: Client, key: Uint8Array): Promi
 
 const revisionOf = ({ kv }: Event): bigint => kv?.mod_revision ?? 0n;
 
-/** An audit log knows better than the store's record, which may be of a member that was away. */
+/**
+ * An audit record's time takes precedence over the store's, which may come from a member that was offline.
+ */
 const isUncertain = ({ time, change }: Version): boolean =>
   change === undefined && time?.is_uncertain === true;
 
-/** With seconds: the store's record is no finer. Empty if nobody knows. */
+/** Formats the time to the second, which is the store's resolution. Empty if it is unknown. */
 function timeText({ time, change }: Version): string {
   const text = change?.line.time ?? (time && new Date(Number(time.time_ms)).toISOString());
   return text?.replace(/\.\d+/, "") ?? "";
@@ -128,7 +131,7 @@ function show({ io }: CtlCall, version: Version, whoWidth: number): void {
   io.out(Buffer.concat([head, event?.kv?.value ?? Buffer.alloc(0), Buffer.from("\n")]));
 }
 
-/** Those that are kept, oldest first, and up to which revision others are compacted. */
+/** Returns the retained events, oldest first, and the compaction revision. */
 async function eventsOf(
   call: CtlCall,
   client: Client,
@@ -138,7 +141,7 @@ async function eventsOf(
   const newest = header?.revision ?? 0n;
   let startRevision = 1n;
   for (;;) {
-    // A watch that begins behind the newest revision would wait for the next write.
+    // A watch that starts after the latest revision would block until the next write.
     const found = startRevision > newest ? [] : await readFrom(client, key, startRevision, newest);
     if (typeof found !== "bigint") {
       const compacted = startRevision - 1n;
@@ -148,7 +151,10 @@ async function eventsOf(
   }
 }
 
-/** The version that a compaction has left, as it does with the newest one up to its revision. No watch tells of it. */
+/**
+ * Returns the version that was current at the compaction revision. Compaction keeps it, but no watch reports
+ * it.
+ */
 async function survivorOf(
   call: CtlCall,
   client: Client,
@@ -160,7 +166,7 @@ async function survivorOf(
   return kvs.map((kv) => ({ type: 0, kv, prev_kv: undefined }));
 }
 
-/** The events up to `newest`, or the revision up to which all is compacted. */
+/** Returns the events up to `latest`, or the compaction revision if `startRevision` has been compacted. */
 async function readFrom(
   client: Client,
   key: Uint8Array,

@@ -69,7 +69,7 @@ export async function keepAlive(call: CtlCall): Promise<undefined> {
   try {
     for await (const answer of keeper.keepAlive(client, id, forever)) await call.display("keepAlive", answer);
   } catch {
-    // It cannot go on: told below.
+    // The lease can no longer be renewed; reported below.
   }
   if (call.format === "simple") {
     call.io.out(`lease ${id.toString(16).padStart(16, "0")} expired or revoked.\n`);

@@ -1,4 +1,4 @@
-/** `lock`: holds a lock until it is interrupted, or while another program runs. */
+/** `lock`: holds a lock until interrupted, or while a command runs. */
 import { Mutex } from "../../client/concurrency/mutex.ts";
 import { Session } from "../../client/concurrency/session.ts";
 import { range } from "../../client/methods/kv.ts";

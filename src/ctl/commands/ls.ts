@@ -1,4 +1,7 @@
-/** `ls`: the keys as a tree, one level of it. A branch costs one request, however much is below it. */
+/**
+ * `ls`: lists one level of the key hierarchy. Each branch costs one request, regardless of how many keys it
+ * contains.
+ */
 import type { Client } from "../../client/client.ts";
 import { range } from "../../client/methods/kv.ts";
 import { prefixEnd } from "../../client/prefix-end.ts";
@@ -19,7 +22,7 @@ export async function ls(call: CtlCall): Promise<undefined> {
   const client = await call.client();
   const show = async (under: Uint8Array, depth: number): Promise<void> => {
     for await (const { key, isBranch } of level(call, client, under, separator)) {
-      // Below a branch, only what is new.
+      // Nested entries omit their parent's prefix.
       const name = depth === 0 ? key : key.subarray(under.length);
       io.out(Buffer.concat([Buffer.from("  ".repeat(depth)), name, Buffer.from("\n")]));
       if (isBranch && flags.bool("recursive")) await show(key, depth + 1);
@@ -30,7 +33,7 @@ export async function ls(call: CtlCall): Promise<undefined> {
 
 interface Entry {
   readonly key: Uint8Array;
-  /** `key` ends with the separator, and there are keys below it. */
+  /** `key` ends with the separator and is the prefix of other keys. */
   readonly isBranch: boolean;
 }
 

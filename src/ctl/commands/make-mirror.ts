@@ -1,4 +1,4 @@
-/** `make-mirror`: copies the keys of one cluster to another, and then every change, in order. */
+/** `make-mirror`: copies the keys of one cluster to another, then replicates every change in order. */
 import { setInterval as every } from "node:timers";
 import type { Client, ClientOptions } from "../../client/client.ts";
 import { put, range, txn } from "../../client/methods/kv.ts";
@@ -53,14 +53,14 @@ async function destinationOptions(call: CtlCall, endpoint: string): Promise<Clie
 }
 
 class Mirror {
-  /** Keys and changes that were copied. */
+  /** The number of keys and changes copied. */
   count = 0;
   readonly #from: Client;
   readonly #to: Client;
   readonly #prefix: Uint8Array;
   readonly #newPrefix: Uint8Array;
   readonly #maxOps: number;
-  /** Everything up to here has been copied. */
+  /** All changes up to this revision have been copied. */
   #revision: bigint;
 
   constructor({ flags }: CtlCall, from: Client, to: Client) {
@@ -113,7 +113,7 @@ class Mirror {
     }
   }
 
-  /** The changes of a revision in one transaction, unless they are too many. */
+  /** Applies each revision's changes in one transaction, split if they exceed --max-txn-ops. */
   async #apply({ events }: WatchEvent): Promise<void> {
     let ops: PlainInit<RequestOp>[] = [];
     let revision = 0n;

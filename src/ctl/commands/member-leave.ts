@@ -1,4 +1,4 @@
-/** `member leave`: takes out the member that is asked. */
+/** `member leave`: removes the member at --endpoints from the cluster. */
 import * as methods from "../../client/methods/cluster.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
@@ -15,7 +15,7 @@ export async function leave(call: CtlCall): Promise<undefined> {
   const ask = (linearizable: boolean) => orExit(client.unary(methods.memberList, { linearizable }, timeout));
   const here = await ask(false);
   const id = here.header!.member_id;
-  // Who asks again, because an answer was lost, has to hear that it is done.
+  // A retry after a lost response must succeed.
   if (!here.members.some(({ ID }) => ID === id)) {
     call.io.out("This member has left the cluster already\n");
     return;

@@ -33,7 +33,7 @@ export async function add(call: CtlCall): Promise<undefined> {
   );
 }
 
-/** As they were given: the server puts them in order. */
+/** Validates the URLs and returns them in the given order; the server sorts them. */
 function checkedUrls(list: string): string[] {
   const urls = list.split(",");
   try {

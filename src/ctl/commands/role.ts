@@ -78,7 +78,7 @@ export async function revokePermission(call: CtlCall): Promise<undefined> {
   await call.display("roleRevoke", { role, key: bytesOf(keys[0]!), rangeEnd: range.range_end, response });
 }
 
-/** The empty prefix, and all from the empty key on, are all keys. */
+/** An empty key with --prefix or --from-key selects all keys. */
 function permissionRange(
   { flags }: CtlCall,
   [word = "", end]: readonly string[],

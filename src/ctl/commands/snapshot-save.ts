@@ -1,4 +1,4 @@
-/** `snapshot save`: the database of one member into a file, whole or not at all. */
+/** `snapshot save`: downloads one member's database to a file, atomically. */
 import { createHash } from "node:crypto";
 import { open, rename, rm } from "node:fs/promises";
 import type { Client } from "../../client/client.ts";
@@ -13,7 +13,7 @@ import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { loggerTo } from "../log-line.ts";
 
-/** The database is whole sectors, and behind it stands its SHA-256. */
+/** A snapshot is a multiple of the sector size, followed by its SHA-256. */
 const sectorBytes = 512;
 const hashBytes = 32;
 
@@ -37,7 +37,7 @@ export async function snapshotSave(call: CtlCall): Promise<undefined> {
   if (version !== "") call.io.out(`Server version ${version}\n`);
 }
 
-/** Gives the server's version, which a server before 3.6 does not tell. */
+/** Returns the server's version, which is empty for servers before 3.6. */
 async function save(call: CtlCall, client: Client, endpoint: string, path: string): Promise<string> {
   const logger = loggerTo(call.io, "ctl/snapshot-save.ts");
   const part = `${path}.part`;
@@ -73,11 +73,11 @@ async function receive(
   file: Sink,
   onFirst: () => void,
 ): Promise<{ size: number; version: string }> {
-  // Without a word about it, a large database may take as long as it takes.
+  // There is no timeout unless one is given explicitly, because a large database can take long.
   const limit = call.flags.isGiven("command-timeout") ? call.timeout : {};
   const bar = progressBar(call.io, "snapshot");
   const hash = createHash("sha256");
-  /** The last bytes so far, which may be the hash. */
+  /** The trailing bytes received so far, which may turn out to be the checksum. */
   let tail: Uint8Array = new Uint8Array(0);
   let size = 0;
   let version = "";
@@ -99,7 +99,7 @@ async function receive(
     if (!(error instanceof ClientError)) throw error;
     const text = goStatusText(new EtcdError(error.code, error.text));
     logger.warn("failed to receive from snapshot stream; closing", { error: text });
-    // etcdctl tells a refusal in gRPC's words, and what comes later in its own.
+    // Like etcdctl, report an error before the first byte in gRPC's format and wrap later errors.
     throw new Error(size === 0 ? text : `could not write snapshot: ${error.message}`);
   }
   logger.info("completed snapshot read; closing");

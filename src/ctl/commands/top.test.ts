@@ -1,4 +1,4 @@
-/** What `top` says of members that have told no address yet. */
+/** Tests how `top` shows members that have not published client URLs. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { encode } from "../../codec/messages.ts";
@@ -7,7 +7,7 @@ import type { GrpcHandler } from "../../transport/grpc.ts";
 import { TestServer } from "../../transport/testing/test-server.ts";
 import { ctl } from "../testing/run-ctl.ts";
 
-/** The first of two members, which knows no address of either. */
+/** Routes for the first of two members, neither of which has client URLs. */
 function routesFor(leader: bigint, errors: string[]): Map<string, GrpcHandler> {
   const header = { member_id: 1n };
   const members = [1n, 2n].map((ID) => ({ ID, name: `m${ID}` }));

@@ -1,4 +1,4 @@
-/** `top`: the members again and again: who leads, how far each is, how much is written. */
+/** `top`: a live view of the members' roles, replication lag and write rate. */
 import { setTimeout as delay } from "node:timers/promises";
 import { Client, type ClientOptions } from "../../client/client.ts";
 import type { Endpoint } from "../../client/endpoint.ts";
@@ -12,7 +12,7 @@ import type { Screen } from "../io.ts";
 import { untilSignal } from "../signals.ts";
 import { drawMembers, type Look } from "../top-screen.ts";
 
-/** A member that is asked for its status and says nothing for so long is shown without. */
+/** A member that does not respond within this time is shown without a status. */
 const answerMsMax = 1_000;
 const home = "\x1b[H";
 const clear = "\x1b[H\x1b[2J";
@@ -42,7 +42,7 @@ export async function top(call: CtlCall): Promise<undefined> {
       before = now;
       if (++looks === count) return;
       await delay(flags.durationMs("interval"), undefined, { signal }).catch(() => {});
-      // Without the member that was asked for them, those that are known are shown on.
+      // If the member list cannot be refreshed, keep showing the known members.
       members = await client.unary(memberList, {}, { timeoutMs: answerMsMax, signal }).then(
         (answer) => answer.members,
         () => members,
@@ -53,7 +53,7 @@ export async function top(call: CtlCall): Promise<undefined> {
   }
 }
 
-/** Ends by a signal, and on a terminal by "q". */
+/** Returns a signal that aborts on SIGINT, SIGTERM or, on a terminal, "q". */
 function untilEnded(screen: Screen | undefined): { readonly signal: AbortSignal; release(): void } {
   const quit = new AbortController();
   const release = screen?.onKey((key) => {
@@ -67,7 +67,10 @@ interface WatchedMember {
   failure: { readonly endpoint: Endpoint; readonly error: Error } | undefined;
 }
 
-/** A new member tells its address once there is a leader. Until then it is looked for at those of --endpoints. */
+/**
+ * Polls all members. A new member publishes its client URLs only once there is a leader, so until then it is
+ * looked up among --endpoints.
+ */
 async function lookAtAll(
   members: readonly Member[],
   watched: Map<string, WatchedMember>,
@@ -89,7 +92,7 @@ async function lookAtAll(
 const unknownAddress =
   "no answer: until the cluster has a leader, members are found only where --endpoints names them";
 
-/** A look at whichever member is there. */
+/** The result of polling an endpoint, before it is matched to a member. */
 type PlaceLook = Omit<Look, "name">;
 
 async function lookAt(
@@ -120,7 +123,7 @@ async function lookAt(
   };
 }
 
-/** Not by `call.connect`: what is wrong with a member stands on the screen, and nowhere else. */
+/** Bypasses `call.connect` so that connection errors appear only in the table. */
 function watch(endpoint: string, options: ClientOptions): WatchedMember {
   const member: WatchedMember = {
     client: new Client({

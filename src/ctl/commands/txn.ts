@@ -1,4 +1,6 @@
-/** `txn`: conditions and requests from standard input, a paragraph each for if, then and else. */
+/**
+ * `txn`: reads the comparisons, success requests and failure requests from stdin, separated by blank lines.
+ */
 import { txn as method } from "../../client/methods/kv.ts";
 import type { PlainInit } from "../../codec/plain-init.ts";
 import type { Compare, RequestOp } from "../../gen/plain/etcdserverpb/rpc.ts";
@@ -30,7 +32,10 @@ export async function txn(call: CtlCall): Promise<undefined> {
 
 const trimmed = (text: string): string => text.replace(/^[\s\u0085]+|[\s\u0085]+$/g, "");
 
-/** The lines up to an empty one. Input has to go on until then. */
+/**
+ * Reads lines up to a blank one.
+ * @throws Exit if the input ends first.
+ */
 async function paragraph(io: CtlIo): Promise<string[]> {
   const lines: string[] = [];
   for (;;) {
@@ -52,7 +57,7 @@ const invalid = (message: string): never => {
   throw new Exit(ExitCode.invalidInput, message);
 };
 
-/** A line of get, put or del, with the flags that they take as commands. */
+/** Parses a get, put or del line, which accepts the same flags as the command. */
 async function requestFrom(io: CtlIo, line: string): Promise<PlainInit<RequestOp>> {
   const words = splitLine(line);
   if (words.length < 2) return invalid(`invalid txn compare request: ${line}`);
@@ -89,7 +94,7 @@ async function requestFrom(io: CtlIo, line: string): Promise<PlainInit<RequestOp
 
 const results: Readonly<Record<string, number>> = { "=": 0, ">": 1, "<": 2, "!=": 3 };
 
-/** `target("key") op "value"`. */
+/** Parses `target("key") op "value"`. */
 function compareFrom(line: string): PlainInit<Compare> {
   const bracket = line.indexOf("(");
   if (bracket < 0) return invalid(`malformed comparison: ${line}`);
@@ -125,7 +130,7 @@ function compareFrom(line: string): PlainInit<Compare> {
   }
 }
 
-/** In hexadecimal, as leases are written everywhere else. */
+/** Lease IDs are hexadecimal, as everywhere else. */
 function leaseOf(line: string, value: string): bigint {
   try {
     return parseInteger(value, 16);

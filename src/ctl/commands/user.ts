@@ -12,7 +12,7 @@ function onlyName({ args }: CtlCall, command: string): string {
   return name;
 }
 
-/** The first word of standard input, or what is typed twice. */
+/** Prompts twice for a password or, if not interactive, reads the first word of stdin. */
 async function askPassword({ flags, io }: CtlCall, name: string): Promise<string> {
   if (!flags.bool("interactive")) {
     const line = await io.readLine();

@@ -1,4 +1,4 @@
-/** `watch`: events as they come, printed or handed to a program; with -i, watches are asked for on standard input. */
+/** `watch`: prints events or passes them to a command. With -i, reads watch requests from stdin. */
 import { isProgress, type Watch, type WatchEvent, Watcher } from "../../client/watcher.ts";
 import { FlagError, type FlagValues, parseWords } from "../../lib/command-line/flags.ts";
 import { goQuote, goQuoteList } from "../../lib/go-quote.ts";
@@ -29,7 +29,7 @@ interface WatchWords {
   readonly program: readonly string[];
 }
 
-/** The key that ETCDCTL_WATCH_KEY names, and the end of its range; empty without. */
+/** Returns the key and range end from ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END, if set. */
 function fromVariables(env: CtlCall["io"]["env"]): readonly string[] {
   const key = env["ETCDCTL_WATCH_KEY"] ?? "";
   const end = env["ETCDCTL_WATCH_RANGE_END"] ?? "";
@@ -40,7 +40,7 @@ function fromVariables(env: CtlCall["io"]["env"]): readonly string[] {
   return end === "" ? [key] : [key, end];
 }
 
-/** What to watch, and the program after `--`. */
+/** Splits the arguments into the keys to watch and the command after `--`. */
 function requestFrom(
   words: readonly string[],
   args: readonly string[],
@@ -87,7 +87,7 @@ async function follow(call: CtlCall, events: Watch, program: readonly string[]):
   }
 }
 
-/** Once for each event, one after the other. */
+/** Runs the command once per event, sequentially. */
 async function runFor(
   { io }: CtlCall,
   { header, events }: WatchEvent,

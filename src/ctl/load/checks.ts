@@ -1,4 +1,4 @@
-/** What the two checks have in common: clients, keys, and the tidying afterwards. */
+/** Shared by `check perf` and `check datascale`: clients, keys and cleanup. */
 import { randomBytes } from "node:crypto";
 import type { Client } from "../../client/client.ts";
 import { compact, deleteRange, range } from "../../client/methods/kv.ts";
@@ -29,7 +29,7 @@ export function loadOf({ flags }: CtlCall): LoadName {
   throw new Exit(ExitCode.badFeature, `unknown load option ${word}`);
 }
 
-/** Each has a connection of its own. */
+/** Opens `count` clients, each with its own connection. */
 export async function openClients(call: CtlCall, count: number): Promise<[Client, ...Client[]]> {
   const options = await call.clientOptions();
   const first = await call.connect(options);
@@ -42,7 +42,7 @@ const under = (prefix: string) => {
   return { key, range_end: prefixEnd(key) };
 };
 
-/** Nobody's keys are to be deleted at the end. */
+/** Fails if the prefix already has keys, because the cleanup would delete them. */
 export async function refuseKeys(client: Client, prefix: string, quote: string): Promise<void> {
   const { kvs } = await orExit(client.unary(range, { ...under(prefix), limit: 1n }));
   if (kvs.length === 0) return;
@@ -52,12 +52,12 @@ export async function refuseKeys(client: Client, prefix: string, quote: string):
   );
 }
 
-/** A key under the prefix that nobody had before: random, then zeros. */
+/** Returns a unique key: the prefix, 9 random bytes, and zero padding. */
 export function randomKey(prefix: string, bytes: number): Uint8Array {
   return Buffer.concat([Buffer.from(prefix), randomBytes(9), Buffer.alloc(bytes - 9)]);
 }
 
-/** Gives the revision of the deletion. */
+/** Deletes the keys under `prefix` and returns the resulting revision. */
 export async function deleteKeys(client: Client, prefix: string): Promise<bigint> {
   const { header } = await client.unary(deleteRange, under(prefix), { timeoutMs: tidyMs });
   return header?.revision ?? 0n;

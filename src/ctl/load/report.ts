@@ -1,10 +1,10 @@
-/** What a load has shown: how long each request took, and what went wrong. */
+/** Collects request latencies and errors during a load test. */
 
 export interface LoadReport {
   readonly perSecond: number;
   readonly slowestSeconds: number;
   readonly stddevSeconds: number;
-  /** How often each error came. */
+  /** Occurrence counts by error message. */
   readonly errors: ReadonlyMap<string, number>;
 }
 
@@ -13,7 +13,7 @@ export class LoadRecorder {
   readonly #seconds: number[] = [];
   readonly #errors = new Map<string, number>();
 
-  /** Runs one request. */
+  /** Runs one request and records its latency or error. */
   async measure(work: () => Promise<unknown>): Promise<void> {
     const begun = performance.now();
     try {

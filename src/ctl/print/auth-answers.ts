@@ -1,11 +1,14 @@
-/** What the commands on users and roles print in formats that show an answer as it is: which message is whose. */
+/**
+ * Maps the results of user and role commands to their message types, for the formats that print raw
+ * responses.
+ */
 import type { PlainTable } from "../../codec/message-table.ts";
 import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { Output, Printer } from "./results.ts";
 
 export interface AnswerFormat {
   plain<T>(type: PlainTable<T>): (value: T) => Output;
-  /** For results that come with what was asked. */
+  /** For results that wrap the response together with request details. */
   answer<T>(type: PlainTable<T>): (result: { readonly response: T }) => Output;
 }
 

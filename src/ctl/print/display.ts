@@ -1,4 +1,4 @@
-/** Prints results in one of etcdctl's formats. Only the printer that is asked for is loaded. */
+/** Prints results in one of etcdctl's formats, loading only the required printer. */
 import { Exit, ExitCode } from "../exit.ts";
 import type { CtlIo } from "../io.ts";
 import type { Format, Printer, Results, Style } from "./results.ts";
@@ -15,7 +15,7 @@ export interface DisplayStyle extends Style {
   readonly format: Format;
 }
 
-/** Rejects if the format does not know this kind of result. */
+/** Rejects if the format does not support this kind of result. */
 export async function display<K extends keyof Results>(
   io: CtlIo,
   style: DisplayStyle,

@@ -1,4 +1,4 @@
-/** `-w fields`: a line for each field. */
+/** `-w fields`: one line per field. */
 import type { ResponseHeader, ResponseOp } from "../../gen/plain/etcdserverpb/rpc.ts";
 import type { KeyValue } from "../../gen/plain/mvccpb/kv.ts";
 import { goQuote } from "../../lib/go-quote.ts";
@@ -145,7 +145,7 @@ export const fieldsPrinter: Printer = {
     r.perm
       .map(
         ({ permType, key, range_end }) =>
-          // Two blanks, as etcdctl has it.
+          // etcdctl prints two spaces here.
           `"PermType" :  ${permissionNames[permType]}\n` +
           line("Key", goQuoteBytes(key)) +
           line("RangeEnd", goQuoteBytes(range_end)),

@@ -1,9 +1,9 @@
-/** Bytes as Go's %q prints them when they are a string. */
+/** Formats bytes as Go's %q formats a string. */
 import { goQuote } from "../../lib/go-quote.ts";
 
 const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** What is not UTF-8 is written byte by byte: `"\xff"`. */
+/** Invalid UTF-8 is escaped byte by byte, as in `"\xff"`. */
 export function goQuoteBytes(bytes: Uint8Array): string {
   try {
     return goQuote(strict.decode(bytes));
@@ -25,14 +25,14 @@ function pieces(bytes: Uint8Array): string[] {
   return out;
 }
 
-/** 0 if no character begins there. */
+/** Returns the length of the UTF-8 sequence at `at`, or 0 if it is invalid. */
 function runeLength(bytes: Uint8Array, at: number): number {
   for (let length = 1; length <= 4 && at + length <= bytes.length; length++) {
     try {
       strict.decode(bytes.subarray(at, at + length));
       return length;
     } catch {
-      // Not whole yet, or never.
+      // Incomplete or invalid; try a longer sequence.
     }
   }
   return 0;

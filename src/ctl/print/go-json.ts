@@ -1,4 +1,4 @@
-/** JSON as Go's encoding/json writes it. */
+/** Produces the same JSON as Go's encoding/json. */
 import { layoutOf, type PlainTable } from "../../codec/message-table.ts";
 
 export type Json =
@@ -11,7 +11,7 @@ export type Json =
   | readonly Json[]
   | { readonly [name: string]: Json | undefined };
 
-/** Bytes are base64; members that are undefined are left out. */
+/** Bytes are encoded as base64, and undefined members are omitted. */
 export function goJson(value: Json): string {
   if (value === null) return "null";
   if (typeof value === "string") return goJsonString(value);
@@ -22,14 +22,14 @@ export function goJson(value: Json): string {
   return `{${members.map(([name, member]) => `${goJsonString(name)}:${goJson(member as Json)}`).join(",")}}`;
 }
 
-/** Go escapes what could end a script element, too. */
+/** Go also escapes characters that are unsafe inside an HTML script element. */
 function goJsonString(text: string): string {
   return JSON.stringify(text).replaceAll(/[<>&\u2028\u2029\u007f]/g, (character) =>
     character === "\u007f" ? character : `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );
 }
 
-/** A message as Go writes its struct: what is zero is left out. */
+/** Converts a message as Go marshals its struct, omitting zero values. */
 export function messageJson<T>(type: PlainTable<T>, value: T): Json {
   const json: Record<string, Json | undefined> = {};
   for (const { name, message, isRepeated } of layoutOf(type).fields) {

@@ -1,4 +1,4 @@
-/** `-w json`: what Go's encoding/json makes of the answers. */
+/** `-w json`: responses as Go's encoding/json marshals them. */
 import type { PlainTable } from "../../codec/message-table.ts";
 import type * as wire from "../../gen/plain/etcdserverpb/rpc.ts";
 import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
@@ -14,7 +14,7 @@ const plain =
   (value: T): string =>
     line(messageJson(type, value));
 
-/** For results that come with what was asked. */
+/** For results that wrap the response together with request details. */
 const answer =
   <T>(type: PlainTable<T>) =>
   ({ response }: { readonly response: T }): string =>
@@ -22,7 +22,7 @@ const answer =
 
 type Header = wire.ResponseHeader | undefined;
 
-/** clientv3 puts the header's members among those of the answer to a lease call. */
+/** clientv3 embeds the header in lease responses, so its fields appear at the top level. */
 function withHeader(header: Header, members: { readonly [name: string]: Json }): string {
   const first = header === undefined ? {} : (messageJson(tables.ResponseHeaderSchema, header) as object);
   return line({ ...first, ...members });
@@ -48,7 +48,7 @@ interface Members {
   readonly members: readonly wire.Member[];
 }
 
-/** The only answers whose ids --hex changes. */
+/** Member responses are the only ones whose IDs --hex affects. */
 function members<T extends Members>(type: PlainTable<T>, value: T, { isHex }: Style): string {
   if (!isHex) return line(messageJson(type, value));
   return line({
@@ -149,7 +149,7 @@ const memberPrinter: Printer = {
   alarm: plain(tables.AlarmResponseSchema),
 };
 
-/** A Go slice that nothing was put into. */
+/** Go marshals a nil slice as null. */
 const orNull = (list: readonly Json[]): Json => (list.length === 0 ? null : list);
 
 const authPrinter = authAnswers({ plain, answer });

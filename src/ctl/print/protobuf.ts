@@ -1,4 +1,4 @@
-/** `-w protobuf`: the answers' own bytes. */
+/** `-w protobuf`: responses in their wire encoding. */
 import type { PlainTable } from "../../codec/message-table.ts";
 import { encode } from "../../codec/messages.ts";
 import type { PlainInit } from "../../codec/plain-init.ts";
@@ -15,7 +15,7 @@ const answer =
   <T>(type: PlainTable<T>) =>
   ({ response }: { readonly response: T }): Output => [encode(type, response as PlainInit<T>)];
 
-/** etcdctl prints only the header of answers to lease calls, and scripts rely on it. */
+/** etcdctl prints only the header of these lease responses, and scripts rely on that. */
 const header = (of: wire.ResponseHeader | undefined): Output => [
   encode(tables.ResponseHeaderSchema, of ?? {}),
 ];

@@ -1,4 +1,4 @@
-/** What commands print: a name for each kind of result. */
+/** The kinds of result that commands print. */
 import type { WatchEvent } from "../../client/watcher.ts";
 import type * as wire from "../../gen/plain/etcdserverpb/rpc.ts";
 import type { formats } from "../global-flags.ts";
@@ -10,7 +10,7 @@ export interface EndpointHealth {
   readonly health: boolean;
   /** A Go duration. */
   readonly took: string;
-  /** Empty if it is well. */
+  /** Empty if the endpoint is healthy. */
   readonly error: string;
 }
 
@@ -88,7 +88,7 @@ export interface Results {
   readonly authStatus: wire.AuthStatusResponse;
 }
 
-/** What a printer makes of a result: text, or the bytes of keys and values between it. */
+/** A printer's output: text, or text interleaved with the raw bytes of keys and values. */
 export type Output = string | readonly (string | Uint8Array)[];
 
 export interface Style {

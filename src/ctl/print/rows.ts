@@ -1,4 +1,4 @@
-/** Lists of members and endpoints as rows of words, for the formats "simple" and "table". */
+/** Member and endpoint lists as rows of cells, for the "simple" and "table" formats. */
 import type { MemberListResponse } from "../../gen/plain/etcdserverpb/rpc.ts";
 import { humanBytes } from "../../lib/human-bytes.ts";
 import type { EndpointHash, EndpointHealth, EndpointStatus } from "./results.ts";

@@ -1,4 +1,4 @@
-/** `-w simple`: for people, and for scripts that read lines. */
+/** `-w simple`: the line-oriented, human-readable format. */
 import { prefixEnd } from "../../client/prefix-end.ts";
 import type { Permission } from "../../gen/plain/authpb/auth.ts";
 import type { ResponseOp } from "../../gen/plain/etcdserverpb/rpc.ts";
@@ -31,7 +31,7 @@ const keyValues = (kvs: readonly KeyValue[], style: Style): Piece[] =>
 export const eventNames = ["PUT", "DELETE"] as const;
 export const alarmNames = ["NONE", "NOSPACE", "CORRUPT"] as const;
 
-/** 0 reads, 1 writes, 2 does both. */
+/** permType is 0 for READ, 1 for WRITE and 2 for READWRITE. */
 const mayRead = ({ permType }: Permission): boolean => permType !== 1;
 const mayWrite = ({ permType }: Permission): boolean => permType !== 0;
 const isOpenEnd = (end: Uint8Array): boolean => end.length === 1 && end[0] === 0;
@@ -148,5 +148,8 @@ const authPrinter: Printer = {
   authStatus: (r) => `Authentication Status: ${r.enabled}\nAuthRevision: ${r.authRevision}\n`,
 };
 
-/** Health is told on two streams: see commands/endpoint-health.ts. */
+/**
+ * Endpoint health is missing here because it writes to both stdout and stderr; see
+ * commands/endpoint-health.ts.
+ */
 export const simplePrinter: Printer = { ...kvPrinter, ...leasePrinter, ...memberPrinter, ...authPrinter };

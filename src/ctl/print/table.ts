@@ -12,7 +12,7 @@ import {
   statusRows,
 } from "./rows.ts";
 
-/** Underscores of a head are blanks. */
+/** Underscores in a heading are printed as spaces. */
 function table(heads: readonly string[], rows: readonly (readonly string[])[]): string {
   return textTable(
     heads.map((head) => head.replaceAll("_", " ")),

@@ -1,11 +1,11 @@
-/** Runs a command of ctl in this process. */
+/** Runs a ctl command in-process. */
 import type { CtlIo } from "../io.ts";
 import { runCtl } from "../main.ts";
 
 export interface Run {
   readonly input?: string;
   readonly env?: Record<string, string>;
-  /** By the name etcdctl. */
+  /** Behave as if invoked as etcdctl. */
   readonly isNamed?: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** Commands on users, roles and what they may do. */
+/** Definitions of the auth, role and user commands. */
 import type { Command } from "../../lib/command-line/command.ts";
 import { bool, type Runner, text } from "./build.ts";
 

@@ -1,10 +1,10 @@
-/** Commands that etcdctl does not have. */
+/** Definitions of the commands that etclite adds to etcdctl. */
 import type { Command } from "../../lib/command-line/command.ts";
 import { bool, int, type Runner, text } from "./build.ts";
 
 const group = "Beyond etcdctl";
 
-/** Among those of `member`. */
+/** A subcommand of `member`. */
 export const leaveCommand = (run: Runner): Command => ({
   use: "leave",
   short: "Removes the member at --endpoints from the cluster",

@@ -1,14 +1,14 @@
-/** What the files beside this one build the tree of commands with. */
+/** Helpers for defining the command tree. */
 import type { Command } from "../../lib/command-line/command.ts";
 import type { Flag } from "../../lib/command-line/flags.ts";
 import { CtlCall } from "../call.ts";
 import type { CtlIo } from "../io.ts";
 import type { Trouble } from "../trouble.ts";
 
-/** Gives the status to end with; nothing is 0. */
+/** Resolves to the exit status; undefined means 0. */
 export type Handler = (call: CtlCall) => Promise<number | undefined>;
 
-/** How a command runs: its handler is loaded when it does. */
+/** Creates a command's `run` function, which loads the handler on demand. */
 export type Runner = (load: () => Promise<Handler>) => NonNullable<Command["run"]>;
 
 export function runnerFor(io: CtlIo, trouble: Trouble): Runner {

@@ -1,4 +1,4 @@
-/** Flags and usage of commands whose lines `txn` and an interactive `watch` read, too. */
+/** Flags and usage strings that are shared with the line parsers of `txn` and interactive `watch`. */
 import type { Flag } from "../../lib/command-line/flags.ts";
 import { bool, int, text } from "./build.ts";
 
@@ -26,7 +26,7 @@ export const getFlags: readonly Flag[] = [
   bool("stream", "Use the RangeStream RPC"),
 ];
 
-/** Ours, and for the command alone: a transaction reads what is there now. */
+/** An etclite extension. It is not available in `txn`, which reads the current state. */
 export const atTimeFlag: Flag = text(
   "at-time",
   "Read at a point in time: a timestamp (2026-01-31T12:00:00Z) or a duration ago (10m); requires an etclite server",

@@ -1,4 +1,4 @@
-/** Commands on keys and leases. */
+/** Definitions of the key-value and lease commands. */
 import type { Command } from "../../lib/command-line/command.ts";
 import { bool, type Runner } from "./build.ts";
 import {

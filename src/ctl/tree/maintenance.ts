@@ -1,4 +1,4 @@
-/** Commands on members and their storage. */
+/** Definitions of the cluster maintenance commands. */
 import type { Command } from "../../lib/command-line/command.ts";
 import { leaveCommand } from "./beyond.ts";
 import { bool, int, type Runner, text } from "./build.ts";
@@ -25,7 +25,7 @@ const snapshotExample = [
   "# Save snapshot with desirable time format",
   "etcdctl snapshot save /mnt/backup/etcd/backup_$(date +%Y%m%d_%H%M%S).db",
 ];
-/** For those who look here for what older versions of etcdctl did with a file. */
+/** Points users to the file operations that older versions of etcdctl offered here. */
 const fileExample = [
   "",
   "# Inspect a snapshot file, or restore it to a data directory",
@@ -33,7 +33,7 @@ const fileExample = [
   "etclite utl snapshot restore /backup/etcd-snapshot.db --data-dir /var/lib/restored",
 ];
 
-/** As etcdctl has it, with blanks on empty lines. */
+/** Indents empty lines too, as etcdctl does. */
 const indented = (lines: readonly string[]): string => lines.map((line) => `  ${line}`).join("\n");
 
 export function maintenanceCommands(

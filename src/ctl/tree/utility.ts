@@ -1,4 +1,4 @@
-/** Locks and elections, and commands that make something of the others. */
+/** Definitions of the concurrency and utility commands. */
 import type { Command } from "../../lib/command-line/command.ts";
 import { checkShell } from "../../lib/command-line/completion-script.ts";
 import type { Flag } from "../../lib/command-line/flags.ts";
@@ -115,7 +115,7 @@ export function utilityCommands(run: Runner): readonly Command[] {
       short: "Help about any command",
       long: "Help provides help for any command in the application.\nSimply type etcdctl help [path to command] for full details.",
       group,
-      // Never run: the words behind it say whose help to show.
+      // Never run: the command-line parser handles `help` itself.
       run: async () => 0,
     },
     {

@@ -1,9 +1,9 @@
-/** Makes equal what two runs cannot have in common: ids of leases, times, and addresses of connections. */
+/** Masks the output that differs between runs: lease IDs, times and connection addresses. */
 
 export class Normalizer {
   readonly #leases: string[] = [];
 
-  /** `$LEASE1` is the first lease that was granted, in hexadecimal. */
+  /** Replaces `$LEASE1` with the hexadecimal ID of the first lease granted, and so on. */
   expand(word: string): string {
     return word.replaceAll(/\$LEASE(\d+)/g, (all, number: string) => this.#leases[Number(number) - 1] ?? all);
   }
@@ -32,7 +32,7 @@ export class Normalizer {
   }
 }
 
-/** Stands for a line that is left out. */
+/** Marks a line for removal. */
 const dropped = "\0dropped";
 
 const duration = /\b(?:\d+m)?\d+(?:\.\d+)?(?:ns|µs|Âµs|ms|s)\b/g;
@@ -40,9 +40,9 @@ const duration = /\b(?:\d+m)?\d+(?:\.\d+)?(?:ns|µs|Âµs|ms|s)\b/g;
 function lineWithoutTimes(line: string): string {
   if (/^\{"level":/.test(line)) return logLine(line);
   if (/^stty: /.test(line)) return dropped;
-  // What ours says behind etcdctl's words.
+  // A hint that etclite prints after etcdctl's message.
   if (/^etclite: /.test(line)) return dropped;
-  // A flag of ours.
+  // An etclite extension flag.
   if (/^\s+--at-time\b/.test(line)) return dropped;
   if (/lookup .* no such host/.test(line)) return line.replaceAll(/ on [\d.]+:53/g, "");
   if (/lease1/.test(line)) return withoutRest(line);
@@ -51,18 +51,18 @@ function lineWithoutTimes(line: string): string {
   return line;
 }
 
-/** The time that a lease has left. */
+/** Masks a lease's remaining TTL. */
 function withoutRest(line: string): string {
   return line.replace(/remaining\(\d+s\)/, "remaining(<time>)").replace(/"ttl":\d+/, '"ttl":<time>');
 }
 
-/** What differs by nature in a line of log, and where in the code it was written. */
+/** Removes the variable fields and the source location from a log line. */
 function logLine(line: string): string {
   const fields = JSON.parse(line) as Record<string, unknown>;
   for (const name of ["ts", "caller", "stacktrace", "took"]) delete fields[name];
   if (typeof fields["target"] === "string") fields["target"] = fields["target"].replace(/0x[0-9a-f]+/, "0x0");
   if (typeof fields["peer"] === "string") fields["peer"] = fields["peer"].replace(/LocalAddr: '[^']*'/, "");
-  // The resolver's own words, and its address.
+  // Remove the DNS resolver's address.
   if (typeof fields["error"] === "string") fields["error"] = fields["error"].replace(/ on [\d.]+:53/, "");
   return JSON.stringify(Object.fromEntries(Object.entries(fields).sort()));
 }

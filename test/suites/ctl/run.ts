@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- ctl`: the same command lines with etcdctl and with ours, each on a fresh server, compared byte by byte:
- * standard output, standard error and the exit status. DESIGN.md beside this says what is made equal before.
+ * `npm run suite -- ctl` runs the same command lines with etcd's etcdctl and with etclite's, each on a fresh
+ * server, and compares stdout, stderr and exit status byte by byte. DESIGN.md lists what is normalized first.
  */
 import { symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -44,7 +44,7 @@ for (const scenario of scenarios.filter(({ name }) => filter.test(name))) {
 }
 report.finish();
 
-/** The program by a name: only then it says what etcdctl says. */
+/** Symlinks the binary under `name`. It matches etcdctl's output only when invoked under that name. */
 function linkedAs(name: string): string {
   const link = join(dir, name);
   symlinkSync(resolve(program), link);
@@ -63,7 +63,7 @@ async function play(scenario: Scenario, side: Side, label: string): Promise<Answ
     program,
     dir: place,
     ...ports,
-    // Passwords are not what is tested here, and take long.
+    // Password hashing is slow and is not under test here.
     flags: ["--bcrypt-cost=4"],
   });
   const normalizer = new Normalizer();
@@ -104,7 +104,7 @@ async function runStep(step: Step, side: Side, place: string, normalizer: Normal
   };
 }
 
-/** Of commands that only ours has. */
+/** Removes etclite's extension commands from the output. */
 function withoutOwnCommands(text: string): string {
   return text.replace(/\nBeyond etcdctl\n(?: {2}.*\n)+/, "").replace(/^\tls\n/m, "");
 }

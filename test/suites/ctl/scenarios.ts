@@ -1,17 +1,17 @@
-/** Command lines to compare, in groups that share a server. */
+/** The command lines to compare, grouped into scenarios that each share a server. */
 
 export interface Words {
   readonly args: readonly string[];
   readonly name?: string;
   readonly input?: string;
   readonly env?: Readonly<Record<string, string>>;
-  /** Leaves out --endpoints, which otherwise comes behind the first word. */
+  /** Omits --endpoints, which is otherwise inserted after the first argument. */
   readonly withoutEndpoint?: boolean;
-  /** For what does not end by itself: it is killed after so long, and its status does not count. */
+  /** Kills a command that does not exit by itself after this long. Its exit status is ignored. */
   readonly limitMs?: number;
 }
 
-/** A line of words parted by blanks, or more about it. */
+/** A space-separated command line, or one with options. */
 export type Step = string | Words;
 
 export interface Scenario {
@@ -411,7 +411,7 @@ const users: Scenario = {
     "role grant-permission reader read /a",
     "role grant-permission reader READWRITE /b /c",
     "role grant-permission reader write /p --prefix",
-    // The end of this range is no UTF-8.
+    // The end of this range is not valid UTF-8.
     "role grant-permission reader write п --prefix",
     "role grant-permission reader read /q --from-key",
     { args: ["role", "grant-permission", "reader", "read", "", "--prefix"] },
