@@ -15,7 +15,7 @@ export async function revisionAt(call: CtlCall, client: Client, timeMs: number):
     .catch((error: unknown) => {
       if (!(error instanceof ClientError) || error.code !== GrpcCode.unimplemented) throw error;
       throw new Error(
-        "--at-time: the server keeps no record of when revisions were made; only etclite does",
+        "--at-time: the server does not record revision timestamps; this flag requires etclite",
         {
           cause: error,
         },
@@ -24,13 +24,13 @@ export async function revisionAt(call: CtlCall, client: Client, timeMs: number):
   const { revision, latest_revision, is_uncertain } = answer;
   if (latest_revision > revision) {
     io.err(
-      `revisions ${revision} to ${latest_revision} were made within a second of that time: this is ${revision}\n`,
+      `revisions ${revision} to ${latest_revision} were created within a second of that time; using ${revision}\n`,
     );
   }
   if (is_uncertain) {
     io.err(
-      `the member was started, or behind the others, after that time: revisions after ${revision} may be older than it knows; ` +
-        "ask another member with --endpoints\n",
+      `the member restarted or lagged after that time, so revisions after ${revision} may be older than it recorded; ` +
+        "try another member with --endpoints\n",
     );
   }
   return revision;

@@ -38,8 +38,9 @@ export async function applyContext(flags: FlagValues, known: readonly Flag[], io
   const path = contextPath(io);
   if (path === undefined || !existsSync(path)) {
     if (path !== undefined && io.env[configVariable])
-      badArguments(`${configVariable}: there is no file ${path}`);
-    if (wanted !== "") badArguments(`there is no context ${wanted}: no file ${path ?? "with contexts"}`);
+      badArguments(`${configVariable}: file not found: ${path}`);
+    if (wanted !== "")
+      badArguments(`unknown context ${wanted}: context file not found: ${path ?? "no home directory"}`);
     return;
   }
   const file = await readContexts(path);
@@ -47,7 +48,7 @@ export async function applyContext(flags: FlagValues, known: readonly Flag[], io
   if (name === undefined) return;
   const settings = file.contexts.get(name);
   if (settings === undefined) {
-    badArguments(`there is no context ${name} in ${path}: it has ${[...file.contexts.keys()].join(", ")}`);
+    badArguments(`unknown context ${name} in ${path}; available: ${[...file.contexts.keys()].join(", ")}`);
     return;
   }
   const isLeftOut = (flagName: string): boolean =>
@@ -56,7 +57,7 @@ export async function applyContext(flags: FlagValues, known: readonly Flag[], io
   const leftOut = new Set([...settings.keys()].filter(isLeftOut));
   for (const [flagName, value] of settings) {
     const flag = known.find((one) => one.name === flagName && one.name !== "context");
-    if (flag === undefined) badArguments(`context ${name} in ${path}: there is no flag --${flagName}`);
+    if (flag === undefined) badArguments(`context ${name} in ${path}: unknown flag --${flagName}`);
     else if (!leftOut.has(flagName)) {
       const isOnlyName = flagName === "user" && flags.isGiven("password");
       setFrom(flags, flag, isOnlyName ? value.replace(/:.*/s, "") : value, `context ${name} in ${path}`);
@@ -91,7 +92,7 @@ function objectOf(value: unknown, what: string): Record<string, unknown> {
   if (typeof value === "object" && value !== null && !Array.isArray(value)) {
     return value as Record<string, unknown>;
   }
-  return badArguments(`${what} is not a list of names and values`);
+  return badArguments(`${what} is not a mapping`);
 }
 
 const textsOf = (settings: Record<string, unknown>): ReadonlyMap<string, string> =>

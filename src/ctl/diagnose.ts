@@ -29,33 +29,33 @@ export async function diagnose(
   tls: ConnectionOptions | undefined,
 ): Promise<Diagnosis> {
   const where = endpoint.target;
-  if (/\s/.test(where)) return lasting(`"${where}" has a space in it: endpoints are separated by commas`);
+  if (/\s/.test(where)) return lasting(`"${where}" contains a space: separate endpoints with commas`);
   if (!isAddress(endpoint)) {
     return lasting(
-      `"${where}" is no address of a server: write HOST:PORT, with a port of at most 65535 and nothing behind it`,
+      `"${where}" is not a valid endpoint: expected HOST:PORT with a port of at most 65535 and no path`,
     );
   }
   switch (codeOf(error)) {
     case "ECONNREFUSED":
       if (!namesPort(endpoint)) {
         return passing(
-          `${where} names no port, and nothing listens on 443, which is then taken: say --endpoints ${where}:2379`,
+          `${where} has no port, and nothing listens on the default port 443: try --endpoints ${where}:2379`,
         );
       }
       return passing(
-        `nothing listens on ${where}: is the server started, and is that its client port? One that waits for other members says so in its log`,
+        `nothing listens on ${where}: is the server running, and is this its client port? If it is waiting for its peers, its log says so`,
       );
     case "ENOENT":
-      return passing(`there is no socket ${where}: is the server started?`);
+      return passing(`socket ${where} does not exist: is the server running?`);
     case "EHOSTUNREACH":
     case "ENETUNREACH":
     case "ETIMEDOUT":
-      return passing(`${where} cannot be reached: is the address right, and the machine on?`);
+      return passing(`${where} is unreachable: is the address correct and the host up?`);
   }
   if (error.message.includes("i/o timeout")) {
     return passing(silenceOf(endpoint));
   }
-  if (/lookup /.test(error.message)) return passing(`${where}: the name of the host is not known`);
+  if (/lookup /.test(error.message)) return passing(`${where}: unknown host`);
   const isSecure = endpoint.tls === "always" || (endpoint.tls === "if-configured" && tls !== undefined);
   return isSecure ? ofSecure(endpoint, error, tls ?? {}) : ofPlain(endpoint);
 }
@@ -70,7 +70,7 @@ function isAddress({ target, address }: Endpoint): boolean {
  * The hint for an endpoint that neither accepts nor refuses connections, or accepts them and sends nothing.
  */
 export const silenceOf = ({ target }: Endpoint): string =>
-  `${target} does not answer: is that the address of etcd's client port, or does a firewall drop what is sent?`;
+  `${target} is not responding: is this etcd's client port, or is a firewall dropping packets?`;
 
 const namesPort = ({ address, authority }: Endpoint): boolean => "path" in address || /:\d+$/.test(authority);
 
@@ -80,11 +80,9 @@ async function ofPlain(endpoint: Endpoint): Promise<Diagnosis> {
   const where = endpoint.target;
   const { speaksTls } = await lookByTls(endpoint, {});
   if (!speaksTls)
-    return passing(`${where} takes connections, but does not answer as etcd's client port does`);
+    return passing(`${where} accepts connections but does not respond like an etcd client port`);
   const scheme = "path" in endpoint.address ? "unixs" : "https";
-  return lasting(
-    `${where} speaks TLS, and was asked without: say --endpoints ${scheme}://${where}, and --cacert FILE for its authority`,
-  );
+  return lasting(`${where} requires TLS: use --endpoints ${scheme}://${where}, and --cacert FILE for its CA`);
 }
 
 async function ofSecure(endpoint: Endpoint, error: Error, tls: ConnectionOptions): Promise<Diagnosis> {
@@ -92,20 +90,20 @@ async function ofSecure(endpoint: Endpoint, error: Error, tls: ConnectionOptions
   const { speaksTls, certificate } = await lookByTls(endpoint, tls);
   if (!speaksTls && (await speaksPlainHttp2(endpoint))) {
     return lasting(
-      `${where} speaks no TLS, and was asked with it: say --endpoints http://${where}, and leave out --cacert, --cert and --key`,
+      `${where} does not use TLS: use --endpoints http://${where} and omit --cacert, --cert and --key`,
     );
   }
   const fault = certificate && faultOf(where, endpoint.serverName, certificate, error.message, tls);
   if (fault !== undefined) return lasting(fault);
-  if (!speaksTls) return passing(`${where} does not answer as etcd's client port does: ${error.message}`);
+  if (!speaksTls) return passing(`${where} does not respond like an etcd client port: ${error.message}`);
   // No server certificate means that the handshake itself failed. In TLS 1.2 a missing client certificate
   // causes that; rule it out first.
   if (certificate === undefined && !/certificate|handshake failure/i.test(error.message)) {
-    return lasting(`${where} speaks TLS, but not with this client: ${error.message}`);
+    return lasting(`TLS handshake with ${where} failed: ${error.message}`);
   }
   return lasting(
     clientFault(where, tls) ??
-      `${where} refuses the certificate of --cert${reasonIn(error)}: is it signed by an authority in that server's --trusted-ca-file, and not revoked (--client-crl-file)? The server's log says why`,
+      `${where} rejected the --cert certificate${reasonIn(error)}: is it signed by a CA in the server's --trusted-ca-file, and not revoked (--client-crl-file)? See the server's log`,
   );
 }
 
@@ -124,32 +122,32 @@ function faultOf(
   if (/not valid for|is valid for|SANs/.test(message)) {
     const { dns, ips } = alternativeNamesOf(certificate);
     const names = [...dns, ...ips];
-    const listed = names.length === 0 ? "names no host" : `is for ${names.join(", ")}`;
-    return `${whose} ${listed}, and not for ${tls.servername ?? host}: use a name that it has, or issue it again with this one`;
+    const listed = names.length === 0 ? "lists no host names" : `is valid for ${names.join(", ")}`;
+    return `${whose} ${listed}, not for ${tls.servername ?? host}: use a listed name, or reissue it with this one`;
   }
   if (message.includes("unknown authority")) {
     const signer = `${whose} is signed by "${commonNameIn(certificate.issuer)}"`;
     return tls.ca === undefined
-      ? `${signer}, which this machine does not know: name the certificate of that authority with --cacert FILE`
-      : `${signer}, and not by an authority in the file of --cacert`;
+      ? `${signer}, which this host does not trust: pass that CA's certificate with --cacert FILE`
+      : `${signer}, which is not in the --cacert file`;
   }
-  return `${whose} is not good: ${message.replace(/^.*x509: /, "")}`;
+  return `${whose} is invalid: ${message.replace(/^.*x509: /, "")}`;
 }
 
 /** Describes any problem with the client certificate that can be detected locally. */
 function clientFault(where: string, { cert }: ConnectionOptions): string | undefined {
   if (cert === undefined) {
-    return `${where} asks for a client certificate: name one that its authority has signed, with --cert FILE --key FILE`;
+    return `${where} requires a client certificate: pass one signed by its CA with --cert FILE --key FILE`;
   }
-  return wrongTime("the certificate of --cert", new X509Certificate(cert as string));
+  return wrongTime("the --cert certificate", new X509Certificate(cert as string));
 }
 
 function wrongTime(whose: string, { validFrom, validTo }: X509Certificate): string | undefined {
   const now = Date.now();
   const [from, to] = [Date.parse(validFrom), Date.parse(validTo)];
-  if (to < now) return `${whose} ended on ${dateText(to)}, ${daysText(now - to)} ago: a new one is needed`;
+  if (to < now) return `${whose} expired on ${dateText(to)}, ${daysText(now - to)} ago: renew it`;
   if (from <= now) return undefined;
-  return `${whose} is valid from ${dateText(from)} on, and this machine's clock says ${dateText(now)}: which clock is wrong?`;
+  return `${whose} is not valid until ${dateText(from)}, and the local time is ${dateText(now)}: check the clocks`;
 }
 
 const dateText = (timeMs: number): string =>

@@ -42,7 +42,7 @@ export async function applyEnvironment(
       const flag = `--${name.slice(prefix.length).toLowerCase().replaceAll("_", "-")}`;
       throw new Exit(
         ExitCode.error,
-        `${flag} is given, and ${name} is set too: leave out the flag, or \`unset ${name}\``,
+        `both ${flag} and ${name} are set: omit the flag, or run \`unset ${name}\``,
       );
     }
     const { loggerTo } = await import("./log-line.ts");

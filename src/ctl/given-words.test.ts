@@ -6,7 +6,7 @@ import { after, describe, it } from "node:test";
 import { givenWords } from "./given-words.ts";
 import { bytesOf } from "./words.ts";
 
-describe("the command line's bytes", () => {
+describe("raw command-line bytes", () => {
   const dir = mkdtempSync(join(tmpdir(), "etclite-words-"));
   const path = join(dir, "cmdline");
   after(() => rmSync(dir, { recursive: true }));
@@ -21,7 +21,7 @@ describe("the command line's bytes", () => {
     );
   }
 
-  it("are all there", () => {
+  it("are recovered exactly", () => {
     const words = ["a\xff", "a\xfe", "", "\xc3\xbc\xff", "\xef\xbf\xbd"].map((word) =>
       Buffer.from(word, "latin1"),
     );
@@ -31,7 +31,7 @@ describe("the command line's bytes", () => {
     );
   });
 
-  it("are not made up where the system tells none, or others", () => {
+  it("are not guessed if the OS provides none or different ones", () => {
     writeFileSync(path, "etclite\0ctl\0get\0a\xff\0", "latin1");
     assert.equal(givenWords(["get", "b\ufffd"], path), undefined);
     assert.equal(givenWords(["get", "a\ufffd"], join(dir, "none")), undefined);

@@ -27,4 +27,4 @@ export function givenWords(
 }
 
 export const lostBytes =
-  'an argument has bytes that are no UTF-8, and this system does not tell them: give a value on standard input, and a key as "\\xff" in a line of txn';
+  'an argument contains invalid UTF-8, which cannot be read on this OS: pass a value on stdin, or a key as "\\xff" in a txn line';

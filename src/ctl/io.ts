@@ -81,7 +81,7 @@ function writeAll(fd: number, data: string | Uint8Array): void {
       const { code } = error as { code?: string };
       if (code === "EPIPE") process.exit(141);
       if (code !== "EAGAIN") {
-        if (fd === 1) writeAll(2, `Error: the output cannot be written: ${(error as Error).message}\n`);
+        if (fd === 1) writeAll(2, `Error: cannot write output: ${(error as Error).message}\n`);
         process.exit(1);
       }
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);

@@ -48,7 +48,7 @@ const kv = {
 const header = { cluster_id: 2n ** 64n - 1n, member_id: 255n, revision: 9n, raft_term: 2n };
 
 describe("etcdctl", () => {
-  it("prints what it got in every format", () =>
+  it("prints a response in every format", () =>
     withServer(
       {
         "/etcdserverpb.KV/Range": single(() => encode(RangeResponseSchema, { header, kvs: [kv], count: 1n })),
@@ -74,7 +74,7 @@ describe("etcdctl", () => {
       },
     ));
 
-  it("asks for what the flags say", async () => {
+  it("builds the request from the flags", async () => {
     let asked: Uint8Array = new Uint8Array(0);
     await withServer(
       {
@@ -125,7 +125,7 @@ describe("etcdctl", () => {
     assert.equal(Buffer.from(asked.failure[0]!.request_delete_range!.range_end).toString(), "l");
   });
 
-  it("ends with etcd's words and status", () =>
+  it("exits with etcd's error message and status", () =>
     withServer(
       { "/etcdserverpb.KV/Range": { kind: "single", onRequest: (call) => call.fail(errors.compacted()) } },
       async (endpoint) => {
@@ -140,7 +140,7 @@ describe("etcdctl", () => {
       },
     ));
 
-  it("takes settings from variables and contexts, and flags before both", () =>
+  it("reads settings from variables and contexts, with flags taking precedence", () =>
     withServer(
       { "/etcdserverpb.KV/Range": single(() => encode(RangeResponseSchema, { header, kvs: [kv] })) },
       async (endpoint) => {
@@ -158,18 +158,18 @@ describe("etcdctl", () => {
         assert.equal((await ctl(["context", "b"], { env })).out, "b is the current context\n");
         assert.match(readFileSync(path, "utf8"), /^# mine\ncurrent-context: b\n/);
         const missing = await ctl(["get", "k"], { env: { ETCDCTL_CONFIG: join(dir, "nosuch") } });
-        assert.match(missing.err, /^Error: ETCDCTL_CONFIG: there is no file /);
+        assert.match(missing.err, /^Error: ETCDCTL_CONFIG: file not found: /);
         const both = { env: { ETCDCTL_ENDPOINTS: endpoint } };
         const shadowed = await ctl(["get", "k", "--endpoints", endpoint], both);
         assert.equal(shadowed.status, 1);
-        assert.match(shadowed.err, /^Error: --endpoints is given, and ETCDCTL_ENDPOINTS is set too: /);
+        assert.match(shadowed.err, /^Error: both --endpoints and ETCDCTL_ENDPOINTS are set: /);
         const named = await ctl(["get", "k", "--endpoints", endpoint], { ...both, isNamed: true });
         assert.equal(named.status, 1);
         assert.match(named.err, /conflicting environment variable is shadowed/);
       },
     ));
 
-  it("logs in as flags or variables say, with nothing of the context's login", () =>
+  it("does not mix the context's credentials with those from flags or variables", () =>
     withServer(
       {
         "/etcdserverpb.Auth/Authenticate": single((message) => {
@@ -201,7 +201,11 @@ describe("etcdctl", () => {
           const own = context === "jwt" ? "signed" : "me by mine";
           assert.equal(await who(context, []), own);
           assert.equal(await who(context, ["--user", "root:r"]), "root by r");
-          assert.equal(await who(context, ["--user", "root"]), "root by secret", "which is asked for");
+          assert.equal(
+            await who(context, ["--user", "root"]),
+            "root by secret",
+            "the password is prompted for",
+          );
           assert.equal(await who(context, ["--user", ""]), "nobody");
           assert.equal(await who(context, [], { ETCDCTL_USER: "root:r" }), "root by r");
           assert.equal(await who(context, ["--auth-jwt-token", "other"]), "other");
@@ -210,11 +214,11 @@ describe("etcdctl", () => {
         assert.equal(await who("two", [], { ETCDCTL_PASSWORD: "new" }), "me by new");
         assert.equal(await who("jwt", [], { ETCDCTL_PASSWORD: "new" }), "signed");
         writeFileSync(path, "contexts: { srv: { discovery-srv: nosuch.invalid } }");
-        assert.equal(await who("srv", []), "nobody", "--endpoints says where");
+        assert.equal(await who("srv", []), "nobody", "--endpoints overrides discovery-srv");
       },
     ));
 
-  it("says in etcdctl's words why there is no snapshot", () => {
+  it("reports a denied snapshot in etcdctl's format", () => {
     const refuse: GrpcHandler = {
       kind: "single",
       onRequest: (call) => call.fail(errors.permissionDenied()),
@@ -231,7 +235,7 @@ describe("etcdctl", () => {
     });
   });
 
-  it("reads as it was at a time, and says how sure that is", async () => {
+  it("reads at a point in time and warns if the revision is imprecise", async () => {
     const asked: { at: bigint; revision: bigint }[] = [];
     let at = 0n;
     const routes = {
@@ -250,7 +254,7 @@ describe("etcdctl", () => {
       assert.deepEqual(asked, [{ at: BigInt(Date.UTC(2026, 0, 31, 12)), revision: 7n }]);
       assert.match(
         told.err,
-        /^revisions 7 to 9 were made within a second of that time: this is 7\n.*revisions after 7/,
+        /^revisions 7 to 9 were created within a second of that time; using 7\n.*revisions after 7/,
       );
       const before = Date.now();
       await get("--at-time", "1h30m");
@@ -267,12 +271,12 @@ describe("etcdctl", () => {
       assert.equal(status, 1);
       assert.match(
         err,
-        /Error: --at-time: the server keeps no record of when revisions were made; only etclite does/,
+        /Error: --at-time: the server does not record revision timestamps; this flag requires etclite/,
       );
     });
   });
 
-  it("lists one level of the keys, without reading what is below", async () => {
+  it("lists one level of keys without reading the levels below", async () => {
     const keys = ["/a", "/b/1", "/b/2", "/b/3/x", "/c/1", "/d", "z"].map((key) => Buffer.from(key));
     let reads = 0;
     await withServer(
@@ -310,7 +314,7 @@ describe("etcdctl", () => {
     assert.deepEqual(await offers("completion", "z"), ["zsh", ":4", ""]);
   });
 
-  it("has help as etcdctl prints it", async () => {
+  it("prints help as etcdctl does", async () => {
     const { out } = await ctl(["endpoint", "hashkv", "--help"]);
     assert.equal(
       out,

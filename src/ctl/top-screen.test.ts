@@ -36,7 +36,7 @@ describe("the screen of top", () => {
   };
   const widest = (text: string): number => Math.max(...text.split("\n").map((line) => line.length));
 
-  it("fits the terminal, and leaves out what matters least", () => {
+  it("fits the terminal by dropping the least important columns", () => {
     for (const columns of [40, 80, 100]) {
       const text = drawMembers([one, dead], [{ ...one, atMs: 0 }], columns);
       assert.ok(widest(text) <= columns, `${widest(text)} of ${columns}:\n${text}`);
@@ -44,13 +44,13 @@ describe("the screen of top", () => {
     const narrow = drawMembers([one, dead], [], 80);
     assert.match(
       narrow,
-      /^1 of 2 members answer, a-rather-long-name-of-a-member leads\n\nMEMBER +ROLE +APPLIED +LAG /,
+      /^1 of 2 members responding, leader is a-rather-long-name-of-a-member\n\nMEMBER +ROLE +APPLIED +LAG /,
     );
     assert.ok(!narrow.includes("ENDPOINT"));
     assert.match(drawMembers([one], []), /ENDPOINT/);
   });
 
-  it("says all of what is wrong, below", () => {
+  it("prints problems in full below the table", () => {
     const text = drawMembers([one, dead], [], 80);
     assert.equal(text.replaceAll(/\s+/g, " ").match(/nothing listens there/g)?.length, 6);
   });

@@ -64,8 +64,8 @@ function summaryOf(now: readonly Look[]): string {
     ({ status }) => status!.leader !== 0n && status!.leader === status!.header?.member_id,
   );
   const known = answering.some(({ status }) => status!.leader !== 0n);
-  const who = leader ? `${leader.name} leads` : known ? "the leader does not answer" : "no leader";
-  return `${answering.length} of ${now.length} members answer, ${who}`;
+  const who = leader ? `leader is ${leader.name}` : known ? "the leader is not responding" : "no leader";
+  return `${answering.length} of ${now.length} members responding, ${who}`;
 }
 
 function columnsFor(now: readonly Look[], before: readonly Look[]): readonly Column[] {

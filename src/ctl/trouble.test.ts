@@ -41,7 +41,7 @@ const plainSettings: TlsSettings = {
   maxVersion: undefined,
 };
 
-describe("a command that does not get through", () => {
+describe("a command that cannot connect", () => {
   let authority: TestAuthority;
   let stranger: TestAuthority;
   const file = (name: string, text: string): string => {
@@ -87,33 +87,30 @@ describe("a command that does not get through", () => {
 
   const ca = () => `--cacert=${join(dir, "ca.crt")}`;
 
-  it("says which side speaks TLS", async () => {
+  it("reports a TLS and plaintext mismatch", async () => {
     await withTls(here, async (address) => {
-      assert.match(await said(address), /speaks TLS, and was asked without: say --endpoints https:/);
+      assert.match(await said(address), /requires TLS: use --endpoints https:/);
     });
     const plain = await TestServer.start();
     try {
       const address = `127.0.0.1:${plain.port}`;
-      assert.match(await said(`https://${address}`), /speaks no TLS, and was asked with it/);
-      assert.match(await said(address, ca()), /speaks no TLS, and was asked with it/);
+      assert.match(await said(`https://${address}`), /does not use TLS/);
+      assert.match(await said(address, ca()), /does not use TLS/);
     } finally {
       await plain.stop();
     }
   });
 
-  it("says what is wrong with the server's certificate", async () => {
+  it("reports problems with the server certificate", async () => {
     const cases: [CertificateSpec, RegExp][] = [
       [
         { ...here, fromDays: -30, untilDays: -3 },
-        / ended on \d{4}-\d\d-\d\d \d\d:\d\d UTC, 3 days ago: a new one is needed$/,
+        / expired on \d{4}-\d\d-\d\d \d\d:\d\d UTC, 3 days ago: renew it$/,
       ],
-      [
-        { ...here, fromDays: 3 },
-        / is valid from .* on, and this machine's clock says .*: which clock is wrong\?$/,
-      ],
+      [{ ...here, fromDays: 3 }, / is not valid until .*, and the local time is .*: check the clocks$/],
       [
         { dns: ["a.example"], ips: ["10.9.8.7"] },
-        / is for a\.example, 10\.9\.8\.7, and not for 127\.0\.0\.1/,
+        / is valid for a\.example, 10\.9\.8\.7, not for 127\.0\.0\.1/,
       ],
     ];
     for (const [spec, wanted] of cases) {
@@ -123,17 +120,17 @@ describe("a command that does not get through", () => {
       const secure = `https://${address}`;
       assert.match(
         await said(secure),
-        /signed by "test authority", which this machine does not know: .*--cacert/,
+        /signed by "test authority", which this host does not trust: .*--cacert/,
       );
       const other = `--cacert=${join(dir, "stranger.crt")}`;
       assert.match(
         await said(secure, other),
-        /signed by "test authority", and not by an authority in the file/,
+        /signed by "test authority", which is not in the --cacert file/,
       );
     });
   });
 
-  it("says that a client certificate is asked for, or what is wrong with it", async () => {
+  it("reports a missing or invalid client certificate", async () => {
     const shown = async (name: string, spec: CertificateSpec, by?: TestAuthority) => {
       const { cert, key } = await issue(name, spec, by);
       return [`--cert=${cert}`, `--key=${key}`];
@@ -146,9 +143,9 @@ describe("a command that does not get through", () => {
       here,
       async (address) => {
         const secure = `https://${address}`;
-        assert.match(await said(secure, ca()), /asks for a client certificate: .*--cert FILE --key FILE$/);
-        assert.match(await said(secure, ca(), ...old), /^the certificate of --cert ended on .* 3 days ago/);
-        assert.match(await said(secure, ca(), ...foreign), /refuses the certificate of --cert/);
+        assert.match(await said(secure, ca()), /requires a client certificate: .*--cert FILE --key FILE$/);
+        assert.match(await said(secure, ca(), ...old), /^the --cert certificate expired on .* 3 days ago/);
+        assert.match(await said(secure, ca(), ...foreign), /rejected the --cert certificate/);
       },
       asks,
     );
@@ -161,13 +158,13 @@ describe("a command that does not get through", () => {
       async (address) =>
         assert.match(
           await said(`https://${address}`, ca(), cert!, key!),
-          /refuses the certificate of --cert.* not revoked \(--client-crl-file\)\? The server's log says why$/,
+          /rejected the --cert certificate.* not revoked \(--client-crl-file\)\? See the server's log$/,
         ),
       { ...asks, crlFile },
     );
   });
 
-  it("says what is wrong with a file of a certificate, before it asks a server", async () => {
+  it("reports an invalid certificate file before connecting", async () => {
     const { cert, key } = await issue("whole", here);
     const { key: other } = await issue("other", here);
     const empty = file("empty.crt", "no certificate");
@@ -188,7 +185,7 @@ describe("a command that does not get through", () => {
     }
   });
 
-  it("says nothing of a server that a command with a mistake never asked", async () => {
+  it("prints no connection hint for an invalid argument", async () => {
     const server = await TestServer.start();
     try {
       const mistakes = [
@@ -199,27 +196,24 @@ describe("a command that does not get through", () => {
         const { status, err } = await ctl([...words, "--endpoints", `127.0.0.1:${server.port}`]);
         assert.notEqual(status, 0);
         assert.match(err, /^Error: .*\n$/);
-        assert.doesNotMatch(err, /does not answer/);
+        assert.doesNotMatch(err, /is not responding/);
       }
     } finally {
       await server.stop();
     }
   });
 
-  it("says how endpoints are written", async () => {
-    assert.match(
-      await said("127.0.0.1:1 127.0.0.1:2"),
-      /has a space in it: endpoints are separated by commas$/,
-    );
+  it("explains the endpoint list syntax", async () => {
+    assert.match(await said("127.0.0.1:1 127.0.0.1:2"), /contains a space: separate endpoints with commas$/);
   });
 
-  it("waits for a server that may be about to start, and says so", async () => {
+  it("waits for a server that may be starting and prints a hint", async () => {
     const listener = createServer().listen(0, "127.0.0.1");
     await new Promise((resolve) => listener.once("listening", resolve));
     const { port } = listener.address() as { port: number };
     await new Promise((resolve) => listener.close(resolve));
     const get = ["get", "a", "--endpoints", `127.0.0.1:${port}`, "--command-timeout=1500ms"];
-    const nobody = `nothing listens on 127.0.0.1:${port}: is the server started, and is that its client port? One that waits for other members says so in its log`;
+    const nobody = `nothing listens on 127.0.0.1:${port}: is the server running, and is this its client port? If it is waiting for its peers, its log says so`;
     assert.deepEqual(await ctl(get), { status: 1, out: "", err: `waiting: ${nobody}\nError: ${nobody}\n` });
     // etcdctl applies no timeout to this command.
     const list = await ctl(["lease", "list", "--endpoints", `127.0.0.1:${port}`, "--command-timeout=500ms"]);
@@ -231,45 +225,42 @@ describe("a command that does not get through", () => {
     assert.deepEqual(lines.slice(1), ["Error: context deadline exceeded", `etclite: ${nobody}`]);
   });
 
-  it("says that an endpoint is no address", async () => {
+  it("reports an invalid endpoint", async () => {
     for (const endpoint of ["127.0.0.1:99999", "127.0.0.1:abc", "http://", "127.0.0.1:2379/v3"]) {
       const { status, err } = await ctl(["get", "a", "--endpoints", endpoint, "--command-timeout=10s"]);
       const text = endpoint.replace("http://", "");
-      const expected = `Error: "${text}" is no address of a server: write HOST:PORT, with a port of at most 65535 and nothing behind it\n`;
+      const expected = `Error: "${text}" is not a valid endpoint: expected HOST:PORT with a port of at most 65535 and no path\n`;
       assert.deepEqual([status, err], [1, expected]);
     }
   });
 
-  it("says that nobody answers where connections are taken", async () => {
+  it("reports a port that accepts connections but does not respond", async () => {
     const listener = createServer(() => {}).listen(0, "127.0.0.1");
     await new Promise((resolve) => listener.once("listening", resolve));
     try {
       const address = `127.0.0.1:${(listener.address() as { port: number }).port}`;
       const { err } = await ctl(["get", "a", "--endpoints", address, "--command-timeout=300ms"]);
-      assert.match(
-        err,
-        /^Error: 127\.0\.0\.1:\d+ does not answer: is that the address of etcd's client port/,
-      );
+      assert.match(err, /^Error: 127\.0\.0\.1:\d+ is not responding: is this etcd's client port/);
     } finally {
       listener.close();
     }
   });
 
-  it("says that nobody is logged in, and nothing more by the name etcdctl", async () => {
+  it("reports missing credentials, except when invoked as etcdctl", async () => {
     const refuse: GrpcHandler = { kind: "single", onRequest: (call) => call.fail(errors.userEmpty()) };
     const server = await TestServer.start({ routes: new Map([["/etcdserverpb.KV/Range", refuse]]) });
     try {
       const flags = ["--endpoints", `127.0.0.1:${server.port}`];
-      const advice = /^authentication is on, and nobody is logged in: say --user NAME, /m;
+      const advice = /^authentication is enabled and no user was given: pass --user NAME /m;
       assert.match((await ctl(["get", "a", ...flags])).err, advice);
       assert.match((await ctl(["endpoint", "health", ...flags])).err, advice);
-      assert.doesNotMatch((await ctl(["get", "a", ...flags], { isNamed: true })).err, /logged in/);
+      assert.doesNotMatch((await ctl(["get", "a", ...flags], { isNamed: true })).err, /no user was given/);
     } finally {
       await server.stop();
     }
   });
 
-  it("says that the cluster has no leader", async () => {
+  it("reports that the cluster has no leader", async () => {
     const silent: GrpcHandler = { kind: "single", onRequest() {} };
     const routesFor = (leader: bigint) =>
       new Map<string, GrpcHandler>([
@@ -285,17 +276,20 @@ describe("a command that does not get through", () => {
       const get = ["get", "a", "--endpoints", `127.0.0.1:${server.port}`, "--command-timeout=1s"];
       const { status: ended, err } = await ctl(get);
       assert.equal(ended, 1);
-      assert.match(err, /^Error: 127\.0\.0\.1:\d+ answers, but the cluster has no leader: /m);
+      assert.match(err, /^Error: 127\.0\.0\.1:\d+ responds, but the cluster has no leader: /m);
       const [alone, led] = [`127.0.0.1:${server.port}`, `127.0.0.1:${other.port}`];
       const both = await ctl(["get", "a", "--endpoints", `${led},${alone}`, "--command-timeout=1s"]);
-      assert.match(both.err, new RegExp(`^Error: ${alone} knows no leader, and the others have one: `, "m"));
+      assert.match(
+        both.err,
+        new RegExp(`^Error: no leader at ${alone}, although other members have one: `, "m"),
+      );
     } finally {
       await server.stop();
       await other.stop();
     }
   });
 
-  it("says so too when nobody can log in, because the cluster has no leader", async () => {
+  it("reports a missing leader when that prevents authentication", async () => {
     const routes = new Map<string, GrpcHandler>([
       ["/etcdserverpb.Auth/Authenticate", { kind: "single", onRequest() {} }],
       [
@@ -314,14 +308,14 @@ describe("a command that does not get through", () => {
       assert.equal(status, 2);
       assert.match(
         err,
-        /^Error: 127\.0\.0\.1:\d+ answers, but the cluster has no leader: .* nobody can log in/m,
+        /^Error: 127\.0\.0\.1:\d+ responds, but the cluster has no leader: .* Authentication is unavailable/m,
       );
     } finally {
       await server.stop();
     }
   });
 
-  it("goes on with the other members where the user cannot log in at one", async () => {
+  it("continues with the other members if authentication fails on one", async () => {
     const routes = new Map<string, GrpcHandler>([
       [
         "/etcdserverpb.Auth/Authenticate",

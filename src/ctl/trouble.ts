@@ -14,7 +14,7 @@ const firstRetryMs = 100;
 const statusMs = 1_000;
 
 const notLoggedIn =
-  "authentication is on, and nobody is logged in: say --user NAME, and a password that is not empty";
+  "authentication is enabled and no user was given: pass --user NAME with a non-empty password";
 
 /** The connection state of one client. */
 interface Connecting {
@@ -137,14 +137,14 @@ async function noLeader(options: ClientOptions): Promise<string | undefined> {
   const alone = options.endpoints.filter((_, at) => leads[at] === false);
   if (alone.length === 0) return undefined;
   if (leads.includes(true)) {
-    return `${alone.join(" and ")} knows no leader, and the others have one: name only those with --endpoints. Its log says why`;
+    return `no leader at ${alone.join(" and ")}, although other members have one: list only those in --endpoints, and check the log`;
   }
   const isLoggingIn = options.user !== undefined || options.token !== undefined;
   return (
-    `${alone[0]} answers, but the cluster has no leader: more than half of its members have to run and to reach each other. ` +
+    `${alone[0]} responds, but the cluster has no leader: a majority of members must be running and able to reach each other. ` +
     (isLoggingIn
-      ? "Until then nobody can log in. The members' logs say whom they do not reach"
-      : "`etclite ctl top` shows which do")
+      ? "Authentication is unavailable until then. The members' logs show which peers are unreachable"
+      : "Run `etclite ctl top` to see which are up")
   );
 }
 

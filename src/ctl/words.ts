@@ -21,7 +21,7 @@ export function wordOf(bytes: Uint8Array): string {
 
 /** Validates a name or password, which the API requires to be UTF-8. */
 export function textOf(word: string): string {
-  if (hasStrayByte(word)) badArguments("a name or password has bytes that are no UTF-8");
+  if (hasStrayByte(word)) badArguments("a name or password contains invalid UTF-8");
   return word;
 }
 

@@ -7,7 +7,7 @@ import { badArguments, Exit, ExitCode } from "../exit.ts";
 export async function context({ args, io }: CtlCall): Promise<undefined> {
   const path = contextPath(io);
   if (path === undefined || !existsSync(path)) {
-    throw new Exit(ExitCode.error, `there is no file with contexts at ${path ?? "any place"}`);
+    throw new Exit(ExitCode.error, `context file not found: ${path ?? "no home directory"}`);
   }
   const { contexts, current } = await readContexts(path);
   const [name] = args;
@@ -17,7 +17,7 @@ export async function context({ args, io }: CtlCall): Promise<undefined> {
   }
   if (args.length > 1) badArguments("context takes one name");
   if (!contexts.has(name))
-    badArguments(`there is no context ${name}: it is one of ${[...contexts.keys()].join(", ")}`);
+    badArguments(`unknown context ${name}; available: ${[...contexts.keys()].join(", ")}`);
   await makeCurrent(path, name);
   io.out(`${name} is the current context\n`);
 }

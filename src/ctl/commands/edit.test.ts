@@ -53,7 +53,7 @@ describe("edit", () => {
   }
   const type = "echo new >";
 
-  it("leaves no copy of a value that is written, nor of one that nobody has changed", async () => {
+  it("leaves no temporary file after a successful write or an unchanged value", async () => {
     let written = "";
     const ran = await edited(type, (call, message) => {
       const { success } = decode(TxnRequestSchema, message);
@@ -61,32 +61,32 @@ describe("edit", () => {
       call.respond(encode(TxnResponseSchema, { succeeded: true, header: { revision: 9n } }));
     });
     assert.deepEqual([ran, written], [{ status: 0, out: "revision 9\n", err: "" }, "new"]);
-    const nobody = () => assert.fail("nothing is to be written");
+    const nobody = () => assert.fail("unexpected write");
     assert.deepEqual(await edited("true", nobody), { status: 0, out: "nothing changed\n", err: "" });
     const failed = await edited("false", nobody);
     assert.deepEqual(
       [failed.status, failed.err],
-      [1, "Error: false ended with status 1; nothing is written\n"],
+      [1, "Error: false exited with status 1; nothing was written\n"],
     );
     assert.deepEqual(readdirSync(dir), []);
   });
 
-  it("keeps what was typed and not written, for its owner alone, and says where", async () => {
+  it("keeps unsaved edits in a private file and prints its path", async () => {
     const cases: [string, Parameters<typeof edited>[1], RegExp][] = [
       [
         type,
         (call) => call.respond(encode(TxnResponseSchema, { succeeded: false })),
-        /^Error: k was changed by somebody else meanwhile; nothing is written$/m,
+        /^Error: k was modified concurrently; nothing was written$/m,
       ],
       [type, (call) => call.fail(errors.permissionDenied()), /^Error: etcdserver: permission denied$/m],
       [type, () => {}, /^Error: context deadline exceeded$/m],
-      ["f() { echo new >$1; false; }; f", () => {}, /ended with status 1; nothing is written$/m],
+      ["f() { echo new >$1; false; }; f", () => {}, /exited with status 1; nothing was written$/m],
     ];
     for (const [editor, onTxn, wanted] of cases) {
       const { status, err } = await edited(editor, onTxn);
       assert.equal(status, 1);
       assert.match(err, wanted);
-      const path = /^what you typed is in (.*)$/m.exec(err)![1]!;
+      const path = /^your edits are saved in (.*)$/m.exec(err)![1]!;
       assert.equal(readFileSync(path, "utf8"), "new\n");
       assert.deepEqual([statSync(dirname(path)).mode & 0o777, statSync(path).mode & 0o777], [0o700, 0o600]);
     }

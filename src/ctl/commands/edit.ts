@@ -37,12 +37,11 @@ export async function edit(call: CtlCall): Promise<undefined> {
     const success = [{ request_put: { key, value, ignore_lease: old !== undefined } }];
     const limits = { ...call.timeout, signal: untilSignal() };
     const { succeeded, header } = await orExit(client.unary(txn, { compare, success }, limits));
-    if (!succeeded)
-      throw new Exit(ExitCode.error, `${word} was changed by somebody else meanwhile; nothing is written`);
+    if (!succeeded) throw new Exit(ExitCode.error, `${word} was modified concurrently; nothing was written`);
     io.out(`revision ${header?.revision}\n`);
   } catch (error) {
     isKept = existsSync(path) && typedIn(path, before) !== undefined;
-    if (isKept) io.err(`what you typed is in ${path}\n`);
+    if (isKept) io.err(`your edits are saved in ${path}\n`);
     throw error;
   } finally {
     if (!isKept) rmSync(dir, { recursive: true, force: true });
@@ -59,7 +58,7 @@ async function runEditor(env: CtlCall["io"]["env"], path: string): Promise<void>
     child.once("error", reject);
     child.once("exit", resolve);
   }).finally(() => process.off("SIGINT", ignore));
-  if (status !== 0) throw new Error(`${editor} ended with status ${status}; nothing is written`);
+  if (status !== 0) throw new Error(`${editor} exited with status ${status}; nothing was written`);
 }
 
 /**

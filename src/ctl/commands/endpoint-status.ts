@@ -28,10 +28,10 @@ async function backupLine(endpoint: string, call: CtlCall): Promise<string> {
   client.close();
   if (!state?.is_writing) return "";
   const newest = Number(state.newest_ms);
-  if (newest === 0) return "The leader has not written to the backup yet. If that lasts, its log says why.\n";
-  if (state.waiting_entries === 0n) return "The backup has everything.\n";
+  if (newest === 0) return "The leader has not written to the backup yet. If this persists, check its log.\n";
+  if (state.waiting_entries === 0n) return "The backup is up to date.\n";
   const seconds = Math.max(0, Math.round((Date.now() - newest) / 1000));
-  return `The backup has everything up to ${new Date(newest).toISOString()}, ${seconds} s ago.\n`;
+  return `The backup is complete up to ${new Date(newest).toISOString()} (${seconds} s ago).\n`;
 }
 
 async function statusOf(call: CtlCall, look: (endpoint: string) => Promise<void>): Promise<number> {

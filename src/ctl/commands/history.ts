@@ -39,7 +39,7 @@ export async function history(call: CtlCall): Promise<undefined> {
     throw new Exit(ExitCode.badFeature, `${call.format} not supported as output format`);
   }
   if (isSimple && versions.length === 0) {
-    io.err(`nothing is known of a key "${word}"; for all keys that begin so: diff --prefix ${word}\n`);
+    io.err(`no history for key "${word}"; for keys with this prefix, use: diff --prefix ${word}\n`);
   }
   const whoWidth = Math.max(0, ...versions.map(({ change }) => whoOf(change).length));
   for (const version of versions) {
@@ -47,9 +47,7 @@ export async function history(call: CtlCall): Promise<undefined> {
     else io.out(`${goJson(versionJson(version))}\n`);
   }
   if (isSimple && versions.some(isUncertain)) {
-    io.err(
-      "~ the member had just started, or was behind the others: the change may be older than that time\n",
-    );
+    io.err("~ the member had just started or was lagging, so the change may be older than the time shown\n");
   }
 }
 
@@ -116,7 +114,7 @@ function versionJson(version: Version): Json {
 const compactedWords = {
   put: "put (compacted)",
   delete: "deleted",
-  range: "deleted, if it was there, with a range",
+  range: "deleted with a range, if it existed",
 } as const;
 
 function show({ io }: CtlCall, version: Version, whoWidth: number): void {

@@ -4,11 +4,12 @@ import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 
 export async function leave(call: CtlCall): Promise<undefined> {
-  if (call.args.length > 0) badArguments("the member at --endpoints leaves; no member ID is needed");
+  if (call.args.length > 0)
+    badArguments("member leave takes no member ID; it removes the member at --endpoints");
   const options = await call.clientOptions();
   const { length } = options.endpoints;
   if (length > 1) {
-    badArguments(`the member at --endpoints leaves, and there are ${length}: name the one that is to go`);
+    badArguments(`member leave requires exactly one endpoint in --endpoints, got ${length}`);
   }
   const client = await call.connect(options);
   const { timeout } = call;
@@ -17,7 +18,7 @@ export async function leave(call: CtlCall): Promise<undefined> {
   const id = here.header!.member_id;
   // A retry after a lost response must succeed.
   if (!here.members.some(({ ID }) => ID === id)) {
-    call.io.out("This member has left the cluster already\n");
+    call.io.out("This member has already left the cluster\n");
     return;
   }
   const { members } = await ask(true);
@@ -28,7 +29,7 @@ export async function leave(call: CtlCall): Promise<undefined> {
     const hex = learner.ID.toString(16);
     throw new Exit(
       ExitCode.error,
-      `member ${learner.name || hex} is on its way and does not vote yet: try again when it does. If it never will: member remove ${hex}`,
+      `member ${learner.name || hex} is still a learner: retry after it has been promoted, or remove it with: member remove ${hex}`,
     );
   }
   const response = await orExit(client.unary(methods.memberRemove, { ID: id }, timeout));

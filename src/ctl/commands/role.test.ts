@@ -9,7 +9,7 @@ import { TestServer } from "../../transport/testing/test-server.ts";
 import { ctl } from "../testing/run-ctl.ts";
 
 describe("a role's permissions", () => {
-  it("end where the prefix ends, also between two characters", async () => {
+  it("use the bytewise prefix end, even if it is not valid UTF-8", async () => {
     const ranges: (readonly [Uint8Array, Uint8Array])[] = [];
     const server = await TestServer.start({
       routes: new Map([

@@ -34,17 +34,17 @@ async function shown(leader: bigint, errors: string[]): Promise<string> {
 }
 
 describe("members without an address", () => {
-  it("are not said to be not started while there is no leader", async () => {
+  it("are not reported as not started while there is no leader", async () => {
     const text = await shown(0n, ["etcdserver: no leader"]);
-    assert.match(text, /^1 of 2 members answer, no leader\n/);
+    assert.match(text, /^1 of 2 members responding, no leader\n/);
     assert.match(text, /^m1 +127\.0\.0\.1:\d+ +follower /m);
     assert.match(text, /^m1: etcdserver: no leader$/m);
-    assert.match(text, /^m2: no answer: until the cluster has a leader, /m);
+    assert.match(text, /^m2: no response: without a leader, /m);
   });
 
-  it("are not started if there is one", async () => {
+  it("are reported as not started if there is a leader", async () => {
     const text = await shown(1n, []);
-    assert.match(text, /^1 of 2 members answer, m1 leads\n/);
+    assert.match(text, /^1 of 2 members responding, leader is m1\n/);
     assert.match(text, /^m2: not started$/m);
   });
 });

@@ -89,8 +89,7 @@ async function lookAtAll(
   }));
 }
 
-const unknownAddress =
-  "no answer: until the cluster has a leader, members are found only where --endpoints names them";
+const unknownAddress = "no response: without a leader, only members listed in --endpoints can be found";
 
 /** The result of polling an endpoint, before it is matched to a member. */
 type PlaceLook = Omit<Look, "name">;
@@ -139,6 +138,6 @@ function watch(endpoint: string, options: ClientOptions): WatchedMember {
 }
 
 async function problemOf({ failure }: WatchedMember, error: Error, { tls }: ClientOptions): Promise<string> {
-  if (failure === undefined) return `does not answer: ${error.message}`;
+  if (failure === undefined) return `not responding: ${error.message}`;
   return (await diagnose(failure.endpoint, failure.error, tls)).text;
 }

@@ -2,7 +2,7 @@
 import type { Command } from "../../lib/command-line/command.ts";
 import { bool, int, type Runner, text } from "./build.ts";
 
-const group = "Beyond etcdctl";
+const group = "etclite extensions";
 
 /** A subcommand of `member`. */
 export const leaveCommand = (run: Runner): Command => ({

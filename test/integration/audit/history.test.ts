@@ -83,7 +83,7 @@ describe("key history", () => {
       const lines = [
         `2  ${time}  alice ${from}  put \\(compacted\\)`,
         `3  ${time}  alice ${from}  put \\(compacted\\)`,
-        `4  ${time}  root ${from}  deleted, if it was there, with a range`,
+        `4  ${time}  root ${from}  deleted with a range, if it existed`,
         `5  ${time}  alice ${from}  version 1  third`,
         `6  ${time}  root ${from}  deleted`,
       ];

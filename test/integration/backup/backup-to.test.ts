@@ -48,7 +48,7 @@ it("a server keeps its backup up to date across restarts", { timeout: 120_000 },
     server = await startFromSource({ dir, flags });
     await ctl(true, "put", key, "x");
     await eventually("the backup contains the write", async () =>
-      (await ctl(true, "endpoint", "status")).includes("The backup has everything."),
+      (await ctl(true, "endpoint", "status")).includes("The backup is up to date."),
     );
     assert.equal(await ctl(false, "endpoint", "status"), "");
     await server.stop();

@@ -56,7 +56,7 @@ describe("invalid UTF-8 bytes", () => {
         assert.deepEqual({ status, stderr, put }, { status: 0, stderr: "", put: ["k\xff", "v\xfe"] });
       } else {
         assert.deepEqual([status, put], [128, []]);
-        assert.match(stderr, /^Error: an argument has bytes that are no UTF-8/);
+        assert.match(stderr, /^Error: an argument contains invalid UTF-8/);
       }
     },
   );
@@ -69,7 +69,7 @@ describe("invalid UTF-8 bytes", () => {
   it("are rejected in a user name", slow, async () => {
     const { status, stderr } = await putBy(String.raw`"$@" user add "$(printf 'k\377')" --no-password`);
     assert.equal(status, 128);
-    assert.match(stderr, /no UTF-8/);
+    assert.match(stderr, /invalid UTF-8/);
   });
 });
 
@@ -81,5 +81,5 @@ it("reports an output write error without a stack trace", slow, async () => {
   const { status, stderr } = await exec("sh", ["-c", script, "sh", program, ...words]);
   assert.equal(status, 1);
   // The text after the colon comes from the runtime.
-  assert.match(stderr, /^Error: the output cannot be written: (ENOSPC: no|No) space left on device[^\n]*\n$/);
+  assert.match(stderr, /^Error: cannot write output: (ENOSPC: no|No) space left on device[^\n]*\n$/);
 });

@@ -16,7 +16,7 @@ import { type Scenario, type Step, scenarios } from "./scenarios.ts";
 const { options, program, dir } = setUpSuite(
   "ctl",
   { ctl: { type: "string" }, etcdctl: { type: "string" }, run: { type: "string", default: "." } },
-  `  --ctl PATH      our etcdctl (default: the server program by the name etcdctl)
+  `  --ctl PATH      the etcdctl under test (default: the server binary, linked as etcdctl)
   --etcdctl PATH  the etcdctl to compare with (default: etcd's own)
   --run REGEX     only scenarios whose name matches`,
 );
@@ -106,7 +106,7 @@ async function runStep(step: Step, side: Side, place: string, normalizer: Normal
 
 /** Removes etclite's extension commands from the output. */
 function withoutOwnCommands(text: string): string {
-  return text.replace(/\nBeyond etcdctl\n(?: {2}.*\n)+/, "").replace(/^\tls\n/m, "");
+  return text.replace(/\netclite extensions\n(?: {2}.*\n)+/, "").replace(/^\tls\n/m, "");
 }
 
 function compare(wanted: Answer, got: Answer): string | undefined {
@@ -114,7 +114,7 @@ function compare(wanted: Answer, got: Answer): string | undefined {
   if (parts.length === 0) return undefined;
   return parts
     .map(
-      (part) => `${part}:\n  etcdctl ${JSON.stringify(wanted[part])}\n  ours    ${JSON.stringify(got[part])}`,
+      (part) => `${part}:\n  etcdctl ${JSON.stringify(wanted[part])}\n  etclite ${JSON.stringify(got[part])}`,
     )
     .join("\n");
 }
