@@ -35,14 +35,14 @@ async function start(argList: readonly string[]): Promise<number> {
     const { runCtl } = await import("../ctl/main.ts");
     const { processIo } = await import("../ctl/io.ts");
     const io = processIo();
-    const { givenWords, lostBytes } = await import("../ctl/given-words.ts");
+    const { rawArguments: givenWords, lostBytes } = await import("../ctl/raw-arguments.ts");
     const ctlArgs = givenWords(args);
     if (ctlArgs === undefined) {
       io.err(`Error: ${lostBytes}\n`);
       return 128;
     }
     // When invoked as etcdctl, print only what etcdctl prints.
-    return runCtl(ctlArgs, isNamed ? { ...io, isTerminal: false } : io, { showsBeyond: !isNamed });
+    return runCtl(ctlArgs, isNamed ? { ...io, isTerminal: false } : io, { showsExtensions: !isNamed });
   }
   if (name === "grpc-proxy") {
     const { runGrpcProxy } = await import("./grpc-proxy.ts");

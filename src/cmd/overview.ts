@@ -70,7 +70,8 @@ function suggestCommand(subcommand: string): string | undefined {
   const namesOf = (root: Command) => (root.commands ?? []).map(nameOf);
   const known = new Map<string, string>();
   for (const name of namesOf(utlCommands)) known.set(name, `utl ${name}`);
-  for (const name of namesOf(ctlCommands(processIo(), { showsBeyond: true }))) known.set(name, `ctl ${name}`);
+  for (const name of namesOf(ctlCommands(processIo(), { showsExtensions: true })))
+    known.set(name, `ctl ${name}`);
   for (const name of Object.keys(commands)) known.set(name, name);
   for (const name of ["server", "serve", "start"]) known.set(name, "[flags]");
   const near = nearMiss(subcommand, [...known.keys()]);

@@ -10,7 +10,7 @@ import type { CtlCall } from "./call.ts";
  */
 export async function revisionAt(call: CtlCall, client: Client, timeMs: number): Promise<bigint> {
   const { io } = call;
-  const answer = await client
+  const response = await client
     .unary(explore.revisionAt, { time_ms: BigInt(timeMs) }, call.timeout)
     .catch((error: unknown) => {
       if (!(error instanceof ClientError) || error.code !== GrpcCode.unimplemented) throw error;
@@ -21,7 +21,7 @@ export async function revisionAt(call: CtlCall, client: Client, timeMs: number):
         },
       );
     });
-  const { revision, latest_revision, is_uncertain } = answer;
+  const { revision, latest_revision, is_uncertain } = response;
   if (latest_revision > revision) {
     io.err(
       `revisions ${revision} to ${latest_revision} were created within a second of that time; using ${revision}\n`,

@@ -85,23 +85,23 @@ async function* linesIn(file: string): AsyncGenerator<string> {
 }
 
 /** Maximum number of revisions per request. */
-const askedMax = 200;
+const revisionsPerRequest = 200;
 
 /**
  * Queries the members' audit logs for `revisions`, latest first. Returns nothing if audit logging is off or
  * the user lacks permission.
  */
-export async function askedChanges(
+export async function queryChanges(
   call: CtlCall,
   client: Client,
   key: Uint8Array,
   revisions: readonly bigint[],
 ): Promise<ReadonlyMap<bigint, KeyChange>> {
   const found = new Map<bigint, KeyChange>();
-  for (let end = revisions.length; end > 0; end -= askedMax) {
-    const asked = revisions.slice(Math.max(0, end - askedMax), end);
+  for (let end = revisions.length; end > 0; end -= revisionsPerRequest) {
+    const page = revisions.slice(Math.max(0, end - revisionsPerRequest), end);
     try {
-      const { lines } = await client.unary(auditLines, { revisions: asked }, call.timeout);
+      const { lines } = await client.unary(auditLines, { revisions: page }, call.timeout);
       // No record for the latest revisions means that audit logging is off: skip the remaining pages.
       if (lines.length === 0) return found;
       for (const line of lines) {

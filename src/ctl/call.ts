@@ -2,11 +2,11 @@
 import type { Client, ClientOptions, FailedAttempt, RequestOptions } from "../client/client.ts";
 import type { CommandCall } from "../lib/command-line/command.ts";
 import type { Flag, FlagValues } from "../lib/command-line/flags.ts";
+import type { ConnectionHints } from "./connection-hints.ts";
 import { Exit, ExitCode, orExit } from "./exit.ts";
 import { formats } from "./global-flags.ts";
 import type { CtlIo } from "./io.ts";
 import type { Format, Results } from "./print/results.ts";
-import type { Trouble } from "./trouble.ts";
 
 export class CtlCall {
   readonly flags: FlagValues;
@@ -15,15 +15,15 @@ export class CtlCall {
   readonly words: readonly string[];
   readonly io: CtlIo;
   readonly #inherited: readonly Flag[];
-  readonly #trouble: Trouble;
+  readonly #hints: ConnectionHints;
   #isPrepared = false;
 
-  constructor({ flags, args, words, inherited }: CommandCall, io: CtlIo, trouble: Trouble) {
+  constructor({ flags, args, words, inherited }: CommandCall, io: CtlIo, connectionHints: ConnectionHints) {
     this.flags = flags;
     this.args = args;
     this.words = words;
     this.io = io;
-    this.#trouble = trouble;
+    this.#hints = connectionHints;
     this.#inherited = inherited;
   }
 
@@ -34,7 +34,7 @@ export class CtlCall {
     const { flags, io } = this;
     const { applyEnvironment, variableOf } = await import("./environment.ts");
     const isWatch = this.words.includes("watch");
-    await applyEnvironment(flags, this.#inherited, io, { isWatch, speaksPlainly: this.#trouble.speaksFirst });
+    await applyEnvironment(flags, this.#inherited, io, { isWatch, plainErrors: this.#hints.isEager });
     const { applyContext } = await import("./context-file.ts");
     await applyContext(flags, this.#inherited, io);
     if (flags.bool("debug")) {
@@ -69,7 +69,7 @@ export class CtlCall {
 
   /** Whether the binary was invoked as etcdctl, in which case commands must fail as etcdctl's do. */
   get isNamedEtcdctl(): boolean {
-    return !this.#trouble.speaksFirst;
+    return !this.#hints.isEager;
   }
 
   /**
@@ -81,8 +81,8 @@ export class CtlCall {
     return orExit(
       Client.connect({
         ...options,
-        ...this.#trouble.watch(options, this.flags.durationMs("command-timeout")),
-        onFailedAttempt: (attempt) => this.#tellFailed(attempt, options),
+        ...this.#hints.watch(options, this.flags.durationMs("command-timeout")),
+        onFailedAttempt: (attempt) => this.#logFailedAttempt(attempt, options),
       }),
       status,
     );
@@ -92,16 +92,16 @@ export class CtlCall {
    * Stops connection hints and retry warnings. Long-running commands call this and then report failures
    * themselves.
    */
-  hasAnswer(): void {
-    this.#trouble.isWaiting = false;
+  stopHints(): void {
+    this.#hints.isWaiting = false;
   }
 
   /** Logs a failed attempt. It is awaited so that the log line precedes the command's own error message. */
-  async #tellFailed(attempt: FailedAttempt, { endpoints }: ClientOptions): Promise<void> {
-    this.#trouble.lastRefusal = attempt.error.message;
-    if (!this.#trouble.isWaiting || (this.#trouble.speaksFirst && !this.flags.bool("debug"))) return;
-    const { tellFailedAttempt } = await import("./failed-attempt.ts");
-    tellFailedAttempt(this.io, attempt, endpoints, this.loggerName);
+  async #logFailedAttempt(attempt: FailedAttempt, { endpoints }: ClientOptions): Promise<void> {
+    this.#hints.lastError = attempt.error.message;
+    if (!this.#hints.isWaiting || (this.#hints.isEager && !this.flags.bool("debug"))) return;
+    const { tellFailedAttempt: logFailedAttempt } = await import("./failed-attempt.ts");
+    logFailedAttempt(this.io, attempt, endpoints, this.loggerName);
   }
 
   /** Request options with a deadline of --command-timeout from now. */

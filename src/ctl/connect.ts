@@ -109,9 +109,9 @@ export async function tlsFrom(settings: TlsSettings): Promise<ConnectionOptions 
   };
 }
 
-type Who = Pick<ClientOptions, "user" | "token">;
+type Credentials = Pick<ClientOptions, "user" | "token">;
 
-async function userFromFlags(call: CtlCall): Promise<Who> {
+async function userFromFlags(call: CtlCall): Promise<Credentials> {
   const token = call.flags.string("auth-jwt-token");
   if (token !== "") return { token };
   const { flags } = call;

@@ -34,17 +34,17 @@ export function contextPath({ env }: CtlIo): string | undefined {
 
 /** Sets the flags that neither the command line nor an environment variable has set. */
 export async function applyContext(flags: FlagValues, known: readonly Flag[], io: CtlIo): Promise<void> {
-  const wanted = flags.string("context");
+  const expected = flags.string("context");
   const path = contextPath(io);
   if (path === undefined || !existsSync(path)) {
     if (path !== undefined && io.env[configVariable])
       badArguments(`${configVariable}: file not found: ${path}`);
-    if (wanted !== "")
-      badArguments(`unknown context ${wanted}: context file not found: ${path ?? "no home directory"}`);
+    if (expected !== "")
+      badArguments(`unknown context ${expected}: context file not found: ${path ?? "no home directory"}`);
     return;
   }
   const file = await readContexts(path);
-  const name = wanted === "" ? file.current : wanted;
+  const name = expected === "" ? file.current : expected;
   if (name === undefined) return;
   const settings = file.contexts.get(name);
   if (settings === undefined) {

@@ -12,15 +12,15 @@ import { alternativeNamesOf, nameInLine, shownCertificate } from "../transport/t
 export interface Diagnosis {
   readonly text: string;
   /** Retrying will not help. */
-  readonly isLasting: boolean;
+  readonly isPermanent: boolean;
 }
 
 /** Timeout for a probe connection. */
-const lookMs = 1_500;
+const probeTimeoutMs = 1_500;
 const dayMs = 86_400_000;
 
-const lasting = (text: string): Diagnosis => ({ text, isLasting: true });
-const passing = (text: string): Diagnosis => ({ text, isLasting: false });
+const permanent = (text: string): Diagnosis => ({ text, isPermanent: true });
+const transient = (text: string): Diagnosis => ({ text, isPermanent: false });
 
 /** Explains why connecting to `endpoint` failed with `error`. `tls` holds the TLS options used, if any. */
 export async function diagnose(
@@ -29,35 +29,35 @@ export async function diagnose(
   tls: ConnectionOptions | undefined,
 ): Promise<Diagnosis> {
   const where = endpoint.target;
-  if (/\s/.test(where)) return lasting(`"${where}" contains a space: separate endpoints with commas`);
+  if (/\s/.test(where)) return permanent(`"${where}" contains a space: separate endpoints with commas`);
   if (!isAddress(endpoint)) {
-    return lasting(
+    return permanent(
       `"${where}" is not a valid endpoint: expected HOST:PORT with a port of at most 65535 and no path`,
     );
   }
   switch (codeOf(error)) {
     case "ECONNREFUSED":
       if (!namesPort(endpoint)) {
-        return passing(
+        return transient(
           `${where} has no port, and nothing listens on the default port 443: try --endpoints ${where}:2379`,
         );
       }
-      return passing(
+      return transient(
         `nothing listens on ${where}: is the server running, and is this its client port? If it is waiting for its peers, its log says so`,
       );
     case "ENOENT":
-      return passing(`socket ${where} does not exist: is the server running?`);
+      return transient(`socket ${where} does not exist: is the server running?`);
     case "EHOSTUNREACH":
     case "ENETUNREACH":
     case "ETIMEDOUT":
-      return passing(`${where} is unreachable: is the address correct and the host up?`);
+      return transient(`${where} is unreachable: is the address correct and the host up?`);
   }
   if (error.message.includes("i/o timeout")) {
-    return passing(silenceOf(endpoint));
+    return transient(unresponsiveHint(endpoint));
   }
-  if (/lookup /.test(error.message)) return passing(`${where}: unknown host`);
+  if (/lookup /.test(error.message)) return transient(`${where}: unknown host`);
   const isSecure = endpoint.tls === "always" || (endpoint.tls === "if-configured" && tls !== undefined);
-  return isSecure ? ofSecure(endpoint, error, tls ?? {}) : ofPlain(endpoint);
+  return isSecure ? diagnoseTls(endpoint, error, tls ?? {}) : diagnosePlaintext(endpoint);
 }
 
 /** An invalid port ends up in the parsed host name, which is how it is detected. */
@@ -69,85 +69,88 @@ function isAddress({ target, address }: Endpoint): boolean {
 /**
  * The hint for an endpoint that neither accepts nor refuses connections, or accepts them and sends nothing.
  */
-export const silenceOf = ({ target }: Endpoint): string =>
+export const unresponsiveHint = ({ target }: Endpoint): string =>
   `${target} is not responding: is this etcd's client port, or is a firewall dropping packets?`;
 
 const namesPort = ({ address, authority }: Endpoint): boolean => "path" in address || /:\d+$/.test(authority);
 
 const codeOf = (error: Error): string => (error.cause as { code?: string } | undefined)?.code ?? "";
 
-async function ofPlain(endpoint: Endpoint): Promise<Diagnosis> {
+async function diagnosePlaintext(endpoint: Endpoint): Promise<Diagnosis> {
   const where = endpoint.target;
-  const { speaksTls } = await lookByTls(endpoint, {});
+  const { speaksTls } = await probeTls(endpoint, {});
   if (!speaksTls)
-    return passing(`${where} accepts connections but does not respond like an etcd client port`);
+    return transient(`${where} accepts connections but does not respond like an etcd client port`);
   const scheme = "path" in endpoint.address ? "unixs" : "https";
-  return lasting(`${where} requires TLS: use --endpoints ${scheme}://${where}, and --cacert FILE for its CA`);
+  return permanent(
+    `${where} requires TLS: use --endpoints ${scheme}://${where}, and --cacert FILE for its CA`,
+  );
 }
 
-async function ofSecure(endpoint: Endpoint, error: Error, tls: ConnectionOptions): Promise<Diagnosis> {
+async function diagnoseTls(endpoint: Endpoint, error: Error, tls: ConnectionOptions): Promise<Diagnosis> {
   const where = endpoint.target;
-  const { speaksTls, certificate } = await lookByTls(endpoint, tls);
+  const { speaksTls, certificate } = await probeTls(endpoint, tls);
   if (!speaksTls && (await speaksPlainHttp2(endpoint))) {
-    return lasting(
+    return permanent(
       `${where} does not use TLS: use --endpoints http://${where} and omit --cacert, --cert and --key`,
     );
   }
-  const fault = certificate && faultOf(where, endpoint.serverName, certificate, error.message, tls);
-  if (fault !== undefined) return lasting(fault);
-  if (!speaksTls) return passing(`${where} does not respond like an etcd client port: ${error.message}`);
+  const problem =
+    certificate && serverCertificateProblem(where, endpoint.serverName, certificate, error.message, tls);
+  if (problem !== undefined) return permanent(problem);
+  if (!speaksTls) return transient(`${where} does not respond like an etcd client port: ${error.message}`);
   // No server certificate means that the handshake itself failed. In TLS 1.2 a missing client certificate
   // causes that; rule it out first.
   if (certificate === undefined && !/certificate|handshake failure/i.test(error.message)) {
-    return lasting(`TLS handshake with ${where} failed: ${error.message}`);
+    return permanent(`TLS handshake with ${where} failed: ${error.message}`);
   }
-  return lasting(
-    clientFault(where, tls) ??
+  return permanent(
+    clientCertificateProblem(where, tls) ??
       `${where} rejected the --cert certificate${reasonIn(error)}: is it signed by a CA in the server's --trusted-ca-file, and not revoked (--client-crl-file)? See the server's log`,
   );
 }
 
 /** Describes the problem with the server's certificate, if there is one. */
-function faultOf(
+function serverCertificateProblem(
   where: string,
   host: string,
   certificate: X509Certificate,
   message: string,
   tls: ConnectionOptions,
 ): string | undefined {
-  const whose = `the certificate of ${where}`;
+  const subject = `the certificate of ${where}`;
   if (!message.includes("x509:") || tls.rejectUnauthorized === false) return undefined;
-  const times = wrongTime(whose, certificate);
+  const times = validityProblem(subject, certificate);
   if (times !== undefined) return times;
   if (/not valid for|is valid for|SANs/.test(message)) {
     const { dns, ips } = alternativeNamesOf(certificate);
     const names = [...dns, ...ips];
     const listed = names.length === 0 ? "lists no host names" : `is valid for ${names.join(", ")}`;
-    return `${whose} ${listed}, not for ${tls.servername ?? host}: use a listed name, or reissue it with this one`;
+    return `${subject} ${listed}, not for ${tls.servername ?? host}: use a listed name, or reissue it with this one`;
   }
   if (message.includes("unknown authority")) {
-    const signer = `${whose} is signed by "${commonNameIn(certificate.issuer)}"`;
+    const signer = `${subject} is signed by "${commonNameIn(certificate.issuer)}"`;
     return tls.ca === undefined
       ? `${signer}, which this host does not trust: pass that CA's certificate with --cacert FILE`
       : `${signer}, which is not in the --cacert file`;
   }
-  return `${whose} is invalid: ${message.replace(/^.*x509: /, "")}`;
+  return `${subject} is invalid: ${message.replace(/^.*x509: /, "")}`;
 }
 
 /** Describes any problem with the client certificate that can be detected locally. */
-function clientFault(where: string, { cert }: ConnectionOptions): string | undefined {
+function clientCertificateProblem(where: string, { cert }: ConnectionOptions): string | undefined {
   if (cert === undefined) {
     return `${where} requires a client certificate: pass one signed by its CA with --cert FILE --key FILE`;
   }
-  return wrongTime("the --cert certificate", new X509Certificate(cert as string));
+  return validityProblem("the --cert certificate", new X509Certificate(cert as string));
 }
 
-function wrongTime(whose: string, { validFrom, validTo }: X509Certificate): string | undefined {
+function validityProblem(subject: string, { validFrom, validTo }: X509Certificate): string | undefined {
   const now = Date.now();
   const [from, to] = [Date.parse(validFrom), Date.parse(validTo)];
-  if (to < now) return `${whose} expired on ${dateText(to)}, ${daysText(now - to)} ago: renew it`;
+  if (to < now) return `${subject} expired on ${dateText(to)}, ${daysText(now - to)} ago: renew it`;
   if (from <= now) return undefined;
-  return `${whose} is not valid until ${dateText(from)}, and the local time is ${dateText(now)}: check the clocks`;
+  return `${subject} is not valid until ${dateText(from)}, and the local time is ${dateText(now)}: check the clocks`;
 }
 
 const dateText = (timeMs: number): string =>
@@ -168,13 +171,13 @@ function reasonIn({ message }: Error): string {
   return reason === undefined ? "" : ` (${reason})`;
 }
 
-interface TlsLook {
+interface TlsProbe {
   readonly speaksTls: boolean;
   readonly certificate?: X509Certificate | undefined;
 }
 
 /** Attempts a TLS handshake without verifying the certificate. */
-function lookByTls({ address, serverName }: Endpoint, tls: ConnectionOptions): Promise<TlsLook> {
+function probeTls({ address, serverName }: Endpoint, tls: ConnectionOptions): Promise<TlsProbe> {
   return new Promise((resolve) => {
     const isName = !/^[\d.]+$|:/.test(serverName) && serverName !== "";
     const socket = connectTls({
@@ -184,13 +187,13 @@ function lookByTls({ address, serverName }: Endpoint, tls: ConnectionOptions): P
       ALPNProtocols: ["h2"],
       rejectUnauthorized: false,
     });
-    const end = (look: TlsLook): void => {
+    const end = (probe: TlsProbe): void => {
       clearTimeout(timer);
       socket.on("error", () => {});
       socket.destroy();
-      resolve(look);
+      resolve(probe);
     };
-    const timer = setTimeout(() => end({ speaksTls: false }), lookMs);
+    const timer = setTimeout(() => end({ speaksTls: false }), probeTimeoutMs);
     socket.once("secureConnect", () => end({ speaksTls: true, certificate: shownCertificate(socket) }));
     // An alert proves that the server speaks TLS.
     socket.once("error", ({ message }) => end({ speaksTls: /alert/i.test(message) }));
@@ -202,13 +205,13 @@ function lookByTls({ address, serverName }: Endpoint, tls: ConnectionOptions): P
 function speaksPlainHttp2({ address }: Endpoint): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connectPlain(address);
-    const end = (answer: boolean): void => {
+    const end = (result: boolean): void => {
       clearTimeout(timer);
       socket.on("error", () => {});
       socket.destroy();
-      resolve(answer);
+      resolve(result);
     };
-    const timer = setTimeout(() => end(false), lookMs);
+    const timer = setTimeout(() => end(false), probeTimeoutMs);
     const emptySettings = Buffer.from([0, 0, 0, frameSettings, 0, 0, 0, 0, 0]);
     socket.once("connect", () => socket.write(Buffer.concat([clientPreface, emptySettings])));
     socket.once("data", (bytes) => end(bytes[3] === frameSettings));

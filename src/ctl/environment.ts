@@ -19,7 +19,7 @@ export async function applyEnvironment(
   flags: FlagValues,
   inherited: readonly Flag[],
   io: CtlIo,
-  { isWatch, speaksPlainly }: { readonly isWatch: boolean; readonly speaksPlainly: boolean },
+  { isWatch, plainErrors }: { readonly isWatch: boolean; readonly plainErrors: boolean },
 ): Promise<void> {
   const used = new Set<string>([configVariable]);
   const shadowed = new Set<string>();
@@ -38,7 +38,7 @@ export async function applyEnvironment(
   }
   for (const [name, value] of Object.entries(io.env)) {
     if (used.has(name) || !name.startsWith(prefix) || (isWatch && watchNames.includes(name))) continue;
-    if (shadowed.has(name) && speaksPlainly) {
+    if (shadowed.has(name) && plainErrors) {
       const flag = `--${name.slice(prefix.length).toLowerCase().replaceAll("_", "-")}`;
       throw new Exit(
         ExitCode.error,

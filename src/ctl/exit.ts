@@ -44,12 +44,12 @@ export function badArguments(message: string): never {
 export async function orExit<T>(
   work: Promise<T>,
   status: number = ExitCode.error,
-  wording: (message: string) => string = (message) => message,
+  format: (message: string) => string = (message) => message,
 ): Promise<T> {
   try {
     return await work;
   } catch (error) {
     if (error instanceof Exit || error instanceof QuietExit) throw error;
-    throw new Exit(status, wording(error instanceof Error ? error.message : String(error)), { cause: error });
+    throw new Exit(status, format(error instanceof Error ? error.message : String(error)), { cause: error });
   }
 }

@@ -55,10 +55,10 @@ const words = /"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;
 
 /** Splits on whitespace. Single or double quotes group words. */
 export function splitLine(line: string): string[] {
-  return (line.match(words) ?? []).map((word) => {
-    if (word.startsWith("'")) return word.slice(1, -1);
-    if (!word.startsWith('"')) return word;
-    const value = takeQuoted(word)?.value;
+  return (line.match(words) ?? []).map((arg) => {
+    if (arg.startsWith("'")) return arg.slice(1, -1);
+    if (!arg.startsWith('"')) return arg;
+    const value = takeQuoted(arg)?.value;
     if (value === undefined) throw new Exit(ExitCode.invalidInput, "bad quoted string");
     return value;
   });

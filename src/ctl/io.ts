@@ -31,7 +31,7 @@ export interface InputLine {
   /** Decoded with `wordOf`. */
   readonly text: string;
   /** False for a last line without a newline. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
 }
 
 /** Returns the I/O of the current process. */
@@ -42,7 +42,7 @@ export function processIo(): CtlIo {
     err: (text) => writeAll(2, text),
     readLine: () => input.line(),
     readAll: () => input.all(),
-    askSecret: (prompt) => (process.stdin.isTTY ? askSecret(prompt) : askPipe(prompt, input)),
+    askSecret: (prompt) => (process.stdin.isTTY ? askSecret(prompt) : promptFromPipe(prompt, input)),
     env: process.env,
     isTerminal: process.stderr.isTTY === true,
     screen: process.stdout.isTTY ? terminalScreen : undefined,
@@ -109,13 +109,13 @@ class Input {
       if (end >= 0) {
         const text = wordOf(this.#rest.subarray(0, end));
         this.#rest = this.#rest.subarray(end + 1);
-        return { text, isWhole: true };
+        return { text, isComplete: true };
       }
       if (await this.#more()) continue;
       if (this.#rest.length === 0) return undefined;
       const text = wordOf(this.#rest);
       this.#rest = Buffer.alloc(0);
-      return { text, isWhole: false };
+      return { text, isComplete: false };
     }
   }
 
@@ -131,7 +131,7 @@ const controlC = 3;
 const controlD = 4;
 
 /** Reads the secret from stdin when that is not a terminal. */
-async function askPipe(prompt: string, input: Input): Promise<string> {
+async function promptFromPipe(prompt: string, input: Input): Promise<string> {
   writeAll(1, prompt);
   const line = await input.line();
   writeAll(1, "\n");

@@ -22,9 +22,9 @@ import { ctl } from "./testing/run-ctl.ts";
 const dir = mkdtempSync(join(tmpdir(), "etclite-ctl-"));
 after(() => rmSync(dir, { recursive: true, force: true }));
 
-const single = (answer: (message: Uint8Array) => Uint8Array): GrpcHandler => ({
+const single = (respond: (message: Uint8Array) => Uint8Array): GrpcHandler => ({
   kind: "single",
-  onRequest: (call, message) => call.respond(answer(message)),
+  onRequest: (call, message) => call.respond(respond(message)),
 });
 
 async function withServer(
@@ -65,8 +65,8 @@ describe("etcdctl", () => {
         );
         assert.match(await get("-w", "fields"), /^"ClusterID" : 18446744073709551615\n/);
         assert.match(await get("-w", "fields"), /^"Value" : "v\\xff"$/m);
-        const refused = await ctl(["get", "k", "--endpoints", endpoint, "-w", "table"]);
-        assert.deepEqual(refused, {
+        const rejected = await ctl(["get", "k", "--endpoints", endpoint, "-w", "table"]);
+        assert.deepEqual(rejected, {
           status: 4,
           out: "",
           err: "Error: table not supported as output format\n",
@@ -75,11 +75,11 @@ describe("etcdctl", () => {
     ));
 
   it("builds the request from the flags", async () => {
-    let asked: Uint8Array = new Uint8Array(0);
+    let received: Uint8Array = new Uint8Array(0);
     await withServer(
       {
         "/etcdserverpb.KV/Range": single((message) => {
-          asked = message;
+          received = message;
           return encode(RangeResponseSchema, {});
         }),
       },
@@ -87,7 +87,7 @@ describe("etcdctl", () => {
         const request = async (...words: string[]) => {
           const { status, err } = await ctl(["get", "--endpoints", endpoint, ...words]);
           assert.equal(status, 0, err);
-          return decode(RangeRequestSchema, asked);
+          return decode(RangeRequestSchema, received);
         };
         const all = await request("", "--prefix");
         assert.deepEqual([...all.key, ...all.range_end], [0, 0]);
@@ -96,7 +96,7 @@ describe("etcdctl", () => {
         assert.deepEqual([prefix.limit, prefix.revision, prefix.serializable], [5n, 3n, true]);
         const early = await ctl(["--endpoints", endpoint, "--consistency", "s", "get", "a"]);
         assert.equal(early.status, 0, early.out + early.err);
-        assert.equal(decode(RangeRequestSchema, asked).serializable, true);
+        assert.equal(decode(RangeRequestSchema, received).serializable, true);
         const sorted = await request("a", "z", "--sort-by=create", "--order=descend");
         assert.deepEqual([sorted.sort_target, sorted.sort_order], [2, 2]);
       },
@@ -104,11 +104,11 @@ describe("etcdctl", () => {
   });
 
   it("reads transactions", async () => {
-    let asked = decode(TxnRequestSchema, new Uint8Array(0));
+    let received = decode(TxnRequestSchema, new Uint8Array(0));
     await withServer(
       {
         "/etcdserverpb.KV/Txn": single((message) => {
-          asked = decode(TxnRequestSchema, message);
+          received = decode(TxnRequestSchema, message);
           return encode(TxnResponseSchema, { succeeded: true, responses: [{ response_put: {} }] });
         }),
       },
@@ -118,11 +118,11 @@ describe("etcdctl", () => {
         assert.deepEqual([status, out], [0, "SUCCESS\n\nOK\n"]);
       },
     );
-    assert.deepEqual([...asked.compare[0]!.key], [0x61, 0xff]);
-    assert.deepEqual([asked.compare[0]!.result, asked.compare[0]!.mod_revision], [1, 7n]);
-    assert.equal(asked.compare[1]!.lease, 0x1fn);
-    assert.equal(Buffer.from(asked.success[0]!.request_put!.key).toString(), "x y");
-    assert.equal(Buffer.from(asked.failure[0]!.request_delete_range!.range_end).toString(), "l");
+    assert.deepEqual([...received.compare[0]!.key], [0x61, 0xff]);
+    assert.deepEqual([received.compare[0]!.result, received.compare[0]!.mod_revision], [1, 7n]);
+    assert.equal(received.compare[1]!.lease, 0x1fn);
+    assert.equal(Buffer.from(received.success[0]!.request_put!.key).toString(), "x y");
+    assert.equal(Buffer.from(received.failure[0]!.request_delete_range!.range_end).toString(), "l");
   });
 
   it("exits with etcd's error message and status", () =>
@@ -219,11 +219,11 @@ describe("etcdctl", () => {
     ));
 
   it("reports a denied snapshot in etcdctl's format", () => {
-    const refuse: GrpcHandler = {
+    const reject: GrpcHandler = {
       kind: "single",
       onRequest: (call) => call.fail(errors.permissionDenied()),
     };
-    return withServer({ "/etcdserverpb.Maintenance/Snapshot": refuse }, async (endpoint) => {
+    return withServer({ "/etcdserverpb.Maintenance/Snapshot": reject }, async (endpoint) => {
       const path = join(dir, "refused.db");
       const { status, err } = await ctl(["snapshot", "save", path, "--endpoints", endpoint]);
       assert.equal(status, 5);
@@ -236,7 +236,7 @@ describe("etcdctl", () => {
   });
 
   it("reads at a point in time and warns if the revision is imprecise", async () => {
-    const asked: { at: bigint; revision: bigint }[] = [];
+    const received: { at: bigint; revision: bigint }[] = [];
     let at = 0n;
     const routes = {
       "/etclitepb.Explore/RevisionAt": single((message: Uint8Array) => {
@@ -244,25 +244,25 @@ describe("etcdctl", () => {
         return encode(RevisionAtResponseSchema, { revision: 7n, latest_revision: 9n, is_uncertain: true });
       }),
       "/etcdserverpb.KV/Range": single((message: Uint8Array) => {
-        asked.push({ at, revision: decode(RangeRequestSchema, message).revision });
+        received.push({ at, revision: decode(RangeRequestSchema, message).revision });
         return encode(RangeResponseSchema, { header, kvs: [kv] });
       }),
     };
     await withServer(routes, async (endpoint) => {
       const get = (...words: string[]) => ctl(["get", "k", "--endpoints", endpoint, ...words]);
-      const told = await get("--at-time", "2026-01-31T12:00:00Z");
-      assert.deepEqual(asked, [{ at: BigInt(Date.UTC(2026, 0, 31, 12)), revision: 7n }]);
+      const result = await get("--at-time", "2026-01-31T12:00:00Z");
+      assert.deepEqual(received, [{ at: BigInt(Date.UTC(2026, 0, 31, 12)), revision: 7n }]);
       assert.match(
-        told.err,
+        result.err,
         /^revisions 7 to 9 were created within a second of that time; using 7\n.*revisions after 7/,
       );
       const before = Date.now();
       await get("--at-time", "1h30m");
-      assert.ok(Math.abs(Number(asked[1]!.at) - (before - 5_400_000)) < 60_000);
+      assert.ok(Math.abs(Number(received[1]!.at) - (before - 5_400_000)) < 60_000);
       for (const wrong of ["yesterday", "2026-13-01", "-5m"]) {
-        const refused = await get(`--at-time=${wrong}`);
-        assert.equal(refused.status, 128);
-        assert.match(refused.err, /is not a time as 2026-01-31T12:00:00Z, or how long ago as 10m/);
+        const rejected = await get(`--at-time=${wrong}`);
+        assert.equal(rejected.status, 128);
+        assert.match(rejected.err, /is not a time as 2026-01-31T12:00:00Z, or how long ago as 10m/);
       }
       assert.equal((await get("--at-time", "1m", "--rev", "3")).status, 128);
     });
@@ -334,9 +334,12 @@ describe("etcdctl", () => {
         "",
       ].join("\n"),
     );
-    const refused = await ctl(["gett"]);
-    assert.equal(refused.status, 1);
-    assert.match(refused.err, /^Error: unknown command "gett" for "etcdctl"\n\nDid you mean this\?\n\tget\n/);
+    const rejected = await ctl(["gett"]);
+    assert.equal(rejected.status, 1);
+    assert.match(
+      rejected.err,
+      /^Error: unknown command "gett" for "etcdctl"\n\nDid you mean this\?\n\tget\n/,
+    );
     // "rm" shares no letter with "ls", so nothing is suggested.
     assert.doesNotMatch((await ctl(["rm"])).err, /Did you mean/);
     const restore = /etclite utl snapshot restore/;

@@ -1,32 +1,32 @@
 /** The entry point for etcdctl's commands and etclite's extensions. Each command is loaded on demand. */
 import { type Command, runCommand } from "../lib/command-line/command.ts";
+import { ConnectionHints } from "./connection-hints.ts";
 import { Exit, QuietExit } from "./exit.ts";
 import { globalFlags } from "./global-flags.ts";
 import type { CtlIo } from "./io.ts";
 import { authCommands } from "./tree/auth.ts";
-import { beyondCommands } from "./tree/beyond.ts";
 import { runnerFor } from "./tree/build.ts";
+import { extensionCommands } from "./tree/extensions.ts";
 import { kvCommands } from "./tree/kv.ts";
 import { maintenanceCommands } from "./tree/maintenance.ts";
 import { concurrencyCommands, utilityCommands } from "./tree/utility.ts";
-import { Trouble } from "./trouble.ts";
 
 export interface CtlOptions {
   /** Lists the etclite extensions in help. They work either way. */
-  readonly showsBeyond: boolean;
+  readonly showsExtensions: boolean;
 }
 
 export function ctlCommands(
   io: CtlIo,
   options: CtlOptions,
-  trouble = new Trouble(io, options.showsBeyond),
+  connectionHints = new ConnectionHints(io, options.showsExtensions),
 ): Command {
-  const { showsBeyond } = options;
-  const run = runnerFor(io, trouble);
+  const { showsExtensions } = options;
+  const run = runnerFor(io, connectionHints);
   return {
     use: "etcdctl",
     short: "A simple command line client for etcd3.",
-    ...(showsBeyond && {
+    ...(showsExtensions && {
       long: "A command-line client for etclite and etcd. Where this help says etcdctl, use `etclite ctl`.",
     }),
     persistentFlags: globalFlags,
@@ -36,7 +36,7 @@ export function ctlCommands(
       ...concurrencyCommands(run),
       ...authCommands(run),
       ...utilityCommands(run),
-      ...beyondCommands(run).map((command) => ({ ...command, isHidden: !showsBeyond })),
+      ...extensionCommands(run).map((command) => ({ ...command, isHidden: !showsExtensions })),
     ],
   };
 }
@@ -46,8 +46,8 @@ const helpEnd =
 
 /** Runs a command line and returns the exit status. */
 export async function runCtl(words: readonly string[], io: CtlIo, options: CtlOptions): Promise<number> {
-  const trouble = new Trouble(io, options.showsBeyond);
-  const commands = ctlCommands(io, options, trouble);
+  const connectionHints = new ConnectionHints(io, options.showsExtensions);
+  const commands = ctlCommands(io, options, connectionHints);
   try {
     if (words[0] === "__complete") {
       const { complete } = await import("../lib/command-line/complete.ts");
@@ -55,15 +55,15 @@ export async function runCtl(words: readonly string[], io: CtlIo, options: CtlOp
       return 0;
     }
     const status = await runCommand(commands, words, io, { helpEnd, isBrief: true });
-    if (status !== 0) await explain(io, trouble, undefined);
+    if (status !== 0) await explain(io, connectionHints, undefined);
     return status;
   } catch (error) {
     if (error instanceof QuietExit) {
-      await explain(io, trouble, undefined);
+      await explain(io, connectionHints, undefined);
       return error.status;
     }
     if (!(error instanceof Exit)) throw error;
-    await explain(io, trouble, error.message);
+    await explain(io, connectionHints, error.message);
     return error.status;
   }
 }
@@ -75,14 +75,19 @@ const vague =
 /**
  * Prints a command's error and any connection hints. When invoked as etcdctl, etcdctl's message comes first.
  */
-async function explain(io: CtlIo, trouble: Trouble, message: string | undefined): Promise<void> {
+async function explain(
+  io: CtlIo,
+  connectionHints: ConnectionHints,
+  message: string | undefined,
+): Promise<void> {
   const isVague = message !== undefined && vague.test(message);
-  const comesFirst = message !== undefined && !(trouble.speaksFirst && isVague);
+  const comesFirst = message !== undefined && !(connectionHints.isEager && isVague);
   if (comesFirst) io.err(`Error: ${message}\n`);
-  const sentences = await trouble.sentences(message ?? "unhealthy");
-  for (const sentence of sentences) {
-    if (!comesFirst && isVague) io.err(`Error: ${sentence}\n`);
-    else if (!trouble.wasTold(sentence)) io.err(`${trouble.speaksFirst ? "" : "etclite: "}${sentence}\n`);
+  const hints = await connectionHints.hints(message ?? "unhealthy");
+  for (const hint of hints) {
+    if (!comesFirst && isVague) io.err(`Error: ${hint}\n`);
+    else if (!connectionHints.wasPrinted(hint))
+      io.err(`${connectionHints.isEager ? "" : "etclite: "}${hint}\n`);
   }
-  if (!comesFirst && message !== undefined && sentences.length === 0) io.err(`Error: ${message}\n`);
+  if (!comesFirst && message !== undefined && hints.length === 0) io.err(`Error: ${message}\n`);
 }

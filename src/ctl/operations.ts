@@ -8,7 +8,7 @@ import type { CtlIo } from "./io.ts";
 import { bytesOf, parseLeaseId } from "./words.ts";
 
 /** The parsed flags and arguments of a request. */
-export interface Words {
+export interface ParsedArgs {
   readonly flags: FlagValues;
   readonly args: readonly string[];
 }
@@ -26,14 +26,14 @@ function oneOf(isFirst: boolean, first: string, isSecond: boolean, second: strin
 /**
  * Returns the range selected by the arguments: a single key, [key, end), a prefix, or all keys from a key.
  */
-export function keyRange({ flags, args }: Words): { key: Uint8Array; range_end?: Uint8Array } {
-  const [word = "", end] = args;
+export function keyRange({ flags, args }: ParsedArgs): { key: Uint8Array; range_end?: Uint8Array } {
+  const [arg = "", end] = args;
   const isPrefix = flags.bool("prefix");
   const isFromKey = flags.bool("from-key");
   if (end !== undefined && (isPrefix || isFromKey)) {
     badArguments("too many arguments, only accept one argument when `--prefix` or `--from-key` is set");
   }
-  const key = bytesOf(word);
+  const key = bytesOf(arg);
   if (isPrefix || isFromKey) {
     if (key.length === 0) return everything;
     return { key, range_end: isPrefix ? prefixEnd(key) : zero };
@@ -45,9 +45,9 @@ export function keyRange({ flags, args }: Words): { key: Uint8Array; range_end?:
  * `reported` is the value shown in the error. For `member list`, etcdctl shows the default of `get` instead
  * of the actual value.
  */
-export function isSerializable(consistency: string, told = consistency): boolean {
+export function isSerializable(consistency: string, reported = consistency): boolean {
   if (consistency !== "l" && consistency !== "s") {
-    throw new Exit(ExitCode.badFeature, `unknown consistency flag ${JSON.stringify(told)}`);
+    throw new Exit(ExitCode.badFeature, `unknown consistency flag ${JSON.stringify(reported)}`);
   }
   return consistency === "s";
 }
@@ -62,21 +62,21 @@ const targets: Readonly<Record<string, number>> = {
   VALUE: 4,
 };
 
-function chosen(table: Readonly<Record<string, number>>, what: string, word: string): number {
-  const name = word.toUpperCase();
+function chosen(table: Readonly<Record<string, number>>, what: string, arg: string): number {
+  const name = arg.toUpperCase();
   if (Object.hasOwn(table, name)) return table[name]!;
-  throw new Exit(ExitCode.badFeature, `bad sort ${what} ${word}`);
+  throw new Exit(ExitCode.badFeature, `bad sort ${what} ${arg}`);
 }
 
-export function getRequest(words: Words): PlainInit<RangeRequest> {
-  const { flags, args } = words;
+export function getRequest(parsed: ParsedArgs): PlainInit<RangeRequest> {
+  const { flags, args } = parsed;
   if (args.length === 0) {
     badArguments("get command needs one argument as key and an optional argument as range_end");
   }
   oneOf(flags.bool("prefix"), "prefix", flags.bool("from-key"), "from-key");
   oneOf(flags.bool("keys-only"), "keys-only", flags.bool("count-only"), "count-only");
   const serializable = isSerializable(flags.string("consistency"));
-  const range = keyRange(words);
+  const range = keyRange(parsed);
   const sort_order = chosen(orders, "order", flags.string("order"));
   const sort_target = chosen(targets, "target", flags.string("sort-by"));
   return {
@@ -118,18 +118,18 @@ function bounds(flags: FlagValues): PlainInit<RangeRequest> {
   };
 }
 
-export async function putRequest({ flags, args }: Words, io: CtlIo): Promise<PlainInit<PutRequest>> {
+export async function putRequest({ flags, args }: ParsedArgs, io: CtlIo): Promise<PlainInit<PutRequest>> {
   const needs = "put command needs 1 argument and input from stdin or 2 arguments";
-  const [key, word] = args;
+  const [key, arg] = args;
   if (key === undefined) return badArguments(needs);
   const ignore_value = flags.bool("ignore-value");
-  if (ignore_value && word !== undefined) {
+  if (ignore_value && arg !== undefined) {
     badArguments("put command needs only 1 argument when 'ignore-value' is set");
   }
   let value: Uint8Array | undefined;
   if (!ignore_value) {
-    value = word === undefined ? await io.readAll() : bytesOf(word);
-    if (word === undefined && value.length === 0) badArguments(needs);
+    value = arg === undefined ? await io.readAll() : bytesOf(arg);
+    if (arg === undefined && value.length === 0) badArguments(needs);
   }
   return {
     key: bytesOf(key),
@@ -144,15 +144,15 @@ export async function putRequest({ flags, args }: Words, io: CtlIo): Promise<Pla
 /**
  * Builds a delete request. Warns and pauses if a range is given without --range, since that may be a mistake.
  */
-export async function delRequest(words: Words, io: CtlIo): Promise<PlainInit<DeleteRangeRequest>> {
-  const { flags, args } = words;
+export async function delRequest(parsed: ParsedArgs, io: CtlIo): Promise<PlainInit<DeleteRangeRequest>> {
+  const { flags, args } = parsed;
   if (args.length === 0 || args.length > 2) {
     badArguments("del command needs one argument as key and an optional argument as range_end");
   }
   oneOf(flags.bool("prefix"), "prefix", flags.bool("from-key"), "from-key");
-  const range = keyRange(words);
+  const range = keyRange(parsed);
   if (args.length === 2 && !flags.bool("range")) {
-    const { warnOfRange } = await import("./warn-of-range.ts");
+    const { warnOfRange } = await import("./range-warning.ts");
     await warnOfRange(io, args[0]!, args[1]!);
   }
   return { ...range, prev_kv: flags.bool("prev-kv") };

@@ -8,16 +8,16 @@ export interface ChildEnd {
 }
 
 export function runChild(
-  [program = "", ...args]: readonly string[],
+  [command = "", ...args]: readonly string[],
   env: Readonly<Record<string, string | undefined>>,
 ): Promise<ChildEnd> {
   return new Promise((resolve) => {
-    const child = spawn(program, args, { env, stdio: ["ignore", "inherit", "inherit"] });
+    const child = spawn(command, args, { env, stdio: ["ignore", "inherit", "inherit"] });
     child.once("error", (error) => {
       const isMissing = (error as { code?: string }).code === "ENOENT";
-      const what = program.includes("/")
-        ? `fork/exec ${program}: no such file or directory`
-        : `exec: "${program}": executable file not found in $PATH`;
+      const what = command.includes("/")
+        ? `fork/exec ${command}: no such file or directory`
+        : `exec: "${command}": executable file not found in $PATH`;
       resolve({ status: 1, problem: isMissing ? what : error.message });
     });
     child.once("exit", (code, signal) => {

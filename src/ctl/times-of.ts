@@ -20,9 +20,9 @@ export async function timesOf(
 ): Promise<ReadonlyMap<bigint, RevisionTime>> {
   const found = new Map<bigint, RevisionTime>();
   for (let at = 0; at < revisions.length; at += revisionsMax) {
-    const asked = revisions.slice(at, at + revisionsMax);
+    const page = revisions.slice(at, at + revisionsMax);
     try {
-      const { times } = await client.unary(explore.timesOf, { revisions: asked }, call.timeout);
+      const { times } = await client.unary(explore.timesOf, { revisions: page }, call.timeout);
       for (const time of times) if (time.time_ms !== 0n) found.set(time.revision, time);
     } catch (error) {
       if (error instanceof ClientError && error.code === GrpcCode.unimplemented) return found;

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decode } from "../codec/messages.ts";
 import { StatusResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
-import { drawMembers, type Look } from "./top-screen.ts";
+import { drawMembers, type MemberSample } from "./top-screen.ts";
 
 const empty = decode(StatusResponseSchema, new Uint8Array(0));
 
-function member(name: string, id: bigint, leader: bigint): Look {
+function member(name: string, id: bigint, leader: bigint): MemberSample {
   const header = { cluster_id: 1n, member_id: id, revision: 123_456_789n, raft_term: 7n };
   const status = {
     ...empty,
@@ -29,7 +29,7 @@ function member(name: string, id: bigint, leader: bigint): Look {
 
 describe("the screen of top", () => {
   const one = member("a-rather-long-name-of-a-member", 1n, 1n);
-  const dead: Look = {
+  const dead: MemberSample = {
     ...member("m2", 2n, 1n),
     status: undefined,
     problem: "nothing listens there ".repeat(6).trim(),

@@ -3,7 +3,7 @@ import type { StatusResponse } from "../gen/plain/etcdserverpb/rpc.ts";
 import { humanBytes } from "../lib/human-bytes.ts";
 
 /** The result of polling one member. */
-export interface Look {
+export interface MemberSample {
   readonly atMs: number;
   readonly endpoint: string;
   readonly name: string;
@@ -17,7 +17,7 @@ interface Column {
   readonly head: string;
   /** Columns with a higher rank are dropped first when the terminal is too narrow. */
   readonly rank: number;
-  readonly text: (look: Look, status: StatusResponse) => string;
+  readonly text: (sample: MemberSample, status: StatusResponse) => string;
   readonly isLeft?: boolean;
 }
 
@@ -25,11 +25,15 @@ const gap = "  ";
 const nameCharsMax = 24;
 
 /** `columns` is the terminal width. If it is undefined, all columns are shown. */
-export function drawMembers(now: readonly Look[], before: readonly Look[], columns?: number): string {
+export function drawMembers(
+  now: readonly MemberSample[],
+  before: readonly MemberSample[],
+  columns?: number,
+): string {
   const width = columns ?? Number.POSITIVE_INFINITY;
   const table = columnsFor(now, before).map((column) => ({
     ...column,
-    cells: now.map((look) => cellOf(column, look)),
+    cells: now.map((sample) => cellOf(column, sample)),
   }));
   const widthOf = ({ head, cells }: (typeof table)[number]) =>
     Math.max(head.length, ...cells.map((cell) => cell.length));
@@ -58,17 +62,17 @@ export function drawMembers(now: readonly Look[], before: readonly Look[], colum
   return lines.map((text) => `${text.slice(0, width)}\n`).join("");
 }
 
-function summaryOf(now: readonly Look[]): string {
-  const answering = now.filter(({ status }) => status !== undefined);
-  const leader = answering.find(
+function summaryOf(now: readonly MemberSample[]): string {
+  const responding = now.filter(({ status }) => status !== undefined);
+  const leader = responding.find(
     ({ status }) => status!.leader !== 0n && status!.leader === status!.header?.member_id,
   );
-  const known = answering.some(({ status }) => status!.leader !== 0n);
+  const known = responding.some(({ status }) => status!.leader !== 0n);
   const who = leader ? `leader is ${leader.name}` : known ? "the leader is not responding" : "no leader";
-  return `${answering.length} of ${now.length} members responding, ${who}`;
+  return `${responding.length} of ${now.length} members responding, ${who}`;
 }
 
-function columnsFor(now: readonly Look[], before: readonly Look[]): readonly Column[] {
+function columnsFor(now: readonly MemberSample[], before: readonly MemberSample[]): readonly Column[] {
   const furthest = now.reduce(
     (most, { status }) => (status && status.raftIndex > most ? status.raftIndex : most),
     0n,
@@ -86,37 +90,37 @@ function columnsFor(now: readonly Look[], before: readonly Look[]): readonly Col
     { head: "TERM", rank: 8, text: (_, { raftTerm }) => String(raftTerm) },
     { head: "APPLIED", rank: 6, text: (_, { raftAppliedIndex }) => String(raftAppliedIndex) },
     { head: "LAG", rank: 2, text: (_, { raftAppliedIndex }) => String(furthest - raftAppliedIndex) },
-    { head: "WRITES/S", rank: 3, text: (look) => writesPerSecond(look, before) },
+    { head: "WRITES/S", rank: 3, text: (sample) => writesPerSecond(sample, before) },
     { head: "DB SIZE", rank: 4, text: (_, { dbSize }) => humanBytes(Number(dbSize)) },
     { head: "IN USE", rank: 7, text: (_, { dbSizeInUse }) => humanBytes(Number(dbSizeInUse)) },
     { head: "ANSWER", rank: 5, text: ({ tookMs }) => `${tookMs.toFixed(1)} ms` },
   ];
 }
 
-function cellOf({ head, text }: Column, look: Look): string {
-  if (head === "MEMBER") return look.name.slice(0, nameCharsMax);
-  if (head === "ENDPOINT") return look.endpoint;
-  if (look.status === undefined) return head === "ROLE" ? "?" : "";
-  return text(look, look.status);
+function cellOf({ head, text }: Column, sample: MemberSample): string {
+  if (head === "MEMBER") return sample.name.slice(0, nameCharsMax);
+  if (head === "ENDPOINT") return sample.endpoint;
+  if (sample.status === undefined) return head === "ROLE" ? "?" : "";
+  return text(sample, sample.status);
 }
 
-function writesPerSecond(look: Look, before: readonly Look[]): string {
-  const earlier = before.find(({ endpoint, status }) => endpoint === look.endpoint && status !== undefined);
+function writesPerSecond(sample: MemberSample, before: readonly MemberSample[]): string {
+  const earlier = before.find(({ endpoint, status }) => endpoint === sample.endpoint && status !== undefined);
   if (earlier === undefined) return "";
-  const revisions = (look.status?.header?.revision ?? 0n) - (earlier.status?.header?.revision ?? 0n);
-  return (Number(revisions) / ((look.atMs - earlier.atMs) / 1000)).toFixed(0);
+  const revisions = (sample.status?.header?.revision ?? 0n) - (earlier.status?.header?.revision ?? 0n);
+  return (Number(revisions) / ((sample.atMs - earlier.atMs) / 1000)).toFixed(0);
 }
 
 /** Wraps text at spaces into lines of at most `width` characters where possible. */
 function wrapped(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = "";
-  for (const word of text.split(" ")) {
-    if (line !== "" && line.length + 1 + word.length > width) {
+  for (const arg of text.split(" ")) {
+    if (line !== "" && line.length + 1 + arg.length > width) {
       lines.push(line);
       line = "  ";
     }
-    line += line.trim() === "" ? word : ` ${word}`;
+    line += line.trim() === "" ? arg : ` ${arg}`;
   }
   return [...lines, line];
 }

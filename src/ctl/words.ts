@@ -9,7 +9,7 @@ import { badArguments } from "./exit.ts";
  * value.
  */
 const strayByte = 0xdc00;
-const hasStrayByte = (word: string): boolean => /[\udc80-\udcff]/u.test(word);
+const hasStrayByte = (arg: string): boolean => /[\udc80-\udcff]/u.test(arg);
 
 export const fromStrayByte = (byte: number): string => String.fromCharCode(strayByte + byte);
 
@@ -20,15 +20,15 @@ export function wordOf(bytes: Uint8Array): string {
 }
 
 /** Validates a name or password, which the API requires to be UTF-8. */
-export function textOf(word: string): string {
-  if (hasStrayByte(word)) badArguments("a name or password contains invalid UTF-8");
-  return word;
+export function textOf(arg: string): string {
+  if (hasStrayByte(arg)) badArguments("a name or password contains invalid UTF-8");
+  return arg;
 }
 
-export function bytesOf(word: string): Uint8Array {
-  if (!hasStrayByte(word)) return Buffer.from(word);
+export function bytesOf(arg: string): Uint8Array {
+  if (!hasStrayByte(arg)) return Buffer.from(arg);
   const pieces: Buffer[] = [];
-  for (const character of word) {
+  for (const character of arg) {
     const code = character.codePointAt(0)!;
     const isStray = code >= strayByte + 0x80 && code <= strayByte + 0xff;
     pieces.push(isStray ? Buffer.of(code - strayByte) : Buffer.from(character));

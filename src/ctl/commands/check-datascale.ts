@@ -5,14 +5,14 @@ import { progressBar } from "../../lib/progress-bar.ts";
 import type { CtlCall } from "../call.ts";
 import { QuietExit } from "../exit.ts";
 import {
+  cleanUp,
   deleteKeys,
   type LoadName,
   loadOf,
   openClients,
+  printErrors,
   randomKey,
-  refuseKeys,
-  tellErrors,
-  tidy,
+  requireEmptyPrefix,
 } from "../load/checks.ts";
 import { LoadRecorder } from "../load/report.ts";
 
@@ -38,7 +38,7 @@ export async function checkDatascale(call: CtlCall): Promise<number> {
   const prefix = flags.string("prefix");
   const clients = await openClients(call, load.clients);
   const [first] = clients;
-  await refuseKeys(first, prefix, "");
+  await requireEmptyPrefix(first, prefix, "");
   const { endpoints, tls } = await call.clientOptions();
   const before = await residentBytes(call, endpoints[0]!, tls, "before");
   io.out(
@@ -46,21 +46,21 @@ export async function checkDatascale(call: CtlCall): Promise<number> {
   );
   const recorder = new LoadRecorder();
   const bar = progressBar(io, "check datascale");
-  let begun = 0;
+  let started = 0;
   await Promise.all(
     clients.map(async (client) => {
-      while (begun < load.keys) {
-        begun++;
+      while (started < load.keys) {
+        started++;
         await recorder.measure(() => client.unary(put, { key: randomKey(prefix, keyBytes), value }));
-        bar.at(begun, load.keys);
+        bar.at(started, load.keys);
       }
     }),
   );
   bar.end();
   const after = await residentBytes(call, endpoints[0]!, tls, "after");
-  await tidy(call, first, await deleteKeys(first, prefix));
+  await cleanUp(call, first, await deleteKeys(first, prefix));
   const { errors } = recorder.report();
-  tellErrors(call, errors);
+  printErrors(call, errors);
   if (errors.size > 0) return 1;
   io.out(`PASS: Approximate system memory used : ${((after - before) / bytesPerMb).toFixed(2)} MB.\n`);
   return 0;

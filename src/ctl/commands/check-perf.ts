@@ -4,14 +4,14 @@ import { put } from "../../client/methods/kv.ts";
 import { progressBar } from "../../lib/progress-bar.ts";
 import type { CtlCall } from "../call.ts";
 import {
+  cleanUp,
   deleteKeys,
   type LoadName,
   loadOf,
   openClients,
+  printErrors,
   randomKey,
-  refuseKeys,
-  tellErrors,
-  tidy,
+  requireEmptyPrefix,
 } from "../load/checks.ts";
 import { LoadRecorder, type LoadReport } from "../load/report.ts";
 
@@ -36,7 +36,7 @@ export async function checkPerf(call: CtlCall): Promise<number> {
   const prefix = call.flags.string("prefix");
   const clients = await openClients(call, load.clients);
   const [first] = clients;
-  await refuseKeys(first, prefix, "'");
+  await requireEmptyPrefix(first, prefix, "'");
   const stop = new AbortController();
   process.once("SIGINT", () => stop.abort());
   const recorder = new LoadRecorder();
@@ -49,8 +49,8 @@ export async function checkPerf(call: CtlCall): Promise<number> {
   const revision = await deleteKeys(first, prefix).catch((error: Error) => {
     call.io.out(`FAIL: Cleanup failed during key deletion: ERROR(${error.message})\n`);
   });
-  if (revision !== undefined) await tidy(call, first, revision);
-  return judge(call, load, report);
+  if (revision !== undefined) await cleanUp(call, first, revision);
+  return printVerdict(call, load, report);
 }
 
 /**
@@ -66,13 +66,13 @@ async function atSteadyRate(
   const bar = progressBar(io, "check perf");
   const startedMs = performance.now();
   const running = new Set<Promise<unknown>>();
-  let begun = 0;
+  let started = 0;
   for (;;) {
     const elapsedMs = performance.now() - startedMs;
     if (elapsedMs >= seconds * 1000 || signal.aborted) break;
     const due = Math.floor((elapsedMs / 1000) * perSecond);
-    while (begun < due && running.size < clients) {
-      const one = work(begun++).finally(() => running.delete(one));
+    while (started < due && running.size < clients) {
+      const one = work(started++).finally(() => running.delete(one));
       running.add(one);
     }
     bar.at(elapsedMs, seconds * 1000);
@@ -82,9 +82,9 @@ async function atSteadyRate(
   bar.end();
 }
 
-function judge(call: CtlCall, load: Load, report: LoadReport): number {
+function printVerdict(call: CtlCall, load: Load, report: LoadReport): number {
   const { io } = call;
-  tellErrors(call, report.errors);
+  printErrors(call, report.errors);
   const rate = `${Math.trunc(report.perSecond) + 1} writes/s\n`;
   const isEnough = report.perSecond / load.perSecond > limits.enough;
   io.out(isEnough ? `PASS: Throughput is ${rate}` : `FAIL: Throughput too low: ${rate}`);

@@ -5,12 +5,11 @@ import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { parseInteger } from "../words.ts";
 
 export async function compaction(call: CtlCall): Promise<undefined> {
-  const [word] = call.args;
-  if (word === undefined || call.args.length !== 1)
-    return badArguments("compaction command needs 1 argument");
+  const [arg] = call.args;
+  if (arg === undefined || call.args.length !== 1) return badArguments("compaction command needs 1 argument");
   let revision: bigint;
   try {
-    revision = parseInteger(word, 10);
+    revision = parseInteger(arg, 10);
   } catch (error) {
     throw new Exit(ExitCode.error, (error as Error).message);
   }

@@ -13,9 +13,9 @@ const pageKeys = 500n;
 export async function diff(call: CtlCall): Promise<undefined> {
   const { args } = call;
   if (args.length !== 1 && args.length !== 2) badArguments("diff takes one or two revisions");
-  const [from, to = 0n] = args.map((word) => {
+  const [from, to = 0n] = args.map((arg) => {
     try {
-      return parseInteger(word, 10, goInt64);
+      return parseInteger(arg, 10, goInt64);
     } catch (error) {
       return badArguments(`bad revision (${(error as Error).message})`);
     }

@@ -14,19 +14,19 @@ function targetOf({ args }: CtlCall): string {
   return version;
 }
 
-async function ask(call: CtlCall, what: number, version: string): Promise<DowngradeResponse> {
+async function sendDowngrade(call: CtlCall, what: number, version: string): Promise<DowngradeResponse> {
   const client = await call.client();
   return orExit(client.unary(downgrade, { action: what, version }, call.timeout));
 }
 
 export async function validate(call: CtlCall): Promise<undefined> {
-  await call.display("downgradeValidate", await ask(call, action.validate, targetOf(call)));
+  await call.display("downgradeValidate", await sendDowngrade(call, action.validate, targetOf(call)));
 }
 
 export async function enable(call: CtlCall): Promise<undefined> {
-  await call.display("downgradeEnable", await ask(call, action.enable, targetOf(call)));
+  await call.display("downgradeEnable", await sendDowngrade(call, action.enable, targetOf(call)));
 }
 
 export async function cancel(call: CtlCall): Promise<undefined> {
-  await call.display("downgradeCancel", await ask(call, action.cancel, ""));
+  await call.display("downgradeCancel", await sendDowngrade(call, action.cancel, ""));
 }

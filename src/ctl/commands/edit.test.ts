@@ -13,7 +13,7 @@ import {
 } from "../../gen/tables/etcdserverpb/rpc.ts";
 import type { GrpcHandler } from "../../transport/grpc.ts";
 import { TestServer } from "../../transport/testing/test-server.ts";
-import { ctl, type Ran } from "../testing/run-ctl.ts";
+import { type CtlResult, ctl } from "../testing/run-ctl.ts";
 
 const kv = { key: Buffer.from("k"), value: Buffer.from("old"), mod_revision: 7n };
 
@@ -35,7 +35,7 @@ describe("edit", () => {
   async function edited(
     editor: string,
     onTxn: (GrpcHandler & { kind: "single" })["onRequest"],
-  ): Promise<Ran> {
+  ): Promise<CtlResult> {
     const routes = new Map<string, GrpcHandler>([
       [
         "/etcdserverpb.KV/Range",
@@ -61,9 +61,9 @@ describe("edit", () => {
       call.respond(encode(TxnResponseSchema, { succeeded: true, header: { revision: 9n } }));
     });
     assert.deepEqual([ran, written], [{ status: 0, out: "revision 9\n", err: "" }, "new"]);
-    const nobody = () => assert.fail("unexpected write");
-    assert.deepEqual(await edited("true", nobody), { status: 0, out: "nothing changed\n", err: "" });
-    const failed = await edited("false", nobody);
+    const unexpected = () => assert.fail("unexpected write");
+    assert.deepEqual(await edited("true", unexpected), { status: 0, out: "nothing changed\n", err: "" });
+    const failed = await edited("false", unexpected);
     assert.deepEqual(
       [failed.status, failed.err],
       [1, "Error: false exited with status 1; nothing was written\n"],
@@ -82,10 +82,10 @@ describe("edit", () => {
       [type, () => {}, /^Error: context deadline exceeded$/m],
       ["f() { echo new >$1; false; }; f", () => {}, /exited with status 1; nothing was written$/m],
     ];
-    for (const [editor, onTxn, wanted] of cases) {
+    for (const [editor, onTxn, expected] of cases) {
       const { status, err } = await edited(editor, onTxn);
       assert.equal(status, 1);
-      assert.match(err, wanted);
+      assert.match(err, expected);
       const path = /^your edits are saved in (.*)$/m.exec(err)![1]!;
       assert.equal(readFileSync(path, "utf8"), "new\n");
       assert.deepEqual([statSync(dirname(path)).mode & 0o777, statSync(path).mode & 0o777], [0o700, 0o600]);

@@ -14,9 +14,9 @@ const modTarget = 2;
 
 export async function edit(call: CtlCall): Promise<undefined> {
   const { args, io } = call;
-  const [word] = args;
-  if (word === undefined || args.length !== 1) return badArguments("edit takes one key");
-  const key = bytesOf(word);
+  const [arg] = args;
+  if (arg === undefined || args.length !== 1) return badArguments("edit takes one key");
+  const key = bytesOf(arg);
   const client = await call.client();
   const { kvs } = await orExit(client.unary(range, { key }, call.timeout));
   const [old] = kvs;
@@ -28,7 +28,7 @@ export async function edit(call: CtlCall): Promise<undefined> {
   try {
     writeFileSync(path, before, { mode: 0o600 });
     await orExit(runEditor(io.env, path));
-    const value = typedIn(path, before);
+    const value = readEdited(path, before);
     if (value === undefined) {
       io.out("nothing changed\n");
       return;
@@ -37,10 +37,10 @@ export async function edit(call: CtlCall): Promise<undefined> {
     const success = [{ request_put: { key, value, ignore_lease: old !== undefined } }];
     const limits = { ...call.timeout, signal: untilSignal() };
     const { succeeded, header } = await orExit(client.unary(txn, { compare, success }, limits));
-    if (!succeeded) throw new Exit(ExitCode.error, `${word} was modified concurrently; nothing was written`);
+    if (!succeeded) throw new Exit(ExitCode.error, `${arg} was modified concurrently; nothing was written`);
     io.out(`revision ${header?.revision}\n`);
   } catch (error) {
-    isKept = existsSync(path) && typedIn(path, before) !== undefined;
+    isKept = existsSync(path) && readEdited(path, before) !== undefined;
     if (isKept) io.err(`your edits are saved in ${path}\n`);
     throw error;
   } finally {
@@ -65,7 +65,7 @@ async function runEditor(env: CtlCall["io"]["env"], path: string): Promise<void>
  * Returns the edited value, or undefined if it is unchanged. A trailing newline added by the editor is
  * removed.
  */
-function typedIn(path: string, before: Uint8Array): Uint8Array | undefined {
+function readEdited(path: string, before: Uint8Array): Uint8Array | undefined {
   const after = readFileSync(path);
   const isAdded = before.at(-1) !== 10 && after.at(-1) === 10 && before.length > 0;
   const value = isAdded ? after.subarray(0, -1) : after;

@@ -21,12 +21,12 @@ export async function endpointHealth(call: CtlCall): Promise<undefined> {
       list.push(await healthOf(call, { ...options, endpoints: [endpoint] }, endpoint));
     }),
   );
-  if (call.format === "simple") tell(call, list);
+  if (call.format === "simple") printHealth(call, list);
   else await call.display("endpointHealth", list);
   if (list.some(({ error }) => error !== "")) throw new Exit(ExitCode.error, "unhealthy cluster");
 }
 
-function tell({ io }: CtlCall, list: readonly EndpointHealth[]): void {
+function printHealth({ io }: CtlCall, list: readonly EndpointHealth[]): void {
   for (const { endpoint, took, error } of list) {
     if (error === "") {
       io.out(`${endpoint} is healthy: successfully committed proposal: took = ${took}\n`);

@@ -27,21 +27,21 @@ async function backupLine(endpoint: string, call: CtlCall): Promise<string> {
   const state = await client.unary(backupState, {}, call.timeout).catch(() => undefined);
   client.close();
   if (!state?.is_writing) return "";
-  const newest = Number(state.newest_ms);
-  if (newest === 0) return "The leader has not written to the backup yet. If this persists, check its log.\n";
+  const latest = Number(state.newest_ms);
+  if (latest === 0) return "The leader has not written to the backup yet. If this persists, check its log.\n";
   if (state.waiting_entries === 0n) return "The backup is up to date.\n";
-  const seconds = Math.max(0, Math.round((Date.now() - newest) / 1000));
-  return `The backup is complete up to ${new Date(newest).toISOString()} (${seconds} s ago).\n`;
+  const seconds = Math.max(0, Math.round((Date.now() - latest) / 1000));
+  return `The backup is complete up to ${new Date(latest).toISOString()} (${seconds} s ago).\n`;
 }
 
-async function statusOf(call: CtlCall, look: (endpoint: string) => Promise<void>): Promise<number> {
+async function statusOf(call: CtlCall, onStatus: (endpoint: string) => Promise<void>): Promise<number> {
   const list: EndpointStatus[] = [];
   let hasFailed = false;
   await eachEndpoint(call, async (connecting, endpoint) => {
     try {
       const client = await connecting;
       list.push({ endpoint, status: await client.unary(status, {}, call.timeout) });
-      await look(endpoint);
+      await onStatus(endpoint);
     } catch (error) {
       hasFailed = true;
       call.io.err(`Failed to get the status of endpoint ${endpoint} (${(error as Error).message})\n`);

@@ -9,7 +9,7 @@ import { getRequest } from "../operations.ts";
 
 export async function get(call: CtlCall): Promise<undefined> {
   const { flags } = call;
-  const asked = getRequest(call);
+  const baseRequest = getRequest(call);
   const time = flags.string("at-time");
   if (time !== "" && flags.isGiven("rev")) {
     badArguments("`--at-time` and `--rev` cannot be set at the same time, choose one");
@@ -18,9 +18,10 @@ export async function get(call: CtlCall): Promise<undefined> {
   if (time !== "" && timeMs === undefined)
     badArguments(`--at-time ${JSON.stringify(time)} is not ${timeWords}`);
   const client = await call.client();
-  const revision = timeMs === undefined ? asked.revision : await orExit(revisionAt(call, client, timeMs));
-  const request = { ...asked, revision };
-  const answer = await orExit(
+  const revision =
+    timeMs === undefined ? baseRequest.revision : await orExit(revisionAt(call, client, timeMs));
+  const request = { ...baseRequest, revision };
+  const response = await orExit(
     flags.bool("stream") ? streamed(call, client, request) : client.unary(range, request, call.timeout),
   );
   if (flags.bool("count-only") && call.format !== "fields") {
@@ -28,26 +29,26 @@ export async function get(call: CtlCall): Promise<undefined> {
   }
   if (flags.bool("print-value-only")) {
     if (call.format !== "simple") badArguments("print-value-only is only for `--write-out=simple`");
-    await call.display("values", answer);
-  } else await call.display("get", answer);
+    await call.display("values", response);
+  } else await call.display("get", response);
 }
 
-type Asked = ReturnType<typeof getRequest>;
+type GetRequest = ReturnType<typeof getRequest>;
 type ConnectedClient = Awaited<ReturnType<CtlCall["client"]>>;
 
 /** Reads with the RangeStream RPC and merges the chunks into one response. */
-async function streamed(call: CtlCall, client: ConnectedClient, request: Asked): Promise<RangeResponse> {
-  const whole: RangeResponse = { header: undefined, kvs: [], more: false, count: 0n };
+async function streamed(call: CtlCall, client: ConnectedClient, request: GetRequest): Promise<RangeResponse> {
+  const merged: RangeResponse = { header: undefined, kvs: [], more: false, count: 0n };
   for await (const { range_response: part } of await client.serverStream(
     rangeStream,
     request,
     call.timeout,
   )) {
     if (part === undefined) continue;
-    whole.header ??= part.header;
-    whole.kvs.push(...part.kvs);
-    whole.more ||= part.more;
-    if (part.count !== 0n) whole.count = part.count;
+    merged.header ??= part.header;
+    merged.kvs.push(...part.kvs);
+    merged.more ||= part.more;
+    if (part.count !== 0n) merged.count = part.count;
   }
-  return whole;
+  return merged;
 }

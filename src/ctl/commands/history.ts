@@ -9,7 +9,7 @@ import { Watcher } from "../../client/watcher.ts";
 import type { RevisionTime } from "../../gen/plain/etclitepb/explore.ts";
 import type { Event } from "../../gen/plain/mvccpb/kv.ts";
 import { EventSchema } from "../../gen/tables/mvccpb/kv.ts";
-import { askedChanges, changesOf, type KeyChange } from "../audit-files.ts";
+import { changesOf, type KeyChange, queryChanges } from "../audit-files.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { goJson, type Json, messageJson } from "../print/go-json.ts";
@@ -17,7 +17,7 @@ import { timesOf } from "../times-of.ts";
 import { bytesOf } from "../words.ts";
 
 /** Interval between progress requests. They must be repeated because an unsynced watch ignores them. */
-const askMs = 50;
+const progressIntervalMs = 50;
 
 /** One change to the key, as known from the store, an audit log or both. */
 interface Version {
@@ -30,20 +30,20 @@ interface Version {
 
 export async function history(call: CtlCall): Promise<undefined> {
   const { args, io } = call;
-  const [word] = args;
-  if (word === undefined || args.length !== 1) return badArguments("history takes one key");
+  const [arg] = args;
+  if (arg === undefined || args.length !== 1) return badArguments("history takes one key");
   const client = await call.client();
-  const versions = await orExit(versionsOf(call, client, bytesOf(word)));
+  const versions = await orExit(versionsOf(call, client, bytesOf(arg)));
   const isSimple = call.format === "simple";
   if (!isSimple && call.format !== "json") {
     throw new Exit(ExitCode.badFeature, `${call.format} not supported as output format`);
   }
   if (isSimple && versions.length === 0) {
-    io.err(`no history for key "${word}"; for keys with this prefix, use: diff --prefix ${word}\n`);
+    io.err(`no history for key "${arg}"; for keys with this prefix, use: diff --prefix ${arg}\n`);
   }
-  const whoWidth = Math.max(0, ...versions.map(({ change }) => whoOf(change).length));
+  const authorWidth = Math.max(0, ...versions.map(({ change }) => authorOf(change).length));
   for (const version of versions) {
-    if (isSimple) show(call, version, whoWidth);
+    if (isSimple) show(call, version, authorWidth);
     else io.out(`${goJson(versionJson(version))}\n`);
   }
   if (isSimple && versions.some(isUncertain)) {
@@ -60,7 +60,7 @@ async function versionsOf(call: CtlCall, client: Client, key: Uint8Array): Promi
   const changes =
     paths.length > 0
       ? await changesOf(paths, key)
-      : await askedChanges(call, client, key, [...events.keys()]);
+      : await queryChanges(call, client, key, [...events.keys()]);
   // Use audit records only for compacted revisions. For later ones the store is authoritative, and a range
   // deletion may not have affected the key.
   const gone = [...changes.keys()].filter((revision) => revision <= compacted && !events.has(revision));
@@ -90,7 +90,7 @@ function timeText({ time, change }: Version): string {
   return text?.replace(/\.\d+/, "") ?? "";
 }
 
-function whoOf(change: KeyChange | undefined): string {
+function authorOf(change: KeyChange | undefined): string {
   if (change === undefined) return "";
   const { user, certificate, address, cause } = change.line;
   return cause === undefined ? [user ?? certificate, address].filter(Boolean).join(" ") : `(${cause})`;
@@ -111,18 +111,18 @@ function versionJson(version: Version): Json {
   };
 }
 
-const compactedWords = {
+const compactedLabels = {
   put: "put (compacted)",
   delete: "deleted",
   range: "deleted with a range, if it existed",
 } as const;
 
-function show({ io }: CtlCall, version: Version, whoWidth: number): void {
+function show({ io }: CtlCall, version: Version, authorWidth: number): void {
   const { revision, event, change } = version;
   const time = timeText(version);
   const cells = [`${String(revision).padStart(8)} ${isUncertain(version) ? "~" : " "}${time}`];
-  if (whoWidth > 0) cells.push(whoOf(change).padEnd(whoWidth));
-  if (event?.kv === undefined) cells.push(change ? compactedWords[change.what] : "");
+  if (authorWidth > 0) cells.push(authorOf(change).padEnd(authorWidth));
+  if (event?.kv === undefined) cells.push(change ? compactedLabels[change.what] : "");
   else if (event.type === 1) cells.push("deleted");
   else cells.push(`version ${event.kv.version}`, "");
   const head = Buffer.from(cells.filter((cell, at) => at > 0 || cell !== "").join("  "));
@@ -136,11 +136,11 @@ async function eventsOf(
   key: Uint8Array,
 ): Promise<{ readonly kept: readonly Event[]; readonly compacted: bigint }> {
   const { header } = await client.unary(range, { key, count_only: true }, call.timeout);
-  const newest = header?.revision ?? 0n;
+  const latest = header?.revision ?? 0n;
   let startRevision = 1n;
   for (;;) {
     // A watch that starts after the latest revision would block until the next write.
-    const found = startRevision > newest ? [] : await readFrom(client, key, startRevision, newest);
+    const found = startRevision > latest ? [] : await readFrom(client, key, startRevision, latest);
     if (typeof found !== "bigint") {
       const compacted = startRevision - 1n;
       return { kept: [...(await survivorOf(call, client, key, compacted)), ...found], compacted };
@@ -169,23 +169,23 @@ async function readFrom(
   client: Client,
   key: Uint8Array,
   startRevision: bigint,
-  newest: bigint,
+  latest: bigint,
 ): Promise<Event[] | bigint> {
   const watcher = new Watcher(client);
   const over = new AbortController();
   void (async () => {
     while (!over.signal.aborted) {
       watcher.requestProgress();
-      await delay(askMs, undefined, { signal: over.signal }).catch(() => {});
+      await delay(progressIntervalMs, undefined, { signal: over.signal }).catch(() => {});
     }
   })();
   const events: Event[] = [];
   try {
-    for await (const answer of watcher.watch({ key, startRevision })) {
-      if (answer.compactRevision !== 0n) return answer.compactRevision;
-      if (answer.error !== undefined) throw new Error(answer.error);
-      events.push(...answer.events.filter(({ kv }) => kv !== undefined && kv.mod_revision <= newest));
-      if ((answer.header?.revision ?? 0n) >= newest && answer.events.length === 0) break;
+    for await (const response of watcher.watch({ key, startRevision })) {
+      if (response.compactRevision !== 0n) return response.compactRevision;
+      if (response.error !== undefined) throw new Error(response.error);
+      events.push(...response.events.filter(({ kv }) => kv !== undefined && kv.mod_revision <= latest));
+      if ((response.header?.revision ?? 0n) >= latest && response.events.length === 0) break;
     }
     return events;
   } finally {

@@ -5,28 +5,28 @@ import { badArguments, ExitCode, orExit } from "../exit.ts";
 import { parseInteger, parseLeaseId } from "../words.ts";
 
 export async function grant(call: CtlCall): Promise<undefined> {
-  const [word] = call.args;
-  if (word === undefined || call.args.length !== 1)
+  const [arg] = call.args;
+  if (arg === undefined || call.args.length !== 1)
     return badArguments("lease grant command needs TTL argument");
   let TTL: bigint;
   try {
-    TTL = parseInteger(word, 10);
+    TTL = parseInteger(arg, 10);
   } catch (error) {
     return badArguments(`bad TTL (${(error as Error).message})`);
   }
   const client = await call.client();
-  const answer = await orExit(
+  const response = await orExit(
     client.unary(methods.leaseGrant, { TTL }, call.timeout),
     ExitCode.error,
     (message) => `failed to grant lease (${message})`,
   );
-  await call.display("grant", answer);
+  await call.display("grant", response);
 }
 
 function onlyId(call: CtlCall, needs: string): bigint {
-  const [word] = call.args;
-  if (word === undefined || call.args.length !== 1) return badArguments(needs);
-  return parseLeaseId(word);
+  const [arg] = call.args;
+  if (arg === undefined || call.args.length !== 1) return badArguments(needs);
+  return parseLeaseId(arg);
 }
 
 export async function revoke(call: CtlCall): Promise<undefined> {
@@ -60,14 +60,18 @@ export async function list(call: CtlCall): Promise<undefined> {
 export async function keepAlive(call: CtlCall): Promise<undefined> {
   const id = onlyId(call, "lease keep-alive command needs lease ID as argument");
   const client = await call.client();
-  const keeper = await import("../../client/lease-keeper.ts");
+  const keepAliveModule = await import("../../client/lease-keeper.ts");
   if (call.flags.bool("once")) {
-    await call.display("keepAlive", await orExit(keeper.keepAliveOnce(client, id), ExitCode.badConnection));
+    await call.display(
+      "keepAlive",
+      await orExit(keepAliveModule.keepAliveOnce(client, id), ExitCode.badConnection),
+    );
     return;
   }
   const forever = new AbortController().signal;
   try {
-    for await (const answer of keeper.keepAlive(client, id, forever)) await call.display("keepAlive", answer);
+    for await (const response of keepAliveModule.keepAlive(client, id, forever))
+      await call.display("keepAlive", response);
   } catch {
     // The lease can no longer be renewed; reported below.
   }

@@ -9,7 +9,7 @@ import { aborted, untilSignal } from "../signals.ts";
 import { textOf } from "../words.ts";
 
 export async function lock(call: CtlCall): Promise<undefined> {
-  const [name, ...program] = call.args;
+  const [name, ...command] = call.args;
   if (name === undefined) {
     return badArguments("lock takes a lock name argument and an optional command to execute");
   }
@@ -20,10 +20,10 @@ export async function lock(call: CtlCall): Promise<undefined> {
   const mutex = new Mutex(session, name);
   const signal = untilSignal();
   await orExit(mutex.lock(signal));
-  if (program.length > 0) return runLocked(call, mutex, program);
-  const answer = await orExit(client.unary(range, { key: Buffer.from(mutex.key) }, { signal }));
-  if (answer.kvs.length === 0) throw new Exit(ExitCode.error, "lock lost on init");
-  await call.display("get", answer);
+  if (command.length > 0) return runLocked(call, mutex, command);
+  const response = await orExit(client.unary(range, { key: Buffer.from(mutex.key) }, { signal }));
+  if (response.kvs.length === 0) throw new Exit(ExitCode.error, "lock lost on init");
+  await call.display("get", response);
   const isOver = await Promise.race([
     aborted(signal).then(() => false),
     session.ended.then(() => !signal.aborted),
@@ -32,9 +32,9 @@ export async function lock(call: CtlCall): Promise<undefined> {
   await orExit(mutex.unlock());
 }
 
-async function runLocked({ io }: CtlCall, mutex: Mutex, program: readonly string[]): Promise<undefined> {
+async function runLocked({ io }: CtlCall, mutex: Mutex, command: readonly string[]): Promise<undefined> {
   const lockOf = { ETCD_LOCK_KEY: mutex.key, ETCD_LOCK_REV: String(mutex.revision) };
-  const { status, problem } = await runChild(program, { ...lockOf, ...io.env });
+  const { status, problem } = await runChild(command, { ...lockOf, ...io.env });
   const unlocked = await mutex.unlock().catch((error: Error) => error);
   if (problem !== undefined) throw new Exit(status, problem);
   if (unlocked instanceof Error) throw new Exit(ExitCode.error, unlocked.message);

@@ -13,15 +13,16 @@ export async function leave(call: CtlCall): Promise<undefined> {
   }
   const client = await call.connect(options);
   const { timeout } = call;
-  const ask = (linearizable: boolean) => orExit(client.unary(methods.memberList, { linearizable }, timeout));
-  const here = await ask(false);
-  const id = here.header!.member_id;
+  const listMembers = (linearizable: boolean) =>
+    orExit(client.unary(methods.memberList, { linearizable }, timeout));
+  const local = await listMembers(false);
+  const id = local.header!.member_id;
   // A retry after a lost response must succeed.
-  if (!here.members.some(({ ID }) => ID === id)) {
+  if (!local.members.some(({ ID }) => ID === id)) {
     call.io.out("This member has already left the cluster\n");
     return;
   }
-  const { members } = await ask(true);
+  const { members } = await listMembers(true);
   const others = members.filter(({ ID }) => ID !== id);
   if (others.length === 0) throw new Exit(ExitCode.error, "the only member of a cluster cannot leave it");
   const learner = others.find(({ isLearner }) => isLearner);

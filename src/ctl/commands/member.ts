@@ -12,20 +12,20 @@ export async function add(call: CtlCall): Promise<undefined> {
   const [name] = args;
   if (name === undefined) return badArguments("member name not provided");
   if (args.length > 1) {
-    const urls = args.filter((word) => word.toLowerCase().startsWith("http"));
+    const urls = args.filter((arg) => arg.toLowerCase().startsWith("http"));
     badArguments(`too many arguments${urls.map((url) => `, did you mean --peer-urls=${url}`).join("")}`);
   }
   const peerUrls = flags.string("peer-urls");
   if (peerUrls === "") badArguments("member peer urls not provided");
   const client = await call.client();
   const peerURLs = checkedUrls(peerUrls);
-  const answer = await orExit(
+  const response = await orExit(
     client.unary(methods.memberAdd, { peerURLs, isLearner: flags.bool("learner") }, call.timeout),
   );
-  await call.display("memberAdd", answer);
+  await call.display("memberAdd", response);
   if (call.format !== "simple") return;
-  const cluster = answer.members.flatMap((member) =>
-    member.peerURLs.map((url) => `${member.ID === answer.member?.ID ? name : member.name}=${url}`),
+  const cluster = response.members.flatMap((member) =>
+    member.peerURLs.map((url) => `${member.ID === response.member?.ID ? name : member.name}=${url}`),
   );
   io.out(
     `\nETCD_NAME=${goQuote(name)}\nETCD_INITIAL_CLUSTER=${goQuote(cluster.join(","))}\n` +
@@ -45,9 +45,9 @@ function checkedUrls(list: string): string[] {
 }
 
 function onlyId({ args }: CtlCall): bigint {
-  const [word] = args;
-  if (word === undefined || args.length !== 1) return badArguments("member ID is not provided");
-  return parseMemberId(word);
+  const [arg] = args;
+  if (arg === undefined || args.length !== 1) return badArguments("member ID is not provided");
+  return parseMemberId(arg);
 }
 
 export async function remove(call: CtlCall): Promise<undefined> {

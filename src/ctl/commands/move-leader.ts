@@ -6,12 +6,12 @@ import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { parseInteger } from "../words.ts";
 
 export async function moveLeader(call: CtlCall): Promise<undefined> {
-  const [word] = call.args;
-  if (word === undefined || call.args.length !== 1)
+  const [arg] = call.args;
+  if (arg === undefined || call.args.length !== 1)
     return badArguments("move-leader command needs 1 argument");
   let to: bigint;
   try {
-    to = parseInteger(word, 16, goUint64);
+    to = parseInteger(arg, 16, goUint64);
   } catch (error) {
     return badArguments((error as Error).message);
   }

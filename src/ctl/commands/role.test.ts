@@ -44,11 +44,11 @@ describe("a role's permissions", () => {
     } finally {
       await server.stop();
     }
-    const wanted = ["d0bf", "d0c0"];
+    const expected = ["d0bf", "d0c0"];
     const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
     assert.deepEqual(
       ranges.map((range) => range.map(hex)),
-      [wanted, wanted],
+      [expected, expected],
     );
   });
 });

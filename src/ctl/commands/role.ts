@@ -81,16 +81,16 @@ export async function revokePermission(call: CtlCall): Promise<undefined> {
 /** An empty key with --prefix or --from-key selects all keys. */
 function permissionRange(
   { flags }: CtlCall,
-  [word = "", end]: readonly string[],
+  [arg = "", end]: readonly string[],
 ): { key: Uint8Array; range_end: Uint8Array } {
   const isPrefix = flags.bool("prefix");
   const isFromKey = flags.bool("from-key");
   const exclusive = "--from-key and --prefix flags are mutually exclusive";
-  if (word === "") {
+  if (arg === "") {
     if (isPrefix && isFromKey) badArguments(exclusive);
     return { key: zero, range_end: isPrefix || isFromKey ? zero : none };
   }
-  const key = bytesOf(word);
+  const key = bytesOf(arg);
   if (end !== undefined) {
     if (isPrefix) badArguments("unexpected endkey argument with --prefix flag");
     if (isFromKey) badArguments("unexpected endkey argument with --from-key flag");

@@ -85,11 +85,11 @@ async function receive(
   const logger = loggerTo(call.io, "ctl/snapshot-save.ts").named("client");
   logger.info("opened snapshot stream; downloading");
   try {
-    for await (const { blob, remaining_bytes, version: told } of stream) {
+    for await (const { blob, remaining_bytes, version: reportedVersion } of stream) {
       if (size === 0) onFirst();
       await file.write(blob);
       size += blob.length;
-      version = told || version;
+      version = reportedVersion || version;
       const known = Buffer.concat([tail, blob]);
       hash.update(known.subarray(0, Math.max(0, known.length - hashBytes)));
       tail = known.subarray(Math.max(0, known.length - hashBytes));
@@ -113,12 +113,12 @@ async function receive(
 }
 
 function goText(path: string, error: Error): string {
-  const words: Readonly<Record<string, string>> = {
+  const messages: Readonly<Record<string, string>> = {
     ENOENT: "no such file or directory",
     EACCES: "permission denied",
     EISDIR: "is a directory",
     ENOTDIR: "not a directory",
   };
-  const text = words[(error as { code?: string }).code ?? ""];
+  const text = messages[(error as { code?: string }).code ?? ""];
   return text === undefined ? error.message : `open ${path}: ${text}`;
 }

@@ -11,14 +11,14 @@ import { ctl } from "../testing/run-ctl.ts";
 function routesFor(leader: bigint, errors: string[]): Map<string, GrpcHandler> {
   const header = { member_id: 1n };
   const members = [1n, 2n].map((ID) => ({ ID, name: `m${ID}` }));
-  const answers = {
+  const responses = {
     "Cluster/MemberList": encode(MemberListResponseSchema, { header, members }),
     "Maintenance/Status": encode(StatusResponseSchema, { header, leader, errors }),
   };
   return new Map(
-    Object.entries(answers).map(([name, answer]) => [
+    Object.entries(responses).map(([name, response]) => [
       `/etcdserverpb.${name}`,
-      { kind: "single", onRequest: (call) => call.respond(answer) },
+      { kind: "single", onRequest: (call) => call.respond(response) },
     ]),
   );
 }

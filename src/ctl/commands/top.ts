@@ -10,10 +10,10 @@ import { diagnose } from "../diagnose.ts";
 import { orExit } from "../exit.ts";
 import type { Screen } from "../io.ts";
 import { untilSignal } from "../signals.ts";
-import { drawMembers, type Look } from "../top-screen.ts";
+import { drawMembers, type MemberSample } from "../top-screen.ts";
 
 /** A member that does not respond within this time is shown without a status. */
-const answerMsMax = 1_000;
+const statusTimeoutMs = 1_000;
 const home = "\x1b[H";
 const clear = "\x1b[H\x1b[2J";
 const clearLine = "\x1b[K";
@@ -28,23 +28,23 @@ export async function top(call: CtlCall): Promise<undefined> {
   const { signal, release } = untilEnded(io.screen);
   const count = Number(flags.int("count"));
   let { members } = await orExit(client.unary(memberList, {}, call.timeout));
-  call.hasAnswer();
-  let before: readonly Look[] = [];
+  call.stopHints();
+  let before: readonly MemberSample[] = [];
   try {
-    for (let looks = 0; !signal.aborted; ) {
-      const now = await lookAtAll(members, watched, options, signal);
+    for (let refreshes = 0; !signal.aborted; ) {
+      const now = await pollAll(members, watched, options, signal);
       if (signal.aborted) return;
       const text = drawMembers(now, before, io.screen?.columns);
       if (io.screen === undefined) io.out(text);
       else {
-        io.out(`${looks === 0 ? clear : home}${text.replaceAll("\n", `${clearLine}\n`)}${clearBelow}`);
+        io.out(`${refreshes === 0 ? clear : home}${text.replaceAll("\n", `${clearLine}\n`)}${clearBelow}`);
       }
       before = now;
-      if (++looks === count) return;
+      if (++refreshes === count) return;
       await delay(flags.durationMs("interval"), undefined, { signal }).catch(() => {});
       // If the member list cannot be refreshed, keep showing the known members.
-      members = await client.unary(memberList, {}, { timeoutMs: answerMsMax, signal }).then(
-        (answer) => answer.members,
+      members = await client.unary(memberList, {}, { timeoutMs: statusTimeoutMs, signal }).then(
+        (response) => response.members,
         () => members,
       );
     }
@@ -71,20 +71,22 @@ interface WatchedMember {
  * Polls all members. A new member publishes its client URLs only once there is a leader, so until then it is
  * looked up among --endpoints.
  */
-async function lookAtAll(
+async function pollAll(
   members: readonly Member[],
   watched: Map<string, WatchedMember>,
   options: ClientOptions,
   signal: AbortSignal,
-): Promise<Look[]> {
-  const look = (endpoint: string) => lookAt(endpoint, watched, options, signal);
-  const told = await Promise.all(members.map(({ clientURLs: [endpoint] }) => endpoint && look(endpoint)));
-  const given = told.every(Boolean) ? [] : await Promise.all(options.endpoints.map(look));
-  const hasLeader = [...told, ...given].some((one) => one && (one.status?.leader ?? 0n) !== 0n);
+): Promise<MemberSample[]> {
+  const poll = (endpoint: string) => pollEndpoint(endpoint, watched, options, signal);
+  const advertised = await Promise.all(
+    members.map(({ clientURLs: [endpoint] }) => endpoint && poll(endpoint)),
+  );
+  const given = advertised.every(Boolean) ? [] : await Promise.all(options.endpoints.map(poll));
+  const hasLeader = [...advertised, ...given].some((one) => one && (one.status?.leader ?? 0n) !== 0n);
   const problem = hasLeader ? "not started" : unknownAddress;
   const unseen = { atMs: performance.now(), endpoint: "", status: undefined, problem, tookMs: 0 };
   return members.map(({ name, ID }, at) => ({
-    ...(told[at] || given.find(({ status }) => status?.header?.member_id === ID) || unseen),
+    ...(advertised[at] || given.find(({ status }) => status?.header?.member_id === ID) || unseen),
     name: name || ID.toString(16),
   }));
 }
@@ -92,20 +94,20 @@ async function lookAtAll(
 const unknownAddress = "no response: without a leader, only members listed in --endpoints can be found";
 
 /** The result of polling an endpoint, before it is matched to a member. */
-type PlaceLook = Omit<Look, "name">;
+type EndpointSample = Omit<MemberSample, "name">;
 
-async function lookAt(
+async function pollEndpoint(
   endpoint: string,
   watched: Map<string, WatchedMember>,
   options: ClientOptions,
   signal: AbortSignal,
-): Promise<PlaceLook> {
+): Promise<EndpointSample> {
   const base = { atMs: performance.now(), endpoint };
   const member = watched.get(endpoint) ?? watch(endpoint, options);
   watched.set(endpoint, member);
-  let answer: StatusResponse;
+  let response: StatusResponse;
   try {
-    answer = await member.client.unary(status, {}, { timeoutMs: answerMsMax, signal });
+    response = await member.client.unary(status, {}, { timeoutMs: statusTimeoutMs, signal });
   } catch (error) {
     return {
       ...base,
@@ -116,8 +118,8 @@ async function lookAt(
   }
   return {
     ...base,
-    status: answer,
-    problem: answer.errors.join(", "),
+    status: response,
+    problem: response.errors.join(", "),
     tookMs: performance.now() - base.atMs,
   };
 }
@@ -128,8 +130,8 @@ function watch(endpoint: string, options: ClientOptions): WatchedMember {
     client: new Client({
       ...options,
       endpoints: [endpoint],
-      onConnect: (place, error) => {
-        member.failure = error && { endpoint: place, error };
+      onConnect: (target, error) => {
+        member.failure = error && { endpoint: target, error };
       },
     }),
     failure: undefined,

@@ -10,7 +10,7 @@ import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, orExit } from "../exit.ts";
 import { splitLine, takeQuoted } from "../go-unquote.ts";
 import type { CtlIo } from "../io.ts";
-import { delRequest, getRequest, putRequest, type Words } from "../operations.ts";
+import { delRequest, getRequest, type ParsedArgs, putRequest } from "../operations.ts";
 import * as tree from "../tree/kv-flags.ts";
 import { bytesOf, parseInteger } from "../words.ts";
 
@@ -18,14 +18,14 @@ export async function txn(call: CtlCall): Promise<undefined> {
   const { io, flags } = call;
   if (call.args.length > 0) badArguments("txn command does not accept argument");
   const client = await call.client();
-  const ask = (text: string): void => {
+  const prompt = (text: string): void => {
     if (flags.bool("interactive")) io.out(`${text}\n`);
   };
-  ask("compares:");
+  prompt("compares:");
   const compare = (await paragraph(io)).map(compareFrom);
-  ask("success requests (get, put, del):");
+  prompt("success requests (get, put, del):");
   const success = await requests(io);
-  ask("failure requests (get, put, del):");
+  prompt("failure requests (get, put, del):");
   const failure = await requests(io);
   await call.display("txn", await orExit(client.unary(method, { compare, success, failure })));
 }
@@ -40,7 +40,7 @@ async function paragraph(io: CtlIo): Promise<string[]> {
   const lines: string[] = [];
   for (;;) {
     const line = await io.readLine();
-    if (line === undefined || !line.isWhole) throw new Exit(ExitCode.invalidInput, "EOF");
+    if (line === undefined || !line.isComplete) throw new Exit(ExitCode.invalidInput, "EOF");
     const text = trimmed(line.text);
     if (text === "") return lines;
     lines.push(text);
@@ -63,7 +63,7 @@ async function requestFrom(io: CtlIo, line: string): Promise<PlainInit<RequestOp
   if (words.length < 2) return invalid(`invalid txn compare request: ${line}`);
   let request: PlainInit<RequestOp> | undefined;
   const make =
-    (from: (words: Words) => Promise<PlainInit<RequestOp>>): NonNullable<Command["run"]> =>
+    (from: (words: ParsedArgs) => Promise<PlainInit<RequestOp>>): NonNullable<Command["run"]> =>
     async (call) => {
       request = await from(call);
       return 0;

@@ -13,7 +13,7 @@ function onlyName({ args }: CtlCall, command: string): string {
 }
 
 /** Prompts twice for a password or, if not interactive, reads the first word of stdin. */
-async function askPassword({ flags, io }: CtlCall, name: string): Promise<string> {
+async function promptPassword({ flags, io }: CtlCall, name: string): Promise<string> {
   if (!flags.bool("interactive")) {
     const line = await io.readLine();
     return line?.text.trim().split(/\s+/)[0] ?? "";
@@ -27,15 +27,15 @@ async function askPassword({ flags, io }: CtlCall, name: string): Promise<string
   return password;
 }
 
-async function newUser(call: CtlCall, word: string): Promise<{ name: string; password: string }> {
+async function newUser(call: CtlCall, arg: string): Promise<{ name: string; password: string }> {
   const { flags } = call;
-  if (flags.bool("no-password")) return { name: word, password: "" };
+  if (flags.bool("no-password")) return { name: arg, password: "" };
   const given = flags.string("new-user-password");
-  if (given !== "") return { name: word, password: given };
-  const colon = word.indexOf(":");
-  if (colon < 0) return { name: word, password: await askPassword(call, word) };
+  if (given !== "") return { name: arg, password: given };
+  const colon = arg.indexOf(":");
+  if (colon < 0) return { name: arg, password: await promptPassword(call, arg) };
   if (colon === 0) badArguments("empty user name is not allowed");
-  return { name: word.slice(0, colon), password: word.slice(colon + 1) };
+  return { name: arg.slice(0, colon), password: arg.slice(colon + 1) };
 }
 
 export async function add(call: CtlCall): Promise<undefined> {
@@ -77,7 +77,7 @@ export async function list(call: CtlCall): Promise<undefined> {
 
 export async function passwd(call: CtlCall): Promise<undefined> {
   const name = onlyName(call, "passwd");
-  const password = textOf(await askPassword(call, name));
+  const password = textOf(await promptPassword(call, name));
   const client = await call.client();
   await call.display(
     "userPassword",

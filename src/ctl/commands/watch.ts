@@ -20,13 +20,13 @@ export async function watch(call: CtlCall): Promise<undefined> {
   const rest = words.slice(words.indexOf("watch") + 1);
   const request = requestFrom(rest, call.args, fixed);
   const watcher = new Watcher(await call.client());
-  await follow(call, begin(watcher, flags, request.keys), request.program);
+  await follow(call, startWatch(watcher, flags, request.keys), request.command);
   throw new Exit(ExitCode.interrupted, "watch is canceled by the server");
 }
 
-interface WatchWords {
+interface WatchArgs {
   readonly keys: readonly string[];
-  readonly program: readonly string[];
+  readonly command: readonly string[];
 }
 
 /** Returns the key and range end from ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END, if set. */
@@ -41,23 +41,19 @@ function fromVariables(env: CtlCall["io"]["env"]): readonly string[] {
 }
 
 /** Splits the arguments into the keys to watch and the command after `--`. */
-function requestFrom(
-  words: readonly string[],
-  args: readonly string[],
-  fixed: readonly string[],
-): WatchWords {
+function requestFrom(words: readonly string[], args: readonly string[], fixed: readonly string[]): WatchArgs {
   const separator = words.indexOf("--");
-  const program = separator < 0 ? [] : words.slice(separator + 1);
-  if (separator >= 0 && program.length === 0) {
+  const command = separator < 0 ? [] : words.slice(separator + 1);
+  if (separator >= 0 && command.length === 0) {
     badArguments(`${badCount} (found separator --, but no commands)`);
   }
-  const keys = args.slice(0, args.length - program.length);
+  const keys = args.slice(0, args.length - command.length);
   if (keys.length > 0 && fixed.length > 0) badArguments(`${badCount} (found conflicting environment key)`);
   if (keys.length === 0 && fixed.length === 0) badArguments(badCount);
-  return { keys: fixed.length > 0 ? fixed : keys, program };
+  return { keys: fixed.length > 0 ? fixed : keys, command };
 }
 
-function begin(watcher: Watcher, flags: FlagValues, keys: readonly string[]): Watch {
+function startWatch(watcher: Watcher, flags: FlagValues, keys: readonly string[]): Watch {
   const isPrefix = flags.bool("prefix");
   if (keys.length === 2 && isPrefix) badArguments("`range_end` and `--prefix` are mutually exclusive");
   const args = keys.length === 2 ? keys : keys.slice(0, 1);
@@ -78,12 +74,12 @@ function onlyPrefix(isPrefix: boolean): FlagValues {
   ]).values;
 }
 
-async function follow(call: CtlCall, events: Watch, program: readonly string[]): Promise<void> {
+async function follow(call: CtlCall, events: Watch, command: readonly string[]): Promise<void> {
   for await (const event of events) {
     if (event.isCanceled) call.io.err(`watch was canceled (${event.error})\n`);
     if (isProgress(event)) call.io.out(`progress notify: ${event.header?.revision}\n`);
     await call.display("watch", event);
-    if (program.length > 0) await runFor(call, event, program);
+    if (command.length > 0) await runFor(call, event, command);
   }
 }
 
@@ -91,10 +87,10 @@ async function follow(call: CtlCall, events: Watch, program: readonly string[]):
 async function runFor(
   { io }: CtlCall,
   { header, events }: WatchEvent,
-  program: readonly string[],
+  command: readonly string[],
 ): Promise<void> {
   for (const { type, kv } of events) {
-    const { problem } = await runChild(program, {
+    const { problem } = await runChild(command, {
       ...io.env,
       ETCD_WATCH_REVISION: String(header?.revision ?? 0n),
       ETCD_WATCH_EVENT_TYPE: goQuote(eventNames[type as 0 | 1]),
@@ -102,7 +98,7 @@ async function runFor(
       ETCD_WATCH_VALUE: goQuoteBytes(kv?.value ?? new Uint8Array(0)),
     });
     if (problem === undefined) continue;
-    io.err(`command ${goQuoteList(program)} error (${problem})\n`);
+    io.err(`command ${goQuoteList(command)} error (${problem})\n`);
     throw new QuietExit(1);
   }
 }
@@ -115,7 +111,7 @@ async function interactive(call: CtlCall, fixed: readonly string[]): Promise<und
   failed.promise.catch(() => {});
   for (;;) {
     const line = await Promise.race([io.readLine(), failed.promise]);
-    if (line === undefined || !line.isWhole) {
+    if (line === undefined || !line.isComplete) {
       throw new Exit(ExitCode.invalidInput, "error reading watch request line: EOF");
     }
     const { text } = line;
@@ -128,7 +124,7 @@ async function interactive(call: CtlCall, fixed: readonly string[]): Promise<und
     } else {
       const request = parseLine(words.slice(1), fixed);
       try {
-        follow(call, begin(watcher, request.flags, request.keys), request.program).catch(failed.reject);
+        follow(call, startWatch(watcher, request.flags, request.keys), request.command).catch(failed.reject);
       } catch (error) {
         io.err(`Invalid command ${text} (${(error as Error).message})\n`);
       }
@@ -136,7 +132,7 @@ async function interactive(call: CtlCall, fixed: readonly string[]): Promise<und
   }
 }
 
-function parseLine(words: readonly string[], fixed: readonly string[]): WatchWords & { flags: FlagValues } {
+function parseLine(words: readonly string[], fixed: readonly string[]): WatchArgs & { flags: FlagValues } {
   try {
     const { values, args } = parseWords(words, watchFlags);
     return { flags: values, ...requestFrom(words, args, fixed) };

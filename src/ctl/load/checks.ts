@@ -8,7 +8,7 @@ import { goQuote } from "../../lib/go-quote.ts";
 import type { CtlCall } from "../call.ts";
 import { Exit, ExitCode, orExit } from "../exit.ts";
 
-const tidyMs = 30_000;
+const cleanupTimeoutMs = 30_000;
 
 export type LoadName = "s" | "m" | "l" | "xl";
 
@@ -24,9 +24,9 @@ const aliases: Readonly<Record<string, LoadName>> = {
 };
 
 export function loadOf({ flags }: CtlCall): LoadName {
-  const word = flags.string("load");
-  if (Object.hasOwn(aliases, word)) return aliases[word]!;
-  throw new Exit(ExitCode.badFeature, `unknown load option ${word}`);
+  const arg = flags.string("load");
+  if (Object.hasOwn(aliases, arg)) return aliases[arg]!;
+  throw new Exit(ExitCode.badFeature, `unknown load option ${arg}`);
 }
 
 /** Opens `count` clients, each with its own connection. */
@@ -43,7 +43,7 @@ const under = (prefix: string) => {
 };
 
 /** Fails if the prefix already has keys, because the cleanup would delete them. */
-export async function refuseKeys(client: Client, prefix: string, quote: string): Promise<void> {
+export async function requireEmptyPrefix(client: Client, prefix: string, quote: string): Promise<void> {
   const { kvs } = await orExit(client.unary(range, { ...under(prefix), limit: 1n }));
   if (kvs.length === 0) return;
   throw new Exit(
@@ -59,15 +59,15 @@ export function randomKey(prefix: string, bytes: number): Uint8Array {
 
 /** Deletes the keys under `prefix` and returns the resulting revision. */
 export async function deleteKeys(client: Client, prefix: string): Promise<bigint> {
-  const { header } = await client.unary(deleteRange, under(prefix), { timeoutMs: tidyMs });
+  const { header } = await client.unary(deleteRange, under(prefix), { timeoutMs: cleanupTimeoutMs });
   return header?.revision ?? 0n;
 }
 
-export async function tidy(call: CtlCall, client: Client, revision: bigint): Promise<void> {
+export async function cleanUp(call: CtlCall, client: Client, revision: bigint): Promise<void> {
   const { flags, io } = call;
   if (flags.bool("auto-compact")) {
     io.out(`Compacting with revision ${revision}\n`);
-    await orExit(client.unary(compact, { revision, physical: true }, { timeoutMs: tidyMs }));
+    await orExit(client.unary(compact, { revision, physical: true }, { timeoutMs: cleanupTimeoutMs }));
     io.out(`Compacted with revision ${revision}\n`);
   }
   if (!flags.bool("auto-defrag")) return;
@@ -75,13 +75,13 @@ export async function tidy(call: CtlCall, client: Client, revision: bigint): Pro
   for (const endpoint of client.endpoints) {
     io.out(`Defragmenting ${goQuote(endpoint)}\n`);
     const one = await call.connect({ ...options, endpoints: [endpoint] });
-    await orExit(one.unary(defragment, {}, { timeoutMs: tidyMs }));
+    await orExit(one.unary(defragment, {}, { timeoutMs: cleanupTimeoutMs }));
     one.close();
     io.out(`Defragmented ${goQuote(endpoint)}\n`);
   }
 }
 
-export function tellErrors({ io }: CtlCall, errors: ReadonlyMap<string, number>): void {
+export function printErrors({ io }: CtlCall, errors: ReadonlyMap<string, number>): void {
   if (errors.size === 0) return;
   io.out("FAIL: too many errors\n");
   for (const [message, count] of errors) io.out(`FAIL: ERROR(${message}) -> ${count}\n`);

@@ -15,10 +15,10 @@ export class LoadRecorder {
 
   /** Runs one request and records its latency or error. */
   async measure(work: () => Promise<unknown>): Promise<void> {
-    const begun = performance.now();
+    const started = performance.now();
     try {
       await work();
-      this.#seconds.push((performance.now() - begun) / 1000);
+      this.#seconds.push((performance.now() - started) / 1000);
     } catch (error) {
       const { message } = error as Error;
       this.#errors.set(message, (this.#errors.get(message) ?? 0) + 1);

@@ -28,5 +28,5 @@ export async function display<K extends keyof Results>(
   }
   const output = print(result, style);
   if (typeof output === "string") io.out(output);
-  else io.out(Buffer.concat(output.map((piece) => (typeof piece === "string" ? Buffer.from(piece) : piece))));
+  else io.out(Buffer.concat(output.map((chunk) => (typeof chunk === "string" ? Buffer.from(chunk) : chunk))));
 }

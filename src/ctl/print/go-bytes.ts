@@ -8,11 +8,11 @@ export function goQuoteBytes(bytes: Uint8Array): string {
   try {
     return goQuote(strict.decode(bytes));
   } catch {
-    return `"${pieces(bytes).join("")}"`;
+    return `"${chunks(bytes).join("")}"`;
   }
 }
 
-function pieces(bytes: Uint8Array): string[] {
+function chunks(bytes: Uint8Array): string[] {
   const out: string[] = [];
   for (let at = 0; at < bytes.length; ) {
     const length = runeLength(bytes, at);

@@ -3,7 +3,7 @@ import type { PlainTable } from "../../codec/message-table.ts";
 import type * as wire from "../../gen/plain/etcdserverpb/rpc.ts";
 import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
 import { EventSchema } from "../../gen/tables/mvccpb/kv.ts";
-import { authAnswers } from "./auth-answers.ts";
+import { authResponses } from "./auth-responses.ts";
 import { goJson, type Json, messageJson } from "./go-json.ts";
 import type { Printer, Style } from "./results.ts";
 
@@ -15,7 +15,7 @@ const plain =
     line(messageJson(type, value));
 
 /** For results that wrap the response together with request details. */
-const answer =
+const wrapped =
   <T>(type: PlainTable<T>) =>
   ({ response }: { readonly response: T }): string =>
     line(messageJson(type, response));
@@ -97,7 +97,7 @@ const kvPrinter: Printer = {
 
 const leasePrinter: Printer = {
   grant: (r) => withHeader(r.header, { ID: r.ID, TTL: r.TTL, Error: r.error }),
-  revoke: answer(tables.LeaseRevokeResponseSchema),
+  revoke: wrapped(tables.LeaseRevokeResponseSchema),
   keepAlive: (r) => withHeader(r.header, { ID: r.ID, TTL: r.TTL }),
   timeToLive: ({ response: r }) =>
     withHeader(r.header, {
@@ -142,7 +142,7 @@ const memberPrinter: Printer = {
         })),
       ),
     ),
-  moveLeader: answer(tables.MoveLeaderResponseSchema),
+  moveLeader: wrapped(tables.MoveLeaderResponseSchema),
   downgradeValidate: plain(tables.DowngradeResponseSchema),
   downgradeEnable: plain(tables.DowngradeResponseSchema),
   downgradeCancel: plain(tables.DowngradeResponseSchema),
@@ -152,6 +152,6 @@ const memberPrinter: Printer = {
 /** Go marshals a nil slice as null. */
 const orNull = (list: readonly Json[]): Json => (list.length === 0 ? null : list);
 
-const authPrinter = authAnswers({ plain, answer });
+const authPrinter = authResponses({ plain, wrapped });
 
 export const jsonPrinter: Printer = { ...kvPrinter, ...leasePrinter, ...memberPrinter, ...authPrinter };

@@ -4,14 +4,14 @@ import { encode } from "../../codec/messages.ts";
 import type { PlainInit } from "../../codec/plain-init.ts";
 import type * as wire from "../../gen/plain/etcdserverpb/rpc.ts";
 import * as tables from "../../gen/tables/etcdserverpb/rpc.ts";
-import { authAnswers } from "./auth-answers.ts";
+import { authResponses } from "./auth-responses.ts";
 import type { Output, Printer } from "./results.ts";
 
 const plain =
   <T>(type: PlainTable<T>) =>
   (value: T): Output => [encode(type, value as PlainInit<T>)];
 
-const answer =
+const wrapped =
   <T>(type: PlainTable<T>) =>
   ({ response }: { readonly response: T }): Output => [encode(type, response as PlainInit<T>)];
 
@@ -35,19 +35,19 @@ export const protobufPrinter: Printer = {
     }),
   ],
   grant: (r) => header(r.header),
-  revoke: answer(tables.LeaseRevokeResponseSchema),
+  revoke: wrapped(tables.LeaseRevokeResponseSchema),
   keepAlive: (r) => header(r.header),
   timeToLive: ({ response }) => header(response.header),
   leases: (r) => header(r.header),
   memberAdd: plain(tables.MemberAddResponseSchema),
-  memberRemove: answer(tables.MemberRemoveResponseSchema),
-  memberUpdate: answer(tables.MemberUpdateResponseSchema),
-  memberPromote: answer(tables.MemberPromoteResponseSchema),
+  memberRemove: wrapped(tables.MemberRemoveResponseSchema),
+  memberUpdate: wrapped(tables.MemberUpdateResponseSchema),
+  memberPromote: wrapped(tables.MemberPromoteResponseSchema),
   memberList: plain(tables.MemberListResponseSchema),
-  moveLeader: answer(tables.MoveLeaderResponseSchema),
+  moveLeader: wrapped(tables.MoveLeaderResponseSchema),
   downgradeValidate: plain(tables.DowngradeResponseSchema),
   downgradeEnable: plain(tables.DowngradeResponseSchema),
   downgradeCancel: plain(tables.DowngradeResponseSchema),
   alarm: plain(tables.AlarmResponseSchema),
-  ...authAnswers({ plain, answer }),
+  ...authResponses({ plain, wrapped }),
 };

@@ -6,7 +6,7 @@ import type { KeyValue } from "../../gen/plain/mvccpb/kv.ts";
 import type { Output, Printer, Style } from "./results.ts";
 import { hashRows, hex, memberRows, statusRows } from "./rows.ts";
 
-type Piece = string | Uint8Array;
+type Chunk = string | Uint8Array;
 
 const id16 = (id: bigint): string => {
   const text = (id < 0n ? -id : id).toString(16);
@@ -15,17 +15,17 @@ const id16 = (id: bigint): string => {
 const blankId = (id: bigint | undefined): string => hex(id).padStart(16, " ");
 const lines = (rows: readonly (readonly string[])[]): string =>
   rows.map((row) => `${row.join(", ")}\n`).join("");
-const list = (words: readonly string[]): string => words.map((word) => `${word}\n`).join("");
+const list = (words: readonly string[]): string => words.map((arg) => `${arg}\n`).join("");
 
 function hexText(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => `\\x${byte.toString(16).padStart(2, "0")}`).join("");
 }
 
-function keyValue({ key, value }: KeyValue, { isHex }: Style): Piece[] {
+function keyValue({ key, value }: KeyValue, { isHex }: Style): Chunk[] {
   return isHex ? [`${hexText(key)}\n${hexText(value)}\n`] : [key, "\n", value, "\n"];
 }
 
-const keyValues = (kvs: readonly KeyValue[], style: Style): Piece[] =>
+const keyValues = (kvs: readonly KeyValue[], style: Style): Chunk[] =>
   kvs.flatMap((kv) => keyValue(kv, style));
 
 export const eventNames = ["PUT", "DELETE"] as const;
@@ -36,23 +36,23 @@ const mayRead = ({ permType }: Permission): boolean => permType !== 1;
 const mayWrite = ({ permType }: Permission): boolean => permType !== 0;
 const isOpenEnd = (end: Uint8Array): boolean => end.length === 1 && end[0] === 0;
 
-function permission({ key, range_end }: Permission): Piece[] {
+function permission({ key, range_end }: Permission): Chunk[] {
   if (range_end.length === 0) return ["\t", key, "\n"];
-  const range: Piece[] = isOpenEnd(range_end)
+  const range: Chunk[] = isOpenEnd(range_end)
     ? ["\t[", key, ", <open ended>"]
     : ["\t[", key, ", ", range_end, ")"];
   const isPrefix = key.length > 0 && Buffer.compare(prefixEnd(key), range_end) === 0;
   return [...range, ...(isPrefix ? [" (prefix ", key, ")"] : []), "\n"];
 }
 
-function operation(op: ResponseOp, style: Style): readonly Piece[] {
-  if (op.response_range) return pieces(simplePrinter.get!(op.response_range, style));
-  if (op.response_put) return pieces(simplePrinter.put!(op.response_put, style));
-  if (op.response_delete_range) return pieces(simplePrinter.del!(op.response_delete_range, style));
+function operation(op: ResponseOp, style: Style): readonly Chunk[] {
+  if (op.response_range) return chunks(simplePrinter.get!(op.response_range, style));
+  if (op.response_put) return chunks(simplePrinter.put!(op.response_put, style));
+  if (op.response_delete_range) return chunks(simplePrinter.del!(op.response_delete_range, style));
   return ["unexpected response\n"];
 }
 
-const pieces = (output: Output): readonly Piece[] => (typeof output === "string" ? [output] : output);
+const chunks = (output: Output): readonly Chunk[] => (typeof output === "string" ? [output] : output);
 
 const memberDone =
   (what: string) =>

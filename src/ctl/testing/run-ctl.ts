@@ -2,14 +2,14 @@
 import type { CtlIo } from "../io.ts";
 import { runCtl } from "../main.ts";
 
-export interface Run {
+export interface CtlRunOptions {
   readonly input?: string;
   readonly env?: Record<string, string>;
   /** Behave as if invoked as etcdctl. */
   readonly isNamed?: boolean;
 }
 
-export interface Ran {
+export interface CtlResult {
   readonly status: number;
   readonly out: string;
   readonly err: string;
@@ -17,8 +17,8 @@ export interface Ran {
 
 export async function ctl(
   words: readonly string[],
-  { input = "", env = {}, isNamed = false }: Run = {},
-): Promise<Ran> {
+  { input = "", env = {}, isNamed = false }: CtlRunOptions = {},
+): Promise<CtlResult> {
   const out: Buffer[] = [];
   let err = "";
   const lines = input.split("\n");
@@ -28,12 +28,12 @@ export async function ctl(
       err += text;
     },
     readLine: async () =>
-      lines.length === 0 ? undefined : { text: lines.shift()!, isWhole: lines.length > 0 },
+      lines.length === 0 ? undefined : { text: lines.shift()!, isComplete: lines.length > 0 },
     readAll: async () => Buffer.from(input),
     askSecret: async () => "secret",
     env,
     isTerminal: false,
   };
-  const status = await runCtl(words, io, { showsBeyond: !isNamed });
+  const status = await runCtl(words, io, { showsExtensions: !isNamed });
   return { status, out: Buffer.concat(out).toString(), err };
 }

@@ -2,8 +2,8 @@
 import type { Command } from "../../lib/command-line/command.ts";
 import type { Flag } from "../../lib/command-line/flags.ts";
 import { CtlCall } from "../call.ts";
+import type { ConnectionHints } from "../connection-hints.ts";
 import type { CtlIo } from "../io.ts";
-import type { Trouble } from "../trouble.ts";
 
 /** Resolves to the exit status; undefined means 0. */
 export type Handler = (call: CtlCall) => Promise<number | undefined>;
@@ -11,8 +11,8 @@ export type Handler = (call: CtlCall) => Promise<number | undefined>;
 /** Creates a command's `run` function, which loads the handler on demand. */
 export type Runner = (load: () => Promise<Handler>) => NonNullable<Command["run"]>;
 
-export function runnerFor(io: CtlIo, trouble: Trouble): Runner {
-  return (load) => async (call) => (await (await load())(new CtlCall(call, io, trouble))) ?? 0;
+export function runnerFor(io: CtlIo, connectionHints: ConnectionHints): Runner {
+  return (load) => async (call) => (await (await load())(new CtlCall(call, io, connectionHints))) ?? 0;
 }
 
 export const bool = (name: string, usage: string, value = false): Flag => ({

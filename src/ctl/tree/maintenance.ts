@@ -1,7 +1,7 @@
 /** Definitions of the cluster maintenance commands. */
 import type { Command } from "../../lib/command-line/command.ts";
-import { leaveCommand } from "./beyond.ts";
 import { bool, int, type Runner, text } from "./build.ts";
+import { leaveCommand } from "./extensions.ts";
 
 const group = "Cluster maintenance commands";
 const cluster = bool("cluster", "use all endpoints from the cluster member list");
@@ -38,7 +38,7 @@ const indented = (lines: readonly string[]): string => lines.map((line) => `  ${
 
 export function maintenanceCommands(
   run: Runner,
-  { showsBeyond }: { readonly showsBeyond: boolean },
+  { showsExtensions }: { readonly showsExtensions: boolean },
 ): readonly Command[] {
   return [
     alarm(run),
@@ -50,8 +50,8 @@ export function maintenanceCommands(
       run: run(async () => (await import("../commands/defrag.ts")).defrag),
     },
     downgrade(run),
-    endpoint(run, showsBeyond),
-    member(run, { ...leaveCommand(run), isHidden: !showsBeyond }),
+    endpoint(run, showsExtensions),
+    member(run, { ...leaveCommand(run), isHidden: !showsExtensions }),
     {
       use: "move-leader <transferee-member-id>",
       short: "Transfers leadership to another etcd cluster member.",
@@ -61,7 +61,7 @@ export function maintenanceCommands(
     {
       use: "snapshot <subcommand>",
       short: "Manages etcd node snapshots",
-      example: indented(showsBeyond ? [...snapshotExample, ...fileExample] : snapshotExample),
+      example: indented(showsExtensions ? [...snapshotExample, ...fileExample] : snapshotExample),
       group,
       commands: [
         {
@@ -116,7 +116,7 @@ function downgrade(run: Runner): Command {
   };
 }
 
-function endpoint(run: Runner, showsBeyond: boolean): Command {
+function endpoint(run: Runner, showsExtensions: boolean): Command {
   return {
     use: "endpoint <subcommand>",
     short: "Endpoint related commands. Use `etcdctl endpoint --help` to see subcommands",
@@ -143,7 +143,7 @@ The items in the lists are endpoint, ID, version, db size, is leader, is learner
 `,
         run: run(async () => {
           const commands = await import("../commands/endpoint-status.ts");
-          return showsBeyond ? commands.endpointStatusWithBackup : commands.endpointStatus;
+          return showsExtensions ? commands.endpointStatusWithBackup : commands.endpointStatus;
         }),
       },
     ],

@@ -37,7 +37,11 @@ async function ctl(showsBeyond: boolean, ...args: string[]): Promise<string> {
     env: {},
     isTerminal: false,
   };
-  assert.equal(await runCtl([...args, "--endpoints", server!.url], io, { showsBeyond }), 0, output);
+  assert.equal(
+    await runCtl([...args, "--endpoints", server!.url], io, { showsExtensions: showsBeyond }),
+    0,
+    output,
+  );
   return output;
 }
 

@@ -8,9 +8,9 @@ export class Normalizer {
     return word.replaceAll(/\$LEASE(\d+)/g, (all, number: string) => this.#leases[Number(number) - 1] ?? all);
   }
 
-  normalize(text: string, place: string): string {
+  normalize(text: string, workDir: string): string {
     this.#learn(text);
-    let out = text.replaceAll(place, "$DIR");
+    let out = text.replaceAll(workDir, "$DIR");
     for (const [at, id] of this.#leases.entries()) {
       const number = BigInt(`0x${id}`);
       out = out.replaceAll(id, `lease${at + 1}`).replaceAll(String(number), `lease${at + 1}`);
@@ -45,14 +45,14 @@ function lineWithoutTimes(line: string): string {
   // An etclite extension flag.
   if (/^\s+--at-time\b/.test(line)) return dropped;
   if (/lookup .* no such host/.test(line)) return line.replaceAll(/ on [\d.]+:53/g, "");
-  if (/lease1/.test(line)) return withoutRest(line);
+  if (/lease1/.test(line)) return maskRemainingTtl(line);
   if (/^"TTL" : /.test(line)) return '"TTL" : <time>';
   if (/took/i.test(line)) return line.replaceAll(duration, "<time>");
   return line;
 }
 
 /** Masks a lease's remaining TTL. */
-function withoutRest(line: string): string {
+function maskRemainingTtl(line: string): string {
   return line.replace(/remaining\(\d+s\)/, "remaining(<time>)").replace(/"ttl":\d+/, '"ttl":<time>');
 }
 

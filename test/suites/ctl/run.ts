@@ -21,23 +21,26 @@ const { options, program, dir } = setUpSuite(
   --run REGEX     only scenarios whose name matches`,
 );
 
-interface Answer {
+interface StepResult {
   readonly stdout: string;
   readonly stderr: string;
   readonly status: number;
 }
 
-const theirs = { program: options.etcdctl ?? (await tool("etcdctl")), first: [] as string[] };
-const ours = { program: options.ctl ?? linkedAs("etcdctl"), first: [] as string[] };
+const reference = { program: options.etcdctl ?? (await tool("etcdctl")), first: [] as string[] };
+const subject = { program: options.ctl ?? linkedAs("etcdctl"), first: [] as string[] };
 const report = new Report({ filter: new RegExp(options.run) });
 const filter = new RegExp(options.run);
 const ports = { clientPort: await freePort(), peerPort: await freePort() };
 
 for (const scenario of scenarios.filter(({ name }) => filter.test(name))) {
-  const [wanted, got] = [await play(scenario, theirs, "theirs"), await play(scenario, ours, "ours")];
+  const [expected, actual] = [
+    await runScenario(scenario, reference, "theirs"),
+    await runScenario(scenario, subject, "ours"),
+  ];
   for (const [at, step] of scenario.steps.entries()) {
     const name = `${scenario.name}: ${lineOf(step)}`;
-    const difference = compare(wanted[at]!, got[at]!);
+    const difference = compare(expected[at]!, actual[at]!);
     if (difference === undefined) report.pass(name);
     else report.fail(name, difference);
   }
@@ -55,28 +58,28 @@ function lineOf(step: Step): string {
   return typeof step === "string" ? step : (step.name ?? step.args.join(" "));
 }
 
-type Side = typeof theirs;
+type Side = typeof reference;
 
-async function play(scenario: Scenario, side: Side, label: string): Promise<Answer[]> {
-  const place = join(dir, `${scenario.name.replaceAll(/\W+/g, "-")}-${label}`);
+async function runScenario(scenario: Scenario, side: Side, label: string): Promise<StepResult[]> {
+  const workDir = join(dir, `${scenario.name.replaceAll(/\W+/g, "-")}-${label}`);
   const process = await ServerProcess.ready({
     program,
-    dir: place,
+    dir: workDir,
     ...ports,
     // Password hashing is slow and is not under test here.
     flags: ["--bcrypt-cost=4"],
   });
   const normalizer = new Normalizer();
-  const answers: Answer[] = [];
+  const results: StepResult[] = [];
   try {
-    for (const step of scenario.steps) answers.push(await runStep(step, side, place, normalizer));
+    for (const step of scenario.steps) results.push(await runStep(step, side, workDir, normalizer));
   } finally {
     await process.kill();
   }
-  return answers;
+  return results;
 }
 
-async function runStep(step: Step, side: Side, place: string, normalizer: Normalizer): Promise<Answer> {
+async function runStep(step: Step, side: Side, workDir: string, normalizer: Normalizer): Promise<StepResult> {
   const {
     args,
     input,
@@ -85,12 +88,12 @@ async function runStep(step: Step, side: Side, place: string, normalizer: Normal
     limitMs,
   } = typeof step === "string" ? { args: step.split(" ") } : step;
   const endpoint = withoutEndpoint ? [] : [`--endpoints=127.0.0.1:${ports.clientPort}`];
-  const words = args.map((word) =>
-    normalizer.expand(word).replaceAll("$PORT", String(ports.clientPort)).replaceAll("$DIR", place),
+  const argv = args.map((word) =>
+    normalizer.expand(word).replaceAll("$PORT", String(ports.clientPort)).replaceAll("$DIR", workDir),
   );
   const result = await exec(
     side.program,
-    [...side.first, ...words.slice(0, 1), ...endpoint, ...words.slice(1)],
+    [...side.first, ...argv.slice(0, 1), ...endpoint, ...argv.slice(1)],
     {
       env: { ...cleanEnvironment(), ...env },
       timeoutMs: limitMs ?? 30_000,
@@ -98,8 +101,8 @@ async function runStep(step: Step, side: Side, place: string, normalizer: Normal
     },
   );
   return {
-    stdout: withoutOwnCommands(normalizer.normalize(result.bytes.toString("latin1"), place)),
-    stderr: withoutOwnCommands(normalizer.normalize(result.stderr, place)),
+    stdout: withoutOwnCommands(normalizer.normalize(result.bytes.toString("latin1"), workDir)),
+    stderr: withoutOwnCommands(normalizer.normalize(result.stderr, workDir)),
     status: limitMs === undefined ? result.status : 0,
   };
 }
@@ -109,12 +112,13 @@ function withoutOwnCommands(text: string): string {
   return text.replace(/\netclite extensions\n(?: {2}.*\n)+/, "").replace(/^\tls\n/m, "");
 }
 
-function compare(wanted: Answer, got: Answer): string | undefined {
-  const parts = (["stdout", "stderr", "status"] as const).filter((part) => wanted[part] !== got[part]);
+function compare(expected: StepResult, actual: StepResult): string | undefined {
+  const parts = (["stdout", "stderr", "status"] as const).filter((part) => expected[part] !== actual[part]);
   if (parts.length === 0) return undefined;
   return parts
     .map(
-      (part) => `${part}:\n  etcdctl ${JSON.stringify(wanted[part])}\n  etclite ${JSON.stringify(got[part])}`,
+      (part) =>
+        `${part}:\n  etcdctl ${JSON.stringify(expected[part])}\n  etclite ${JSON.stringify(actual[part])}`,
     )
     .join("\n");
 }

@@ -1,6 +1,6 @@
 /** The command lines to compare, grouped into scenarios that each share a server. */
 
-export interface Words {
+export interface StepOptions {
   readonly args: readonly string[];
   readonly name?: string;
   readonly input?: string;
@@ -12,7 +12,7 @@ export interface Words {
 }
 
 /** A space-separated command line, or one with options. */
-export type Step = string | Words;
+export type Step = string | StepOptions;
 
 export interface Scenario {
   readonly name: string;

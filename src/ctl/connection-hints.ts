@@ -8,7 +8,7 @@ import type { Diagnosis } from "./diagnose.ts";
 import type { CtlIo } from "./io.ts";
 
 /** Delay before the first hint, so that a server that is just starting causes none. */
-const patienceMs = 700;
+const hintDelayMs = 700;
 const firstRetryMs = 100;
 /** Timeout for the leader check. */
 const statusMs = 1_000;
@@ -17,96 +17,99 @@ const notLoggedIn =
   "authentication is enabled and no user was given: pass --user NAME with a non-empty password";
 
 /** The connection state of one client. */
-interface Connecting {
+interface ClientState {
   readonly options: ClientOptions;
   isConnected: boolean;
   readonly diagnoses: Map<string, Diagnosis>;
   readonly failures: Map<string, { readonly endpoint: Endpoint; readonly error: Error }>;
 }
 
-export class Trouble {
+export class ConnectionHints {
   readonly #io: CtlIo;
   /**
    * Whether commands fail as soon as waiting is pointless and print hints while they wait. False when invoked
    * as etcdctl.
    */
-  readonly speaksFirst: boolean;
-  readonly #clients: Connecting[] = [];
+  readonly isEager: boolean;
+  readonly #clients: ClientState[] = [];
   /** False once the command has received its response. */
   isWaiting = true;
   /** The error message of the most recent failed call. */
-  lastRefusal = "";
+  lastError = "";
   /** Hints already printed while waiting. */
-  readonly #told = new Set<string>();
+  readonly #printed = new Set<string>();
 
-  constructor(io: CtlIo, speaksFirst: boolean) {
+  constructor(io: CtlIo, isEager: boolean) {
     this.#io = io;
-    this.speaksFirst = speaksFirst;
+    this.isEager = isEager;
   }
 
   /**
    * Returns the client options that report connection attempts. The first connection is awaited for up to
    * `timeoutMs`.
    */
-  watch(options: ClientOptions, answerMs: number): Pick<ClientOptions, "onConnect" | "firstRetryMs"> {
-    const giveUpMs = performance.now() + answerMs;
-    const client: Connecting = { options, isConnected: false, diagnoses: new Map(), failures: new Map() };
+  watch(options: ClientOptions, timeoutMs: number): Pick<ClientOptions, "onConnect" | "firstRetryMs"> {
+    const deadlineMs = performance.now() + timeoutMs;
+    const client: ClientState = { options, isConnected: false, diagnoses: new Map(), failures: new Map() };
     this.#clients.push(client);
-    if (this.speaksFirst) setTimeout(() => void this.#tellWait(client), patienceMs).unref?.();
+    if (this.isEager) setTimeout(() => void this.#printWaitHints(client), hintDelayMs).unref?.();
     return {
-      firstRetryMs: this.speaksFirst ? firstRetryMs : undefined,
+      firstRetryMs: this.isEager ? firstRetryMs : undefined,
       onConnect: (endpoint, error) => {
         if (error === undefined) {
           client.isConnected = true;
           return false;
         }
         client.failures.set(endpoint.text, { endpoint, error });
-        if (!this.speaksFirst || client.isConnected) return false;
-        return performance.now() >= giveUpMs || this.#isLasting(client, endpoint, error);
+        if (!this.isEager || client.isConnected) return false;
+        return performance.now() >= deadlineMs || this.#isPermanent(client, endpoint, error);
       },
     };
   }
 
   /** Returns the hints for a command that failed with `message`. */
-  async sentences(message: string): Promise<readonly string[]> {
+  async hints(message: string): Promise<readonly string[]> {
     const found: string[] = [];
-    if (this.speaksFirst && /user name is empty/.test(this.lastRefusal + message)) found.push(notLoggedIn);
+    if (this.isEager && /user name is empty/.test(this.lastError + message)) found.push(notLoggedIn);
     const hasWaited = /deadline exceeded|canceled|timed out|no leader|unhealthy/.test(message);
     for (const client of this.#clients) {
       if (!client.isConnected)
-        found.push(...(await this.#faultsOf(client, hasWaited)).map(({ text }) => text));
+        found.push(...(await this.#diagnoseAll(client, hasWaited)).map(({ text }) => text));
     }
     if (found.length === 0 && hasWaited) {
       const connected = this.#clients.find(({ isConnected }) => isConnected);
-      const sentence = connected && (await noLeader(connected.options));
-      if (sentence !== undefined) found.push(sentence);
+      const hint = connected && (await noLeader(connected.options));
+      if (hint !== undefined) found.push(hint);
     }
     return [...new Set(found)];
   }
 
-  wasTold(sentence: string): boolean {
-    return this.#told.has(sentence);
+  wasPrinted(hint: string): boolean {
+    return this.#printed.has(hint);
   }
 
-  async #isLasting(client: Connecting, endpoint: Endpoint, error: Error): Promise<boolean> {
+  async #isPermanent(client: ClientState, endpoint: Endpoint, error: Error): Promise<boolean> {
     const { diagnose } = await import("./diagnose.ts");
     const diagnosis = await diagnose(endpoint, error, client.options.tls);
     client.diagnoses.set(endpoint.text, diagnosis);
-    return diagnosis.isLasting;
+    return diagnosis.isPermanent;
   }
 
   /**
    * Diagnoses each endpoint of a client that never connected. A silent endpoint counts only if the command
    * `hasWaited`, since it may have failed for another reason.
    */
-  async #faultsOf({ options, failures, diagnoses }: Connecting, hasWaited: boolean): Promise<Diagnosis[]> {
-    const { diagnose, silenceOf } = await import("./diagnose.ts");
+  async #diagnoseAll(
+    { options, failures, diagnoses }: ClientState,
+    hasWaited: boolean,
+  ): Promise<Diagnosis[]> {
+    const { diagnose, unresponsiveHint: silenceOf } = await import("./diagnose.ts");
     const { parseEndpoint } = await import("../client/endpoint.ts");
     const endpoints = [...new Set(options.endpoints)].filter((text) => hasWaited || failures.has(text));
     return Promise.all(
       endpoints.map(async (text) => {
         const failure = failures.get(text);
-        if (failure === undefined) return { text: silenceOf(parseEndpoint(text)), isLasting: false };
+        if (failure === undefined) return { text: silenceOf(parseEndpoint(text)), isPermanent: false };
         return diagnoses.get(text) ?? (await diagnose(failure.endpoint, failure.error, options.tls));
       }),
     );
@@ -116,14 +119,16 @@ export class Trouble {
    * Prints each hint once while the command waits. Permanent failures are skipped because they are reported
    * as errors shortly.
    */
-  async #tellWait(client: Connecting): Promise<void> {
+  async #printWaitHints(client: ClientState): Promise<void> {
     if (!this.isWaiting) return;
     const texts = client.isConnected
       ? [await noLeader(client.options)]
-      : (await this.#faultsOf(client, true)).map(({ text, isLasting }) => (isLasting ? undefined : text));
+      : (await this.#diagnoseAll(client, true)).map(({ text, isPermanent }) =>
+          isPermanent ? undefined : text,
+        );
     for (const text of texts) {
-      if (text === undefined || !this.isWaiting || this.#told.has(text)) continue;
-      this.#told.add(text);
+      if (text === undefined || !this.isWaiting || this.#printed.has(text)) continue;
+      this.#printed.add(text);
       this.#io.err(`waiting: ${text}\n`);
     }
   }
@@ -133,15 +138,15 @@ export class Trouble {
  * Returns a hint about a missing leader, or undefined if every responding member has one or none responds.
  */
 async function noLeader(options: ClientOptions): Promise<string | undefined> {
-  const leads = await Promise.all(options.endpoints.map((endpoint) => hasLeader(options, endpoint)));
-  const alone = options.endpoints.filter((_, at) => leads[at] === false);
-  if (alone.length === 0) return undefined;
-  if (leads.includes(true)) {
-    return `no leader at ${alone.join(" and ")}, although other members have one: list only those in --endpoints, and check the log`;
+  const leaderStates = await Promise.all(options.endpoints.map((endpoint) => hasLeader(options, endpoint)));
+  const leaderless = options.endpoints.filter((_, at) => leaderStates[at] === false);
+  if (leaderless.length === 0) return undefined;
+  if (leaderStates.includes(true)) {
+    return `no leader at ${leaderless.join(" and ")}, although other members have one: list only those in --endpoints, and check the log`;
   }
   const isLoggingIn = options.user !== undefined || options.token !== undefined;
   return (
-    `${alone[0]} responds, but the cluster has no leader: a majority of members must be running and able to reach each other. ` +
+    `${leaderless[0]} responds, but the cluster has no leader: a majority of members must be running and able to reach each other. ` +
     (isLoggingIn
       ? "Authentication is unavailable until then. The members' logs show which peers are unreachable"
       : "Run `etclite ctl top` to see which are up")
@@ -157,8 +162,8 @@ async function hasLeader(options: ClientOptions, endpoint: string): Promise<bool
   const { status } = await import("../client/methods/maintenance.ts");
   const { errors } = await import("../errors/table.ts");
   const { GrpcCode } = await import("../errors/etcd-error.ts");
-  const answered = new AbortController();
-  let refusal: string | undefined;
+  const responded = new AbortController();
+  let rejection: string | undefined;
   const client = new Client({
     ...options,
     endpoints: [endpoint],
@@ -166,15 +171,15 @@ async function hasLeader(options: ClientOptions, endpoint: string): Promise<bool
     token: undefined,
     onConnect: undefined,
     onFailedAttempt: ({ error, peer }) => {
-      if (peer !== undefined && error.code !== GrpcCode.deadlineExceeded) refusal = error.message;
-      answered.abort();
+      if (peer !== undefined && error.code !== GrpcCode.deadlineExceeded) rejection = error.message;
+      responded.abort();
     },
   });
   try {
-    const limits = { timeoutMs: statusMs, signal: answered.signal, requireLeader: true };
+    const limits = { timeoutMs: statusMs, signal: responded.signal, requireLeader: true };
     return (await client.unary(status, {}, limits)).leader !== 0n;
   } catch {
-    return refusal === undefined ? undefined : refusal !== errors.noLeader.text;
+    return rejection === undefined ? undefined : rejection !== errors.noLeader.text;
   } finally {
     client.close();
   }

@@ -78,7 +78,7 @@ describe("a command that cannot connect", () => {
   }
 
   /** Returns the error of a `get`. The deadline is long, so the command must fail without waiting for it. */
-  async function said(address: string, ...flags: string[]): Promise<string> {
+  async function errorOf(address: string, ...flags: string[]): Promise<string> {
     const { status, err } = await ctl(["get", "a", "--endpoints", address, "--command-timeout=5m", ...flags]);
     assert.equal(status, 1);
     assert.match(err, /^Error: .*\n$/);
@@ -89,13 +89,13 @@ describe("a command that cannot connect", () => {
 
   it("reports a TLS and plaintext mismatch", async () => {
     await withTls(here, async (address) => {
-      assert.match(await said(address), /requires TLS: use --endpoints https:/);
+      assert.match(await errorOf(address), /requires TLS: use --endpoints https:/);
     });
     const plain = await TestServer.start();
     try {
       const address = `127.0.0.1:${plain.port}`;
-      assert.match(await said(`https://${address}`), /does not use TLS/);
-      assert.match(await said(address, ca()), /does not use TLS/);
+      assert.match(await errorOf(`https://${address}`), /does not use TLS/);
+      assert.match(await errorOf(address, ca()), /does not use TLS/);
     } finally {
       await plain.stop();
     }
@@ -113,18 +113,20 @@ describe("a command that cannot connect", () => {
         / is valid for a\.example, 10\.9\.8\.7, not for 127\.0\.0\.1/,
       ],
     ];
-    for (const [spec, wanted] of cases) {
-      await withTls(spec, async (address) => assert.match(await said(`https://${address}`, ca()), wanted));
+    for (const [spec, expected] of cases) {
+      await withTls(spec, async (address) =>
+        assert.match(await errorOf(`https://${address}`, ca()), expected),
+      );
     }
     await withTls(here, async (address) => {
       const secure = `https://${address}`;
       assert.match(
-        await said(secure),
+        await errorOf(secure),
         /signed by "test authority", which this host does not trust: .*--cacert/,
       );
       const other = `--cacert=${join(dir, "stranger.crt")}`;
       assert.match(
-        await said(secure, other),
+        await errorOf(secure, other),
         /signed by "test authority", which is not in the --cacert file/,
       );
     });
@@ -143,9 +145,9 @@ describe("a command that cannot connect", () => {
       here,
       async (address) => {
         const secure = `https://${address}`;
-        assert.match(await said(secure, ca()), /requires a client certificate: .*--cert FILE --key FILE$/);
-        assert.match(await said(secure, ca(), ...old), /^the --cert certificate expired on .* 3 days ago/);
-        assert.match(await said(secure, ca(), ...foreign), /rejected the --cert certificate/);
+        assert.match(await errorOf(secure, ca()), /requires a client certificate: .*--cert FILE --key FILE$/);
+        assert.match(await errorOf(secure, ca(), ...old), /^the --cert certificate expired on .* 3 days ago/);
+        assert.match(await errorOf(secure, ca(), ...foreign), /rejected the --cert certificate/);
       },
       asks,
     );
@@ -157,7 +159,7 @@ describe("a command that cannot connect", () => {
       here,
       async (address) =>
         assert.match(
-          await said(`https://${address}`, ca(), cert!, key!),
+          await errorOf(`https://${address}`, ca(), cert!, key!),
           /rejected the --cert certificate.* not revoked \(--client-crl-file\)\? See the server's log$/,
         ),
       { ...asks, crlFile },
@@ -178,10 +180,10 @@ describe("a command that cannot connect", () => {
       [[`--cacert=${empty}`], /^Error: no certificates of authorities in .*empty\.crt\n$/],
       [[`--cacert=${join(dir, "none.crt")}`], /^Error: open .*none\.crt: no such file or directory\n$/],
     ];
-    for (const [flags, wanted] of cases) {
+    for (const [flags, expected] of cases) {
       const { status, err } = await ctl(["get", "a", "--endpoints", "https://127.0.0.1:1", ...flags]);
       assert.equal(status, 128);
-      assert.match(err, wanted);
+      assert.match(err, expected);
     }
   });
 
@@ -204,7 +206,10 @@ describe("a command that cannot connect", () => {
   });
 
   it("explains the endpoint list syntax", async () => {
-    assert.match(await said("127.0.0.1:1 127.0.0.1:2"), /contains a space: separate endpoints with commas$/);
+    assert.match(
+      await errorOf("127.0.0.1:1 127.0.0.1:2"),
+      /contains a space: separate endpoints with commas$/,
+    );
   });
 
   it("waits for a server that may be starting and prints a hint", async () => {
@@ -213,16 +218,16 @@ describe("a command that cannot connect", () => {
     const { port } = listener.address() as { port: number };
     await new Promise((resolve) => listener.close(resolve));
     const get = ["get", "a", "--endpoints", `127.0.0.1:${port}`, "--command-timeout=1500ms"];
-    const nobody = `nothing listens on 127.0.0.1:${port}: is the server running, and is this its client port? If it is waiting for its peers, its log says so`;
-    assert.deepEqual(await ctl(get), { status: 1, out: "", err: `waiting: ${nobody}\nError: ${nobody}\n` });
+    const hint = `nothing listens on 127.0.0.1:${port}: is the server running, and is this its client port? If it is waiting for its peers, its log says so`;
+    assert.deepEqual(await ctl(get), { status: 1, out: "", err: `waiting: ${hint}\nError: ${hint}\n` });
     // etcdctl applies no timeout to this command.
     const list = await ctl(["lease", "list", "--endpoints", `127.0.0.1:${port}`, "--command-timeout=500ms"]);
-    assert.deepEqual([list.status, list.err.split("\n").at(-2)], [2, `Error: ${nobody}`]);
+    assert.deepEqual([list.status, list.err.split("\n").at(-2)], [2, `Error: ${hint}`]);
     const named = await ctl(get, { isNamed: true });
     const lines = named.err.trimEnd().split("\n");
     assert.equal(named.status, 1);
     assert.match(lines[0]!, /"msg":"retrying of unary invoker failed"/);
-    assert.deepEqual(lines.slice(1), ["Error: context deadline exceeded", `etclite: ${nobody}`]);
+    assert.deepEqual(lines.slice(1), ["Error: context deadline exceeded", `etclite: ${hint}`]);
   });
 
   it("reports an invalid endpoint", async () => {
@@ -247,8 +252,8 @@ describe("a command that cannot connect", () => {
   });
 
   it("reports missing credentials, except when invoked as etcdctl", async () => {
-    const refuse: GrpcHandler = { kind: "single", onRequest: (call) => call.fail(errors.userEmpty()) };
-    const server = await TestServer.start({ routes: new Map([["/etcdserverpb.KV/Range", refuse]]) });
+    const reject: GrpcHandler = { kind: "single", onRequest: (call) => call.fail(errors.userEmpty()) };
+    const server = await TestServer.start({ routes: new Map([["/etcdserverpb.KV/Range", reject]]) });
     try {
       const flags = ["--endpoints", `127.0.0.1:${server.port}`];
       const advice = /^authentication is enabled and no user was given: pass --user NAME /m;
@@ -277,11 +282,11 @@ describe("a command that cannot connect", () => {
       const { status: ended, err } = await ctl(get);
       assert.equal(ended, 1);
       assert.match(err, /^Error: 127\.0\.0\.1:\d+ responds, but the cluster has no leader: /m);
-      const [alone, led] = [`127.0.0.1:${server.port}`, `127.0.0.1:${other.port}`];
-      const both = await ctl(["get", "a", "--endpoints", `${led},${alone}`, "--command-timeout=1s"]);
+      const [leaderless, led] = [`127.0.0.1:${server.port}`, `127.0.0.1:${other.port}`];
+      const both = await ctl(["get", "a", "--endpoints", `${led},${leaderless}`, "--command-timeout=1s"]);
       assert.match(
         both.err,
-        new RegExp(`^Error: no leader at ${alone}, although other members have one: `, "m"),
+        new RegExp(`^Error: no leader at ${leaderless}, although other members have one: `, "m"),
       );
     } finally {
       await server.stop();

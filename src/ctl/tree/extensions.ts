@@ -14,7 +14,7 @@ export const leaveCommand = (run: Runner): Command => ({
   run: run(async () => (await import("../commands/member-leave.ts")).leave),
 });
 
-export function beyondCommands(run: Runner): readonly Command[] {
+export function extensionCommands(run: Runner): readonly Command[] {
   return [
     {
       use: "context [name]",

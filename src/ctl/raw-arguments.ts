@@ -9,11 +9,11 @@ import { wordOf } from "./words.ts";
  * `words` are the trailing arguments as the runtime decoded them. Returns undefined if bytes may have been
  * lost and cannot be recovered, which is possible only on Linux.
  */
-export function givenWords(
+export function rawArguments(
   words: readonly string[],
   path = "/proc/self/cmdline",
 ): readonly string[] | undefined {
-  if (!words.some((word) => word.includes("\ufffd"))) return words;
+  if (!words.some((arg) => arg.includes("\ufffd"))) return words;
   let commandLine: string;
   try {
     commandLine = readFileSync(path, "latin1");
@@ -22,8 +22,8 @@ export function givenWords(
   }
   // Each argument is terminated by a NUL byte.
   const all = commandLine.split("\0").slice(0, -1);
-  const given = all.slice(-words.length).map((word) => Buffer.from(word, "latin1"));
-  return words.every((word, at) => given[at]?.toString() === word) ? given.map(wordOf) : undefined;
+  const given = all.slice(-words.length).map((arg) => Buffer.from(arg, "latin1"));
+  return words.every((arg, at) => given[at]?.toString() === arg) ? given.map(wordOf) : undefined;
 }
 
 export const lostBytes =
