@@ -1,9 +1,10 @@
 /**
- * Makes the executable: `npm run compile`, or `bun compile.ts [--target bun-linux-arm64] [--outfile PATH]`. The same
- * sources and the same file name of the executable give the same bytes. Archives for all platforms: `npm run release`.
+ * Builds the executable: `npm run compile`, or `bun compile.ts [--target bun-linux-arm64] [--outfile PATH]`.
+ * The output is reproducible for the same sources and output file name. For archives of all platforms, use
+ * `npm run release`.
  *
- * The program is src/cmd/main.ts with all that it imports. A worker is a program of its own, so each file that talks to
- * `parentPort` is a further entry point; `runtime/start-worker.ts` finds it under its path in src/.
+ * The main entry point is src/cmd/main.ts. Each worker, identified by its import of `parentPort`, is an
+ * additional entry point, which `runtime/start-worker.ts` locates by its path in src/.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync } from "node:fs";
@@ -18,9 +19,9 @@ const { values } = parseArgs({
   options: {
     target: { type: "string" },
     outfile: { type: "string" },
-    /** Says, as JSON, which files are inside. */
+    /** Writes the list of bundled files as JSON. */
     metafile: { type: "string" },
-    /** For measuring: leaves the step out. */
+    /** These disable one optimization each, for benchmarking. */
     "no-bytecode": { type: "boolean", default: false },
     "no-minify": { type: "boolean", default: false },
     "no-splitting": { type: "boolean", default: false },
@@ -58,11 +59,11 @@ function buildArguments(): string[] {
     ...(values.target === undefined ? [] : ["--target", values.target]),
     ...(values.metafile === undefined ? [] : [`--metafile=${resolve(values.metafile)}`]),
     ...(values["no-minify"] ? [] : ["--minify"]),
-    // Bytecode alone would make it CommonJS, whose import.meta.url is the source file on the machine that built it.
+    // Bytecode defaults to CommonJS, where import.meta.url would be the source path on the build host.
     ...(values["no-bytecode"] ? [] : ["--bytecode", "--format=esm"]),
-    // Without it all of the programs is one module, and each start reads what only another one needs.
+    // Without splitting, all subcommands form one module and every start loads code that it does not need.
     ...(values["no-splitting"] ? [] : ["--splitting"]),
-    // The program is a server in somebody's folder: what lies there is not for it to obey.
+    // The server must not pick up .env or bunfig.toml from its working directory.
     "--no-compile-autoload-dotenv",
     "--no-compile-autoload-bunfig",
     ...(sha === undefined ? [] : ["--define", `ETCLITE_GIT_SHA=${JSON.stringify(sha)}`]),

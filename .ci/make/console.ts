@@ -1,6 +1,6 @@
 /**
- * Makes src/gen/console-assets.ts, the console as the server serves it, from src/console: `npm run console`. The outcome is
- * in the repository, so that the server runs from source on any runtime; a test says when it is out of date.
+ * Bundles src/console into src/gen/console-assets.ts (`npm run console`). The output is committed so that the
+ * server runs from source on any runtime; a test fails when it is out of date.
  */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -20,7 +20,7 @@ const build = spawnSync(
     "build",
     "--target=browser",
     "--minify",
-    // What `import()` names becomes a file of its own, which browsers load when it is needed.
+    // Each dynamic `import()` becomes a separate file that browsers load on demand.
     "--splitting",
     "--entry-naming=[name].[ext]",
     "--chunk-naming=[name].[ext]",

@@ -1,7 +1,7 @@
 /**
- * Writes src/gen/tables: the messages of the generated code as tables (src/codec/message-table.ts), and src/gen/plain: the
- * types of the same messages as plain objects with the names of the .proto files. The second half of `npm run gen`; a test
- * says when it was forgotten.
+ * Generates src/gen/tables, which describes the protobuf messages as tables (src/codec/message-table.ts), and
+ * src/gen/plain, which types them as plain objects with their .proto field names. This is the second step of
+ * `npm run gen`; a test fails when the output is out of date.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -33,7 +33,7 @@ const files: readonly DescFile[] = [
   file_v3lockpb_v3lock,
 ];
 
-/** protobuf's numbers of the scalar types that etcd's messages have. */
+/** The scalar types that etcd's messages use, by protobuf type number. */
 const scalarNames: Readonly<Record<number, string>> = {
   3: "int64",
   4: "uint64",
@@ -45,7 +45,7 @@ const scalarNames: Readonly<Record<number, string>> = {
 
 type Named = DescMessage | DescEnum;
 
-/** What a plain object has for them. */
+/** The TypeScript type of each scalar in a plain object. */
 const plainTypes: Readonly<Record<string, string>> = {
   int64: "bigint",
   uint64: "bigint",
@@ -55,14 +55,17 @@ const plainTypes: Readonly<Record<string, string>> = {
   uint32: "number",
 };
 
-/** "etcdserverpb/rpc": the file of that name in proto/, in src/gen (with `_pb.ts`) and among the tables (with `.ts`). */
+/**
+ * A name such as "etcdserverpb/rpc", which is the file's path in proto/, in src/gen (plus `_pb.ts`) and among
+ * the tables (plus `.ts`).
+ */
 const nameOf = (file: DescFile): string => file.name;
-/** `Compare_CompareResult`, as the generated code names it. */
+/** The name in the generated code, such as `Compare_CompareResult`. */
 const shapeName = (desc: Named): string =>
   desc.typeName.slice(desc.file.proto.package.length + 1).replaceAll(".", "_");
 const tableName = (desc: Named): string => `${shapeName(desc)}Schema`;
 
-/** Path and text of each file of tables and of types. */
+/** Returns the contents of all generated table and type files, by path. */
 export function tableFiles(): Map<string, string> {
   return new Map(
     files.flatMap((file) => [
@@ -107,7 +110,7 @@ const withNested = (message: DescMessage): DescMessage[] => [
   ...message.nestedMessages.flatMap(withNested),
 ];
 
-/** What one file names of another. */
+/** Returns the import clauses for the types that `file` uses from other files. */
 function importsOf(
   file: DescFile,
   messages: readonly DescMessage[],
@@ -128,7 +131,7 @@ function importsOf(
 function enumText(desc: DescEnum): string {
   const name = shapeName(desc);
   const numbers = desc.values.map((value) => `${value.name}: ${value.number}`).join(", ");
-  // The generated code leaves out a prefix that all the names have.
+  // The generated code strips a prefix that all value names share.
   const short = desc.values.map((value) => `${value.localName}: ${value.number}`).join(", ");
   return `export const ${name}: typeof pb.${name} = { ${short} };
 export type ${name} = pb.${name};

@@ -1,8 +1,14 @@
-/** The compiler writes the types of all modules. Those that a user of the package can come to are a tenth of them. */
+/**
+ * Prunes the declaration files. The compiler emits them for all modules, but only about a tenth are reachable
+ * from the package's API.
+ */
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-/** Removes all files in `dir` but `entries` and what they import. Throws when they import another package. */
+/**
+ * Removes all files in `dir` except `entries` and their transitive imports.
+ * @throws Error if they import another package.
+ */
 export function keepReachable(dir: string, entries: readonly string[]): void {
   const kept = new Set<string>();
   const waiting = entries.map((path) => join(dir, path));
@@ -26,5 +32,5 @@ function importsOf(file: string): string[] {
   return [...text.matchAll(/\b(?:from|import)\s*\(?\s*"([^"]+)"/g)].map(([, specifier]) => specifier!);
 }
 
-/** The compiler leaves the sources' endings in the types that it writes. */
+/** The compiler keeps the `.ts` extensions in the imports of declaration files. */
 const typesOf = (path: string): string => path.replace(/(?:\.d)?\.ts$/, ".d.ts");

@@ -1,6 +1,7 @@
 /**
- * Makes dist/npm, what the npm package is: JavaScript bundled to a few modules, with the packages that it uses inside, so that
- * `npx etclite` fetches one package and opens few files; and the types. Part of `npm pack`.
+ * Builds dist/npm, the contents of the npm package, as part of `npm pack`: the type declarations and a few
+ * JavaScript bundles. Dependencies are inlined so that `npx etclite` downloads one package and opens few
+ * files.
  */
 import { spawnSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
@@ -31,9 +32,9 @@ run(
   "--root=src",
   `--outdir=${out}`,
   `--metafile=${metafile}`,
-  // A worker is found under its path in src/, from a folder beside it: see runtime/start-worker.ts.
+  // Workers are located by their path in src/, relative to a sibling directory; see runtime/start-worker.ts.
   "--chunk-naming=chunks/[name]-[hash].js",
-  // Lines stay lines: when nobody catches an error, Node prints the whole line that threw it.
+  // Keep line breaks, because Node prints the entire source line of an uncaught error.
   "--minify-syntax",
   "--external=bun:*",
   ...(sha.status === 0 ? ["--define", `ETCLITE_GIT_SHA=${JSON.stringify(sha.stdout.trim())}`] : []),

@@ -1,4 +1,4 @@
-/** The `ar` files that Debian packages are: a line of 60 characters before each part. */
+/** The `ar` format used by Debian packages. Each member is preceded by a 60-byte header. */
 
 const magic = "!<arch>\n";
 const headerBytes = 60;
@@ -14,7 +14,10 @@ export function writeAr(parts: ReadonlyMap<string, Uint8Array>, date: Date): Buf
   return Buffer.concat(written);
 }
 
-/** The parts by their names. Throws if it is no such file. */
+/**
+ * Returns the archive's members by name.
+ * @throws Error if it is not a valid ar file.
+ */
 export function readAr(bytes: Buffer): Map<string, Buffer> {
   if (bytes.toString("latin1", 0, magic.length) !== magic) throw new Error("not an ar file");
   const parts = new Map<string, Buffer>();

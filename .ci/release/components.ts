@@ -1,4 +1,4 @@
-/** What an executable is made of besides our own sources: the npm packages in it, and Bun with what Bun is made of. */
+/** The third-party components of an executable: the bundled npm packages, Bun, and Bun's own libraries. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "./paths.ts";
@@ -6,12 +6,12 @@ import { root } from "./paths.ts";
 export interface Component {
   readonly name: string;
   readonly version: string;
-  /** An SPDX expression, or words where there is none. */
+  /** An SPDX expression, or free text if there is none. */
   readonly licence: string;
-  /** The text that its licence asks to be handed on. */
+  /** The licence text that must be redistributed. */
   readonly text: string;
   readonly purl: string;
-  /** Base64 of the package's SHA-512, where the lock file has it. */
+  /** The package's SHA-512 in base64, if the lock file has it. */
   readonly sha512?: string;
 }
 
@@ -19,7 +19,7 @@ interface LockFile {
   readonly packages: Readonly<Record<string, { readonly integrity?: string }>>;
 }
 
-/** The npm packages that the bundler put into the executable, by the metafile that it wrote. */
+/** Lists the npm packages in the executable, according to the bundler's metafile. */
 export function bundledPackages(metafile: string): Component[] {
   const { inputs } = JSON.parse(readFileSync(metafile, "utf8")) as { inputs: Record<string, unknown> };
   const lock = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")) as LockFile;
@@ -54,7 +54,7 @@ function licenceText(dir: string): string {
   return wanted.map((name) => readFileSync(join(dir, name), "utf8").trim()).join("\n\n");
 }
 
-/** Libraries that are linked into Bun, with their licences, as Bun's own list names them. */
+/** The libraries linked into Bun and their licences, from Bun's own list. */
 const inBun: readonly (readonly [string, string])[] = [
   ["JavaScriptCore and parts of WebKit", "LGPL-2.0-or-later, BSD-2-Clause"],
   ["BoringSSL", "Apache-2.0, ISC, OpenSSL"],
@@ -83,7 +83,7 @@ const inBun: readonly (readonly [string, string])[] = [
   ["acorn, browserify's packages for Node's modules", "MIT"],
 ];
 
-/** Bun, which every executable carries. */
+/** Describes Bun, which is embedded in every executable. */
 export function bun(): Component {
   const { version } = JSON.parse(readFileSync(join(root, "node_modules/bun/package.json"), "utf8")) as {
     version: string;

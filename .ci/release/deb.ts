@@ -1,8 +1,8 @@
 /**
- * Packages for Debian and Ubuntu: an `ar` file with two tar files in it, one with what to install, one with what dpkg has
- * to know (deb(5)). The service is set up as Debian's own packages do it.
+ * Builds packages for Debian and Ubuntu: an `ar` archive with one tar file of contents and one of dpkg
+ * metadata (see deb(5)). The service is set up the way Debian's own packages do it.
  *
- * The server's data is nobody's to remove but the user's: it stays even when the package is purged.
+ * Only the user may delete the server's data, so it is kept even when the package is purged.
  */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -16,7 +16,7 @@ import type { Version } from "./version.ts";
 
 const documents = "usr/share/doc/etclite";
 
-/** `unpacked` is the archive of a release for this processor. */
+/** `unpacked` holds the contents of the release archive for this architecture. */
 export function makeDeb(
   version: Version,
   architecture: Architecture,
@@ -49,7 +49,7 @@ function contents(unpacked: ReadonlyMap<string, Entry>): Entry[] {
   return entries;
 }
 
-/** The unit of the archives, without what it says on installing it by hand. */
+/** Adapts the archive's systemd unit: drops the manual installation notes and uses /usr/bin. */
 function unit(data: Uint8Array): string {
   const text = Buffer.from(data).toString();
   return text.slice(text.indexOf("[Unit]")).replace("/usr/local/bin/", "/usr/bin/");
@@ -81,7 +81,7 @@ function control(version: Version, architecture: Architecture, installed: readon
 }
 
 const description = (version: Version, architecture: Architecture, kibibytes: number): string =>
-  // A version with a tilde is older than one without, as a release candidate is older than the release.
+  // A tilde sorts before everything, which makes a release candidate older than the release.
   `Package: etclite
 Version: ${version.name.replace("-", "~")}
 Architecture: ${architecture}

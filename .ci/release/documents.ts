@@ -1,4 +1,4 @@
-/** What an archive says about what is inside: the licences, and a bill of materials (CycloneDX). */
+/** Generates an archive's licence notices and its CycloneDX software bill of materials. */
 import { createHash } from "node:crypto";
 import type { Component } from "./components.ts";
 import type { Version } from "./version.ts";
@@ -45,7 +45,7 @@ export function billOfMaterials(version: Version, target: string, components: re
   )}\n`;
 }
 
-/** A UUID of version 8, whose bits are one's own choice: the same for the same build. */
+/** Formats a version 8 (custom) UUID, so that the same build always gets the same one. */
 function uuid(hex: string): string {
   const digits = `${hex.slice(0, 12)}8${hex.slice(13, 16)}8${hex.slice(17, 32)}`;
   return digits.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, "$1-$2-$3-$4-$5");

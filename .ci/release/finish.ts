@@ -1,4 +1,4 @@
-/** What a release has besides its archives: notes, the sums of all the files, and a signature. */
+/** Adds the release notes, checksums and signature to a release. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { notesName, releaseNotes } from "./notes.ts";
@@ -8,11 +8,14 @@ import { writeSums } from "./sums.ts";
 
 const text = (path: string): string => readFileSync(join(root, path), "utf8");
 
-/** The notes of a version by the documents as they are. Throws if these lack something. */
+/**
+ * Builds the release notes from the current documentation.
+ * @throws Error if the documentation does not cover `version`.
+ */
 export const notesOf = (version: string, key: SigningKey | undefined): string =>
   releaseNotes({ version, changelog: text("CHANGELOG.md"), upgrading: text("docs/upgrading.md"), key });
 
-/** To be called when everything else is in the folder. */
+/** Must be called after all other files are in `dir`. */
 export function finishRelease(dir: string, notes: string, key: SigningKey | undefined): void {
   writeFileSync(join(dir, notesName), notes);
   if (key) writeSigners(dir, key);

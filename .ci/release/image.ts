@@ -1,9 +1,10 @@
 /**
- * Container images, written without a container engine: a layer with the C library, one with the program, and the JSON
- * that binds them (https://github.com/opencontainers/image-spec). All lies in tar files, for all processors together and
- * for each alone; `docker load` takes the latter.
+ * Builds container images without a container engine: a layer with the C library, a layer with the binary,
+ * and the JSON metadata (https://github.com/opencontainers/image-spec). The output is a multi-architecture
+ * tar file and one tar file per architecture; `docker load` accepts the latter.
  *
- * What people wrote for etcd's image goes on working: the program's path, no entry point, data in the working folder.
+ * The image is compatible with configurations written for etcd's: same binary path, no entry point, and data
+ * in the working directory.
  */
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
@@ -15,18 +16,18 @@ import type { Version } from "./version.ts";
 
 const ociType = (name: string): string => `application/vnd.oci.image.${name}`;
 const home = "/var/lib/etcd";
-/** Not root, and the number that images of this kind use; any other works too. */
+/** The conventional non-root UID for minimal images. Any other UID works too. */
 const user = 65532;
 const second = 1e9;
 
-/** How one part of an image names another. */
+/** An OCI content descriptor, by which one part of an image references another. */
 interface Descriptor {
   readonly mediaType: string;
   readonly digest: string;
   readonly size: number;
 }
 
-/** An image for one processor: its parts by their digests. */
+/** An image for one architecture, with its blobs keyed by digest. */
 export interface Image {
   readonly architecture: Architecture;
   readonly manifest: Descriptor;
@@ -46,7 +47,7 @@ class Blobs extends Map<string, Buffer> {
 
 const digestOf = (bytes: Uint8Array): string => `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
 
-/** `unpacked` is the archive of a release for this processor. */
+/** `unpacked` holds the contents of the release archive for this architecture. */
 export async function makeImage(
   version: Version,
   architecture: Architecture,
@@ -77,7 +78,7 @@ export async function makeImage(
   return { architecture, manifest, config, layers, blobs };
 }
 
-/** What a system without a shell still needs: names of users, where names of hosts are looked up, and a place for files. */
+/** The minimal system files: users and groups, name resolution settings, the OS release and /tmp. */
 function system(): Entry[] {
   return [
     file("etc/passwd", `root:x:0:0::/root:/sbin/nologin\netcd:x:${user}:${user}::${home}:/sbin/nologin\n`),
@@ -99,7 +100,8 @@ function program(unpacked: ReadonlyMap<string, Entry>): Entry[] {
     from("etcd", "usr/local/bin/etcd"),
     ...["etclite", "etcdctl", "etcdutl"].map((name) => link(`usr/local/bin/${name}`, "etcd")),
     ...documents.map((name) => from(name, `usr/share/doc/etclite/${name}`)),
-    // Where people who use etcd's image put its data. A new volume takes over the mode, so any user can write there.
+    // Data directories commonly used with etcd's image. A new volume inherits the mode, so any user can write
+    // to it.
     ...["var/lib/etcd", "var/etcd", "etcd", "etcd-data", "data"].map((path) => dir(path, 0o1777)),
   ];
 }
@@ -108,14 +110,14 @@ function settings(version: Version): object {
   return {
     User: `${user}:${user}`,
     ExposedPorts: { "2379/tcp": {}, "2380/tcp": {} },
-    // No ETCD_* variables and no flags: etcd refuses to start when a setting comes both ways, so each that the image made
-    // would break somebody's command or environment.
+    // No ETCD_* variables and no flags: etcd fails to start if a setting is given both ways, so any default
+    // set here would break some user's command or environment.
     Env: ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],
     Cmd: ["/usr/local/bin/etcd"],
     Volumes: { [home]: {} },
     WorkingDir: home,
     StopSignal: "SIGTERM",
-    // The specification leaves this name to Docker, which reads it in images of this kind too.
+    // The OCI specification reserves this field for Docker, which also honors it in OCI images.
     Healthcheck: {
       Test: ["CMD", "/usr/local/bin/etcdctl", "endpoint", "health"],
       Interval: 30 * second,
@@ -133,7 +135,7 @@ function settings(version: Version): object {
   };
 }
 
-/** Writes the tar files into `into`; returns their names. */
+/** Writes the image tar files to `into` and returns their names. */
 export function writeImages(into: string, version: Version, images: readonly Image[]): string[] {
   const name = `etclite-v${version.name}-image`;
   const written = images.map((image) => {
@@ -184,7 +186,7 @@ function writeLayout(
   return writeTar(entries, version.date);
 }
 
-/** What `docker load` reads; it is for one processor. */
+/** The manifest that `docker load` reads. It describes a single architecture. */
 function dockerManifest(version: Version, { config, layers }: Image): Entry {
   const image = {
     Config: blobPath(config.digest),

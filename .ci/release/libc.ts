@@ -1,9 +1,9 @@
 /**
- * The C library that the program needs in an image: the files of Debian's package libc6, pinned by their checksums.
+ * The C library for the container image, taken from Debian's libc6 package and pinned by checksum.
  *
- * Bun's executables for glibc want nothing else, and glibc looks names up as people are used to; its musl ones want a
- * C++ library too. For a newer package change what is pinned here: `apt-get download --print-uris libc6` on a Debian 13
- * prints name and checksum.
+ * Bun's glibc executables need no other library, and glibc resolves names the way users expect; its musl
+ * executables also need a C++ library. To update the pin, run `apt-get download --print-uris libc6` on Debian
+ * 13, which prints the file name and checksum.
  */
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ import { readAr } from "./ar.ts";
 import { root } from "./paths.ts";
 import { type Entry, file, link, readTar } from "./tar.ts";
 
-/** A processor by Debian's name, which is Go's too. */
+/** A CPU architecture, as named by both Debian and Go. */
 export type Architecture = "amd64" | "arm64";
 
 const version = "2.41-12+deb13u6";
@@ -21,7 +21,7 @@ const sha256: Readonly<Record<Architecture, string>> = {
   amd64: "e9bb3497fa0def62266ef6300d07ce830ef52d52922352723417d3719ef87f0e",
   arm64: "ebcfd639bfc151e63d4826ea573aebc2a1cda2e0558b544fe712ea0fbd58ac30",
 };
-/** Debian's mirrors have the newest versions only, its archive of snapshots has all. */
+/** Debian's mirrors carry only the latest versions; the snapshot archive has all of them. */
 const sources = [
   "http://deb.debian.org/debian-security/pool/updates/main/g/glibc",
   "http://deb.debian.org/debian/pool/main/g/glibc",
@@ -29,7 +29,10 @@ const sources = [
 ];
 const wanted = /^usr\/lib\/[^/]+\/(ld-linux[^/]*|lib(c|dl|m|pthread)\.so\.\d)$/;
 
-/** The library's files, its licence, and Debian's note that it is there, by which scanners for weak points find it. */
+/**
+ * Returns the library's files, its licence, and the dpkg status entry by which vulnerability scanners detect
+ * it.
+ */
 export async function libc(architecture: Architecture): Promise<Entry[]> {
   const parts = readAr(await fetched(`libc6_${version}_${architecture}.deb`, sha256[architecture]));
   const data = await tarOf(parts, "data.tar.xz");
@@ -39,7 +42,7 @@ export async function libc(architecture: Architecture): Promise<Entry[]> {
   const loader = files.find(({ path }) => path.includes("/ld-linux"));
   if (!control || !copyright || !loader)
     throw new Error(`libc6 for ${architecture} lacks what an image needs`);
-  // The folder that programs name: /lib64 on x86-64, /lib on arm64.
+  // The loader directory that executables refer to: /lib64 on x86-64 and /lib on arm64.
   const lib = architecture === "amd64" ? "lib64" : "lib";
   const named = `usr/${lib}/${posix.basename(loader.path)}`;
   return [
@@ -63,7 +66,7 @@ async function tarOf(parts: ReadonlyMap<string, Buffer>, name: string): Promise<
   return readTar(new Uint8Array(await new Response(stream).arrayBuffer()));
 }
 
-/** From the last time, or from the first source that has just these bytes. */
+/** Returns a package from the local cache, or from the first source whose copy has the `expected` SHA-256. */
 async function fetched(name: string, expected: string): Promise<Buffer> {
   const kept = join(root, ".scratch", "packages", name);
   const isRight = (bytes: Buffer) => createHash("sha256").update(bytes).digest("hex") === expected;

@@ -1,6 +1,6 @@
 /**
- * The notes of a release: what it can be upgraded from, by its row in docs/upgrading.md, how to check what was downloaded,
- * and what is new, by its section in CHANGELOG.md.
+ * Generates the release notes: download verification, upgrade paths (from docs/upgrading.md) and changes
+ * (from CHANGELOG.md).
  */
 import { namespace, type SigningKey, signer, signersName } from "./sign.ts";
 import { sumsName } from "./sums.ts";
@@ -17,7 +17,7 @@ export interface NotesSources {
   readonly key: SigningKey | undefined;
 }
 
-/** Throws if either document has nothing about the version. */
+/** @throws Error if either document does not cover the version. */
 export function releaseNotes({ version, changelog, upgrading, key }: NotesSources): string {
   const [fromEtclite, fromEtcd, back] = upgradeRow(upgrading, version);
   return `# etclite ${version}
@@ -79,7 +79,7 @@ ${sumsCommand}
 ${elsewhere}
 `;
 
-/** The cells behind the version. */
+/** Returns the cells that follow the version in its table row. */
 function upgradeRow(upgrading: string, version: string): string[] {
   const row = upgrading.split("\n").find((line) => line.startsWith(`| ${version} `));
   if (row === undefined)
@@ -94,7 +94,7 @@ function changesOf(changelog: string, version: string): string {
   const sections = changelog.split(/^## /m);
   const section = sections.find((text) => /^\S+/.exec(text)?.[0] === version);
   if (section === undefined) throw new Error(`CHANGELOG.md has no section on ${version}`);
-  // Links into the repository lead nowhere from here.
+  // Relative links would be broken in the release notes, so only their text is kept.
   return section
     .slice(section.indexOf("\n"))
     .replace(/\[([^\]]+)\]\((?!https?:)[^)]*\)/g, "`$1`")

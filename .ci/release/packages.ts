@@ -1,4 +1,4 @@
-/** What a release holds besides the archives, made from them: container images and Debian packages. */
+/** Builds container images and Debian packages from the release archives. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { makeDeb } from "./deb.ts";
@@ -9,7 +9,7 @@ import type { Version } from "./version.ts";
 
 const architectures: readonly Architecture[] = ["amd64", "arm64"];
 
-/** Makes them for each processor whose archive is in `dir`, into `dir`. Returns the names of the files. */
+/** Builds them in `dir` for each architecture whose archive is there, and returns the file names. */
 export async function makePackages(dir: string, version: Version): Promise<string[]> {
   const images: Image[] = [];
   const packages: string[] = [];
@@ -26,7 +26,7 @@ export async function makePackages(dir: string, version: Version): Promise<strin
   return [...packages, ...writeImages(dir, version, images)];
 }
 
-/** An archive's entries by their paths in its one folder. */
+/** Returns an archive's entries, keyed by path relative to its top-level directory. */
 async function unpack(archive: string, dir: string): Promise<Map<string, Entry>> {
   const entries = await readTar(readFileSync(archive));
   const inside = [...entries.values()].map((entry) => ({

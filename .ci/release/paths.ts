@@ -1,7 +1,7 @@
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** The repository. */
+/** The repository root. */
 export const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
-/** What a release consists of. */
+/** The output directory for release artifacts. */
 export const releaseDir = join(root, "dist", "release");

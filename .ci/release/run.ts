@@ -1,9 +1,10 @@
 /**
- * Makes the archives of a release: `npm run release [-- --target linux-amd64 --check]`, all platforms by default. Each is
- * laid out as etcd's are: a folder with etcd, etcdctl and etcdutl, which here are one program by three names. `--check`
- * makes everything a second time and compares.
+ * Builds the release archives: `npm run release [-- --target linux-amd64 --check]`, for all platforms by
+ * default. Each has the layout of etcd's archives, a directory with etcd, etcdctl and etcdutl, which here are
+ * three names for one binary. `--check` builds everything twice and compares the results.
  *
- * Beside the archives are notes, and SHA256SUMS over all that is in the folder. With ETCLITE_SIGNING_KEY it is signed.
+ * The output directory also gets release notes and a SHA256SUMS file that covers all its files. SHA256SUMS is
+ * signed if ETCLITE_SIGNING_KEY is set.
  */
 import { spawnSync } from "node:child_process";
 import {
@@ -38,10 +39,10 @@ const { values } = parseArgs({
 });
 
 const version = currentVersion();
-// First, because what these lack is better known before everything is compiled.
+// Do this first, so that a bad key or missing notes fail before the long compilation.
 const key = signingKey(process.env);
 const notes = notesOf(version.name, key);
-/** All of docs/ comes along, so that what the README points to is there. */
+/** All of docs/ is included so that the README's links work. */
 const documents = [
   "README.md",
   "CHANGELOG.md",
@@ -56,11 +57,11 @@ interface Made {
   readonly file: string;
   readonly sha256: string;
   readonly bytes: number;
-  /** For archives. */
+  /** Set for archives only. */
   readonly programBytes?: number;
 }
 
-/** Those that are in the repository. */
+/** Lists the files under `dir` that git tracks. */
 function filesOf(dir: string): string[] {
   const { status, stdout } = spawnSync("git", ["ls-files", "-z", dir], { cwd: root, encoding: "utf8" });
   if (status !== 0) throw new Error(`git cannot list ${dir}`);
@@ -80,14 +81,17 @@ function compile(target: Target, outfile: string): Component[] {
   return components;
 }
 
-/** Each with the word that makes it of `etcd`. */
+/** Each alias, with the subcommand of `etcd` that it runs. */
 const launchers = [
   ["etclite", "etclite"],
   ["etcdctl", "ctl"],
   ["etcdutl", "utl"],
 ] as const;
 
-/** The program's other names: links where archives can hold them, otherwise copies of a few bytes that start it. */
+/**
+ * Creates the binary's aliases: symbolic links if the archive format supports them, otherwise small launcher
+ * scripts.
+ */
 function otherNames(target: Target, dir: string): void {
   if (target.isWindows) {
     for (const [name, word] of launchers)

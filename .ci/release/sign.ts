@@ -1,9 +1,9 @@
 /**
- * Signs a release with `ssh-keygen`, because whoever wants to check a signature has it already: it comes with Linux, macOS
- * and Windows 10. What is signed is SHA256SUMS, which names all the other files.
+ * Signs a release's SHA256SUMS, which covers all other files. Uses `ssh-keygen` because users already have it
+ * on Linux, macOS and Windows 10.
  *
- * The key stays outside the repository: ETCLITE_SIGNING_KEY names its file. That may be the public half, if an agent has
- * the private one.
+ * The key is kept outside the repository, in the file named by ETCLITE_SIGNING_KEY. That may be the public
+ * key if an SSH agent holds the private one.
  */
 import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -11,21 +11,27 @@ import { join } from "node:path";
 import { sumsName } from "./sums.ts";
 
 export const keyVariable = "ETCLITE_SIGNING_KEY";
-/** Who signs, as whoever checks a signature has to say it. */
+/** The signer identity that users pass when verifying. */
 export const signer = "etclite";
-/** OpenSSH's own word for signatures of files: keeps a signature made for something else from being taken for one of these. */
+/**
+ * OpenSSH's signature namespace for files. It prevents signatures made for other purposes from being
+ * accepted.
+ */
 export const namespace = "file";
 export const signersName = "allowed_signers";
 
 export interface SigningKey {
   readonly file: string;
-  /** As in "ssh-ed25519 AAAA…". */
+  /** For example "ssh-ed25519 AAAA…". */
   readonly publicKey: string;
-  /** As in "SHA256:…". */
+  /** For example "SHA256:…". */
   readonly fingerprint: string;
 }
 
-/** Undefined if there is none. Throws if it cannot be used, so that this is known before hours of compiling. */
+/**
+ * Loads the signing key, or returns undefined if none is configured.
+ * @throws Error if the key is unusable, so that this is detected before hours of compilation.
+ */
 export function signingKey(env: NodeJS.ProcessEnv): SigningKey | undefined {
   const file = env[keyVariable];
   if (!file) return undefined;
@@ -36,7 +42,7 @@ export function signingKey(env: NodeJS.ProcessEnv): SigningKey | undefined {
   return { file, publicKey: publicKey.trim().split(" ", 2).join(" "), fingerprint };
 }
 
-/** Writes who may sign. Comes before the sums, which then cover it. */
+/** Writes the allowed_signers file. Call it before writing the checksums so that they cover it. */
 export function writeSigners(dir: string, { publicKey }: SigningKey): void {
   writeFileSync(join(dir, signersName), `${signer} namespaces="${namespace}" ${publicKey}\n`);
 }
@@ -54,7 +60,7 @@ function keyText(file: string): string {
   }
 }
 
-/** Passphrases are asked for at the terminal. */
+/** Runs ssh-keygen, which prompts for passphrases on the terminal. */
 function keygen(args: readonly string[], input?: string): string {
   const { status, error, stdout, stderr } = spawnSync("ssh-keygen", args, { encoding: "utf8", input });
   if (error) throw new Error(`signing needs ssh-keygen of OpenSSH 8.1 or newer: ${error.message}`);

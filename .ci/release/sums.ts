@@ -1,4 +1,4 @@
-/** SHA256SUMS, as `sha256sum` writes and checks it. */
+/** SHA256SUMS in the format of `sha256sum`. */
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,7 @@ export const sumsName = "SHA256SUMS";
 
 export const sha256 = (file: string): string => createHash("sha256").update(readFileSync(file)).digest("hex");
 
-/** Writes the sums of all the files in a folder, whoever has put them there. */
+/** Writes the checksums of all files under `dir`, regardless of what created them. */
 export function writeSums(dir: string): void {
   const names = readdirSync(dir, { recursive: true, encoding: "utf8" })
     .filter((name) => !name.startsWith(sumsName) && statSync(join(dir, name)).isFile())

@@ -1,10 +1,13 @@
-/** Tar files made of entries in memory: what images and Debian packages are made of. Owned by root, all of one date. */
+/**
+ * In-memory tar files for images and Debian packages. All entries are owned by root and have the same
+ * timestamp.
+ */
 import { posix } from "node:path";
 import { Header, Parser, type ReadEntry } from "tar";
 
-/** A file, a symbolic link, or a folder (which has neither `data` nor `link`). */
+/** A file, a symbolic link, or a directory (which has neither `data` nor `link`). */
 export interface Entry {
-  /** Without a slash at its start or end. */
+  /** Has no leading or trailing slash. */
   readonly path: string;
   readonly mode: number;
   readonly data?: Uint8Array;
@@ -21,7 +24,10 @@ export const link = (path: string, target: string): Entry => ({ path, mode: 0o77
 
 const blockBytes = 512;
 
-/** Adds the folders that `entries` lie in and sorts all by path. `prefix` comes before each path: dpkg wants `./`. */
+/**
+ * Writes `entries` and their parent directories, sorted by path. `prefix` is prepended to each path; dpkg
+ * requires `./`.
+ */
 export function writeTar(entries: readonly Entry[], date: Date, prefix = ""): Buffer {
   const all = new Map(entries.map((entry) => [entry.path, entry]));
   for (const { path } of entries)
@@ -56,7 +62,7 @@ function content({ data }: Entry): Uint8Array[] {
   return [data, Buffer.alloc((blockBytes - (data.length % blockBytes)) % blockBytes)];
 }
 
-/** The entries of a tar file, gzipped or not, by their paths without `./`. */
+/** Reads a tar file, gzipped or not. Entries are keyed by path without a leading `./`. */
 export async function readTar(bytes: Uint8Array): Promise<Map<string, Entry>> {
   const entries = new Map<string, Entry>();
   await new Promise<void>((resolve, reject) => {

@@ -1,11 +1,11 @@
-/** The platforms that the toolchain makes executables for. */
+/** The platforms for which executables are built. */
 
 export interface Target {
-  /** Bun's name. */
+  /** Bun's name for the target. */
   readonly bun: string;
-  /** As etcd names its archives: Go's names of system and processor, and what else tells two archives apart. */
+  /** The name in etcd's archive convention: Go's OS and architecture, plus a suffix for variants. */
   readonly name: string;
-  /** etcd's archives are zip files for all but Linux. */
+  /** Like etcd, use zip for every OS except Linux. */
   readonly archive: "tar.gz" | "zip";
   readonly isWindows: boolean;
 }
@@ -27,7 +27,10 @@ export const targets: readonly Target[] = [
   target("bun-windows-x64", "windows-amd64"),
 ];
 
-/** Those of the names given, or all. Throws if there is none of a name. */
+/**
+ * Returns the named targets, or all targets if `names` is empty.
+ * @throws Error if a name is unknown.
+ */
 export function chosenTargets(names: readonly string[]): readonly Target[] {
   if (names.length === 0) return targets;
   return names.map((name) => {

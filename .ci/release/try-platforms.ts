@@ -1,9 +1,9 @@
 /**
- * Runs the checks of the compiled program on the executables of a release (`npm run release` first): natively, under
- * qemu's user emulation of small processors, and under Wine for Windows. What this machine cannot run is said with the
- * reason.
+ * Runs the `compiled` suite on the release executables (run `npm run release` first): natively, under qemu
+ * user-mode emulation of low-end CPUs, and under Wine for Windows. Targets that this host cannot run are
+ * reported with the reason.
  *
- * Debian's packages for it: qemu-user-static, libc6-arm64-cross, wine, wine64, gcc-mingw-w64-x86-64-win32.
+ * Required Debian packages: qemu-user-static, libc6-arm64-cross, wine, wine64, gcc-mingw-w64-x86-64-win32.
  */
 import { spawnSync } from "node:child_process";
 import {
@@ -23,15 +23,15 @@ import { extract } from "tar";
 import { releaseDir, root } from "./paths.ts";
 import { type Target, targets } from "./targets.ts";
 
-/** The words before the program's path, or why it cannot be run here. */
+/** The command prefix for running the binary, or the reason why it cannot run on this host. */
 type Runner = readonly string[] | string;
 
 const has = (program: string): boolean => spawnSync("sh", ["-c", `command -v ${program}`]).status === 0;
 const arm64Root = "/usr/aarch64-linux-gnu";
 
-/** Of 2008, without AVX; small processors have lacked it long after. */
+/** A 2008 CPU without AVX, which low-end CPUs lacked for much longer. */
 const oldX64 = ["qemu-x86_64-static", "-cpu", "Nehalem"];
-/** A Raspberry Pi 3's. */
+/** The CPU of a Raspberry Pi 3. */
 const smallArm64 = ["qemu-aarch64-static", "-cpu", "cortex-a53", "-L", arm64Root];
 
 function runners(target: Target): readonly Runner[] {
@@ -58,14 +58,14 @@ function wineRunner(): Runner {
   return has(mingw) ? ["wine"] : "the compiler for the library that Wine lacks is not installed";
 }
 
-/** Puts beside the program what Debian's Wine lacks. */
+/** Builds the DLL that Debian's Wine lacks into `dir`. */
 function completeWine(dir: string): void {
   const source = join(root, ".ci/release/bcryptprimitives.c");
   const made = spawnSync(mingw, ["-shared", "-o", join(dir, "bcryptprimitives.dll"), source, "-ladvapi32"]);
   if (made.status !== 0) throw new Error(`${mingw}: ${made.stderr}`);
 }
 
-/** musl's loader alone will not do: the executable also wants a libstdc++ made for musl, as Alpine has. */
+/** The musl loader is not enough: the executable also needs a libstdc++ built for musl, as on Alpine. */
 function muslRunner(name: string): Runner {
   const processor = name.includes("arm64") ? "aarch64" : "x86_64";
   if (!existsSync(`/lib/ld-musl-${processor}.so.1`)) return `no musl for ${processor}`;

@@ -1,4 +1,4 @@
-/** What is released: the package's version at the commit that is checked out. */
+/** The version being released: the package version at the checked-out commit. */
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,7 @@ import { root } from "./paths.ts";
 export interface Version {
   readonly name: string;
   readonly commit: string;
-  /** The time of the commit: every file in an archive has it, so that the same commit gives the same archive. */
+  /** The commit time. It is used for every archived file, which makes archives reproducible. */
   readonly date: Date;
 }
 
@@ -17,7 +17,6 @@ export function currentVersion(): Version {
   return { name: version, commit, date: new Date(Number(seconds) * 1000) };
 }
 
-/** Whether there are changes that the commit does not have. */
 export const hasUncommittedChanges = (): boolean => git("status", "--porcelain") !== "";
 
 function git(...args: string[]): string {

@@ -1,4 +1,4 @@
-/** Calls any unary method of a server, by etcd's generated code. */
+/** Calls any unary method of a server, using the generated protobuf code. */
 import {
   create,
   type DescMethodUnary,

@@ -1,4 +1,6 @@
-/** Today's program on data that released versions wrote: test/fixtures, a folder for each version. */
+/**
+ * Tests the current code on data written by released versions. test/fixtures has one directory per version.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -26,7 +28,7 @@ interface Recorded {
   readonly [name: string]: unknown;
 }
 
-/** Starts a server on a folder, and gives `use` a client. */
+/** Starts a server on a data directory and calls `use` with a client. */
 async function serving(
   settings: SettingsInput & { readonly dataDir: string },
   options: { readonly peers: boolean; readonly waits: boolean },
@@ -44,7 +46,7 @@ async function serving(
     peers: options.peers,
   });
   if (options.waits) await running.started;
-  else running.started.catch(() => {}); // it waits for a leader, and there is none
+  else running.started.catch(() => {}); // it waits for a leader that is never elected
   const caller = new Caller(`http://127.0.0.1:${running.clientPorts[0]}`);
   try {
     await use(caller);
@@ -56,7 +58,7 @@ async function serving(
   }
 }
 
-/** Runs etcdutl, which has to succeed. */
+/** Runs etcdutl and asserts that it succeeds. */
 async function utl(...words: string[]): Promise<void> {
   let said = "";
   const write = (text: string): void => {
@@ -65,7 +67,7 @@ async function utl(...words: string[]): Promise<void> {
   assert.equal(await runUtl(words, { out: write, err: write }), 0, said);
 }
 
-/** Those of `names` in what was recorded. */
+/** Selects the `names` properties of the recorded state. */
 const pick = (recorded: Recorded, names: readonly string[]): Record<string, unknown> =>
   Object.fromEntries(names.map((name) => [name, recorded[name]]));
 
@@ -128,7 +130,7 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
       const expected = recorded("alone");
       await serving({ dataDir }, { peers: false, waits: true }, async (caller) => {
         await caller.login(expected.logins![0]!);
-        // The backup is older than the newest of what was recorded.
+        // The snapshot predates the last recorded writes, so compare only the older state.
         const early = ["oldestKeys", "compacted", "oldestHash"];
         assert.deepEqual(pick((await storedState(caller)) as Recorded, early), pick(expected, early));
         assert.deepEqual(await agreedState(caller), pick(expected, agreed));

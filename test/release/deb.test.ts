@@ -9,7 +9,7 @@ import { type Entry, file, readTar } from "../../.ci/release/tar.ts";
 import { repository } from "../support/paths.ts";
 
 const version = { name: "1.2.3-rc.1", commit: "0".repeat(40), date: new Date("2026-12-23T00:00:00Z") };
-/** An archive with small files. */
+/** A release archive with small placeholder files. */
 const archive = new Map(
   [
     file("etcd", "the program", 0o755),

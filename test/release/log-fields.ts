@@ -1,10 +1,13 @@
-/** What can stand in an entry of the Raft log: each field of each message within etcd's InternalRaftRequest. */
+/**
+ * Lists the fields that can appear in a Raft log entry: every field of every message reachable from etcd's
+ * InternalRaftRequest.
+ */
 import { layoutOf, type MessageTable, type TableField } from "../../src/codec/message-table.ts";
 import { InternalRaftRequestSchema } from "../../src/gen/tables/etcdserverpb/raft_internal.ts";
 
 /**
- * A line for each field, as in "etcdserverpb.PutRequest.lease = 3 int64"; sorted. `without` names requests, as in
- * "leaseGrant", that are left out with all that only they bring.
+ * Returns one sorted line per field, such as "etcdserverpb.PutRequest.lease = 3 int64". Requests named in
+ * `without`, such as "leaseGrant", are omitted along with the messages that only they reference.
  */
 export function logFields(without: ReadonlySet<string> = new Set()): string[] {
   const lines = new Map<MessageTable, string[]>();

@@ -1,6 +1,6 @@
 /**
- * `bun test/release/make-data-folders.ts 0.1.0`: builds a released version, lets it write what test/fixtures/0.1.0 holds, and
- * records what it answers. Its README.md says what is in it.
+ * `bun test/release/make-data-dirs.ts 0.1.0` builds a released version, has it write the fixtures in
+ * test/fixtures/0.1.0, and records its responses. The README.md there describes the contents.
  */
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -24,7 +24,7 @@ const scratch = scratchDir("data-folders");
 const fixtures = join(repository, "test", "fixtures", version);
 mkdirSync(fixtures, { recursive: true });
 
-/** So few that the log has marks of snapshots, and entries behind the last one. */
+/** Low enough that the WAL contains snapshot records, with entries after the last one. */
 const settings = { "snapshot-count": 40, "snapshot-catchup-entries": 5 };
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -35,13 +35,16 @@ const put = (caller: Caller, key: string, value: string | Uint8Array, lease = 0n
     lease,
   });
 
-/** Who is in the folder "alone". */
+/** The users in the "alone" fixture. */
 const logins = [
   { name: "root", password: "change-me", role: "root" },
   { name: "alice", password: "secret", role: "app" },
 ] as const;
 
-/** Keys with several revisions, deleted ones, transactions, and leases that outlive us; some of it compacted. */
+/**
+ * Writes keys with several revisions, deletions, a transaction and practically permanent leases, and compacts
+ * part of the history.
+ */
 async function fill(caller: Caller, leases: readonly [bigint, bigint]): Promise<void> {
   for (let i = 0; i < 60; i++) await put(caller, `app/${i % 20}`, `${i}`);
   const { header } = await put(caller, "bytes", Uint8Array.of(0, 255, 10, 13));
@@ -70,8 +73,8 @@ async function addUsers(caller: Caller): Promise<void> {
 }
 
 /**
- * Stops the members, so that their stores are whole and small, starts them again, and kills them behind two more writes: what
- * a store does not have is in the log.
+ * Saves a cluster as a fixture. Restarts the members cleanly so that their databases are complete and small,
+ * then kills them after two more writes so that some data exists only in the WAL.
  */
 async function keep(name: string, cluster: ProcessCluster, login?: Login): Promise<void> {
   await Promise.all(cluster.members.map(({ server }) => server!.stop()));
@@ -88,7 +91,7 @@ async function keep(name: string, cluster: ProcessCluster, login?: Login): Promi
   const [state, ...others] = await Promise.all(callers.map(storedState));
   for (const other of others) assert.deepEqual(other, state);
   const all = { ...state, ...(await agreedState(callers[0]!)), ...(login ? { logins } : {}) };
-  // A member writes down how far entries are committed with its next write, or after five seconds.
+  // A member persists its commit index with its next write, or after five seconds.
   await new Promise((resolve) => setTimeout(resolve, 6_000));
   await cluster.close();
   writeFileSync(join(fixtures, `${name}.json`), JSON.stringify(all));

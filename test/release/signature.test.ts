@@ -13,7 +13,7 @@ after(() => rmSync(scratch, { recursive: true, force: true }));
 
 const { version } = JSON.parse(readFileSync(join(repository, "package.json"), "utf8")) as { version: string };
 
-/** A folder as `npm run release` leaves it, but with small files. */
+/** Creates a release directory like that of `npm run release`, with small placeholder files. */
 function release(name: string, key: SigningKey | undefined): string {
   const dir = join(scratch, name);
   mkdirSync(join(dir, "image"), { recursive: true });
@@ -23,7 +23,7 @@ function release(name: string, key: SigningKey | undefined): string {
   return dir;
 }
 
-/** Runs what the notes tell users to run. */
+/** Runs the verification command from the release notes. */
 function check(dir: string): { isGood: boolean; output: string } {
   const notes = readFileSync(join(dir, "RELEASE-NOTES.md"), "utf8");
   const command = /```sh\n([\s\S]*?)```/.exec(notes)?.[1];
@@ -45,7 +45,7 @@ it("says in the notes that a release is not signed", () => {
   assert.match(notes, /This release is not signed/);
 });
 
-// A machine may have Node and npm only.
+// These tools are optional: a host may have only Node and npm.
 if (runs("ssh-keygen") && runs("sha256sum")) {
   describe("a signed release", () => {
     const newKey = (name: string): SigningKey => {

@@ -1,11 +1,14 @@
-/** All that a member holds, as it answers: to compare what one version wrote with what another one reads. */
+/** Captures a member's state through the API, to compare what one version wrote with what another reads. */
 import { type DescMethodUnary, type JsonObject, type MessageInitShape, toJson } from "@bufbuild/protobuf";
 import { Auth, Cluster, KV, Lease, Maintenance } from "../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { Caller } from "./caller.ts";
 
 const allKeys = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), serializable: true };
 
-/** Needs no leader: keys now and after the oldest revision that is left, hashes of both, and members. */
+/**
+ * Returns the state that is readable without a leader: keys and hashes at the latest and oldest retained
+ * revisions, and the members.
+ */
 export async function storedState(caller: Caller): Promise<JsonObject> {
   const { compactRevision, header } = await caller.call(Maintenance.method.hashKV, {});
   const oldest = compactRevision + 1n;
@@ -20,7 +23,7 @@ export async function storedState(caller: Caller): Promise<JsonObject> {
   };
 }
 
-/** Leases, users and roles, and alarms. */
+/** Returns leases, users, roles and alarms. */
 export async function agreedState(caller: Caller): Promise<JsonObject> {
   const { leases } = await caller.call(Lease.method.leaseLeases, {});
   const { users } = await caller.call(Auth.method.userList, {});
@@ -44,7 +47,10 @@ async function each<T>(
   return Object.fromEntries(await Promise.all(items.map(ask)));
 }
 
-/** The answer as JSON, without its header: that names the member, and a term that ends with each start. */
+/**
+ * Returns the response as JSON without its header, which identifies the member and has a term that changes on
+ * every restart.
+ */
 async function answer<Method extends DescMethodUnary>(
   caller: Caller,
   method: Method,
