@@ -1,4 +1,4 @@
-# The names are etcd's, so buf's rules about names do not apply; `npm run gen` needs only the folder.
+# The names come from etcd, so buf's naming rules do not apply. `npm run gen` needs only the module path.
 version: v2
 modules:
   - path: proto

@@ -158,7 +158,7 @@ function rowText(field: DescField): string {
   const how = hows[field.fieldKind] ?? field.oneof?.name;
   const inner = field.message ?? field.enum;
   const scalar = field.fieldKind === "map" ? undefined : scalarNames[field.scalar ?? 0];
-  if (!inner && !scalar) throw new Error(`${field.toString()}: no table has a type for it`);
+  if (!inner && !scalar) throw new Error(`${field.toString()}: unsupported field type`);
   const type = inner ? tableName(inner) : `"${scalar}"`;
   return `[${field.number}, "${field.name}", ${type}${how === undefined ? "" : `, "${how}"`}]`;
 }

@@ -26,7 +26,7 @@ export function readAr(bytes: Buffer): Map<string, Buffer> {
     const length = Number(header.slice(48, 58));
     const start = at + headerBytes;
     if (!header.endsWith("`\n") || !Number.isInteger(length) || start + length > bytes.length)
-      throw new Error(`an ar file is damaged at byte ${at}`);
+      throw new Error(`corrupt ar file at byte ${at}`);
     parts.set(header.slice(0, 16).trim().replace(/\/$/, ""), bytes.subarray(start, start + length));
     at = start + length + (length % 2);
   }

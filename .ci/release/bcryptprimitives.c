@@ -1,4 +1,4 @@
-/* A library that Windows has and Debian's Wine (8.0) has not, with the one function that programs made by Bun want. */
+/* Stub for a Windows DLL that Debian's Wine (8.0) lacks, with the one function that Bun executables need. */
 #include <windows.h>
 #include <ntsecapi.h>
 

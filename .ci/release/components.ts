@@ -41,7 +41,7 @@ function packageIn(dir: string, lock: LockFile): Component {
   return {
     name,
     version,
-    licence: license ?? "no licence named",
+    licence: license ?? "no licence declared",
     text: licenceText(path),
     purl: `pkg:npm/${name.replace("@", "%40")}@${version}`,
     ...(integrity?.startsWith("sha512-") ? { sha512: integrity.slice("sha512-".length) } : {}),
@@ -95,11 +95,11 @@ export function bun(): Component {
     version,
     licence: "MIT",
     text: [
-      "The executable carries the runtime Bun (MIT, https://bun.sh), which is linked with:",
+      "The executable embeds the Bun runtime (MIT, https://bun.sh), which is linked with:",
       list,
-      "Each has its text in Bun's sources (https://github.com/oven-sh/bun, LICENSE.md). JavaScriptCore and tinycc are under",
-      "the LGPL: whoever wants to change them builds Bun with the changes, as its LICENSE.md tells, and then this program",
-      "with that Bun (`bun compile.ts`); all of this program's sources are open.",
+      "Their licence texts are in Bun's sources (https://github.com/oven-sh/bun, LICENSE.md). JavaScriptCore and tinycc are under",
+      "the LGPL. To modify them, build Bun with your changes as its LICENSE.md describes, then build etclite",
+      "with that Bun (`bun compile.ts`). All of etclite's source code is open.",
     ].join("\n\n"),
     purl: `pkg:npm/bun@${version}`,
   };

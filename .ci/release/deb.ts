@@ -55,12 +55,12 @@ function unit(data: Uint8Array): string {
   return text.slice(text.indexOf("[Unit]")).replace("/usr/local/bin/", "/usr/bin/");
 }
 
-const settings = `# Settings of the service etclite; restart it after a change. All that there are:
+const settings = `# Configuration of the etclite service. Restart the service after a change. For all settings, see
 # /${documents}/etcd-config.example.yml
 name: etclite
 data-dir: /var/lib/etclite/data
 
-# For clients on other machines, name this one's address here and below.
+# To serve clients on other hosts, use this host's address in both URLs.
 listen-client-urls: http://localhost:2379
 advertise-client-urls: http://localhost:2379
 `;
@@ -94,6 +94,6 @@ Replaces: etcd-client
 Section: database
 Priority: optional
 Description: drop-in etcd v3 in one executable
- A distributed, consistent key-value store that speaks etcd's protocols, takes
- its flags and stores its data in SQLite. It also brings etcdctl and etcdutl.
+ A distributed, consistent key-value store that speaks etcd's protocols, accepts
+ its flags and stores its data in SQLite. It includes etcdctl and etcdutl.
 `;

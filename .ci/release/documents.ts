@@ -6,10 +6,10 @@ import type { Version } from "./version.ts";
 export function licences(components: readonly Component[]): string {
   const parts = components.map(
     ({ name, version, licence, text }) =>
-      `${name} ${version} (${licence})\n\n${text || "No text came with it."}`,
+      `${name} ${version} (${licence})\n\n${text || "The package includes no licence text."}`,
   );
   const line = `\n\n${"-".repeat(80)}\n\n`;
-  return `What is inside this program besides its own sources (see LICENSE), and under which licences.${line}${parts.join(line)}\n`;
+  return `Third-party components of etclite and their licences. For etclite's own licence, see LICENSE.${line}${parts.join(line)}\n`;
 }
 
 export function billOfMaterials(version: Version, target: string, components: readonly Component[]): string {

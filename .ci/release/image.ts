@@ -93,7 +93,7 @@ function program(unpacked: ReadonlyMap<string, Entry>): Entry[] {
   const documents = ["LICENSE", "THIRD-PARTY-LICENSES.txt", "sbom.cdx.json"];
   const from = (name: string, path: string): Entry => {
     const entry = unpacked.get(name);
-    if (entry === undefined) throw new Error(`the archive for an image has no ${name}`);
+    if (entry === undefined) throw new Error(`the release archive is missing ${name}`);
     return { ...entry, path };
   };
   return [

@@ -41,7 +41,7 @@ export async function libc(architecture: Architecture): Promise<Entry[]> {
   const files = [...data.values()].filter(({ path }) => wanted.test(path));
   const loader = files.find(({ path }) => path.includes("/ld-linux"));
   if (!control || !copyright || !loader)
-    throw new Error(`libc6 for ${architecture} lacks what an image needs`);
+    throw new Error(`libc6 for ${architecture} is missing files that the image needs`);
   // The loader directory that executables refer to: /lib64 on x86-64 and /lib on arm64.
   const lib = architecture === "amd64" ? "lib64" : "lib";
   const named = `usr/${lib}/${posix.basename(loader.path)}`;
@@ -53,7 +53,7 @@ export async function libc(architecture: Architecture): Promise<Entry[]> {
     copyright,
     file(
       "usr/share/doc/libc6/SOURCE",
-      `Its sources: https://snapshot.debian.org/package/glibc/${version}/\n`,
+      `Source code: https://snapshot.debian.org/package/glibc/${version}/\n`,
     ),
     file("var/lib/dpkg/status.d/libc6", control),
   ];
@@ -61,7 +61,7 @@ export async function libc(architecture: Architecture): Promise<Entry[]> {
 
 async function tarOf(parts: ReadonlyMap<string, Buffer>, name: string): Promise<Map<string, Entry>> {
   const part = parts.get(name);
-  if (part === undefined) throw new Error(`a Debian package without ${name}`);
+  if (part === undefined) throw new Error(`the Debian package is missing ${name}`);
   const stream = new XzReadableStream(new Blob([new Uint8Array(part)]).stream());
   return readTar(new Uint8Array(await new Response(stream).arrayBuffer()));
 }
@@ -82,10 +82,10 @@ async function fetched(name: string, expected: string): Promise<Buffer> {
         writeFileSync(kept, bytes);
         return bytes;
       }
-      problems.push(`${url}: ${answer.ok ? "another checksum than the pinned one" : answer.status}`);
+      problems.push(`${url}: ${answer.ok ? "checksum mismatch" : answer.status}`);
     } catch (error) {
       problems.push(`${url}: ${error instanceof Error ? error.message : error}`);
     }
   }
-  throw new Error(`nobody has ${name}:\n  ${problems.join("\n  ")}`);
+  throw new Error(`cannot download ${name}:\n  ${problems.join("\n  ")}`);
 }

@@ -22,21 +22,21 @@ export function releaseNotes({ version, changelog, upgrading, key }: NotesSource
   const [fromEtclite, fromEtcd, back] = upgradeRow(upgrading, version);
   return `# etclite ${version}
 
-## Checking what you have downloaded
+## Verifying the download
 
 ${key ? signed(key) : unsigned}
 ## Installing
 
-Unpack an archive (\`tar -xzf FILE\`) and put its folder in front of your \`PATH\`; or \`apt install ./FILE.deb\`, or
-\`docker load -i FILE\`. \`docs/deploy/README.md\` in each archive says more, and \`docs/getting-started.md\` has the first steps.
+Unpack an archive (\`tar -xzf FILE\`) and add its directory to the start of your \`PATH\`; or \`apt install ./FILE.deb\`, or
+\`docker load -i FILE\`. \`docs/deploy/README.md\` in each archive has details, and \`docs/getting-started.md\` has the first steps.
 
 ## Upgrading
 
 - From an earlier etclite: ${fromEtclite}.
 - From etcd: ${fromEtcd}.
-- The way back leads to ${back}.
+- Rollback: ${back}.
 
-\`docs/upgrading.md\` and \`docs/moving.md\`, which are in each archive, say how. Save a snapshot before, and check afterwards that
+\`docs/upgrading.md\` and \`docs/moving.md\`, included in each archive, describe the procedure. Save a snapshot first, and check afterwards that
 every member is healthy, at the same raft index, and has the same hash:
 
 \`\`\`
@@ -53,24 +53,23 @@ ${changesOf(changelog, version)}
 }
 
 const sumsCommand = `sha256sum --check --ignore-missing ${sumsName}`;
-const elsewhere = "On macOS it is `shasum -a 256` in place of `sha256sum`.";
+const elsewhere = "On macOS, use `shasum -a 256` instead of `sha256sum`.";
 
 const signed = ({
   fingerprint,
-}: SigningKey): string => `\`${sumsName}\` has the sums of all files and is signed. In the folder with \`${sumsName}\`, \`${sumsName}.sig\`, \`${signersName}\` and
-what else you have downloaded:
+}: SigningKey): string => `\`${sumsName}\` has the checksums of all files and is signed. Run this in the directory with \`${sumsName}\`, \`${sumsName}.sig\`, \`${signersName}\` and your other downloads:
 
 \`\`\`sh
 ssh-keygen -Y verify -f ${signersName} -I ${signer} -n ${namespace} -s ${sumsName}.sig < ${sumsName} &&
   ${sumsCommand}
 \`\`\`
 
-This has to say \`Good "${namespace}" signature for ${signer}\` with the key \`${fingerprint}\`, and \`OK\` for each
-file. Keep \`${signersName}\`, and check later releases with the one you have kept: who could exchange files here could exchange that
-one, too. \`ssh-keygen\` is part of OpenSSH; it has to be 8.1 or newer. ${elsewhere}
+The output must include \`Good "${namespace}" signature for ${signer}\` with the key \`${fingerprint}\`, and \`OK\` for each
+file. Keep \`${signersName}\`, and verify later releases with your saved copy: an attacker who can replace the downloads can
+replace that file too. \`ssh-keygen\` is part of OpenSSH; version 8.1 or newer is required. ${elsewhere}
 `;
 
-const unsigned = `**This release is not signed.** The sums find what was damaged on the way, but not what somebody has exchanged:
+const unsigned = `**This release is not signed.** The checksums detect corrupted downloads, but not tampering:
 
 \`\`\`sh
 ${sumsCommand}
@@ -82,8 +81,7 @@ ${elsewhere}
 /** Returns the cells that follow the version in its table row. */
 function upgradeRow(upgrading: string, version: string): string[] {
   const row = upgrading.split("\n").find((line) => line.startsWith(`| ${version} `));
-  if (row === undefined)
-    throw new Error(`docs/upgrading.md has no row on what ${version} can be upgraded from`);
+  if (row === undefined) throw new Error(`docs/upgrading.md has no upgrade table row for ${version}`);
   return row
     .split("|")
     .slice(2, -1)
@@ -93,7 +91,7 @@ function upgradeRow(upgrading: string, version: string): string[] {
 function changesOf(changelog: string, version: string): string {
   const sections = changelog.split(/^## /m);
   const section = sections.find((text) => /^\S+/.exec(text)?.[0] === version);
-  if (section === undefined) throw new Error(`CHANGELOG.md has no section on ${version}`);
+  if (section === undefined) throw new Error(`CHANGELOG.md has no section for ${version}`);
   // Relative links would be broken in the release notes, so only their text is kept.
   return section
     .slice(section.indexOf("\n"))

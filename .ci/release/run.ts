@@ -75,7 +75,7 @@ function compile(target: Target, outfile: string): Component[] {
     ["compile.ts", "--target", target.bun, "--outfile", outfile, "--metafile", metafile],
     { cwd: root, stdio: ["ignore", "ignore", "inherit"] },
   );
-  if (status !== 0) throw new Error(`${target.name}: the compiler ended with status ${status}`);
+  if (status !== 0) throw new Error(`${target.name}: the compiler exited with status ${status}`);
   const components = [bun(), ...bundledPackages(metafile)];
   rmSync(metafile);
   return components;
@@ -146,16 +146,16 @@ async function makeAll(into: string): Promise<Made[]> {
   return made;
 }
 
-if (hasUncommittedChanges()) console.log("note: there are changes that the commit does not have");
+if (hasUncommittedChanges()) console.log("note: the work tree has uncommitted changes");
 const made = await makeAll(releaseDir);
 finishRelease(releaseDir, notes, key);
 const mib = (bytes: number) => `${(bytes / 2 ** 20).toFixed(1)} MiB`.padStart(10);
 for (const { file, bytes, programBytes } of made)
   console.log(
-    `${file.padEnd(50)}${mib(bytes)}${programBytes === undefined ? "" : `, program ${mib(programBytes)}`}`,
+    `${file.padEnd(50)}${mib(bytes)}${programBytes === undefined ? "" : `, binary ${mib(programBytes)}`}`,
   );
 console.log(
-  key ? `signed with ${key.fingerprint}` : `NOT SIGNED: ${keyVariable} would name the file of an SSH key`,
+  key ? `signed with ${key.fingerprint}` : `NOT SIGNED: set ${keyVariable} to the path of an SSH key`,
 );
 if (values.check) {
   const second = join(releaseDir, "second");
@@ -163,7 +163,9 @@ if (values.check) {
   rmSync(second, { recursive: true });
   const differ = made.filter(({ sha256 }, at) => sha256 !== again[at]!.sha256).map(({ file }) => file);
   console.log(
-    differ.length === 0 ? "made twice, byte for byte the same" : `not the same twice: ${differ.join(", ")}`,
+    differ.length === 0
+      ? "reproducible: both builds are identical"
+      : `not reproducible: ${differ.join(", ")}`,
   );
   console.log(`${made.length - differ.length} passed, ${differ.length} failed`);
   process.exit(differ.length === 0 ? 0 : 1);

@@ -56,7 +56,7 @@ function keyText(file: string): string {
   try {
     return readFileSync(file, "utf8");
   } catch (error) {
-    throw new Error(`${keyVariable} has to name the file of an SSH key: ${(error as Error).message}`);
+    throw new Error(`${keyVariable} must be the path of an SSH key: ${(error as Error).message}`);
   }
 }
 

@@ -53,7 +53,7 @@ function header({ path, mode, data, link: target }: Entry, date: Date, prefix: s
     ...(target === undefined ? {} : { linkpath: target }),
   });
   const buffer = Buffer.alloc(blockBytes);
-  if (block.encode(buffer, 0)) throw new Error(`${path}: its name does not fit into a plain tar file`);
+  if (block.encode(buffer, 0)) throw new Error(`${path}: name too long for a plain tar header`);
   return buffer;
 }
 

@@ -36,7 +36,7 @@ export function chosenTargets(names: readonly string[]): readonly Target[] {
   return names.map((name) => {
     const found = targets.find((candidate) => candidate.name === name);
     if (!found)
-      throw new Error(`no target ${name}: expected one of ${targets.map((t) => t.name).join(", ")}`);
+      throw new Error(`unknown target ${name}: expected one of ${targets.map((t) => t.name).join(", ")}`);
     return found;
   });
 }

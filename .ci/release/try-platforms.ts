@@ -40,7 +40,7 @@ function runners(target: Target): readonly Runner[] {
 }
 
 function runner({ name }: Target): Runner {
-  if (name.startsWith("darwin")) return "there is no emulator of macOS";
+  if (name.startsWith("darwin")) return "no macOS emulator is available";
   if (name.startsWith("windows")) return wineRunner();
   if (name.endsWith("-musl")) return muslRunner(name);
   if (name.startsWith("linux-arm64")) {
@@ -48,14 +48,14 @@ function runner({ name }: Target): Runner {
     if (!has("qemu-aarch64-static")) return "qemu-user-static is not installed";
     return existsSync(arm64Root) ? smallArm64 : "libc6-arm64-cross is not installed";
   }
-  return process.arch === "x64" ? [] : "this machine has another processor";
+  return process.arch === "x64" ? [] : "this host has a different architecture";
 }
 
 const mingw = "x86_64-w64-mingw32-gcc-win32";
 
 function wineRunner(): Runner {
   if (!has("wine")) return "Wine is not installed";
-  return has(mingw) ? ["wine"] : "the compiler for the library that Wine lacks is not installed";
+  return has(mingw) ? ["wine"] : "the MinGW compiler, needed for a library that Wine lacks, is not installed";
 }
 
 /** Builds the DLL that Debian's Wine lacks into `dir`. */
@@ -69,7 +69,7 @@ function completeWine(dir: string): void {
 function muslRunner(name: string): Runner {
   const processor = name.includes("arm64") ? "aarch64" : "x86_64";
   if (!existsSync(`/lib/ld-musl-${processor}.so.1`)) return `no musl for ${processor}`;
-  return existsSync("/etc/alpine-release") ? [] : "it wants a libstdc++ made for musl, as Alpine has";
+  return existsSync("/etc/alpine-release") ? [] : "requires a libstdc++ built for musl, as on Alpine";
 }
 
 async function unpack(file: string, into: string): Promise<string> {
@@ -123,7 +123,7 @@ let failed = 0;
 for (const target of targets) {
   const archive = archives.find((name) => name.endsWith(`-${target.name}.${target.archive}`));
   const say = (what: string) => console.log(`${target.name.padEnd(22)}${what}`);
-  if (archive === undefined) say("not made: see npm run release");
+  if (archive === undefined) say("not built: run npm run release");
   else for (const words of runners(target)) await run(target, archive, words, say);
 }
 console.log(`${passed} passed, ${failed} failed`);

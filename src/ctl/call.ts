@@ -100,7 +100,7 @@ export class CtlCall {
   async #logFailedAttempt(attempt: FailedAttempt, { endpoints }: ClientOptions): Promise<void> {
     this.#hints.lastError = attempt.error.message;
     if (!this.#hints.isWaiting || (this.#hints.isEager && !this.flags.bool("debug"))) return;
-    const { tellFailedAttempt: logFailedAttempt } = await import("./failed-attempt.ts");
+    const { logFailedAttempt } = await import("./failed-attempt.ts");
     logFailedAttempt(this.io, attempt, endpoints, this.loggerName);
   }
 

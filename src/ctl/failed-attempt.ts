@@ -5,7 +5,7 @@ import { goStatusText } from "../errors/table.ts";
 import type { CtlIo } from "./io.ts";
 import { loggerTo } from "./log-line.ts";
 
-export function tellFailedAttempt(
+export function logFailedAttempt(
   io: CtlIo,
   { path, number, error, peer }: FailedAttempt,
   endpoints: readonly string[],

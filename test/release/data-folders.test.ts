@@ -79,8 +79,8 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
   const recorded = (name: string): Recorded =>
     JSON.parse(readFileSync(fixture(`${name}.json`), "utf8")) as Recorded;
 
-  describe(`data of ${version}`, () => {
-    it("are read whole: keys, history, leases, users and their passwords", async () => {
+  describe(`data written by ${version}`, () => {
+    it("is read completely: keys, history, leases, users and passwords", async () => {
       await extract({ file: fixture("alone.tar.gz"), cwd: scratch });
       const expected = recorded("alone");
       const dataDir = join(scratch, "n1", "data");
@@ -96,7 +96,7 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
       });
     });
 
-    it("are read by each of three members, of which one can go on alone", async () => {
+    it("is read by each of three members, and one can continue with --force-new-cluster", async () => {
       const dir = mkdtempSync(join(scratch, "three-"));
       await extract({ file: fixture("three.tar.gz"), cwd: dir });
       const expected = recorded("three");
@@ -122,7 +122,7 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
       });
     });
 
-    it("are restored from a backup", async () => {
+    it("is restored from a snapshot", async () => {
       const file = join(scratch, "backup.db");
       writeFileSync(file, gunzipSync(readFileSync(fixture("backup.db.gz"))));
       const dataDir = join(scratch, "restored");

@@ -32,14 +32,14 @@ async function parts(): Promise<{ control: Map<string, Entry>; data: Map<string,
 const text = (entry: Entry | undefined): string => Buffer.from(entry?.data ?? []).toString();
 
 describe("the Debian package", () => {
-  it("is the same each time", () => assert.deepEqual(make(), make()));
+  it("is reproducible", () => assert.deepEqual(make(), make()));
 
-  it("is older than the release when it is a candidate", async () => {
+  it("sorts before the release if it is a release candidate", async () => {
     const { control } = await parts();
     assert.match(text(control.get("control")), /^Version: 1\.2\.3~rc\.1\nArchitecture: arm64$/m);
   });
 
-  it("has the program that its service starts", async () => {
+  it("contains the binary that its service starts", async () => {
     const { data } = await parts();
     const unit = text(data.get("usr/lib/systemd/system/etclite.service"));
     const [, program = "", settings = ""] = /^ExecStart=\/(\S+) --config-file=\/(\S+)$/m.exec(unit) ?? [];
@@ -48,7 +48,7 @@ describe("the Debian package", () => {
     assert.ok(data.has(settings));
   });
 
-  it("names its settings, which dpkg then keeps, and the sums of all files", async () => {
+  it("lists its configuration files and the checksums of all files", async () => {
     const { control, data } = await parts();
     const kept = text(control.get("conffiles")).trim().split("\n");
     for (const path of kept) assert.ok(data.has(path.slice(1)), path);
@@ -58,7 +58,7 @@ describe("the Debian package", () => {
     assert.deepEqual(text(control.get("md5sums")).trim().split("\n").sort(), sums.sort());
   });
 
-  it("has scripts that can be run", async () => {
+  it("has executable maintainer scripts", async () => {
     const { control } = await parts();
     for (const name of ["postinst", "prerm", "postrm"]) assert.equal(control.get(name)?.mode, 0o755, name);
   });

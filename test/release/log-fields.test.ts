@@ -21,7 +21,7 @@ const knownTo = parseVersion("3.7.0")!;
  */
 const gatedFields: ReadonlyMap<string, string> = new Map([]);
 
-it("puts nothing into the log that etclite 0.1.0 and etcd 3.7.4 do not know", () => {
+it("writes no log fields that etclite 0.1.0 and etcd 3.7.4 do not know", () => {
   const gated = Object.entries(requestKinds).filter(
     ([, { since }]) => since !== undefined && isBefore(knownTo, parseVersion(since)!),
   );
@@ -29,13 +29,13 @@ it("puts nothing into the log that etclite 0.1.0 and etcd 3.7.4 do not know", ()
   assert.deepEqual(
     fields.filter((line) => !known.includes(line) && !gatedFields.has(line)),
     [],
-    "Members of etclite 0.1.0 pass over what is listed here and then hold other data than the others, and an etcd 3.7.4 may " +
-      "end. Give a new request `since` (src/requests/request-kind.ts). Refuse a request with a new field until the cluster " +
-      "speaks the version that has it, then name the field in `gatedFields`. docs/where-things-go.md says more.",
+    "etclite 0.1.0 members would ignore the fields listed here and diverge from their peers, and etcd 3.7.4 may " +
+      "crash. Give a new request a `since` version (src/requests/request-kind.ts). Reject a request with a new field until the cluster " +
+      "version supports it, then add the field to `gatedFields`. See docs/where-things-go.md.",
   );
 });
 
-it("knows all that etclite 0.1.0 and etcd 3.7.4 put into the log", () => {
+it("knows every log field that etclite 0.1.0 and etcd 3.7.4 write", () => {
   const fields = logFields();
   assert.deepEqual(
     known.filter((line) => !fields.includes(line)),

@@ -87,7 +87,7 @@ async function keep(name: string, cluster: ProcessCluster, login?: Login): Promi
   const hasAll = async (caller: Caller) =>
     (await caller.call(Maintenance.method.status, {})).header!.revision === header!.revision;
   const allHaveAll = async () => (await Promise.all(callers.map(hasAll))).every(Boolean);
-  await eventually("all members have everything", allHaveAll);
+  await eventually("all members have caught up", allHaveAll);
   const [state, ...others] = await Promise.all(callers.map(storedState));
   for (const other of others) assert.deepEqual(other, state);
   const all = { ...state, ...(await agreedState(callers[0]!)), ...(login ? { logins } : {}) };

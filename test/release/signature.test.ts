@@ -34,12 +34,12 @@ function check(dir: string): { isGood: boolean; output: string } {
 
 const runs = (program: string): boolean => spawnSync(program, ["--version"]).error === undefined;
 
-it("says when a key cannot be read", () => {
+it("reports an unreadable signing key", () => {
   const missing = join(scratch, "missing");
   assert.throws(() => signingKey({ [keyVariable]: missing }), /ETCLITE_SIGNING_KEY .* ENOENT/);
 });
 
-it("says in the notes that a release is not signed", () => {
+it("states in the notes that a release is not signed", () => {
   assert.equal(signingKey({}), undefined);
   const notes = readFileSync(join(release("unsigned", undefined), "RELEASE-NOTES.md"), "utf8");
   assert.match(notes, /This release is not signed/);
@@ -56,7 +56,7 @@ if (runs("ssh-keygen") && runs("sha256sum")) {
     };
     const key = newKey("key");
 
-    it("passes the check in its notes, which names the key", () => {
+    it("passes the verification in its notes, which name the key", () => {
       const dir = release("good", key);
       const { isGood, output } = check(dir);
       assert.ok(isGood, output);
@@ -66,7 +66,7 @@ if (runs("ssh-keygen") && runs("sha256sum")) {
         assert.match(output, new RegExp(`^${name}: OK$`, "m"));
     });
 
-    it("is refused when an archive was changed", () => {
+    it("is rejected if an archive was modified", () => {
       const dir = release("archive", key);
       appendFileSync(join(dir, "one.tar.gz"), "!");
       const { isGood, output } = check(dir);
@@ -74,14 +74,14 @@ if (runs("ssh-keygen") && runs("sha256sum")) {
       assert.match(output, /^one\.tar\.gz: FAILED$/m);
     });
 
-    it("is refused when the sums were changed with it", () => {
+    it("is rejected if the checksums were modified", () => {
       const dir = release("sums", key);
       const sums = readFileSync(join(dir, "SHA256SUMS"), "utf8");
       writeFileSync(join(dir, "SHA256SUMS"), sums.replace(/^.*one\.tar\.gz\n/m, ""));
       assert.ok(!check(dir).isGood);
     });
 
-    it("is refused when somebody else signed it, by the signers kept from an earlier one", () => {
+    it("is rejected by an earlier release's allowed_signers if another key signed it", () => {
       const kept = readFileSync(join(release("earlier", key), "allowed_signers"));
       const dir = release("later", newKey("other"));
       writeFileSync(join(dir, "allowed_signers"), kept);
