@@ -17,7 +17,7 @@ import type { Version } from "./version.ts";
 const documents = "usr/share/doc/etclite";
 
 /** `unpacked` holds the contents of the release archive for this architecture. */
-export function makeDeb(
+export function buildDeb(
   version: Version,
   architecture: Architecture,
   unpacked: ReadonlyMap<string, Entry>,

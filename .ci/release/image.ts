@@ -48,7 +48,7 @@ class Blobs extends Map<string, Buffer> {
 const digestOf = (bytes: Uint8Array): string => `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
 
 /** `unpacked` holds the contents of the release archive for this architecture. */
-export async function makeImage(
+export async function buildImage(
   version: Version,
   architecture: Architecture,
   unpacked: ReadonlyMap<string, Entry>,

@@ -34,7 +34,7 @@ const wanted = /^usr\/lib\/[^/]+\/(ld-linux[^/]*|lib(c|dl|m|pthread)\.so\.\d)$/;
  * it.
  */
 export async function libc(architecture: Architecture): Promise<Entry[]> {
-  const parts = readAr(await fetched(`libc6_${version}_${architecture}.deb`, sha256[architecture]));
+  const parts = readAr(await download(`libc6_${version}_${architecture}.deb`, sha256[architecture]));
   const data = await tarOf(parts, "data.tar.xz");
   const control = (await tarOf(parts, "control.tar.xz")).get("control")?.data;
   const copyright = data.get("usr/share/doc/libc6/copyright");
@@ -67,22 +67,22 @@ async function tarOf(parts: ReadonlyMap<string, Buffer>, name: string): Promise<
 }
 
 /** Returns a package from the local cache, or from the first source whose copy has the `expected` SHA-256. */
-async function fetched(name: string, expected: string): Promise<Buffer> {
-  const kept = join(root, ".scratch", "packages", name);
-  const isRight = (bytes: Buffer) => createHash("sha256").update(bytes).digest("hex") === expected;
-  if (existsSync(kept) && isRight(readFileSync(kept))) return readFileSync(kept);
+async function download(name: string, expected: string): Promise<Buffer> {
+  const cached = join(root, ".scratch", "packages", name);
+  const hasExpectedHash = (bytes: Buffer) => createHash("sha256").update(bytes).digest("hex") === expected;
+  if (existsSync(cached) && hasExpectedHash(readFileSync(cached))) return readFileSync(cached);
   const problems: string[] = [];
   for (const source of sources) {
     const url = `${source}/${encodeURIComponent(name)}`;
     try {
-      const answer = await fetch(url);
-      const bytes = Buffer.from(await answer.arrayBuffer());
-      if (answer.ok && isRight(bytes)) {
-        mkdirSync(join(kept, ".."), { recursive: true });
-        writeFileSync(kept, bytes);
+      const response = await fetch(url);
+      const bytes = Buffer.from(await response.arrayBuffer());
+      if (response.ok && hasExpectedHash(bytes)) {
+        mkdirSync(join(cached, ".."), { recursive: true });
+        writeFileSync(cached, bytes);
         return bytes;
       }
-      problems.push(`${url}: ${answer.ok ? "checksum mismatch" : answer.status}`);
+      problems.push(`${url}: ${response.ok ? "checksum mismatch" : response.status}`);
     } catch (error) {
       problems.push(`${url}: ${error instanceof Error ? error.message : error}`);
     }

@@ -53,7 +53,7 @@ ${changesOf(changelog, version)}
 }
 
 const sumsCommand = `sha256sum --check --ignore-missing ${sumsName}`;
-const elsewhere = "On macOS, use `shasum -a 256` instead of `sha256sum`.";
+const macOsNote = "On macOS, use `shasum -a 256` instead of `sha256sum`.";
 
 const signed = ({
   fingerprint,
@@ -66,7 +66,7 @@ ssh-keygen -Y verify -f ${signersName} -I ${signer} -n ${namespace} -s ${sumsNam
 
 The output must include \`Good "${namespace}" signature for ${signer}\` with the key \`${fingerprint}\`, and \`OK\` for each
 file. Keep \`${signersName}\`, and verify later releases with your saved copy: an attacker who can replace the downloads can
-replace that file too. \`ssh-keygen\` is part of OpenSSH; version 8.1 or newer is required. ${elsewhere}
+replace that file too. \`ssh-keygen\` is part of OpenSSH; version 8.1 or newer is required. ${macOsNote}
 `;
 
 const unsigned = `**This release is not signed.** The checksums detect corrupted downloads, but not tampering:
@@ -75,7 +75,7 @@ const unsigned = `**This release is not signed.** The checksums detect corrupted
 ${sumsCommand}
 \`\`\`
 
-${elsewhere}
+${macOsNote}
 `;
 
 /** Returns the cells that follow the version in its table row. */

@@ -1,8 +1,8 @@
 /** Builds container images and Debian packages from the release archives. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { makeDeb } from "./deb.ts";
-import { type Image, makeImage, writeImages } from "./image.ts";
+import { buildDeb } from "./deb.ts";
+import { buildImage, type Image, writeImages } from "./image.ts";
 import type { Architecture } from "./libc.ts";
 import { type Entry, readTar } from "./tar.ts";
 import type { Version } from "./version.ts";
@@ -10,7 +10,7 @@ import type { Version } from "./version.ts";
 const architectures: readonly Architecture[] = ["amd64", "arm64"];
 
 /** Builds them in `dir` for each architecture whose archive is there, and returns the file names. */
-export async function makePackages(dir: string, version: Version): Promise<string[]> {
+export async function buildPackages(dir: string, version: Version): Promise<string[]> {
   const images: Image[] = [];
   const packages: string[] = [];
   for (const architecture of architectures) {
@@ -18,9 +18,9 @@ export async function makePackages(dir: string, version: Version): Promise<strin
     const archive = join(dir, `${name}.tar.gz`);
     if (!existsSync(archive)) continue;
     const unpacked = await unpack(archive, name);
-    images.push(await makeImage(version, architecture, unpacked));
+    images.push(await buildImage(version, architecture, unpacked));
     const deb = `etclite_${version.name}_${architecture}.deb`;
-    writeFileSync(join(dir, deb), makeDeb(version, architecture, unpacked));
+    writeFileSync(join(dir, deb), buildDeb(version, architecture, unpacked));
     packages.push(deb);
   }
   return [...packages, ...writeImages(dir, version, images)];

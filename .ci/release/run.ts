@@ -24,7 +24,7 @@ import { writeTarGz, writeZip } from "./archive.ts";
 import { bun, bundledPackages, type Component } from "./components.ts";
 import { billOfMaterials, licences } from "./documents.ts";
 import { finishRelease, notesOf } from "./finish.ts";
-import { makePackages } from "./packages.ts";
+import { buildPackages } from "./packages.ts";
 import { releaseDir, root } from "./paths.ts";
 import { keyVariable, signingKey } from "./sign.ts";
 import { sha256 } from "./sums.ts";
@@ -53,12 +53,12 @@ const documents = [
   ...filesOf("docs"),
 ];
 
-interface Made {
+interface Artifact {
   readonly file: string;
   readonly sha256: string;
   readonly bytes: number;
   /** Set for archives only. */
-  readonly programBytes?: number;
+  readonly binaryBytes?: number;
 }
 
 /** Lists the files under `dir` that git tracks. */
@@ -92,28 +92,28 @@ const launchers = [
  * Creates the binary's aliases: symbolic links if the archive format supports them, otherwise small launcher
  * scripts.
  */
-function otherNames(target: Target, dir: string): void {
+function createAliases(target: Target, dir: string): void {
   if (target.isWindows) {
-    for (const [name, word] of launchers)
-      writeFileSync(join(dir, `${name}.cmd`), `@"%~dp0etcd.exe" ${word} %*\r\n`);
+    for (const [name, subcommand] of launchers)
+      writeFileSync(join(dir, `${name}.cmd`), `@"%~dp0etcd.exe" ${subcommand} %*\r\n`);
   } else if (target.archive === "tar.gz") {
     for (const name of ["etclite", "etcdctl", "etcdutl"]) symlinkSync("etcd", join(dir, name));
   } else {
-    for (const [name, word] of launchers) {
-      const launcher = `#!/bin/sh\nexec "$(dirname "$0")/etcd" ${word} "$@"\n`;
+    for (const [name, subcommand] of launchers) {
+      const launcher = `#!/bin/sh\nexec "$(dirname "$0")/etcd" ${subcommand} "$@"\n`;
       writeFileSync(join(dir, name), launcher);
       chmodSync(join(dir, name), 0o755);
     }
   }
 }
 
-async function make(target: Target, into: string): Promise<Made> {
+async function buildArchive(target: Target, into: string): Promise<Artifact> {
   const name = `etclite-v${version.name}-${target.name}`;
   const dir = join(into, name);
   mkdirSync(dir, { recursive: true });
-  const program = join(dir, target.isWindows ? "etcd.exe" : "etcd");
-  const components = compile(target, program);
-  otherNames(target, dir);
+  const binary = join(dir, target.isWindows ? "etcd.exe" : "etcd");
+  const components = compile(target, binary);
+  createAliases(target, dir);
   for (const path of documents) {
     mkdirSync(dirname(join(dir, path)), { recursive: true });
     copyFileSync(join(root, path), join(dir, path));
@@ -127,46 +127,46 @@ async function make(target: Target, into: string): Promise<Made> {
   const file = `${name}.${target.archive}`;
   if (target.archive === "zip") writeZip(join(into, file), into, name, version.date);
   else await writeTarGz(join(into, file), into, name, version.date);
-  const programBytes = readFileSync(program).length;
+  const binaryBytes = readFileSync(binary).length;
   rmSync(dir, { recursive: true });
-  return { ...measured(into, file), programBytes };
+  return { ...measured(into, file), binaryBytes };
 }
 
-function measured(dir: string, file: string): Made {
+function measured(dir: string, file: string): Artifact {
   const path = join(dir, file);
   return { file, sha256: sha256(path), bytes: statSync(path).size };
 }
 
-async function makeAll(into: string): Promise<Made[]> {
+async function buildAll(into: string): Promise<Artifact[]> {
   rmSync(into, { recursive: true, force: true });
   mkdirSync(into, { recursive: true });
-  const made: Made[] = [];
-  for (const target of chosenTargets(values.target)) made.push(await make(target, into));
-  for (const file of await makePackages(into, version)) made.push(measured(into, file));
-  return made;
+  const artifacts: Artifact[] = [];
+  for (const target of chosenTargets(values.target)) artifacts.push(await buildArchive(target, into));
+  for (const file of await buildPackages(into, version)) artifacts.push(measured(into, file));
+  return artifacts;
 }
 
 if (hasUncommittedChanges()) console.log("note: the work tree has uncommitted changes");
-const made = await makeAll(releaseDir);
+const artifacts = await buildAll(releaseDir);
 finishRelease(releaseDir, notes, key);
 const mib = (bytes: number) => `${(bytes / 2 ** 20).toFixed(1)} MiB`.padStart(10);
-for (const { file, bytes, programBytes } of made)
+for (const { file, bytes, binaryBytes } of artifacts)
   console.log(
-    `${file.padEnd(50)}${mib(bytes)}${programBytes === undefined ? "" : `, binary ${mib(programBytes)}`}`,
+    `${file.padEnd(50)}${mib(bytes)}${binaryBytes === undefined ? "" : `, binary ${mib(binaryBytes)}`}`,
   );
 console.log(
   key ? `signed with ${key.fingerprint}` : `NOT SIGNED: set ${keyVariable} to the path of an SSH key`,
 );
 if (values.check) {
   const second = join(releaseDir, "second");
-  const again = await makeAll(second);
+  const again = await buildAll(second);
   rmSync(second, { recursive: true });
-  const differ = made.filter(({ sha256 }, at) => sha256 !== again[at]!.sha256).map(({ file }) => file);
+  const differ = artifacts.filter(({ sha256 }, at) => sha256 !== again[at]!.sha256).map(({ file }) => file);
   console.log(
     differ.length === 0
       ? "reproducible: both builds are identical"
       : `not reproducible: ${differ.join(", ")}`,
   );
-  console.log(`${made.length - differ.length} passed, ${differ.length} failed`);
+  console.log(`${artifacts.length - differ.length} passed, ${differ.length} failed`);
   process.exit(differ.length === 0 ? 0 : 1);
 }

@@ -59,7 +59,7 @@ function wineRunner(): Runner {
 }
 
 /** Builds the DLL that Debian's Wine lacks into `dir`. */
-function completeWine(dir: string): void {
+function buildWineStub(dir: string): void {
   const source = join(root, ".ci/release/bcryptprimitives.c");
   const made = spawnSync(mingw, ["-shared", "-o", join(dir, "bcryptprimitives.dll"), source, "-ladvapi32"]);
   if (made.status !== 0) throw new Error(`${mingw}: ${made.stderr}`);
@@ -67,8 +67,8 @@ function completeWine(dir: string): void {
 
 /** The musl loader is not enough: the executable also needs a libstdc++ built for musl, as on Alpine. */
 function muslRunner(name: string): Runner {
-  const processor = name.includes("arm64") ? "aarch64" : "x86_64";
-  if (!existsSync(`/lib/ld-musl-${processor}.so.1`)) return `no musl for ${processor}`;
+  const architecture = name.includes("arm64") ? "aarch64" : "x86_64";
+  if (!existsSync(`/lib/ld-musl-${architecture}.so.1`)) return `no musl for ${architecture}`;
   return existsSync("/etc/alpine-release") ? [] : "requires a libstdc++ built for musl, as on Alpine";
 }
 
@@ -83,19 +83,19 @@ async function unpack(file: string, into: string): Promise<string> {
   return join(into, readdirSync(into)[0]!);
 }
 
-async function tryTarget(
+async function checkTarget(
   target: Target,
   file: string,
-  words: readonly string[],
+  prefix: readonly string[],
 ): Promise<string | undefined> {
   const dir = mkdtempSync(join(tmpdir(), `try-${target.name}-`));
   try {
     const unpacked = await unpack(file, dir);
     const program = join(unpacked, target.isWindows ? "etcd.exe" : "etcd");
-    if (target.isWindows) completeWine(unpacked);
+    if (target.isWindows) buildWineStub(unpacked);
     const start = join(dir, "start");
     const env = { ...process.env, WINEPREFIX: join(dir, "wine"), WINEDEBUG: "-all" };
-    writeFileSync(start, `#!/bin/sh\nexec ${[...words, `"${program}"`].join(" ")} "$@"\n`);
+    writeFileSync(start, `#!/bin/sh\nexec ${[...prefix, `"${program}"`].join(" ")} "$@"\n`);
     chmodSync(start, 0o755);
     const version = spawnSync(start, ["--version"], { encoding: "utf8", timeout: 120_000, env });
     if (version.status !== 0)
@@ -108,13 +108,13 @@ async function tryTarget(
   }
 }
 
-async function run(target: Target, archive: string, words: Runner, say: (what: string) => void) {
-  if (typeof words === "string") return say(`not run: ${words}`);
-  const problem = await tryTarget(target, join(releaseDir, archive), words);
+async function run(target: Target, archive: string, prefix: Runner, report: (what: string) => void) {
+  if (typeof prefix === "string") return report(`not run: ${prefix}`);
+  const problem = await checkTarget(target, join(releaseDir, archive), prefix);
   if (problem === undefined) passed++;
   else failed++;
-  const under = words.length > 0 ? ` (under ${words.slice(0, 3).join(" ")})` : "";
-  say(problem === undefined ? `works${under}` : `FAILED${under}: ${problem}`);
+  const under = prefix.length > 0 ? ` (under ${prefix.slice(0, 3).join(" ")})` : "";
+  report(problem === undefined ? `works${under}` : `FAILED${under}: ${problem}`);
 }
 
 const archives = existsSync(releaseDir) ? readdirSync(releaseDir) : [];
@@ -122,9 +122,9 @@ let passed = 0;
 let failed = 0;
 for (const target of targets) {
   const archive = archives.find((name) => name.endsWith(`-${target.name}.${target.archive}`));
-  const say = (what: string) => console.log(`${target.name.padEnd(22)}${what}`);
-  if (archive === undefined) say("not built: run npm run release");
-  else for (const words of runners(target)) await run(target, archive, words, say);
+  const report = (what: string) => console.log(`${target.name.padEnd(22)}${what}`);
+  if (archive === undefined) report("not built: run npm run release");
+  else for (const prefix of runners(target)) await run(target, archive, prefix, report);
 }
 console.log(`${passed} passed, ${failed} failed`);
 process.exit(failed === 0 && passed > 0 ? 0 : 1);

@@ -34,17 +34,17 @@ export function contextPath({ env }: CtlIo): string | undefined {
 
 /** Sets the flags that neither the command line nor an environment variable has set. */
 export async function applyContext(flags: FlagValues, known: readonly Flag[], io: CtlIo): Promise<void> {
-  const expected = flags.string("context");
+  const requested = flags.string("context");
   const path = contextPath(io);
   if (path === undefined || !existsSync(path)) {
     if (path !== undefined && io.env[configVariable])
       badArguments(`${configVariable}: file not found: ${path}`);
-    if (expected !== "")
-      badArguments(`unknown context ${expected}: context file not found: ${path ?? "no home directory"}`);
+    if (requested !== "")
+      badArguments(`unknown context ${requested}: context file not found: ${path ?? "no home directory"}`);
     return;
   }
   const file = await readContexts(path);
-  const name = expected === "" ? file.current : expected;
+  const name = requested === "" ? file.current : requested;
   if (name === undefined) return;
   const settings = file.contexts.get(name);
   if (settings === undefined) {

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { readAr } from "../../.ci/release/ar.ts";
-import { makeDeb } from "../../.ci/release/deb.ts";
+import { buildDeb } from "../../.ci/release/deb.ts";
 import { type Entry, file, readTar } from "../../.ci/release/tar.ts";
 import { repository } from "../support/paths.ts";
 
@@ -18,7 +18,7 @@ const archive = new Map(
     file("etclite.service", readFileSync(join(repository, "docs/deploy/etclite.service"))),
   ].map((entry) => [entry.path, entry]),
 );
-const make = () => makeDeb(version, "arm64", archive);
+const make = () => buildDeb(version, "arm64", archive);
 
 async function parts(): Promise<{ control: Map<string, Entry>; data: Map<string, Entry> }> {
   const read = readAr(make());

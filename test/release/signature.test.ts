@@ -58,8 +58,8 @@ if (runs("ssh-keygen") && runs("sha256sum")) {
 
     it("passes the verification in its notes, which name the key", () => {
       const dir = release("good", key);
-      const { isGood, output } = check(dir);
-      assert.ok(isGood, output);
+      const { isGood: isValid, output } = check(dir);
+      assert.ok(isValid, output);
       assert.ok(output.includes(key.fingerprint), output);
       assert.ok(readFileSync(join(dir, "RELEASE-NOTES.md"), "utf8").includes(key.fingerprint));
       for (const name of ["one.tar.gz", "image/two", "RELEASE-NOTES.md"])
@@ -69,8 +69,8 @@ if (runs("ssh-keygen") && runs("sha256sum")) {
     it("is rejected if an archive was modified", () => {
       const dir = release("archive", key);
       appendFileSync(join(dir, "one.tar.gz"), "!");
-      const { isGood, output } = check(dir);
-      assert.ok(!isGood);
+      const { isGood: isValid, output } = check(dir);
+      assert.ok(!isValid);
       assert.match(output, /^one\.tar\.gz: FAILED$/m);
     });
 

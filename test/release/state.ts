@@ -14,12 +14,14 @@ export async function storedState(caller: Caller): Promise<JsonObject> {
   const oldest = compactRevision + 1n;
   return {
     revision: Number(header!.revision),
-    keys: await answer(caller, KV.method.range, allKeys),
-    oldestKeys: await answer(caller, KV.method.range, { ...allKeys, revision: oldest }),
-    compacted: await refusal(caller.call(KV.method.range, { ...allKeys, revision: compactRevision - 1n })),
-    hash: await answer(caller, Maintenance.method.hashKV, {}),
-    oldestHash: await answer(caller, Maintenance.method.hashKV, { revision: oldest }),
-    members: await answer(caller, Cluster.method.memberList, {}),
+    keys: await responseJson(caller, KV.method.range, allKeys),
+    oldestKeys: await responseJson(caller, KV.method.range, { ...allKeys, revision: oldest }),
+    compacted: await errorMessageOf(
+      caller.call(KV.method.range, { ...allKeys, revision: compactRevision - 1n }),
+    ),
+    hash: await responseJson(caller, Maintenance.method.hashKV, {}),
+    oldestHash: await responseJson(caller, Maintenance.method.hashKV, { revision: oldest }),
+    members: await responseJson(caller, Cluster.method.memberList, {}),
   };
 }
 
@@ -30,28 +32,37 @@ export async function agreedState(caller: Caller): Promise<JsonObject> {
   const { roles } = await caller.call(Auth.method.roleList, {});
   return {
     leases: await each(leases, async ({ ID }) => {
-      const { TTL: _, ...lease } = await answer(caller, Lease.method.leaseTimeToLive, { ID, keys: true });
+      const { TTL: _, ...lease } = await responseJson(caller, Lease.method.leaseTimeToLive, {
+        ID,
+        keys: true,
+      });
       return [`${ID}`, lease];
     }),
-    authentication: await answer(caller, Auth.method.authStatus, {}),
-    users: await each(users, async (name) => [name, await answer(caller, Auth.method.userGet, { name })]),
-    roles: await each(roles, async (role) => [role, await answer(caller, Auth.method.roleGet, { role })]),
-    alarms: await answer(caller, Maintenance.method.alarm, {}),
+    authentication: await responseJson(caller, Auth.method.authStatus, {}),
+    users: await each(users, async (name) => [
+      name,
+      await responseJson(caller, Auth.method.userGet, { name }),
+    ]),
+    roles: await each(roles, async (role) => [
+      role,
+      await responseJson(caller, Auth.method.roleGet, { role }),
+    ]),
+    alarms: await responseJson(caller, Maintenance.method.alarm, {}),
   };
 }
 
 async function each<T>(
   items: readonly T[],
-  ask: (item: T) => Promise<[string, JsonObject]>,
+  fetchEntry: (item: T) => Promise<[string, JsonObject]>,
 ): Promise<JsonObject> {
-  return Object.fromEntries(await Promise.all(items.map(ask)));
+  return Object.fromEntries(await Promise.all(items.map(fetchEntry)));
 }
 
 /**
  * Returns the response as JSON without its header, which identifies the member and has a term that changes on
  * every restart.
  */
-async function answer<Method extends DescMethodUnary>(
+async function responseJson<Method extends DescMethodUnary>(
   caller: Caller,
   method: Method,
   request: MessageInitShape<Method["input"]>,
@@ -60,7 +71,7 @@ async function answer<Method extends DescMethodUnary>(
   return rest;
 }
 
-const refusal = (call: Promise<unknown>): Promise<string> =>
+const errorMessageOf = (call: Promise<unknown>): Promise<string> =>
   call.then(
     () => "answered",
     (error: Error) => error.message,

@@ -24,7 +24,7 @@ after(async () => {
 });
 
 /** Runs a ctl command and returns its stderr, which carries the human-readable notes. */
-async function ctl(showsBeyond: boolean, ...args: string[]): Promise<string> {
+async function ctl(showsExtensions: boolean, ...args: string[]): Promise<string> {
   let output = "";
   const io: CtlIo = {
     out: () => {},
@@ -37,11 +37,7 @@ async function ctl(showsBeyond: boolean, ...args: string[]): Promise<string> {
     env: {},
     isTerminal: false,
   };
-  assert.equal(
-    await runCtl([...args, "--endpoints", server!.url], io, { showsExtensions: showsBeyond }),
-    0,
-    output,
-  );
+  assert.equal(await runCtl([...args, "--endpoints", server!.url], io, { showsExtensions }), 0, output);
   return output;
 }
 

@@ -76,7 +76,7 @@ async function addUsers(caller: Caller): Promise<void> {
  * Saves a cluster as a fixture. Restarts the members cleanly so that their databases are complete and small,
  * then kills them after two more writes so that some data exists only in the WAL.
  */
-async function keep(name: string, cluster: ProcessCluster, login?: Login): Promise<void> {
+async function saveFixture(name: string, cluster: ProcessCluster, login?: Login): Promise<void> {
   await Promise.all(cluster.members.map(({ server }) => server!.stop()));
   await Promise.all(cluster.members.map((member) => cluster.startMember(member)));
   await cluster.ready();
@@ -110,10 +110,10 @@ async function alone(): Promise<void> {
   caller.close();
   const backup = join(scratch, "backup.db");
   const [{ name, password }] = logins;
-  const words = ["ctl", "--endpoints", url, "--user", `${name}:${password}`, "snapshot", "save", backup];
-  await mustExec(program, words);
+  const args = ["ctl", "--endpoints", url, "--user", `${name}:${password}`, "snapshot", "save", backup];
+  await mustExec(program, args);
   writeFileSync(join(fixtures, "backup.db.gz"), gzipSync(readFileSync(backup), { level: 9 }));
-  await keep("alone", cluster, logins[0]);
+  await saveFixture("alone", cluster, logins[0]);
 }
 
 async function three(): Promise<void> {
@@ -123,7 +123,7 @@ async function three(): Promise<void> {
     await fill(caller, [BigInt(at * 2 + 1), BigInt(at * 2 + 2)]);
     caller.close();
   }
-  await keep("three", cluster);
+  await saveFixture("three", cluster);
 }
 
 await alone();

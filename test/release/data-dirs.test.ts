@@ -29,7 +29,7 @@ interface Recorded {
 }
 
 /** Starts a server on a data directory and calls `use` with a client. */
-async function serving(
+async function withServer(
   settings: SettingsInput & { readonly dataDir: string },
   options: { readonly peers: boolean; readonly waits: boolean },
   use: (caller: Caller) => Promise<void>,
@@ -37,12 +37,12 @@ async function serving(
   const config = configFromObject({ listenClientUrls: anyPort, advertiseClientUrls: anyPort, ...settings });
   const data = await openData(config, silentLogger);
   const failed: Error[] = [];
-  const ends = { onFatal: (error: Error) => failed.push(error), onRemoved: () => {} };
+  const exitHandlers = { onFatal: (error: Error) => failed.push(error), onRemoved: () => {} };
   const running = await startServer({
     config,
     logger: silentLogger,
     data,
-    exitHandlers: ends,
+    exitHandlers,
     peers: options.peers,
   });
   if (options.waits) await running.started;
@@ -59,12 +59,12 @@ async function serving(
 }
 
 /** Runs etcdutl and asserts that it succeeds. */
-async function utl(...words: string[]): Promise<void> {
-  let said = "";
+async function utl(...args: string[]): Promise<void> {
+  let output = "";
   const write = (text: string): void => {
-    said += text;
+    output += text;
   };
-  assert.equal(await runUtl(words, { out: write, err: write }), 0, said);
+  assert.equal(await runUtl(args, { out: write, err: write }), 0, output);
 }
 
 /** Selects the `names` properties of the recorded state. */
@@ -87,7 +87,7 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
       await utl("check", "--data-dir", dataDir);
       const { name, clientURLs } = expected.members.members[0]!;
       const settings = { name, dataDir, advertiseClientUrls: clientURLs };
-      await serving(settings, { peers: false, waits: true }, async (caller) => {
+      await withServer(settings, { peers: false, waits: true }, async (caller) => {
         for (const login of expected.logins!.toReversed()) await caller.login(login);
         assert.deepEqual(await storedState(caller), pick(expected, stored));
         assert.deepEqual(await agreedState(caller), pick(expected, agreed));
@@ -106,7 +106,7 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
       }));
       assert.equal(dirs.length, 3);
       for (const member of dirs) {
-        await serving(
+        await withServer(
           { ...member, listenPeerUrls: anyPort },
           { peers: true, waits: false },
           async (caller) => {
@@ -115,7 +115,7 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
         );
       }
       const alone = { ...dirs[0]!, listenPeerUrls: anyPort, forceNewCluster: true };
-      await serving(alone, { peers: true, waits: true }, async (caller) => {
+      await withServer(alone, { peers: true, waits: true }, async (caller) => {
         assert.deepEqual(await agreedState(caller), pick(expected, agreed));
         const { header } = await caller.call(KV.method.put, { key: Uint8Array.of(1) });
         assert.equal(Number(header!.revision), Number(expected["revision"]) + 1);
@@ -128,7 +128,7 @@ for (const version of readdirSync(join(repository, "test", "fixtures"))) {
       const dataDir = join(scratch, "restored");
       await utl("snapshot", "restore", file, "--data-dir", dataDir);
       const expected = recorded("alone");
-      await serving({ dataDir }, { peers: false, waits: true }, async (caller) => {
+      await withServer({ dataDir }, { peers: false, waits: true }, async (caller) => {
         await caller.login(expected.logins![0]!);
         // The snapshot predates the last recorded writes, so compare only the older state.
         const early = ["oldestKeys", "compacted", "oldestHash"];
