@@ -34,7 +34,7 @@ export interface Backups {
 
 interface BackedUp {
   readonly server: EtcdServer;
-  readonly data: Pick<DataDir, "logDir">;
+  readonly data: Pick<DataDir, "walDir">;
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly peerPort: Pick<PeerPort, "backupCheckpointOf"> | undefined;
