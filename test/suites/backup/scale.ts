@@ -38,7 +38,7 @@ function createHistory(target: string, { dir, files, timelineFiles }: ScaleOptio
       const parent: TimelineLink | undefined = at === 0 ? undefined : { timeline, index: at as RaftIndex };
       timeline = timelineId(atMs, at);
       mkdirSync(join(target, timeline), { recursive: true });
-      const info = { clusterId: "1", memberId: "1", memberName: "old", startMs: atMs, parent, ...settings };
+      const info = { clusterId: "1", memberId: "1", memberName: "old", beginMs: atMs, parent, ...settings };
       writeFileSync(join(target, formatName({ kind: "metadata", timeline })), encodeTimelineFile(info));
     }
     if (at % 30_000 === 0) {
