@@ -61,7 +61,7 @@ export class SpanExporter {
     this.#tracer = this.#provider.getTracer("go.etcd.io/etcd");
   }
 
-  begin(name: string, traceparent: string | undefined, attributes: Attributes): ExportedSpan | undefined {
+  startSpan(name: string, traceparent: string | undefined, attributes: Attributes): ExportedSpan | undefined {
     const parent = parentOf(traceparent);
     const context = parent ? trace.setSpanContext(ROOT_CONTEXT, parent) : ROOT_CONTEXT;
     const span = this.#tracer.startSpan(name, { kind: SpanKind.SERVER, attributes }, context);

@@ -134,7 +134,7 @@ describe("distributed tracing", () => {
       instanceId: "",
       samplingRatePerMillion: 1_000_000,
     });
-    exporter.begin("the last", undefined, {})?.end(0);
+    exporter.startSpan("the last", undefined, {})?.end(0);
     await exporter.stop();
     assert.equal(named("the last").length, 1);
   });
