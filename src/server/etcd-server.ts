@@ -196,9 +196,9 @@ export class EtcdServer extends ServerCore {
    * Whether a WAL write has been pending for longer than the request timeout. No write can complete in that
    * state.
    */
-  get logIsWritten(): boolean {
+  get isWalStalled(): boolean {
     return (
-      this.clusterComponents.walStallMonitor.stalledMs(this.deps.clock.monotonicMs()) <= this.requestTimeoutMs
+      this.clusterComponents.walStallMonitor.stalledMs(this.deps.clock.monotonicMs()) > this.requestTimeoutMs
     );
   }
 
@@ -209,7 +209,7 @@ export class EtcdServer extends ServerCore {
 
   /** Returns this member's own status report. */
   report(): MemberReport {
-    const problem = this.logIsWritten ? "" : "WAL writes are stalled";
+    const problem = this.isWalStalled ? "WAL writes are stalled" : "";
     return { status: statusFields(this), problem, metrics: this.reportedMetrics() };
   }
 

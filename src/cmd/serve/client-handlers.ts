@@ -157,7 +157,7 @@ function healthOf(server: EtcdServer, health: HealthStatus): HealthSource {
       if (serializable) return;
       if ((await waitForStartup(server, health)) !== Status.SERVING) throw errors.unhealthy();
       // A sole voter can serve reads while its WAL is stalled, but it is not healthy.
-      if (!server.logIsWritten) throw errors.timeout();
+      if (server.isWalStalled) throw errors.timeout();
       await new Promise<void>((resolve, reject) => server.linearizable(resolve, reject));
     },
   };

@@ -32,7 +32,7 @@ function snapshotHandler(server: MaintenanceSource): SingleRequestHandler {
     parse(SnapshotRequestSchema, message);
     const reader = {
       isCancelled: () => call.cancelled,
-      onGivenUp: (error: Error) => call.fail(statusOf(error)),
+      onAborted: (error: Error) => call.fail(statusOf(error)),
     };
     const { state } = server.auth;
     withCaller(server, call, (caller) => {

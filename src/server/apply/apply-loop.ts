@@ -136,7 +136,7 @@ export class ApplyLoop {
 
   #applyWithinBudget(): void {
     const { clock, applier, timer, entriesPerClockCheck = defaultEntriesPerClockCheck } = this.#options;
-    if (!this.#steps) timer?.begin(clock.monotonicMs());
+    if (!this.#steps) timer?.start(clock.monotonicMs());
     let sinceClockCheck = 0;
     while (this.#hasWork) {
       if (this.#steps) {
@@ -149,7 +149,7 @@ export class ApplyLoop {
         }
         this.#steps = undefined;
         this.#applied = this.#batch[this.#next++]!.index;
-        timer?.look(clock.monotonicMs());
+        timer?.record(clock.monotonicMs());
       } else if (this.#next >= this.#batch.length) {
         this.#batch = this.#batches.shift()!;
         this.#next = 0;
@@ -158,7 +158,7 @@ export class ApplyLoop {
         const entry = this.#batch[this.#next]!;
         this.#steps = applier.apply(entry);
         if (this.#steps) {
-          timer?.look(clock.monotonicMs());
+          timer?.record(clock.monotonicMs());
           continue;
         }
         this.#applied = entry.index;
@@ -167,11 +167,11 @@ export class ApplyLoop {
       if (++sinceClockCheck >= entriesPerClockCheck) {
         sinceClockCheck = 0;
         const nowMs = clock.monotonicMs();
-        timer?.look(nowMs);
+        timer?.record(nowMs);
         if (clock.turnBudget.isOver(nowMs)) return;
       }
     }
-    timer?.look(clock.monotonicMs());
+    timer?.record(clock.monotonicMs());
     this.#batch = [];
     this.#next = 0;
   }

@@ -7,7 +7,7 @@ describe("members with --initial-cluster-state auto", () => {
     const auto = {
       peerUrls: [],
       urlsByName: new Map(),
-      replacesDamagedData: true,
+      replacesCorruptData: true,
       decision: undefined,
       name: "",
       token: "",

@@ -46,7 +46,7 @@ export class SnapshotSender {
   async #send(message: Message): Promise<void> {
     const { open, peers, logger, clock } = this.#options;
     const startMs = clock.monotonicMs();
-    const reader = { isCancelled: () => false, onGivenUp: () => {}, keepsLeaseTimes: true };
+    const reader = { isCancelled: () => false, onAborted: () => {}, keepsLeaseTimes: true };
     let snapshot: DatabaseSnapshot;
     try {
       snapshot = await open(reader);

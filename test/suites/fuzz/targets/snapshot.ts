@@ -25,7 +25,7 @@ export async function open(): Promise<Target> {
   };
 }
 
-const isOfNewerEtcd = /has storage version \S+, which is newer than this program's/;
+const isOfNewerEtcd = /has storage version \S+, which is newer than the supported version/;
 
 async function check(input: Uint8Array): Promise<void> {
   const backend = new MemoryBackend();
