@@ -11,7 +11,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// Reads a folder into a node; all of it is on the disk. `known` has files by their inode: a file may have two names.
+// Loads a directory into a node as fully durable. `known` maps inodes to nodes, to preserve hard links.
 func (d *disk) load(n *node, path string, known map[uint64]*node) error {
 	entries, err := os.ReadDir(path)
 	if err != nil {
@@ -39,21 +39,21 @@ func (d *disk) load(n *node, path string, known map[uint64]*node) error {
 			return err
 		}
 		child.name, child.changed = found.Name(), info.ModTime()
-		n.children[child.name], n.keptChildren[child.name] = child, entry{0, child}
+		n.children[child.name], n.durableChildren[child.name] = child, entry{0, child}
 	}
 	return nil
 }
 
-// What a loss of power took.
+// What a power failure lost.
 type loss struct {
-	// Files that are not as programs saw them last, and changes of names that did not happen.
+	// Number of files with unsynced changes, and number of lost directory entry changes.
 	files, names int
 }
 
-// Writes what the disk has after a loss of power to a new folder.
+// Writes the data that survives a power failure to a new directory.
 func (d *disk) leave(path string, seed uint64) (loss, error) {
 	random := rand.New(rand.NewPCG(seed, 0))
-	// ext4 and XFS write changes of names in their order. POSIX does not ask for that, and others do not do it.
+	// ext4 and XFS persist directory changes in order. POSIX does not require that, and other file systems do not.
 	lost := loss{names: d.names.afterLoss(random, random.IntN(2) == 0)}
 	err := d.save(d.nodes[fuse.FUSE_ROOT_ID], path, random, &lost, map[*node]string{})
 	return lost, err
@@ -63,8 +63,8 @@ func (d *disk) save(n *node, path string, random *rand.Rand, lost *loss, saved m
 	if err := os.Mkdir(path, os.FileMode(n.mode&0o777)); err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(n.keptChildren)) {
-		child := n.keptChildren[name].node
+	for _, name := range slices.Sorted(maps.Keys(n.durableChildren)) {
+		child := n.durableChildren[name].node
 		if child == nil {
 			continue
 		}
