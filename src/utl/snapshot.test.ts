@@ -299,7 +299,7 @@ describe("etcdutl snapshot restore", () => {
     const argv = ["snapshot", "restore", saved(bytes), "--data-dir", dir, "--wal-dir", walDir];
     const { status, err } = await utl(...argv, "--skip-hash-check");
     assert.equal(status, 1);
-    assert.match(lastLine(err)!, /^Error: bbolt: .*: page \d+: row \d+_0 of bucket key cannot be read/);
+    assert.match(lastLine(err)!, /^Error: bbolt: .*: page \d+: cannot decode row \d+_0 of bucket key/);
     assert.deepEqual(readdirSync(dir), ["member.restoring"]);
     assert.deepEqual(readdirSync(join(dir, "member.restoring")), ["lock"]);
     assert.throws(() => readdirSync(walDir), /ENOENT/);

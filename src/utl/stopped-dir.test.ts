@@ -174,7 +174,10 @@ describe("utl check", () => {
       await problemsOf({ confState: "{" }),
       /^1\nproblem: .*the voter configuration cannot be read/,
     );
-    assert.match(await problemsOf({ confState: '{"voters":[43]}' }), /^1\nproblem: .*2b takes part in Raft/);
+    assert.match(
+      await problemsOf({ confState: '{"voters":[43]}' }),
+      /^1\nproblem: .*2b is in the Raft configuration/,
+    );
   });
 
   it("detects a backend that is behind the WAL's snapshot record", async () => {

@@ -142,7 +142,7 @@ describe("a root user without a password", () => {
     const target = { isTerminal: false, file: "", given: "chosen" };
     const rejected = assert.rejects(
       enableAuthorization(test.server, silentLogger, target),
-      /^ConfigError: --enable-authorization: the user root has no password, .*user delete root/,
+      /^ConfigError: --enable-authorization: the root user has no password, .*user delete root/,
     );
     await test.run();
     await rejected;
