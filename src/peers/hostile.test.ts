@@ -1,4 +1,4 @@
-/** Peers that do not keep to the protocol, or do so in bad faith. The member must live on, and not grow. */
+/** Peers that violate the protocol or are malicious. The member must keep running with bounded memory. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { connect, createServer, type Server, type Socket } from "node:net";
@@ -26,7 +26,7 @@ interface RawAnswer {
   isClosed: boolean;
 }
 
-/** Sends octets; collects what comes back. */
+/** Sends raw bytes and collects the response. */
 function raw(member: TestMember, text: string | Uint8Array): RawAnswer & { text: string } {
   const socket = connect(member.port, "127.0.0.1");
   const answer = { text: "", socket, isClosed: false };
@@ -41,7 +41,7 @@ function raw(member: TestMember, text: string | Uint8Array): RawAnswer & { text:
   return answer;
 }
 
-/** A server that plays a member: gives each connection to `serve` when a request's head is there. */
+/** A fake peer that calls `serve` for each connection once the request head has arrived. */
 async function fakePeer(
   serve: (socket: Socket, head: string) => void,
 ): Promise<{ url: string; server: Server }> {
@@ -188,7 +188,7 @@ describe("hostile requests", () => {
 });
 
 describe("hostile streams", () => {
-  /** A member whose streams answer with these octets. */
+  /** Starts a member whose peer sends `bytes` on its streams. */
   async function reading(bytes: Uint8Array): Promise<TestMember> {
     const a = await TestMember.start({ id: 1 });
     const { url, server } = await fakePeer((socket) => {
@@ -229,7 +229,7 @@ describe("hostile streams", () => {
     const sockets: Socket[] = [];
     const { url, server } = await fakePeer((socket) => {
       socket.write(streamHead);
-      // A frame of 60 MiB, and an octet of it at a time.
+      // Announce a 60 MiB frame, then send it one byte at a time.
       socket.write(chunk(Buffer.concat([Buffer.from([2]), uint64(60 * 1024 * 1024)])));
       sockets.push(socket);
     });

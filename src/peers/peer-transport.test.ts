@@ -131,7 +131,7 @@ describe("members", () => {
   it("speak by posts where there are no streams", async () => {
     const a = await TestMember.start({ id: 1 });
     const b = await TestMember.start({ id: 2 });
-    // b does not know a, so it asks for no stream and refuses a's.
+    // b does not know a, so it opens no stream and rejects a's.
     a.transport.add(peerOf(b));
     a.transport.send([heartbeat(a, b, 1), append(a, b, 1, 2, 10)]);
     await until("both have come", () => b.received.length === 2);
@@ -187,7 +187,7 @@ describe("members", () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
-    // The streams stand while what is sent otherwise goes to an address where nobody is any more.
+    // The streams stay open, while new requests go to a dead address.
     a.transport.add({ id: b.id, peerUrls: ["http://127.0.0.1:1"] });
     assert.equal(await a.sendSnapshot(snapshotMessage(a, b, 5), []), false);
     b.transport.send([heartbeat(b, a, 9)]);
@@ -258,7 +258,7 @@ describe("members", () => {
   });
 
   it("give a stream up that takes nothing", { timeout: 60_000 }, async () => {
-    // Nothing but the stall ends a stream here, however slow the machine is.
+    // Only the stall can close a stream here, however slow the host is.
     const limits = { streamStallTimeoutMs: 300, linkHeartbeatMs: 50, streamTimeoutMs: 60_000 };
     const members = await startMembers(2, { limits });
     const [a, b] = members as [TestMember, TestMember];
@@ -403,7 +403,7 @@ describe("snapshots", () => {
     assert.equal(await a.sendSnapshot(snapshotMessage(a, b, 42), database()), true);
     assert.equal(written, 100_000_000);
     assert.ok(heldMax < 3_000_000, `${heldMax} bytes at once`);
-    // What is neither here nor there is in the system's buffers.
+    // The difference is in the kernel's socket buffers.
     assert.ok(ahead < 30_000_000, `the source was ${ahead} bytes ahead`);
     await stopAll([a, b]);
   });

@@ -1,7 +1,7 @@
-/** Tables in docs/reliability.md: the one of promises, and how any is put in its place. */
+/** Generates the table of guarantees in docs/reliability.md, and replaces tables in that page. */
 import type { Promised } from "./promises.ts";
 
-/** A run of a command that passed. */
+/** A successful run of a command. */
 export interface Run {
   readonly commit: string;
   /** `2026-12-23` */
@@ -11,10 +11,10 @@ export interface Run {
 
 const promisesHeading = "## Each promise, and its proof\n";
 export const notShown = "not shown";
-/** Before what a command found with sources that have changed since. */
+/** Prefix for a result obtained with sources that have since changed. */
 const earlier = `${notShown}; earlier: `;
 
-/** The document with another table below a heading. Throws if the document has no place for it. */
+/** Replaces the table below `heading`. Throws if the heading or the table is missing. */
 export function withTable(document: string, table: string, heading = promisesHeading): string {
   const start = document.indexOf(heading);
   if (start < 0) throw new Error(`docs/reliability.md has no heading "${heading.trim()}"`);
@@ -24,7 +24,10 @@ export function withTable(document: string, table: string, heading = promisesHea
   return document.slice(0, from) + table + document.slice(to);
 }
 
-/** `proofs` has what is known of each promise, as `proofOf` or `proofIn` give it. `isOfNow` says whether the sources are still as they were. */
+/**
+ * `proofs` holds the last result of each guarantee, from `proofOf` or `proofIn`. `isCurrent` reports whether
+ * the sources are unchanged since that result.
+ */
 export function tableOf(
   promises: readonly Promised[],
   proofs: ReadonlyMap<Promised, string>,
@@ -38,7 +41,7 @@ export function tableOf(
   return `| promise | how it is tested | command | last run |\n| --- | --- | --- | --- |\n${rows.join("")}`;
 }
 
-/** Its figures, date and commit. Throws if the command no longer prints the figures. */
+/** Formats a run's figures, date and commit. Throws if the command no longer prints the figures. */
 export function proofOf({ command, pattern, words }: Promised, { commit, date, output }: Run): string {
   const found = pattern.exec(output);
   if (!found) throw new Error(`${command} no longer prints ${pattern}`);
@@ -48,12 +51,14 @@ export function proofOf({ command, pattern, words }: Promised, { commit, date, o
   return `${figures}; ${date}, ${commit}`;
 }
 
-/** What the document has of a promise that this command tested: the page itself is the record of what was shown. */
+/**
+ * Reads the recorded result of a guarantee and command from the page, which is the only record of past runs.
+ */
 export function proofIn(document: string, { promise, command }: Promised): string {
   const rows = document.split("\n").filter((line) => line.startsWith(`| ${promise} |`));
   const [, proof = notShown] = rows.join("").split(` | \`${command}\` | `);
   return proof.replace(/ \|$/, "").replace(earlier, "");
 }
 
-/** The commit that a proof is of. */
+/** The commit that a result refers to. */
 export const commitOf = (proof: string): string | undefined => /, ([\da-f]+)$/.exec(proof)?.[1];

@@ -1,12 +1,12 @@
-/** What docs/reliability.md promises, and for each promise the command that tests it. */
+/** A guarantee in docs/reliability.md and the command that tests it. */
 
 export interface Promised {
   readonly promise: string;
   /** How it is tested. */
   readonly how: string;
-  /** Several promises may share a command. It then runs once. */
+  /** A command that several guarantees share runs only once. */
   readonly command: string;
-  /** Finds the figures in what the command printed: `words` with the groups of `pattern` in the place of `$1`, `$2` and so on. */
+  /** Extracts the figures from the command's output. Its groups replace `$1`, `$2` and so on in `words`. */
   readonly pattern: RegExp;
   readonly words: string;
 }

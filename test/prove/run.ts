@@ -1,7 +1,7 @@
 /**
- * `npm run prove`: tests each promise of docs/reliability.md, and writes there what was found. It takes an evening. It can be
- * ended and go on later, also on another machine: what the page says counts for as long as the sources of the program are the
- * same.
+ * `npm run prove`: tests each guarantee in docs/reliability.md and writes the results there. A full run takes
+ * hours. It can be interrupted and resumed, even on another host, because a recorded result stays valid until
+ * the product sources change.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -28,7 +28,7 @@ if (values.help) {
   process.exit(0);
 }
 
-/** What the program is made of, without the tests that lie beside it. */
+/** The product sources. `withoutTests` excludes the tests among them. */
 const sources = ["src", "proto", "compile.ts", "package-lock.json"];
 const withoutTests = [...sources, ":!*.test.ts", ":!*/testing/*"];
 if (haveChanges(withoutTests)) {
@@ -54,11 +54,11 @@ async function prove(command: string): Promise<boolean> {
   const [program = "", ...args] = command.split(" ");
   const { status, stdout, stderr } = await exec(program, args, {
     cwd: repository,
-    // All the fuzzing takes nine hours on one core.
+    // Fuzzing takes nine hours on one core.
     timeoutMs: 86_400_000,
     echo: true,
   });
-  // A part that could not run here shows nothing.
+  // A run with skipped parts verifies nothing.
   const isShown = status === 0 && !/^\d+ skipped$/m.test(stdout);
   const run = { commit, date: new Date().toISOString().slice(0, 10), output: stdout + stderr };
   for (const promised of promises.filter((other) => other.command === command)) {

@@ -1,4 +1,4 @@
-/** Each rule that keeps a cluster safe whose members look after themselves is missed when it is taken out. */
+/** Checks that the simulation fails when any safety rule of `--initial-cluster-state auto` is disabled. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { rulesTakenOut, startRulesTakenOut } from "./auto-rules.ts";
@@ -7,7 +7,7 @@ import { planOf } from "./faults.ts";
 import type { PlantedBug } from "./planted-bug.ts";
 import { Simulation } from "./simulation.ts";
 
-/** For a machine that has much else to do. */
+/** Generous, for busy hosts. */
 const limitMs = 120_000;
 const seedsMax = 20;
 

@@ -1,4 +1,4 @@
-/** Each bug that is put in on purpose is found, and by whom it should be. */
+/** Checks that each injected bug is detected by the expected checker. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { bugs } from "./bugs.ts";
@@ -6,9 +6,9 @@ import { planOf } from "./faults.ts";
 import type { PlantedBug } from "./planted-bug.ts";
 import { Simulation } from "./simulation.ts";
 
-/** For a machine that has much else to do. */
+/** Generous, for busy hosts. */
 const limitMs = 120_000;
-/** A bug that only shows by chance gets so many. */
+/** Maximum seeds per bug, since some appear only by chance. */
 const seedsMax = 60;
 
 describe("a simulation finds", () => {

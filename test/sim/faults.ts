@@ -1,4 +1,4 @@
-/** What goes wrong in a simulation, and how often: each seed has its own mixture. */
+/** Fault injection. Each seed has its own mix of fault kinds and rates. */
 import type { Prng } from "../../src/lib/prng.ts";
 import type { ClientNetwork } from "./clients/client-network.ts";
 import { kindNetwork } from "./world/network.ts";
@@ -23,22 +23,22 @@ export const faultKinds = [
 export type FaultKind = (typeof faultKinds)[number];
 
 export interface FaultPlan {
-  /** Between two faults, on average. */
+  /** Mean time between faults. */
   readonly everyMs: number;
   readonly weights: ReadonlyMap<FaultKind, number>;
 }
 
-/** Some kinds are left out, so that what others hide can be seen. */
+/** Omits some kinds at random, because one fault can mask another. */
 export function planFaults(random: Prng): FaultPlan {
   const weights = new Map<FaultKind, number>();
   for (const kind of faultKinds) if (random.chance(0.6)) weights.set(kind, 1 + random.below(5));
-  // What breaks has to be mended, or nothing happens any more.
+  // Faults must be repaired, or the cluster makes no progress.
   weights.set("heal", 4);
   weights.set("restart", 6);
   return { everyMs: 150 + random.below(1500), weights };
 }
 
-/** Of these kinds only, and often. */
+/** A plan that injects only `kinds`, frequently. */
 export function planOf(kinds: readonly FaultKind[]): FaultPlan {
   const weights = new Map(kinds.map((kind) => [kind, 3] as const));
   return { everyMs: 300, weights: new Map<FaultKind, number>([["heal", 3], ["restart", 4], ...weights]) };
@@ -68,7 +68,7 @@ export class Faults {
     return this.#stopped;
   }
 
-  /** Nothing else goes wrong for as long as `isHeld` says so. */
+  /** Suspends fault injection while `isHeld` returns true. */
   holdWhile(isHeld: () => boolean): void {
     this.isHeld = isHeld;
   }
@@ -86,7 +86,7 @@ export class Faults {
     });
   }
 
-  /** Nothing goes wrong any more, and what did is mended. */
+  /** Stops injecting faults and repairs all existing ones. */
   stop(): void {
     this.#stopped = true;
     const { network, members } = this.#cluster;
@@ -111,7 +111,7 @@ export class Faults {
     return "heal";
   }
 
-  /** False if there is nothing to do it to. */
+  /** Returns false if the fault has no target. */
   #inject(kind: FaultKind): boolean {
     const { network } = this.#cluster;
     const random = this.#random;
@@ -205,13 +205,13 @@ export class Faults {
     for (const victim of victims) {
       if (victim === undefined) return false;
       victim.crash(kind);
-      // A process that dies is often back at once.
+      // A crashed process is often restarted immediately.
       if (this.#random.chance(0.5)) events.after(this.#random.below(400), () => victim.start());
     }
     return true;
   }
 
-  /** As SIGTERM does: leadership is handed over, and all is written. */
+  /** Like SIGTERM: transfers leadership and flushes all writes. */
   #terminate(): boolean {
     const { leader, running, events, fatal } = this.#cluster;
     const victim = this.#random.chance(0.6) && leader ? leader : running.find(({ isUp }) => isUp);
@@ -223,7 +223,7 @@ export class Faults {
     return true;
   }
 
-  /** One operation fails: the process has to end, for it cannot know what is on the disk. */
+  /** Fails one write. The process must exit, because the state of the disk is then unknown. */
   #diskError(): boolean {
     const { running } = this.#cluster;
     if (running.length === 0) return false;

@@ -1,4 +1,4 @@
-/** A bug put in on purpose: whoever checks must be seen to find it. The product has no switches for them. */
+/** A bug that is injected to prove that the checkers detect it. Product code has no switches for these. */
 import type { EtcdServer } from "../../src/server/etcd-server.ts";
 import type { Wal } from "../../src/wal/wal.ts";
 import type { AutoFaultKind } from "./auto-faults.ts";
@@ -10,24 +10,27 @@ import type { NodeClass } from "./world/sim-node.ts";
 
 export interface PlantedBug {
   readonly name: string;
-  /** What has to go wrong for it to be seen. */
+  /** The faults needed to trigger it. */
   readonly faults: readonly FaultKind[];
-  /** How it shows. */
+  /** Matches the expected failure message. */
   readonly found: RegExp;
-  /** Where to begin to look: with a seed that shows it soon. */
+  /** The first seed to try, chosen to trigger it quickly. */
   readonly firstSeed?: number;
-  /** Whether there is a client that compacts up to now, reads old revisions and defragments. By default chance decides. */
+  /**
+   * Whether to run a client that compacts to the current revision, reads old revisions and defragments.
+   * Random by default.
+   */
   readonly changesHistory?: boolean;
-  /** Founding members, if it takes a certain number. */
+  /** The initial cluster size, if the bug needs a specific one. */
   readonly size?: number;
   readonly nodeClass?: NodeClass;
   readonly wrapWal?: (wal: Wal, member: SimMember) => Wal;
-  /** A store was opened, at the start of a process or for a snapshot of the leader's. */
+  /** Called when a store is opened, at startup or for a snapshot. */
   readonly onStore?: (store: DurableStore) => void;
   /** For members with `--initial-cluster-state auto`. */
   readonly bendAuto?: (parts: AutoParts) => AutoParts;
   readonly autoFaults?: readonly AutoFaultKind[];
-  /** Simulated time between two of them, on average. */
+  /** Mean simulated time between those faults. */
   readonly autoFaultEveryMs?: number;
   readonly onServer?: (server: EtcdServer, member: SimMember) => void;
 }

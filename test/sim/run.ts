@@ -1,7 +1,7 @@
 /**
- * `npm run suite -- sim`: simulates one seed after the other for a while (`--minutes 5`), or one that failed (`--seed 42
- * --seeds 1`), or sees whether bugs that etcd had are found (`--bugs`).
- * Ends with status 1 at the first seed that fails, and says how to see it again.
+ * `npm run suite -- sim`: simulates consecutive seeds for a given time (`--minutes 5`), replays one seed
+ * (`--seed 42 --seeds 1`), or checks that etcd's past bugs are detected (`--bugs`). Exits with status 1 at
+ * the first failing seed, and prints the command to replay it.
  */
 import { parseArgs } from "node:util";
 import { startSimulations } from "./auto-starts.ts";
@@ -11,15 +11,15 @@ import { Simulation, type SimulationReport } from "./simulation.ts";
 const { values } = parseArgs({
   options: {
     minutes: { type: "string" },
-    /** The first one; any if it is not given. */
+    /** The first seed; random by default. */
     seed: { type: "string" },
     seeds: { type: "string" },
-    /** Goes on after a seed that fails. */
+    /** Continues after a failing seed. */
     "keep-going": { type: "boolean", default: false },
-    /** Shows what members log. */
+    /** Prints the members' logs. */
     verbose: { type: "boolean", short: "v", default: false },
     auto: { type: "boolean", default: false },
-    /** Whether each bug that etcd had would be found. */
+    /** Checks that each of etcd's past bugs is detected. */
     bugs: { type: "boolean", default: false },
     help: { type: "boolean", short: "h", default: false },
   },

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Simulation, type SimulationReport } from "./simulation.ts";
 
-/** For a machine that has much else to do. */
+/** Generous, for busy hosts. */
 const limitMs = 120_000;
 const seeds = [1, 2, 3, 5, 8, 12, 101, 102];
 
-/** Seeds that once found something, and what. */
+/** Seeds that once found a bug, with its description. */
 const regressions = new Map([
   [92, "a leader that was stopped for a while called a lease gone that the next one had granted"],
   [145, "a member that joined and crashed before its first entry could not be started again"],

@@ -1,6 +1,6 @@
 /**
- * One simulated cluster from one seed: members, clients and faults for a while, then calm, in which everything has to come
- * right again. Whoever checks looks on all the time; the first broken promise ends it.
+ * Simulates one cluster from one seed: a phase with clients and faults, then a recovery phase without faults.
+ * The checkers run throughout, and the first violation ends the run.
  */
 
 import { BootstrapError } from "../../src/lib/bootstrap-error.ts";
@@ -33,22 +33,22 @@ import { makeWatchedNode } from "./world/sim-node.ts";
 
 export interface SimulationOptions {
   readonly seed: number;
-  /** Founding members: 3 or 5, as the seed says, unless given. */
+  /** The initial cluster size; by default 3 or 5, depending on the seed. */
   readonly size?: number;
-  /** Members look after themselves (`--initial-cluster-state auto`), and have to: see auto-faults.ts. */
+  /** Runs with `--initial-cluster-state auto` and the additional faults in auto-faults.ts. */
   readonly isAuto?: boolean;
   /** Simulated time with faults. Default 20 s. */
   readonly faultyMs?: number;
-  /** How long the cluster has then to come right again. Default 90 s. */
+  /** Time limit of the recovery phase. Default 90 s. */
   readonly calmMsMax?: number;
   readonly plan?: FaultPlan;
   readonly settings?: Partial<EtcdServerSettings>;
   readonly bug?: PlantedBug;
-  /** Where members log, with the time in front; nowhere unless given. */
+  /** Receives the members' log lines, prefixed with the time. By default they are discarded. */
   readonly log?: (line: string) => void;
 }
 
-/** What was done, to see that it was enough. */
+/** Statistics of a run, to check that it exercised enough. */
 export interface SimulationReport extends WorkloadCounts {
   readonly seed: number;
   readonly size: number;
@@ -70,9 +70,9 @@ export interface SimulationReport extends WorkloadCounts {
 
 const calmMsMaxByDefault = 90_000;
 const minLeaseTtlSeconds = 2;
-/** Until then members come back that went before. */
+/** Members lost during the fault phase may still be replaced for this long. */
 const settlingMs = 15_000;
-/** When a process that ended by itself is started again, once no faults come any more. */
+/** Delay before a process that exited is restarted, after the fault phase. */
 const restartMs = 500;
 
 export class Simulation {
@@ -127,11 +127,12 @@ export class Simulation {
           if (events.nowMs > this.#calmMs + settlingMs) {
             this.#fail(new Violation("members stay", `${member.name} was taken out while it was there`));
           }
-          // Where members look after themselves, so does whoever starts them.
+          // With `auto`, a supervisor is assumed to restart the process.
           events.after(restartMs, () => member.start());
         },
         onFatal: (member, error) => {
-          // One that joins may come too late, or too early; it is tried again. And who cannot write has to stop.
+          // A joining member may start too early or too late, and is retried. A member that cannot write must
+          // exit.
           if (options.isAuto && isLostData(error)) member.loseData(error);
           const mayEnd =
             error instanceof WalIoError ||
@@ -140,8 +141,9 @@ export class Simulation {
             (error instanceof BootstrapError && member.id === undefined);
           if (mayEnd) {
             member.crash("kill");
-            // A write that failed earlier may only be found out now, and nobody else would start it again. Later, because
-            // one that cannot join fails again at once, and no time would go by.
+            // An earlier write failure may surface only now, when no fault would restart the member. The
+            // restart is delayed because a member that cannot join fails again immediately, and time would
+            // not advance.
             if (this.#faults.isStopped) this.#cluster.events.after(restartMs, () => member.start());
             return;
           }
@@ -182,7 +184,7 @@ export class Simulation {
       });
   }
 
-  /** Runs to the end. Rejects with the first broken promise. */
+  /** Runs the simulation. Rejects with the first violation. */
   async run(): Promise<SimulationReport> {
     const { seed, faultyMs = 20_000 } = this.#options;
     try {
@@ -279,7 +281,9 @@ export class Simulation {
     }
   }
 
-  /** No more faults: all members have to agree, all watchers to have everything, and everything to be readable. */
+  /**
+   * The recovery phase: all members must converge, all watchers must catch up, and all keys must be readable.
+   */
   async #calm(): Promise<void> {
     const { events } = this.#cluster;
     this.#faults.stop();
@@ -296,7 +300,7 @@ export class Simulation {
     );
     await this.#runUntil(calmMs + 3_000);
     while (!isRead) await this.#waited(calmMs, "all keys to be read");
-    // Nobody renews leases any more, so all of them end.
+    // Renewals stop, so all leases must expire.
     this.#isOver = true;
     while (this.#truth.leases.size > 0) await this.#waited(calmMs, "all leases to end");
     this.#leases.look();
@@ -319,7 +323,7 @@ export class Simulation {
   #whyNotAtRest(): string {
     const { members } = this.#cluster;
     for (const { name, peerUrl, server, id, isGone } of members) {
-      // One that never found the cluster may have been removed from it before it was started.
+      // A member that never joined may have been removed before it started.
       const isNone = id === undefined && this.#operator?.isMember(peerUrl) === false;
       if (isGone || isNone || this.#isDouble(name, server)) continue;
       const applied = server?.raftStatus().appliedIndex;
@@ -331,7 +335,7 @@ export class Simulation {
     return behind < 0 ? "" : `watcher ${behind} to get everything`;
   }
 
-  /** Whether it waits because another machine is the member of its name. */
+  /** Whether the member is waiting because another host is running under its name. */
   #isDouble(name: string, server: EtcdServer | undefined): boolean {
     const { members } = this.#cluster;
     return server === undefined && members.some((other) => other.name === name && other.server !== undefined);

@@ -54,7 +54,7 @@ function encode(encoder: FrameEncoder, messages: readonly Message[]): Uint8Array
 function decode(decoder: FrameDecoder, bytes: Uint8Array, cuts: readonly number[] = []): Message[] {
   const messages: Message[] = [];
   let from = 0;
-  // Copies, as a socket's chunks are: nothing may depend on what lies behind a chunk.
+  // Copy each chunk, as a socket does: the decoder must not read past its end.
   for (const cut of [...cuts, bytes.length]) {
     decoder.push(bytes.slice(from, cut), messages);
     from = cut;
@@ -62,7 +62,7 @@ function decode(decoder: FrameDecoder, bytes: Uint8Array, cuts: readonly number[
   return messages;
 }
 
-/** A leader's appends to one follower: mostly going on, at times jumping back or with a new term. */
+/** A leader's appends to one follower: mostly consecutive, sometimes rewinding or in a new term. */
 function randomAppends(random: Prng, count: number): Message[] {
   const messages: Message[] = [];
   let term = 1 + random.below(5);
@@ -133,7 +133,7 @@ describe("msgappv2 frames", () => {
   it("are whole messages again after one was dropped", () => {
     const encoder = new AppendEncoder();
     encode(encoder, [append(2, 2, 5, [entry(6, 2)], 5)]);
-    // The message with entry 7 found no room.
+    // The message with entry 7 was dropped.
     const bytes = encode(encoder, [append(2, 2, 7, [entry(8, 2)], 5)]);
     assert.equal(bytes[0], 2);
   });

@@ -1,4 +1,4 @@
-/** What the members' port answers, asked by a client that is not ours. Texts and statuses are etcd's. */
+/** Tests the peer port with an independent HTTP client. The texts and statuses are etcd's. */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
@@ -300,7 +300,7 @@ describe("the members' port", () => {
   it("has no other pages", async () => {
     const unknown = await ask("/members/else?x=1", { method: "POST", body: "abc" });
     assert.deepEqual([unknown.status, unknown.text], [404, "404 page not found\n"]);
-    // A client that tidies nothing up: what looks like a host is a part of the path.
+    // A client that does not normalize the path: "//x" is part of the path, not a host.
     const socket = connect(Number(new URL(member.url).port), "127.0.0.1");
     socket.write("GET //x/members HTTP/1.1\r\nHost: a/b\r\n\r\n");
     const odd = String(await new Promise<Buffer>((resolve) => socket.once("data", resolve)));

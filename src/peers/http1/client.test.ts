@@ -6,7 +6,7 @@ import { systemClock } from "../../runtime/system-clock.ts";
 import { HttpClient } from "./client.ts";
 import { defaultHttp1Limits } from "./limits.ts";
 
-/** Answers the first request of each connection, and hangs up when it has read a second one. */
+/** Responds to the first request on each connection, and closes the connection after reading a second. */
 async function withServer(run: (client: HttpClient, port: number, seen: () => number) => Promise<void>) {
   let seen = 0;
   const server = createServer((socket) => {

@@ -9,7 +9,7 @@ import { dial, hostPort } from "./dial.ts";
 
 describe("a call of another member", () => {
   it("comes from the address that was chosen", async () => {
-    // Elsewhere the loopback interface has one address.
+    // On other platforms the loopback interface has only one address.
     const localAddress = process.platform === "linux" ? "127.0.0.9" : "127.0.0.1";
     const from = Promise.withResolvers<string | undefined>();
     const server = createServer((socket) => {

@@ -9,7 +9,7 @@ function timerOn(clock: FakeClock): { timer: IdleTimer; told: number[] } {
   return { timer, told };
 }
 
-/** Time and turns, as they pass in a running process. */
+/** Advances time and runs event-loop iterations, as in a running process. */
 async function pass(clock: FakeClock, ms: number): Promise<void> {
   for (let i = 0; i < ms; i++) {
     await clock.advance(1);
@@ -57,7 +57,7 @@ describe("a timer of silence", () => {
     const clock = new FakeClock();
     const { timer, told } = timerOn(clock);
     timer.start();
-    // Halted: the time is over before anything could be read.
+    // The process is paused, so the timeout elapses before anything can be read.
     await clock.advance(5_000);
     timer.touch();
     clock.turn();

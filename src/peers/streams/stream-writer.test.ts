@@ -18,7 +18,7 @@ import { StreamWriter } from "./stream-writer.ts";
 const local = 1n as MemberId;
 const peerId = 2n as MemberId;
 
-/** A socket that takes one write, and the next one when it is told to drain. */
+/** A socket that accepts one write per `drain` call. */
 class SlowStream implements OutgoingStream {
   readonly writes: number[] = [];
   readonly received: Message[] = [];
@@ -133,7 +133,7 @@ describe("a writer of a stream", () => {
     writer.attach(stream);
     await clock.advance(defaultPeerLimits.linkHeartbeatMs * 3 + 1);
     assert.equal(stream.writes.length, 3);
-    // They are no messages of Raft.
+    // Link heartbeats are not Raft messages.
     assert.deepEqual(stream.received, []);
     assert.ok(stream.bodyBytes > 0);
     writer.stop();
@@ -173,7 +173,7 @@ describe("a writer of a stream", () => {
     assert.ok(writer.send(append(2, 10)));
     await settle();
     assert.deepEqual(second.received, [append(2, 10)]);
-    // The old one's end is nobody's business any more.
+    // Closing the replaced stream has no effect.
     first.close();
     assert.ok(writer.isWorking);
     second.close();

@@ -1,4 +1,4 @@
-/** A member that takes whatever comes and knows nothing, but for what a test gives it. */
+/** A stub `LocalMember` that ignores all input, with per-test overrides. */
 import type { LocalMember } from "../local-member.ts";
 
 const unknown = () => Promise.reject(new Error("a quiet member knows nothing"));

@@ -1,4 +1,4 @@
-/** Members without a Raft: they keep what they get, for tests to look at. */
+/** Test members with a transport but no Raft. They record what they receive. */
 import type { TlsOptions } from "node:tls";
 import type { Disk } from "../../lib/disk.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
@@ -22,7 +22,7 @@ import { quietMember } from "./quiet-member.ts";
 
 export const testCluster = 0xc1n as ClusterId;
 
-/** Shorter than the real ones, so that tests of them end. */
+/** Shorter than the defaults, to keep tests fast. */
 export const testLimits: Partial<PeerLimits> = {
   redialMinMs: 10,
   redialMaxMs: 50,
@@ -35,17 +35,17 @@ export const testLimits: Partial<PeerLimits> = {
 export interface TestMemberOptions extends Partial<PeerTransportOptions> {
   readonly id: number;
   readonly port?: number;
-  /** Instead of a port of 127.0.0.1. */
+  /** Overrides the default of a port on 127.0.0.1. */
   readonly listenUrl?: string;
   readonly serverTls?: TlsOptions;
   readonly connectionsMax?: number;
-  /** What differs from a member that only keeps what it gets. */
+  /** Overrides for the default member, which only records what it receives. */
   readonly member?: Partial<LocalMember>;
-  /** For the snapshots that come in, instead of `disk`: then `member` has to take them. */
+  /** Replaces `disk` for incoming snapshots; `member` must then implement `receiveSnapshot`. */
   readonly snapshotDisk?: Disk;
 }
 
-/** For questions to test members from outside the cluster. */
+/** For requests to test members from outside the cluster. */
 export const askOptions: RequestOptions = {
   client: new HttpClient({ clock: systemClock, limits: defaultHttp1Limits, dialTimeoutMs: 1_000 }),
   logger: silentLogger,
@@ -61,9 +61,9 @@ export class TestMember {
   readonly unreachable: MemberId[] = [];
   readonly removed = new Set<MemberId>();
   readonly log: RecordedLine[] = [];
-  /** The databases that came with snapshots, by index. */
+  /** The databases of received snapshots, by index. */
   readonly snapshots = new Map<number, Uint8Array>();
-  /** Where they are while they come in. */
+  /** Holds snapshots while they are received. */
   readonly disk: FaultDisk;
   localRemoved = 0;
   port = 0;
@@ -138,7 +138,7 @@ export class TestMember {
     return this.log.find(({ message, fields }) => pattern.test(`${message} ${JSON.stringify(fields)}`));
   }
 
-  /** Sends a snapshot with this database. Resolves to whether the member has it. */
+  /** Sends a snapshot with `database`. Resolves to true if the peer accepted it. */
   sendSnapshot(message: Message, database: Iterable<Uint8Array>): Promise<boolean> {
     const chunks = (function* () {
       yield* database;
@@ -160,7 +160,7 @@ export async function startMembers(
   return members;
 }
 
-/** How others know this member. */
+/** The argument for `PeerTransport.add` that refers to this member. */
 export const peerOf = ({ id, url }: TestMember) => ({ id, peerUrls: [url] });
 
 export function introduce(member: TestMember, members: readonly TestMember[]): void {
@@ -176,7 +176,7 @@ export async function until(what: string, condition: () => boolean, timeoutMs = 
   }
 }
 
-/** Until each of them has had all four streams with the others, in a cluster of `count`. */
+/** Waits until each member has established all four streams with each peer, in a cluster of `count`. */
 export async function untilConnected(members: readonly TestMember[], count = members.length): Promise<void> {
   const pattern = "established TCP streaming connection with remote peer";
   const wanted = (count - 1) * 4;
@@ -184,8 +184,6 @@ export async function untilConnected(members: readonly TestMember[], count = mem
     members.every(({ log }) => log.filter(({ message }) => message === pattern).length >= wanted),
   );
 }
-
-// Messages.
 
 export function heartbeat(from: TestMember, to: TestMember, commit = 0): Message {
   const numbers = { term: 1 as Term, commit: commit as RaftIndex };

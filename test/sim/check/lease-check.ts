@@ -1,19 +1,19 @@
-/** No lease ends before its time, and what members say of leases is true. */
+/** Checks that no lease expires early, and that responses about leases match the committed history. */
 import type { LeaseId } from "../../../src/lib/ids.ts";
 import type { Truth } from "./truth.ts";
 import { Violation } from "./violation.ts";
 
-/** Members' clocks differ from time itself by no more than this part. */
+/** Maximum relative rate error of a member's clock. */
 const clockError = 0.006;
-/** And a look at them may show so much too much. */
+/** Maximum amount by which a clock reading may be ahead. */
 const clockAheadMs = 20;
 
 interface Held {
   readonly id: LeaseId;
   readonly ttlMs: number;
-  /** When the last renewal began that was answered with life. */
+  /** Start time of the last successful renewal. */
   aliveFromMs: number;
-  /** Somebody asked for its end. */
+  /** Whether a client has requested revocation. */
   revokeAsked: boolean;
 }
 
@@ -28,13 +28,15 @@ export class LeaseCheck {
     this.#truth = truth;
   }
 
-  /** A grant was acknowledged that began at `startMs`. */
+  /** Records an acknowledged grant that started at `startMs`. */
   granted(id: LeaseId, ttlSeconds: number, startMs: number): void {
     this.#held.set(id, { id, ttlMs: ttlSeconds * 1000, aliveFromMs: startMs, revokeAsked: false });
     this.look();
   }
 
-  /** A keep-alive that began at `startMs` was answered: with 0 if the lease is gone. */
+  /**
+   * Records the response to a keep-alive that started at `startMs`. A TTL of 0 means that the lease is gone.
+   */
   renewed(id: LeaseId, ttlSeconds: number, startMs: number): void {
     this.renewals++;
     const held = this.#held.get(id);
@@ -52,7 +54,7 @@ export class LeaseCheck {
       );
     }
     held.aliveFromMs = Math.max(held.aliveFromMs, startMs);
-    // Its end may be in the log already.
+    // The revocation may already be in the log.
     this.#check(held);
   }
 
@@ -61,7 +63,7 @@ export class LeaseCheck {
     if (held !== undefined) held.revokeAsked = true;
   }
 
-  /** Looks at what was committed since the last time. */
+  /** Checks the entries committed since the last call. */
   look(): void {
     const { entries } = this.#truth;
     for (; this.#looked < entries.length; this.#looked++) {

@@ -1,6 +1,6 @@
 /**
- * Watches the members from inside: who leads which term, what each applies, and what its store has then. Two members
- * that have applied the same entries have to hold the same.
+ * Checks the members' internal state: the leader of each term, the applied entries and the resulting stores.
+ * Members that have applied the same entries must have the same state.
  */
 import { createHash } from "node:crypto";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
@@ -15,13 +15,13 @@ import type { SimMember } from "../world/sim-member.ts";
 import type { Truth } from "./truth.ts";
 import { Violation } from "./violation.ts";
 
-/** The rows beside the keys that all members have alike. */
+/** The metadata buckets that must be identical on all members. */
 const buckets = ["lease", "alarm", "members", "members_removed", "cluster", "meta"] as const;
 
 export class MembersCheck {
   readonly #truth: Truth;
   readonly #leaders = new Map<Term, MemberId>();
-  /** What the rows beside the keys were after an entry, as a hash. */
+  /** Hash of the metadata buckets by applied index. */
   readonly #rowsAt = new Map<number, { readonly hash: string; readonly who: string }>();
   readonly #hashKvAt = new Map<string, { readonly hash: number; readonly who: string }>();
   elections = 0;
@@ -33,7 +33,7 @@ export class MembersCheck {
     this.#nowMs = nowMs;
   }
 
-  /** A member has taken a Ready. */
+  /** Called when a member takes a Ready. */
   onReady(node: RawNode, { softState }: Ready): void {
     if (softState?.role === "leader") {
       const known = this.#leaders.get(node.term);
@@ -45,12 +45,12 @@ export class MembersCheck {
     }
   }
 
-  /** A member is about to apply entries. */
+  /** Called before a member applies entries. */
   onCommitted(member: SimMember, entries: readonly Entry[]): void {
     for (const entry of entries) this.#truth.committed(entry, member.name, this.#nowMs());
   }
 
-  /** A member has applied everything up to an entry. */
+  /** Called when a member has applied everything up to `index`. */
   onApplied(member: SimMember, index: number): void {
     const server = member.server;
     if (server === undefined) return;
@@ -67,7 +67,7 @@ export class MembersCheck {
     }
   }
 
-  /** Looks at all members that run: their rows and their hashes, where they can be compared. */
+  /** Compares the metadata and hashes of all running members, where they are comparable. */
   compare(members: readonly SimMember[]): void {
     const newest = Math.min(
       ...members.map(({ server }) => server?.store.revision ?? Number.POSITIVE_INFINITY),
@@ -108,7 +108,7 @@ export class MembersCheck {
     } else this.hashesCompared++;
   }
 
-  /** All that lives in a member's store is what the truth says. For members at rest. */
+  /** Checks that an idle member's live keys and leases match the committed history. */
   compareWithTruth({ name, server }: SimMember): void {
     if (server === undefined) return;
     const { store } = server;

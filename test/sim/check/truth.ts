@@ -1,7 +1,7 @@
 /**
- * What really happened: the log as it was committed, and the key space that it makes, worked out a second time and in the
- * plainest way. Everything that members do and clients are told is held against this. The entries come from whichever
- * member applies them first; all others have to agree.
+ * The ground truth: the committed log, and the key space computed from it by an independent, minimal
+ * implementation. All member state and client responses are checked against it. Each entry comes from the
+ * first member that applies it, and all others must agree.
  */
 
 import type { Compare, PutRequest, RequestOp, TxnRequest } from "../../../src/codec/kv.ts";
@@ -31,7 +31,7 @@ export interface TruthEvent {
   readonly kind: "put" | "delete";
   readonly key: string;
   readonly revision: number;
-  /** After a put. */
+  /** The key after a put; undefined after a delete. */
   readonly now: TruthKey | undefined;
 }
 
@@ -40,10 +40,10 @@ export interface TruthLease {
   readonly ttlSeconds: number;
 }
 
-/** What one entry did. */
+/** The effect of one entry. */
 export interface TruthEntry {
   readonly entry: Entry;
-  /** When the first member had it committed, in simulated time. */
+  /** Simulated time at which the first member saw it committed. */
   readonly atMs: number;
   /** The revision after it. */
   readonly revision: number;
@@ -62,7 +62,7 @@ export class Truth {
   readonly leases = new Map<LeaseId, TruthLease>();
   readonly revokedAtMs = new Map<LeaseId, number>();
   readonly grantedAtMs = new Map<LeaseId, number>();
-  /** The key space after each so many revisions. */
+  /** A copy of the key space every `statesEvery` revisions. */
   readonly #states: ReadonlyMap<string, TruthKey>[] = [new Map()];
   revision = 1;
   compactRevision = -1;
@@ -76,7 +76,7 @@ export class Truth {
     return this.entries.length as RaftIndex;
   }
 
-  /** A member is about to apply an entry. */
+  /** Called before a member applies an entry. */
   committed(entry: Entry, who: string, atMs: number): void {
     const known = this.entries[entry.index - 1];
     if (known !== undefined) {
@@ -100,12 +100,12 @@ export class Truth {
     return index === 0 ? 1 : this.entries[index - 1]!.revision;
   }
 
-  /** The key space of now. */
+  /** The current key space. */
   get state(): ReadonlyMap<string, TruthKey> {
     return this.#now;
   }
 
-  /** The key space right after a revision. */
+  /** The key space at `revision`. */
   stateAt(revision: number): Map<string, TruthKey> {
     const kept = Math.floor(revision / statesEvery);
     const state = new Map(this.#states[kept]);
@@ -118,7 +118,7 @@ export class Truth {
     return state;
   }
 
-  /** One key right after a revision. */
+  /** One key at `revision`. */
   keyAt(key: string, revision: number): TruthKey | undefined {
     for (let r = Math.min(revision, this.revision); r >= 2; r--) {
       const event = this.events[r]!.findLast((other) => other.key === key);
@@ -217,7 +217,7 @@ export class Truth {
     return result === CompareResult.greater ? value > wanted : value < wanted;
   }
 
-  /** Changes of one request become one revision. */
+  /** The changes of one request become one revision. */
   #commit(changes: readonly Change[]): void {
     if (changes.length === 0) return;
     const revision = ++this.revision;
@@ -243,7 +243,7 @@ export class Truth {
   }
 }
 
-/** A put, or without a value a deletion. */
+/** A put, or a delete if there is no value. */
 type Change =
   | { readonly key: string }
   | { readonly key: string; readonly value: string; readonly lease: LeaseId };

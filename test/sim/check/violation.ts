@@ -1,6 +1,6 @@
-/** A promise that was broken. */
+/** A violated guarantee. */
 export class Violation extends Error {
-  /** Which one. */
+  /** The name of the guarantee. */
   readonly promise: string;
 
   constructor(promise: string, what: string) {

@@ -1,4 +1,4 @@
-/** What one watcher is sent: all events of its range, each once, in order, and none left out, over any number of streams. */
+/** Checks that a watcher receives every event in its range exactly once and in order, across reconnects. */
 import type { WatchResponse } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { Event_EventType } from "../../../src/gen/mvccpb/kv_pb.ts";
 import { toBinaryKey } from "../../../src/lib/binary-key.ts";
@@ -14,9 +14,9 @@ export class WatchCheck {
   readonly #truth: Truth;
   readonly #name: string;
   readonly range: WatchedRange;
-  /** The first revision that it has not seen all of. */
+  /** The first revision that has not been received completely. */
   next: number;
-  /** Events of `next` that it has seen. */
+  /** The number of events of `next` received so far. */
   #seenOfNext = 0;
   events = 0;
   compactions = 0;
@@ -28,7 +28,7 @@ export class WatchCheck {
     this.next = next;
   }
 
-  /** Another stream begins at `next`. */
+  /** A new stream starts at `next`. */
   reconnected(): void {
     this.#seenOfNext = 0;
   }
@@ -49,9 +49,10 @@ export class WatchCheck {
         version: Number(kv.version),
       });
     }
-    // Whoever has an answer has seen everything up to its revision, but for one that was only created or is not whole.
+    // A response implies that everything up to its revision was sent, unless it is a create response or a
+    // fragment.
     if (response.created || response.fragment) return;
-    // Who goes on from there after a loss of the connection would get events a second time.
+    // A client that resumed from this revision would get duplicate events.
     if (revision < this.next - 1) {
       this.#fail(
         "ordered and unique",
@@ -108,7 +109,7 @@ export class WatchCheck {
     return (this.#truth.events[revision] ?? []).filter(({ key }) => key >= from && key < to);
   }
 
-  /** True when nothing that was committed is missing. */
+  /** Whether all committed events have been received. */
   get isComplete(): boolean {
     for (let revision = this.next; revision <= this.#truth.revision; revision++) {
       if (this.#wantedAt(revision).length > this.#seenOfNext) return false;

@@ -1,17 +1,20 @@
-/** How simulated clients reach members: calls that may get lost on the way there or back, or with the member. */
+/**
+ * The network between simulated clients and members. Requests and responses can be lost, and members can
+ * crash during a call.
+ */
 import { EtcdError, GrpcCode } from "../../../src/errors/etcd-error.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { Events } from "../world/events.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { SimCall } from "./sim-call.ts";
 
-/** How a call ended, as far as its client knows. */
+/** The outcome of a call, as seen by the client. */
 export type CallResult =
   | { readonly kind: "answer"; readonly bytes: Uint8Array }
   | { readonly kind: "error"; readonly error: EtcdError }
-  /** It never reached the member, and the client knows. */
+  /** The connection was refused, so the request had no effect. */
   | { readonly kind: "refused" }
-  /** The member may have carried it out, or may still do so. */
+  /** The member may have executed the request, or may still do so. */
   | { readonly kind: "unknown" };
 
 export interface ClientNetworkSettings {
@@ -21,10 +24,10 @@ export interface ClientNetworkSettings {
 }
 
 export interface OpenStream {
-  /** Sends a message, unless the stream is over. */
+  /** Sends a message unless the stream is closed. */
   send(message: Uint8Array): void;
   halfClose(): void;
-  /** Reads nothing, until told to go on. */
+  /** Stops reading until `resume`. */
   pause(): void;
   resume(): void;
   close(): void;
@@ -33,7 +36,7 @@ export interface OpenStream {
 export class ClientNetwork {
   readonly #events: Events;
   readonly #random: Prng;
-  /** How long a client waits. */
+  /** The client's call timeout. */
   patienceMs = 6_000;
   settings: ClientNetworkSettings = { lost: 0, minMs: 0.2, maxMs: 1 };
 
@@ -42,7 +45,7 @@ export class ClientNetwork {
     this.#random = random;
   }
 
-  /** A call with one request and one answer. */
+  /** Makes a unary call. */
   call(member: SimMember, path: string, request: Uint8Array): Promise<CallResult> {
     return new Promise((resolve) => {
       let answer: Uint8Array | undefined;
@@ -66,13 +69,13 @@ export class ClientNetwork {
     });
   }
 
-  /** A call with a stream of requests, of answers, or of both. */
+  /** Opens a streaming call. */
   open(
     member: SimMember,
     path: string,
     ends: {
       onMessage(bytes: Uint8Array): void;
-      /** "lost": the connection broke; "refused": there was none. */
+      /** "lost": the connection broke. "refused": it was never established. */
       onEnd(error: EtcdError | "lost" | "refused" | undefined): void;
     },
   ): OpenStream {
@@ -111,7 +114,7 @@ export class ClientNetwork {
         else inProcess(run);
       }, inOrder.there);
     };
-    // Whoever has a connection notices when the other side dies.
+    // A client with an open connection notices when the server dies.
     const look = () => {
       if (isOver) return;
       if (member.incarnation !== incarnation) finish("lost");
@@ -132,7 +135,7 @@ export class ClientNetwork {
     };
   }
 
-  /** Messages of one stream do not overtake each other. */
+  /** Messages on one stream stay in order. */
   #later(run: () => void, order: { atMs: number }): void {
     const { minMs, maxMs } = this.settings;
     const atMs = this.#events.nowMs + minMs + this.#random.float() * (maxMs - minMs);
@@ -141,7 +144,9 @@ export class ClientNetwork {
   }
 }
 
-/** Finds the handler when the first message arrives: the member may have begun to serve only just now. */
+/**
+ * Looks up the handler when the first message arrives, because the member may have only just started serving.
+ */
 class LateHandler {
   readonly #member: SimMember;
   readonly #call: SimCall;

@@ -1,7 +1,7 @@
 /**
- * A client that works on the history itself: has all of it removed up to now, reads old revisions inside transactions that
- * write, and has stores defragmented. Now and then everybody else pauses meanwhile, so that the newest revision is one that
- * was compacted.
+ * A client that compacts up to the current revision, reads old revisions in write transactions, and
+ * defragments stores. Sometimes it pauses all other clients, so that the current revision stays equal to the
+ * compact revision.
  */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import {
@@ -47,7 +47,7 @@ export class HistoryClient {
     else await this.#deleteAndCompact();
   }
 
-  /** Whether it is carried out depends on what is compacted, and all members have to agree on that. */
+  /** The outcome depends on the compact revision, and all members must agree on it. */
   async #readOldAndWrite(): Promise<void> {
     const { random, truth, answers, counts } = this.#workload;
     const [key, value] = [random.pick(keys), `${this.#number}:${++this.#values}`];
@@ -78,7 +78,7 @@ export class HistoryClient {
     counts.answered++;
   }
 
-  /** The newest change of all is then a deletion at the compact revision, which is still owed to watchers. */
+  /** Makes the latest change a delete at the compact revision, which watchers must still receive. */
   async #deleteAndCompact(): Promise<void> {
     const { cluster, random, lull } = this.#workload;
     if (random.chance(0.5)) lull.untilMs = cluster.events.nowMs + 200 + random.below(1_000);

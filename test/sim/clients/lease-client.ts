@@ -1,4 +1,6 @@
-/** A client that is granted leases, hangs keys on them, keeps some alive, has some revoked, and leaves others to their fate. */
+/**
+ * A client that grants leases and attaches keys to them. It renews some, revokes some and lets others expire.
+ */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import {
   LeaseGrantRequestSchema,
@@ -50,7 +52,7 @@ export class LeaseClient {
     const { network, random, leases, cluster } = this.#workload;
     const TTL = BigInt(2 + random.below(12));
     const startMs = cluster.events.nowMs;
-    // A number of its own, so that a grant whose answer got lost cannot be taken for another one.
+    // The client picks the ID, so that a grant whose response was lost cannot be confused with another.
     const ID = BigInt(this.#number * 1_000_000 + ++this.#granted);
     const request = toBinary(LeaseGrantRequestSchema, create(LeaseGrantRequestSchema, { ID, TTL }));
     const result = await network.call(anyMember(this.#workload), "/etcdserverpb.Lease/LeaseGrant", request);

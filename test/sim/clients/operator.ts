@@ -1,4 +1,4 @@
-/** Whoever runs the cluster: adds members, promotes learners, removes members, and starts those that were added. */
+/** A simulated operator that adds, starts, promotes and removes members. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import {
   type Member,
@@ -19,7 +19,7 @@ export class Operator {
   readonly #everyMs: number;
   #made = 0;
   #isCalm = false;
-  /** The members, as far as the operator was told. */
+  /** The last member list that the operator received. */
   #members: readonly Member[] = [];
   changes = 0;
 
@@ -39,12 +39,12 @@ export class Operator {
     again();
   }
 
-  /** No more changes: only what was begun is brought to an end. */
+  /** Stops making changes, and only completes those in progress. */
   beCalm(): void {
     this.#isCalm = true;
   }
 
-  /** What keeps the cluster from being at rest. */
+  /** What the cluster is still waiting for before it is quiescent. */
   get missing(): string | undefined {
     const { members } = this.#workload.cluster;
     if (this.#members.length === 0) return "the operator to be told who is a member";
@@ -58,7 +58,7 @@ export class Operator {
     return alien && `${alien.name} to learn that it is no member`;
   }
 
-  /** Whether there is a member at these URLs, as far as the operator was told. */
+  /** Whether the operator's member list contains `peerUrl`. */
   isMember(peerUrl: string): boolean {
     return this.#members.some(({ peerURLs }) => peerURLs[0] === peerUrl);
   }
@@ -78,8 +78,8 @@ export class Operator {
   }
 
   /**
-   * Nobody can join before the cluster has decided on its version, as with etcd. Too many voters that cannot join leave it
-   * without a quorum to decide it with, so whoever adds members has to wait.
+   * As in etcd, no member can join before the cluster version is set. Too many voters that cannot join would
+   * leave no quorum to set it, so the operator must wait.
    */
   get #isVersionKnown(): boolean {
     return this.#workload.cluster.running.every(({ server }) => server?.cluster.version !== undefined);
@@ -110,7 +110,7 @@ export class Operator {
     if (await this.#call("MemberRemove", toBinary(MemberRemoveRequestSchema, request))) this.changes++;
   }
 
-  /** Starts members that were added, and tries those again that did not find the cluster as they expected it. */
+  /** Starts added members, and retries those that failed to join. */
   #startAdded(): void {
     const { cluster } = this.#workload;
     const nameOf = (url: string) => /^http:\/\/(.*):2380$/.exec(url)![1]!;

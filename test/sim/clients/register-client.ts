@@ -1,6 +1,7 @@
 /**
- * A client that puts, gets, deletes and exchanges single keys. Keys are few at a time, so that clients meet, and are given
- * up after a while, so that the history of each stays short enough to be checked.
+ * A client that runs put, get, delete and compare-and-swap on single keys. Only a few keys are in use at a
+ * time, so that clients contend. Keys are retired regularly, so that each history stays short enough to
+ * check.
  */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import {
@@ -23,10 +24,10 @@ import type { SimMember } from "../world/sim-member.ts";
 import type { CallResult } from "./client-network.ts";
 import { anyMember, bytesOf, runClient, type Workload } from "./workload.ts";
 
-/** Calls after which a key is given up. */
+/** A key is retired after this many calls. */
 const callsPerKey = 60;
 
-/** The keys in use, common to all clients. */
+/** The keys in use, shared by all clients. */
 export class KeyPool {
   readonly #keys: string[];
   #made = 0;
@@ -50,7 +51,7 @@ export class RegisterClient {
   readonly #workload: Workload;
   readonly #pool: KeyPool;
   readonly #number: number;
-  /** The values that this client saw last, for exchanges that may succeed. */
+  /** The values that this client saw last, so that a compare-and-swap can succeed. */
   readonly #seen = new Map<string, string | undefined>();
   #values = 0;
   /** A client stays with a member for a while. */
@@ -67,7 +68,7 @@ export class RegisterClient {
     runClient(this.#workload, () => this.#step());
   }
 
-  /** Reads every key there was, so that nothing that was acknowledged can have got lost unseen. */
+  /** Reads every key ever used, so that no lost write goes unnoticed. */
   async readAll(): Promise<void> {
     for (const key of this.#workload.history.keys) {
       while (!(await this.#call(key, { kind: "get" }))) this.#member = anyMember(this.#workload);
@@ -91,7 +92,7 @@ export class RegisterClient {
     return { kind: "cas", expected: this.#seen.get(key), value };
   }
 
-  /** False when the member did not answer. */
+  /** Returns false if the call failed. */
   async #call(key: string, op: RegisterOp): Promise<boolean> {
     const { history, cluster, network, answers, counts } = this.#workload;
     const call = history.begin(key, this.#number, op, cluster.events.nowMs);
@@ -104,7 +105,7 @@ export class RegisterClient {
       counts.answered++;
       return true;
     }
-    // Of a read nothing can be left; and whoever was refused the connection did nothing.
+    // A failed read has no effect, and neither does a request that was definitely rejected.
     if (op.kind === "get" || hadNoEffect(result)) history.discard(key, call);
     if (result.kind === "unknown") counts.unknown++;
     else counts.failed++;
@@ -155,7 +156,7 @@ export class RegisterClient {
   }
 }
 
-/** Errors with which a member says that it has not done, and will not do, what it was asked. */
+/** Errors that guarantee that the request had no effect. */
 const certainErrors = [
   "etcdserver: too many requests",
   "etcdserver: rpc not supported for learner",

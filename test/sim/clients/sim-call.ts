@@ -1,4 +1,7 @@
-/** A gRPC call that crosses the simulated network: what the handlers of a member see, and what comes back to its client. */
+/**
+ * A gRPC call over the simulated network: the server-side call object, which forwards its output to the
+ * client.
+ */
 import type { EtcdError } from "../../../src/errors/etcd-error.ts";
 import type { GrpcCall, Metadata } from "../../../src/transport/grpc.ts";
 
@@ -21,7 +24,7 @@ export class SimCall implements GrpcCall {
   readonly #onDrain: (() => void)[] = [];
   #cancelled = false;
   #ended = false;
-  /** The client does not read: what it is sent is too much. */
+  /** Whether the send buffer is full because the client is not reading. */
   isFull = false;
 
   constructor(path: string, ends: CallEnds) {
@@ -38,7 +41,7 @@ export class SimCall implements GrpcCall {
     else this.#onCancel.push(callback);
   }
 
-  /** The client goes away. */
+  /** Called when the client disconnects. */
   cancel(): void {
     if (this.#cancelled || this.#ended) return;
     this.#cancelled = true;
@@ -70,7 +73,7 @@ export class SimCall implements GrpcCall {
     this.#onDrain.push(callback);
   }
 
-  /** The client reads again. */
+  /** Called when the client resumes reading. */
   drained(): void {
     this.isFull = false;
     for (const callback of this.#onDrain) callback();

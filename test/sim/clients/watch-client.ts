@@ -1,4 +1,4 @@
-/** A client that watches a range, through one member after the other, and goes on where it was. */
+/** A client that watches a range, switching between members and resuming from its last revision. */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { WatchRequestSchema, WatchResponseSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { WatchCheck } from "../check/watch-check.ts";
@@ -9,7 +9,7 @@ export class WatchClient {
   readonly #workload: Workload;
   readonly check: WatchCheck;
   #stream: OpenStream | undefined;
-  /** Each stream has a number; what comes of an old one does not count. */
+  /** Streams are numbered, and messages from old ones are ignored. */
   #streams = 0;
 
   constructor(workload: Workload, check: WatchCheck) {
@@ -33,7 +33,7 @@ export class WatchClient {
         try {
           const response = fromBinary(WatchResponseSchema, bytes);
           this.check.received(response);
-          // A compacted watch is over; it goes on after what is gone.
+          // A compacted watch is canceled; resume at the compact revision.
           if (response.canceled) {
             this.#stream?.close();
             again();
@@ -61,7 +61,7 @@ export class WatchClient {
     this.#stream.send(toBinary(WatchRequestSchema, request));
   }
 
-  /** Now and then it stops reading for a while, or goes to another member. */
+  /** Occasionally stops reading for a while, or switches to another member. */
   #beUnsteady(): void {
     const { cluster, random, isOver } = this.#workload;
     cluster.events.after(random.below(4_000), () => {

@@ -1,4 +1,4 @@
-/** What all simulated clients have in common: the world, what they write down, and how they choose. */
+/** State shared by all simulated clients: the cluster, the checkers and the random source. */
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { History } from "../../support/linearizability/history.ts";
 import type { AnswersCheck } from "../check/answers-check.ts";
@@ -16,14 +16,14 @@ export interface Workload {
   readonly history: History;
   readonly answers: AnswersCheck;
   readonly leases: LeaseCheck;
-  /** Ends the simulation: a promise was broken. */
+  /** Fails the simulation with a violation. */
   readonly fail: (error: unknown) => void;
-  /** Clients begin nothing new. */
+  /** Whether clients must stop issuing calls. */
   readonly isOver: () => boolean;
-  /** The average pause between two calls of a client. */
+  /** Mean delay between a client's calls. */
   readonly pauseMs: number;
   readonly counts: WorkloadCounts;
-  /** Until then clients begin nothing new. */
+  /** Clients issue no calls until `untilMs`. */
   readonly lull: { untilMs: number };
 }
 
@@ -33,7 +33,7 @@ export interface WorkloadCounts {
   unknown: number;
 }
 
-/** A member that a client may try: most are up, some are not. */
+/** Picks a member for a call, occasionally one that is down. */
 export function anyMember({ cluster, random }: Workload): SimMember {
   const up = cluster.members.filter(({ isUp }) => isUp);
   return up.length > 0 && random.chance(0.95) ? random.pick(up) : random.pick(cluster.members);
@@ -43,7 +43,7 @@ export function pause({ cluster, random, pauseMs }: Workload): Promise<void> {
   return new Promise((resolve) => cluster.events.after(random.float() * 2 * pauseMs, resolve));
 }
 
-/** Runs a client until the workload is over. What it throws ends the simulation. */
+/** Runs a client until the workload ends. An exception fails the simulation. */
 export function runClient(workload: Workload, step: () => Promise<void>): void {
   const { cluster, lull } = workload;
   const run = async () => {

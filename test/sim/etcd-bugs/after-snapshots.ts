@@ -1,4 +1,4 @@
-/** What members have to get right around a leader's snapshot, and bugs that etcd had there. */
+/** Scenarios around the installation of a leader's snapshot, and the etcd bugs that they detect. */
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import type { Caller } from "../../../src/auth/caller.ts";
 import { PutRequestSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
@@ -21,7 +21,7 @@ type Plant = (server: EtcdServer, member: SimMember) => void;
 
 const appliedBy = ({ server }: SimMember): number => server?.raftStatus().appliedIndex ?? 0;
 
-/** Authentication is turned on while a member is away, and then somebody writes who may not. */
+/** Authentication is enabled while a member is partitioned, and then an unauthorized user writes. */
 export async function authenticateMeanwhile(seed: number, onServer: Plant = () => {}): Promise<void> {
   const { cluster, client, behind } = await withOneBehind({ seed, hooks: { onServer } });
   const ask = (request: ProposedRequest) => {
@@ -46,7 +46,7 @@ export async function authenticateMeanwhile(seed: number, onServer: Plant = () =
   await change(authUserGrantRole, { user: "root", role: "root" });
   await change(authEnable, {});
   const { auth } = cluster.leader!.server!;
-  // Enough for the log to begin after all this.
+  // Enough writes to trim the auth entries from the log.
   for (let i = 0; i < 100; i++) await write(`m${i}`, auth.asRoot);
   cluster.network.heal();
   await cluster.until("all to be equal", () => appliedBy(behind) === appliedBy(cluster.leader!));
@@ -60,7 +60,7 @@ export async function authenticateMeanwhile(seed: number, onServer: Plant = () =
   new MembersCheck(new Truth(1), () => 0).compare(cluster.members);
 }
 
-/** A leader's snapshot comes a second time while the first one is being received, or installed. */
+/** A snapshot arrives a second time while the first is being received or installed. */
 export async function receiveTwice(seed: number, onServer: Plant = () => {}): Promise<void> {
   const { cluster, client, behind } = await withOneBehind({ seed, hooks: { onServer } });
   const random = new Prng(seed, 1);
@@ -68,7 +68,7 @@ export async function receiveTwice(seed: number, onServer: Plant = () => {}): Pr
   const { receiveSnapshot } = behind;
   behind.receiveSnapshot = (message, bytes) => {
     cluster.events.after(random.below(150), () => {
-      // It may be refused.
+      // The duplicate may be rejected.
       receiveSnapshot.call(behind, message, bytes).catch(() => {});
     });
     return receiveSnapshot.call(behind, message, bytes);
@@ -79,7 +79,7 @@ export async function receiveTwice(seed: number, onServer: Plant = () => {}): Pr
   new MembersCheck(new Truth(1), () => 0).compare(cluster.members);
 }
 
-/** A member's store is defragmented while a leader's snapshot takes its place. */
+/** A member's store is defragmented while a snapshot replaces it. */
 export async function defragmentMeanwhile(seed: number, onServer: Plant = () => {}): Promise<void> {
   const { cluster, client, behind } = await withOneBehind({ seed, hooks: { onServer } });
   Object.assign(behind.diskSpeed, { minMs: 1, maxMs: 20 });
@@ -99,7 +99,7 @@ export async function defragmentMeanwhile(seed: number, onServer: Plant = () => 
   await cluster.until("all to be equal", isEqual);
   if (defragmentations < 2) throw new Error("nothing was defragmented meanwhile");
   const written = await client.put(behind, "after", "1").catch((error: Error) => error);
-  // A member that could not go on says why.
+  // Surfaces the error of any member that has failed.
   await cluster.until("all to go on", () => cluster.fatal.length === 0);
   if (written instanceof Error) throw written;
   if (refusal !== undefined) throw refusal;
@@ -118,7 +118,10 @@ const removesFirst: Plant = (server, member) => {
   };
 };
 
-/** It closes the store to open it again with a new file. The one that it began with has that done to it unharmed. */
+/**
+ * Defragmentation closes the store to reopen it with a new file. That is harmless for the store it started
+ * with, but not for its replacement.
+ */
 const closesAnother: Plant = (server, member) => {
   const { defragment } = server;
   server.defragment = async () => {

@@ -1,6 +1,6 @@
 /**
- * The bugs of etcd's own list (tests/robustness/README.md there), each put into this program as the same mistake would be
- * here, with what has to find it.
+ * The bugs in etcd's own list (its tests/robustness/README.md), each injected as the equivalent mistake in
+ * etclite, with the test that must detect it.
  */
 import { MemoryBackend } from "../../../src/backend/memory/memory-backend.ts";
 import { WatchRun } from "../../../src/mvcc/testing/watch-run.ts";
@@ -35,7 +35,7 @@ const progressOvertakesEvents: EtcdBug = {
     }).go(300),
 };
 
-/** In the order of etcd's list, which is that of time. */
+/** Sorted like etcd's list, which is chronological. */
 export const etcdBugs: readonly EtcdBug[] = [
   ...bugsInClusters.map(inSimulation),
   ...bugsAfterSnapshots,

@@ -1,23 +1,23 @@
-/** A bug that etcd had, and the same mistake here. */
+/** An etcd bug and the equivalent mistake in etclite. */
 export interface EtcdBugText {
-  /** Its number among etcd's issues. */
+  /** The etcd issue number. */
   readonly issue: number;
-  /** What etcd's own list calls it. */
+  /** The title in etcd's list. */
   readonly name: string;
-  /** The same mistake here, in a sentence for docs/reliability.md. */
+  /** One sentence describing the injected bug, for docs/reliability.md. */
   readonly here: string;
 }
 
 export interface EtcdBug extends EtcdBugText {
-  /** What finds it, for docs/reliability.md. */
+  /** The test that detects it, for docs/reliability.md. */
   readonly judge: string;
-  /** What one try is. */
+  /** What one attempt consists of. */
   readonly unit: "clusters" | "histories";
-  /** How it shows. */
+  /** Matches the expected failure message. */
   readonly found: RegExp;
-  /** A seed that shows it soon. */
+  /** A seed that triggers it quickly. */
   readonly firstSeed?: number;
-  /** Rejects with what was found. */
+  /** Rejects if the bug is detected. */
   readonly run: (seed: number) => Promise<unknown>;
 }
 
@@ -27,7 +27,7 @@ export interface Found {
   readonly message: string;
 }
 
-/** Undefined if none of so many seeds finds the bug. */
+/** Returns undefined if none of `triesMax` seeds detects the bug. */
 export async function find(bug: EtcdBug, firstSeed: number, triesMax: number): Promise<Found | undefined> {
   for (let tries = 1; tries <= triesMax; tries++) {
     try {

@@ -1,4 +1,4 @@
-/** Each mistake that etcd made would be found here, and the page that says so shows them all. */
+/** Checks that the equivalent of each etcd bug is detected, and that docs/reliability.md lists them all. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { find } from "./etcd-bug.ts";
 import { readAsOldLeader } from "./late-answers.ts";
 import { heading, rowStart } from "./page.ts";
 
-/** For a machine that has much else to do. */
+/** Generous, for busy hosts. */
 const limitMs = 120_000;
 const triesMax = 60;
 

@@ -1,4 +1,4 @@
-/** Bugs that etcd had, as the same mistakes would be here: those that show in simulated clusters under faults. */
+/** Equivalents of the etcd bugs that appear in simulated clusters under faults. */
 import type { Version } from "../../../src/backend/backend.ts";
 import type { TxnRequest } from "../../../src/codec/kv.ts";
 import type { Revision } from "../../../src/lib/ids.ts";
@@ -281,7 +281,7 @@ function historyOf(store: DurableStore): Version[] {
   return store.history({ revision: 0 as Revision, sub: 0 }, all, all);
 }
 
-/** The same transaction, as if its ranges asked for the newest revision. */
+/** Rewrites a transaction's ranges to read the current revision. */
 function withNewestRanges(request: TxnRequest): TxnRequest {
   const newest = (ops: TxnRequest["success"]) =>
     ops.map((op) => (op.kind === "range" ? { ...op, range: { ...op.range, revision: 0 } } : op));

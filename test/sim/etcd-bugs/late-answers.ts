@@ -1,4 +1,4 @@
-/** What a leader that was halted for a while must not take from answers that come late, and a bug that etcd had there. */
+/** A paused leader must not confirm reads with delayed heartbeat responses. etcd had this bug. */
 import type { MemberId } from "../../../src/lib/ids.ts";
 import { type Message, MessageType } from "../../../src/lib/raft-message.ts";
 import { heartbeatContext } from "../../../src/raft/leader/read-index.ts";
@@ -6,7 +6,10 @@ import { Cluster } from "../../../src/raft/testing/cluster.ts";
 import { type NodeClass, TestNode } from "../../../src/raft/testing/member.ts";
 import type { EtcdBug } from "./etcd-bug.ts";
 
-/** A leader is asked to read, and asked again when another one has written. Then come the answers to its first heartbeats. */
+/**
+ * A leader starts one read, and a second after a new leader has committed a write. Then the responses to its
+ * first heartbeats arrive.
+ */
 export async function readAsOldLeader(nodeClass: NodeClass = TestNode): Promise<void> {
   const cluster = new Cluster({ size: 3, nodeClass });
   const [old, next] = [cluster.member(1), cluster.member(2)];
@@ -35,7 +38,7 @@ export async function readAsOldLeader(nodeClass: NodeClass = TestNode): Promise<
   );
 }
 
-/** Takes each answer to a heartbeat for one to the newest heartbeat. */
+/** Treats every heartbeat response as a response to the latest heartbeat. */
 class ReusesReadIds extends TestNode {
   override step(message: Message): void {
     const { newest } = this.raft.readOnly;

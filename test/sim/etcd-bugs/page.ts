@@ -10,12 +10,12 @@ export function tableOf(results: readonly { readonly bug: EtcdBug; readonly foun
   return `| etcd's bug | the same mistake here | found by | after |\n| --- | --- | --- | --- |\n${rows.join("")}`;
 }
 
-/** What does not depend on a run. */
+/** The columns that do not depend on a run. */
 export function rowStart({ name, issue, here }: EtcdBug): string {
   return `| ${name} ([#${issue}](https://github.com/etcd-io/etcd/issues/${issue})) | ${here} |`;
 }
 
-/** A simulation says which promise was broken. */
+/** A simulation's failure message names the violated guarantee. */
 function foundBy({ judge }: EtcdBug, { message }: Found): string {
   const promise = /^seed \d+, at \d+ ms: ([^:]+):/.exec(message)?.[1];
   return promise === undefined ? judge : `${judge}: ${promise}`;

@@ -1,4 +1,7 @@
-/** `npm run suite -- sim --bugs`: looks for each of etcd's bugs from the first seed on, and writes what found it into the page. */
+/**
+ * `npm run suite -- sim --bugs`: searches for each of etcd's bugs from seed 1, and writes the results to
+ * docs/reliability.md.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { withTable } from "../../prove/page.ts";
@@ -9,7 +12,7 @@ import { heading, tableOf } from "./page.ts";
 
 const triesMax = 200;
 
-/** False if one was not found, or not as what it is. */
+/** Returns false if a bug was missed or caused an unexpected failure. */
 export async function findEtcdBugs(): Promise<boolean> {
   const results: { bug: EtcdBug; found: Found }[] = [];
   for (const bug of etcdBugs) {

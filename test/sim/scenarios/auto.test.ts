@@ -1,4 +1,4 @@
-/** Clusters that look after their members (`--initial-cluster-state auto`): one test for each thing that must never happen. */
+/** Scenarios for `--initial-cluster-state auto`: one test for each safety property. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LostDataError } from "../../../src/lib/lost-data-error.ts";
@@ -16,7 +16,7 @@ async function begun(seed: number, size = 3): Promise<SimCluster> {
   return cluster;
 }
 
-/** Whether a member votes, as far as it knows. */
+/** Whether a member considers itself a started voter. */
 function isVoter({ server }: SimMember): boolean {
   const local = server?.cluster.member(server.cluster.localId);
   return local !== undefined && !local.isLearner && local.clientUrls.length > 0;
@@ -25,7 +25,7 @@ function isVoter({ server }: SimMember): boolean {
 const others = (cluster: SimCluster, member: SimMember) =>
   cluster.members.filter((other) => other !== member);
 
-/** Starts a member whose disk has forgotten what it acknowledged last. Gives its ID of before. */
+/** Starts a member whose disk has lost its last acknowledged writes. Returns it with its previous ID. */
 async function startSetBack(cluster: SimCluster) {
   const member = others(cluster, cluster.leader!)[0]!;
   member.crash("kill");
@@ -164,7 +164,8 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
     away!.crash("power");
     away!.unmount();
     away!.start();
-    // The leader has listened for the old member nearly long enough, and does not know yet that it is alone.
+    // The leader's wait for the old member is almost over, and it has not noticed that it has lost its
+    // quorum.
     await cluster.run(1_980);
     other!.crash("kill");
     await cluster.run(1_000);
@@ -202,7 +203,7 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
     await cluster.run(20_000);
     assert.equal(member.id, id);
     assert.equal(twin.server, undefined);
-    // When the first is gone for good, the second takes its place, and keeps it.
+    // Once the first host is down, the second replaces it permanently.
     member.crash("power");
     await cluster.until("the twin to vote", () => isVoter(twin));
     member.start();
@@ -213,7 +214,7 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
 
   it("stay after they were taken out until the others know", async () => {
     const cluster = await begun(10, 4);
-    // Nothing is changed before all have been connected for some seconds.
+    // Membership changes require all members to have been connected for a few seconds.
     await cluster.run(6_000);
     const [leaving, unaware] = others(cluster, cluster.leader!);
     const id = leaving!.id!;

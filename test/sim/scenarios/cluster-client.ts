@@ -1,4 +1,4 @@
-/** Calls to simulated members in a kind world, for tests that go step by step. */
+/** A client for scripted scenario tests, on a network without faults. */
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import type { EtcdError } from "../../../src/errors/etcd-error.ts";
 import {
@@ -38,7 +38,7 @@ import type { SimMember } from "../world/sim-member.ts";
 const methods = {
   put: ["KV/Put", PutRequestSchema, PutResponseSchema],
   range: ["KV/Range", RangeRequestSchema, RangeResponseSchema],
-  /** Of an answer in one piece. */
+  /** Only for responses that fit in one chunk. */
   rangeStream: ["KV/RangeStream", RangeRequestSchema, RangeStreamResponseSchema],
   deleteRange: ["KV/DeleteRange", DeleteRangeRequestSchema, DeleteRangeResponseSchema],
   grant: ["Lease/LeaseGrant", LeaseGrantRequestSchema, LeaseGrantResponseSchema],
@@ -61,7 +61,9 @@ export class ClusterClient {
     this.network = new ClientNetwork(cluster.events, new Prng(1, 99));
   }
 
-  /** Lets time pass until the call has ended. Rejects with etcd's error, or one that says that there was no answer. */
+  /**
+   * Advances time until the call completes. Rejects with etcd's error, or with the kind of transport failure.
+   */
   async call<Name extends keyof Methods>(
     member: SimMember,
     name: Name,
@@ -85,7 +87,7 @@ export class ClusterClient {
     return kvs[0] && toBinaryKey(kvs[0].value);
   }
 
-  /** The seconds that the lease has again. */
+  /** Returns the renewed TTL in seconds. */
   keepAlive(member: SimMember, ID: bigint): Promise<number> {
     return this.wait(
       new Promise<number>((resolve, reject) => {

@@ -1,4 +1,4 @@
-/** What a cluster does, step by step, in a world where nothing else goes wrong. */
+/** Scripted scenarios of basic cluster behavior, without random faults. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
@@ -26,7 +26,7 @@ async function started(options: Partial<SimClusterOptions> = {}) {
 
 const fails = (work: Promise<unknown>, { text }: { text: string }) => assert.rejects(work, { message: text });
 
-/** Cuts a member off from all others. */
+/** Partitions a member from all others. */
 function cutOff(cluster: SimCluster, member: SimMember): void {
   for (const other of cluster.members) {
     if (other === member) continue;
@@ -89,7 +89,8 @@ describe("without a leader", () => {
     cluster.leader!.crash("kill");
     const [follower] = followers();
     const write = client.put(follower!, "a", "1");
-    // It was sent to the one that is gone, or waits: either way there is an end soon after the election.
+    // The write was forwarded to the dead leader or is queued. Either way it completes soon after the
+    // election.
     await write.catch((error: Error) =>
       assert.match(error.message, /possibly due to previous leader failure/),
     );
@@ -110,7 +111,7 @@ describe("without a leader", () => {
     assert.equal(await client.get(follower!, "a", true), "1");
     client.network.patienceMs = 20_000;
     await fails(client.get(follower!, "a"), errors.timeout);
-    // At this error etcd's clients try again.
+    // etcd's clients retry on this error.
     await fails(client.put(follower!, "a", "3"), errors.contextDeadlineExceeded);
     cluster.network.heal();
     assert.equal(await client.get(follower!, "a"), "2");
@@ -168,7 +169,7 @@ describe("leases", () => {
     cutOff(cluster, leader);
     const isGone = ({ server }: SimMember) => !server!.lessor.has(ID as LeaseId);
     await cluster.until("the lease to end", () => cluster.members.some(isGone));
-    // A monotonic clock stands still meanwhile.
+    // A monotonic clock does not advance during suspend.
     const awakeMs = cluster.events.nowMs;
     clock.monotonicMs = () => beforeMs + cluster.events.nowMs - awakeMs;
     cluster.events.after(100, () => cluster.network.heal());
@@ -197,7 +198,7 @@ describe("members", () => {
     assert.equal(added.member!.isLearner, true);
     const id = added.member!.ID;
     await fails(client.call(voter!, "memberPromote", { ID: id }), errors.learnerNotReady);
-    // In the same second it would have the same id, and that error.
+    // Within the same second it would get the same ID, and a different error.
     await cluster.run(2_000);
     await fails(
       client.call(voter!, "memberAdd", { peerURLs: [urlOf("m4")], isLearner: true }),
@@ -270,7 +271,7 @@ describe("members", () => {
   });
 });
 
-/** Watches a key on a member, has it put through the leader, and gives the keys of the events. */
+/** Watches a key on a member, puts it through the leader, and returns the keys of the events. */
 async function watchOnce(cluster: SimCluster, client: ClusterClient, member: SimMember, key: string) {
   const keys: string[] = [];
   const stream = client.network.open(member, "/etcdserverpb.Watch/Watch", {

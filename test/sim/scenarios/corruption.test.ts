@@ -1,4 +1,4 @@
-/** A bit flips in one member's store: the others find out, and nobody writes any more. */
+/** A bit flips in one member's store. The cluster must detect it and block writes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { errors } from "../../../src/errors/table.ts";
@@ -28,7 +28,7 @@ async function started(corruption: CorruptionSettings, isAuto = false) {
   return { cluster, client, follower };
 }
 
-/** What the program does with `--initial-cluster-state auto`. */
+/** Emulates the server's restart under `--initial-cluster-state auto`. */
 function beginAgain(member: SimMember, error: Error): void {
   assert.ok(isLostData(error), error.stack);
   member.loseData(error);
@@ -36,7 +36,7 @@ function beginAgain(member: SimMember, error: Error): void {
   member.start();
 }
 
-/** The store gives out what it holds, so a change in that is one in the store. */
+/** The store returns its own buffer, so mutating the value corrupts the store. */
 function flipBit(member: SimMember, key: string): void {
   const { server } = member;
   const kv = server!.store.keyValueAt(toBinaryKey(bytesOf(key)), server!.store.revision);

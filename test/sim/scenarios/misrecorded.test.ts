@@ -1,4 +1,4 @@
-/** Members whose rows say otherwise than Raft, as some etcds left them. */
+/** Member rows that disagree with Raft, as left by some etcd versions. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { emptyConfState } from "../../../src/lib/raft-entry.ts";
@@ -9,7 +9,7 @@ import { SimCluster, urlOf } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { ClusterClient } from "./cluster-client.ts";
 
-/** Has a server find the member m3 recorded as a learner; without Raft's configuration it believes it. */
+/** Makes a server load m3 as a learner. Without Raft's configuration, the server trusts that row. */
 function misrecord({ cluster }: EtcdServer, knowsRaft: boolean): void {
   const members = cluster.members();
   const rows = members.map((member) => {

@@ -1,15 +1,15 @@
-/** A cluster in which one member needs a snapshot of the leader's. */
+/** A cluster in which one member needs a snapshot from the leader. */
 import { SimCluster, type SimClusterOptions } from "../world/sim-cluster.ts";
 import { ClusterClient } from "./cluster-client.ts";
 
-/** Who is behind, with the seed that is used here. */
+/** The lagging member with the default seed. */
 export const behindName = "m1";
 const settings = {
   snapshotCount: 20,
   storeLimits: { generationBytes: 500, generationDelayMs: 20, overlayBytesMax: 20_000 },
 };
 
-/** A cluster with one member cut off, which will need a snapshot when it is not any more. */
+/** Starts a cluster with one partitioned member, which needs a snapshot once the partition heals. */
 export async function withOneBehind(options: Partial<SimClusterOptions> = {}) {
   const cluster = new SimCluster({ seed: 3, size: 3, settings, ...options });
   const client = new ClusterClient(cluster);
@@ -22,7 +22,7 @@ export async function withOneBehind(options: Partial<SimClusterOptions> = {}) {
     cluster.network.cut(other, behind);
     cluster.network.cut(behind, other);
   }
-  // Until the leader takes it for gone, and keeps nothing for it.
+  // Wait until the leader considers it inactive and stops retaining entries for it.
   await cluster.run(2_500);
   const { ID } = await client.call(cluster.leader!, "grant", { TTL: 1_000n });
   for (let i = 0; i < 150; i++) await client.put(cluster.leader!, `k${i % 40}`, "x".repeat(50));

@@ -1,4 +1,4 @@
-/** A member that is far behind gets the leader's store, and survives a crash at any moment of it. */
+/** A lagging member receives the leader's snapshot, and survives a crash at any point of the installation. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { finish } from "../../../src/lib/steps.ts";
@@ -25,7 +25,7 @@ describe("a snapshot between members", () => {
     assert.ok(behind.server!.lessor.has(lease as never));
     assert.equal(behind.server!.cluster.members().length, 3);
     assert.equal(await client.get(behind, "k7"), "x".repeat(50));
-    // It can lead with what it got.
+    // The member can become the leader with the installed state.
     await client.call(cluster.leader!, "moveLeader", { targetID: behind.id! });
     await client.put(behind, "after", "1");
     assert.equal(await client.get(behind, "after"), "1");
@@ -39,7 +39,10 @@ describe("a snapshot between members", () => {
       log: (line) => lines.push(line),
       hooks: { wrapWal: (wal, member) => (member.name === behindName ? crashingAt(wal, member) : wal) },
     });
-    /** Loses power when the mark of a snapshot that is beyond the log has been written, before anybody hears of it. */
+    /**
+     * Loses power after the record of a snapshot beyond the log is written, but before the write is
+     * acknowledged.
+     */
     function crashingAt(wal: Wal, member: SimMember): Wal {
       let last = 0;
       return {
@@ -83,7 +86,7 @@ describe("a snapshot between members", () => {
         };
         cluster.network.heal();
         await cluster.run(crashMs);
-        // A while after it has been installed the old store is removed, which may be cut off as well.
+        // The old store is removed some time after the installation, and that can be interrupted too.
         wasInstalled = isInstalled && crashMs > 400;
         if (isInstalled) crashMs += 40;
         crashes++;

@@ -1,4 +1,4 @@
-/** A member whose disk stalls: nothing it is asked to write ends, for half a minute. */
+/** A member whose disk stalls: every write takes 30 seconds. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { errors } from "../../../src/errors/table.ts";
@@ -17,7 +17,7 @@ async function started(size = 3) {
   return { cluster, client, leader: cluster.leader! };
 }
 
-/** Writes that begin from now on take half a minute. */
+/** Writes that start from now on take 30 seconds. */
 function stall({ diskSpeed }: SimMember): void {
   diskSpeed.minMs = 30_000;
   diskSpeed.maxMs = 30_001;
@@ -58,7 +58,7 @@ describe("a disk that stalls", () => {
     assert.match(await stuck, /^etcdserver: request timed out/);
     recover(leader);
     await cluster.run(30_000);
-    // It has caught up, and what it could not acknowledge was done or not, but is the same everywhere.
+    // The member has caught up. The unacknowledged write may or may not be applied, but all members agree.
     assert.equal(await client.get(leader, "b"), "14");
     assert.equal(await client.get(leader, "a"), await client.get(one!, "a"));
   });

@@ -1,7 +1,7 @@
 /**
- * Writes what one process of a member does as lines for etcd's specification. It looks at what the core is given, gives
- * back, and calls inside; the product has no part in it.
- * test/suites/specification/DESIGN.md says where the two differ.
+ * Traces one process of a member for etcd's TLA+ specification, by observing the Raft core's inputs, outputs
+ * and internal calls. Product code is not instrumented. test/suites/specification/DESIGN.md lists the
+ * differences from the specification.
  */
 import type { MemberId } from "../../../src/lib/ids.ts";
 import { type Entry, EntryType } from "../../../src/lib/raft-entry.ts";
@@ -28,7 +28,7 @@ const actions = {
   [ConfChangeType.addLearnerNode]: "AddLearner",
 } as const;
 
-/** Its own vote, or its own acknowledgement, on the way to its disk. */
+/** The member's own vote or acknowledgement, waiting to become durable. */
 interface OwnAnswer {
   readonly message: TracedMessage;
   token: number;
@@ -38,13 +38,16 @@ export class NodeTracer {
   readonly trace: Trace;
   readonly raft: Raft;
   readonly name: string;
-  /** What the last line said. */
+  /** The term and role as of the last line. */
   #term = 0;
   #role: TracedState["role"] = "StateFollower";
-  /** The voters with which the trace of this process begins, as soon as they are in force. */
+  /** Tracing of this process starts when these voters are in effect. */
   #awaitedVoters: string | undefined;
   #ownAnswers: OwnAnswer[] = [];
-  /** In which this process proposed a change of the configuration that it has not applied as leader; 0 if there is none. */
+  /**
+   * The term in which this process proposed a configuration change that it has not applied as leader; 0 if
+   * none.
+   */
   #openChangeTerm = 0;
   readonly received: ReceivedMessages;
 
@@ -79,9 +82,9 @@ export class NodeTracer {
     return this.trace.write({ name, nid: this.name, ...this.state(), ...more });
   }
 
-  // What the core is told.
+  // Inputs to the core.
 
-  /** Anything that may change what this member is. */
+  /** Wraps any call that may change the member's state. */
   run<T>(work: () => T): T {
     const result = work();
     this.follow();
@@ -107,7 +110,7 @@ export class NodeTracer {
     return ready;
   }
 
-  /** The core steps its own answers inside this call. */
+  /** The core processes its self-addressed responses inside this call. */
   persisted(token: number, work: () => void): void {
     if (this.isOn) {
       const record = this.trace.recordOf(this.raft.id);
@@ -126,9 +129,9 @@ export class NodeTracer {
     this.write(isVote ? "ReceiveRequestVoteResponse" : "ReceiveAppendEntriesResponse", { msg: message });
   }
 
-  // Changes of role.
+  // Role changes.
 
-  /** Writes what this member has become since the last line. */
+  /** Traces any change of term or role since the last line. */
   follow(): void {
     const { raft, trace } = this;
     const [term, role] = [this.#term, this.#role];
@@ -149,7 +152,7 @@ export class NodeTracer {
     }
   }
 
-  // What the core does inside.
+  // Internal calls of the core.
 
   #watch(): void {
     const { log, tracker } = this.raft;
@@ -189,7 +192,7 @@ export class NodeTracer {
       this.trace.stop("a member that was started spoke before it had its configuration again");
       return;
     }
-    // Also when the trace is full: whether the last message counts is seen by the answer to it.
+    // Runs even when the trace is full, because the response determines whether the last message counts.
     const { type, to } = fields;
     const message = this.traced({ from: this.raft.id, term: this.raft.term, ...fields });
     if (type === MessageType.app) this.write("SendAppendEntriesRequest", { msg: message });
@@ -233,7 +236,7 @@ export class NodeTracer {
     this.write("ChangeConf", { prop: { cc: { changes: [{ nid, action: actions[change.type] }] } } });
   }
 
-  // Messages as the specification has them.
+  // Converts a message to the specification's form.
 
   traced(message: Partial<Message> & Pick<Message, "type" | "from" | "to" | "term">): TracedMessage {
     const { type, entries = [], index = 0, logTerm = 0, commit = 0, reject = false } = message;
@@ -245,7 +248,8 @@ export class NodeTracer {
       entries: entries.length,
       logTerm,
       index,
-      // A receiver commits no further than the message goes, and that is what the specification's messages say.
+      // A receiver commits no further than the message's last entry, and the specification's messages carry
+      // that capped value.
       commit: type === MessageType.app ? Math.min(commit, index + entries.length) : commit,
       reject,
     };
@@ -256,9 +260,12 @@ export class NodeTracer {
     return this.traced({ type, from: id, to: id, term, index: index as Message["index"] });
   }
 
-  // Starts.
+  // Process starts.
 
-  /** Finds out what of the last process was durable. Returns the voters with which this one has to begin. */
+  /**
+   * Determines which state of the previous process was durable. Returns the voters that this process must
+   * start with.
+   */
   #begin(founders: readonly MemberId[]): string {
     const { trace, raft } = this;
     const { marks } = trace.recordOf(raft.id);
@@ -277,13 +284,13 @@ export class NodeTracer {
         trace.stop("a restart with entries that had been replaced in memory only");
       else for (const { line } of lost) line.isLeftOut = true;
     } else if (!breaksPromise(marks, now)) {
-      // Writes that nobody had reported may come to the disk in part, and a commit index alone is not synced.
+      // Unacknowledged writes may be partially durable, and a commit index alone is not synced.
       trace.stop("a restart from a write that had come to the disk in part");
     }
     return (marks[at] ?? reported).line.event.conf[0].toSorted().join();
   }
 
-  /** The first line of a process: when it has applied again what it had applied before. */
+  /** Writes the first line of a process, once it has reapplied its previous configuration. */
   #maybeStart(): void {
     if (this.#awaitedVoters === undefined || this.trace.isFull) return;
     if (this.state().conf[0].toSorted().join() !== this.#awaitedVoters) return;
@@ -302,7 +309,7 @@ function isSame(a: TracedState, b: TracedState): boolean {
   return a.log === b.log && term === b.state.term && vote === b.state.vote && commit === b.state.commit;
 }
 
-/** Whether less was found on the disk than had been reported to be there. */
+/** Whether the disk holds less than was reported durable. */
 function breaksPromise([reported, ...later]: readonly DurableMark[], now: TracedState): boolean {
   const { log, state } = reported!.line.event;
   const kept = Math.min(log, ...later.map(({ firstIndex }) => firstIndex));

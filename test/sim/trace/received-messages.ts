@@ -1,4 +1,4 @@
-/** Which messages that a member receives are worth a line, and how the specification has them. */
+/** Decides which received messages are traced, and converts them to the specification's form. */
 import { noMember } from "../../../src/lib/ids.ts";
 import { type Message, MessageType } from "../../../src/lib/raft-message.ts";
 import type { NodeTracer } from "./node-tracer.ts";
@@ -17,7 +17,7 @@ const lineNames = new Map<MessageType, TraceEventName>([
 export class ReceivedMessages {
   readonly #node: NodeTracer;
   #current: Message | undefined;
-  /** What was answered to the current message. */
+  /** The response to the current message. */
   #answer: Partial<Message> | undefined;
 
   constructor(node: NodeTracer) {
@@ -49,12 +49,12 @@ export class ReceivedMessages {
     this.#answer = answer;
   }
 
-  /** Whether the message that is being handled brought this term. */
+  /** Whether the current message introduced this term. */
   explainsTerm(term: number): boolean {
     return this.#current?.term === term;
   }
 
-  /** Whether a candidate became a follower because somebody else leads its term. */
+  /** Whether a candidate became a follower because its term already has a leader. */
   explainsFollower(role: TracedState["role"]): boolean {
     const type = this.#current?.type;
     const isFromLeader =
@@ -64,7 +64,7 @@ export class ReceivedMessages {
 
   #traced(message: Message, before: TracedState): TracedMessage {
     const traced = this.#node.traced(message);
-    // Who is told of a higher term is told so by a refusal; on the wire that is an empty acknowledgement.
+    // The specification signals a higher term with a rejection; on the wire it is an empty acknowledgement.
     const isStale = message.type === MessageType.appResp && message.term > before.state.term;
     if (isStale) return { ...traced, reject: true, index: 0 };
     const { log } = this.#node.raft;
@@ -75,7 +75,7 @@ export class ReceivedMessages {
     return replaces ? { ...traced, note: "that replaces entries" } : traced;
   }
 
-  /** Whether the specification's member does something with it, and the same as ours. */
+  /** Whether the specification acts on the message, and in the same way as etclite. */
   #counts(message: Message, before: TracedState): boolean {
     const { raft, trace } = this.#node;
     const answer = this.#answer;
@@ -84,7 +84,7 @@ export class ReceivedMessages {
     switch (message.type) {
       case MessageType.vote: {
         if (answer === undefined) return false;
-        // A member that knows its leader refuses others its vote. In the specification it would give it to them.
+        // A member with a known leader rejects vote requests that the specification would grant.
         const isFree = raft.vote === noMember || raft.vote === message.from;
         if (!answer.reject || !isFree || !raft.log.isUpToDate(message.logTerm, message.index)) return true;
         trace.unheard.add(`${trace.nameOf(message.to)}>${trace.nameOf(message.from)} ${message.term}`);
@@ -100,7 +100,7 @@ export class ReceivedMessages {
         const after = this.#node.state();
         const isSame = after.role === before.role && after.state.commit === before.state.commit;
         if (isNews || !isSame || answer.type !== MessageType.heartbeatResp || !trace.firstBeats.has(pair)) {
-          // The first one of a term counts, so that there is one; and its answer.
+          // The first heartbeat of each term and its response are always traced.
           trace.firstBeats.add(pair);
           if (answer.type === MessageType.heartbeatResp) trace.holdBeatAnswer(this.#node.name, pair);
           return true;
@@ -116,7 +116,8 @@ export class ReceivedMessages {
       }
       case MessageType.appResp:
         if (!raft.tracker.progress.has(message.from)) return false;
-        // Who gets an append of an earlier term says so with an empty answer. Its sender may lead again by then.
+        // An append from an earlier term gets an empty response. Its sender may be the leader again when that
+        // arrives.
         if (!isNews && !message.reject && message.index === 0) return false;
         return isNews || (before.role === "StateLeader" && this.#isOfNow(message, before));
       default:
@@ -129,14 +130,15 @@ export class ReceivedMessages {
   }
 
   /**
-   * A snapshot stands for a part of the leader's log, and an append says the same. The specification has snapshots, but who
-   * has committed anything takes them for old, and no MsgAppResp fits its answer to them.
+   * Traces a snapshot as the equivalent append of part of the leader's log. The specification models
+   * snapshots, but a member that has committed anything treats them as stale there, and no MsgAppResp matches
+   * its response.
    */
   #snapshotAsAppend(message: Message): TracedMessage {
     const { trace, raft } = this.#node;
     const { log } = raft;
     const { index } = message.snapshot!.metadata;
-    // An append begins where the leader knows the logs to be the same, or later.
+    // An append starts at or after the leader's match index.
     const match = trace.matchOf(message.from, message.term, raft.id);
     const from = Math.max(log.committed, match);
     if (match > log.committed && match >= index)
@@ -154,7 +156,7 @@ export class ReceivedMessages {
     };
   }
 
-  /** What a server sends may be newer than what its core asked for, so the sending is written when it has come. */
+  /** The server may send a newer snapshot than the core requested, so the send is traced only on receipt. */
   #sendSnapshot(msg: TracedMessage): boolean {
     return this.#node.trace.writeBeforeReady(
       msg.from,

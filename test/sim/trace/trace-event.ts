@@ -1,4 +1,7 @@
-/** What a trace for etcd's TLA+ specification of Raft consists of: the lines that go.etcd.io/raft writes with `with_tla`. */
+/**
+ * The trace format of etcd's TLA+ specification of Raft: the lines that go.etcd.io/raft writes with
+ * `with_tla`.
+ */
 
 export type TraceEventName =
   | "InitState"
@@ -19,7 +22,7 @@ export type TraceEventName =
   | "SendRequestVoteResponse"
   | "ReceiveRequestVoteResponse";
 
-/** A member as the specification sees it. Members are named by numbers in decimal, from "1" on; "0" is nobody. */
+/** A member's state in the specification. Members are numbered in decimal from "1"; "0" means none. */
 export interface TracedState {
   readonly state: { readonly term: number; readonly vote: string; readonly commit: number };
   readonly role: "StateFollower" | "StateCandidate" | "StateLeader";
@@ -34,13 +37,13 @@ export interface TracedMessage {
   readonly term: number;
   readonly from: string;
   readonly to: string;
-  /** How many; of a snapshot the index up to which it goes. */
+  /** The number of entries; for a snapshot, its last index. */
   readonly entries: number;
   readonly logTerm: number;
   readonly index: number;
   readonly commit: number;
   readonly reject: boolean;
-  /** What the message is besides; the specification does not read it. */
+  /** An annotation that the specification ignores. */
   readonly note?: "of a snapshot" | "that replaces entries";
 }
 
@@ -51,7 +54,7 @@ export interface TracedChange {
 
 export interface TraceEvent extends TracedState {
   readonly name: TraceEventName;
-  /** Whose event it is. */
+  /** The member on which the event occurred. */
   readonly nid: string;
   readonly msg?: TracedMessage;
   readonly prop?: {
@@ -59,13 +62,13 @@ export interface TraceEvent extends TracedState {
   };
 }
 
-/** The start of a member that has nothing yet. */
+/** The initial event of a member with no state. */
 export function emptyServer(nid: string): TraceEvent {
   const state = { term: 0, vote: "0", commit: 0 };
   return { name: "InitState", nid, state, role: "StateFollower", log: 0, conf: [[], []] };
 }
 
-/** How often each kind of event is in a trace: events by name, message and change, and starts apart from restarts. */
+/** Counts events by name, message type and configuration change, distinguishing starts from restarts. */
 export function countKinds(events: readonly TraceEvent[], counts: Map<string, number>): void {
   const started = new Set<string>();
   for (const event of events) {

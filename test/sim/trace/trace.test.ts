@@ -1,11 +1,11 @@
-/** What `npm run suite -- specification` judges: traces are whole, and the same again from the same seed. */
+/** Checks that the traces for `npm run suite -- specification` are complete and deterministic. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { countKinds, type TraceEvent } from "./trace-event.ts";
 import { TracedRun } from "./traced-run.ts";
 
 const linesMax = 200;
-/** For a machine that has much else to do. */
+/** Generous, for busy hosts. */
 const limitMs = 120_000;
 /** The rarest kind is in one of twenty traces. */
 const seedsMax = 300;
@@ -45,7 +45,7 @@ describe("the trace of a simulated cluster", () => {
   it("says where a member's commit index came from, also if it ends there", {
     timeout: limitMs,
   }, async () => {
-    // This one is full while a member takes in a snapshot.
+    // This trace reaches its limit while a member installs a snapshot.
     const events = await traceOf(667_073_570);
     const before = new Map<string, TraceEvent>();
     for (const event of events) {
@@ -58,7 +58,7 @@ describe("the trace of a simulated cluster", () => {
   });
 
   it("lets nobody hear an answer to a heartbeat before it was sent", { timeout: limitMs }, async () => {
-    // Here one to an earlier heartbeat, which the trace leaves out, comes when the next is being answered.
+    // With this seed, the response to an earlier, untraced heartbeat arrives while the next one is handled.
     const answers = new Map<string, { held: number; sent: number }>();
     for (const { name, nid, msg } of await traceOf(190_274_910)) {
       const own = answers.get(nid) ?? { held: 0, sent: 0 };

@@ -1,28 +1,28 @@
-/** The trace of a whole cluster while it is being written, and what its members share to write it. */
+/** Builds the trace of a cluster, and holds the state that its members' tracers share. */
 import { type MemberId, noMember } from "../../../src/lib/ids.ts";
 import type { Raft } from "../../../src/raft/raft.ts";
 import { emptyServer, type TraceEvent } from "./trace-event.ts";
 
-/** A line of the trace. What turns out not to have counted is left out in the end. */
+/** A trace line. Lines that turn out not to count are omitted from the result. */
 export interface Line {
   readonly event: TraceEvent;
   isLeftOut: boolean;
 }
 
-/** What a member had when it handed out work for its disk. */
+/** A member's state when it submitted a disk write. */
 export interface DurableMark {
   readonly line: Line;
-  /** Of the Ready; 0 if nobody reports it. */
+  /** The Ready's token; 0 if its completion is not reported. */
   readonly token: number;
-  /** The first entry that it wrote. */
+  /** The first entry of the write. */
   readonly firstIndex: number;
-  /** Whether messages left with it, without waiting for the disk. */
+  /** Whether messages were sent with it, without waiting for the disk. */
   hasSent: boolean;
 }
 
-/** What is known of a member from one process to the next. */
+/** The tracer's knowledge of a member across restarts. */
 export interface MemberRecord {
-  /** The newest Ready that was reported as durable, and all that came after it. Empty before its first line. */
+  /** The latest Ready reported as durable, and all later ones. Empty before the member's first line. */
   marks: DurableMark[];
 }
 
@@ -32,24 +32,24 @@ export class Trace {
   readonly #records = new Map<MemberId, MemberRecord>();
   /** Heartbeats that were sent and not yet received, by `beatKey`. */
   readonly #beats = new Map<string, Line[]>();
-  /** Refused votes that the specification's members did not refuse, as `voter>candidate term`. */
+  /** Vote rejections that the specification would not make, as `voter>candidate term`. */
   readonly unheard = new Set<string>();
-  /** Who has heard a leader's heartbeat in its term, as `leader>follower term`. */
+  /** Followers that have received a heartbeat in a term, as `leader>follower term`. */
   readonly firstBeats = new Set<string>();
-  /** Answers to heartbeats that count, on their way to the leader, written in the same way. */
+  /** Traced heartbeat responses in flight to the leader, in the same format. */
   readonly beatAnswers: string[] = [];
-  /** The same before they leave with the follower's next Ready, by follower. */
+  /** Heartbeat responses waiting for the follower's next Ready, by follower. */
   readonly #heldBeatAnswers = new Map<string, string[]>();
   readonly #cores = new Map<MemberId, Raft>();
   readonly #linesMax: number;
-  /** Why nothing is added any more. */
+  /** Why the trace has ended. */
   end: string | undefined;
 
   constructor(linesMax: number) {
     this.#linesMax = linesMax;
   }
 
-  /** What a specification needs of the events, in their order. */
+  /** The events that the specification needs, in order. */
   get events(): TraceEvent[] {
     /** Members that have something to write or to send. */
     const busy = new Set<string>();
@@ -68,19 +68,22 @@ export class Trace {
     return this.end !== undefined;
   }
 
-  /** The specification has no word for what comes now, so the trace ends before it. */
+  /** Ends the trace because the specification cannot express the next event. */
   stop(why: string): void {
     this.end ??= why;
   }
 
-  /** The same for what has lines already, from this one on. */
+  /** Like `stop`, but also removes `line` and all later lines. */
   stopBefore(line: Line, why: string): void {
     const at = this.#lines.indexOf(line);
     if (at >= 0) this.#lines.length = at;
     this.stop(why);
   }
 
-  /** Of the member that wrote this line. The specification's disk keeps only the length of a log, and so forgets the old entries. */
+  /**
+   * Whether the member that wrote `line` has replaced entries since. The specification persists only the
+   * log's length, and so cannot restore the old entries.
+   */
   hasReplacedEntriesSince(line: Line): boolean {
     const later = this.#lines.slice(this.#lines.indexOf(line) + 1);
     return later.some(
@@ -107,7 +110,7 @@ export class Trace {
     return record;
   }
 
-  /** A member's new process. */
+  /** Registers a member's new process. */
   register(raft: Raft): void {
     this.#cores.set(raft.id, raft);
     this.#heldBeatAnswers.delete(this.nameOf(raft.id));
@@ -118,13 +121,13 @@ export class Trace {
     this.#heldBeatAnswers.set(nid, [...(this.#heldBeatAnswers.get(nid) ?? []), pair]);
   }
 
-  /** To be called with each Ready. */
+  /** Must be called on each Ready. */
   sendBeatAnswers(nid: string): void {
     this.beatAnswers.push(...(this.#heldBeatAnswers.get(nid) ?? []));
     this.#heldBeatAnswers.delete(nid);
   }
 
-  /** Up to where a leader knows the log of another member to be as its own; 0 if it does not lead that term. */
+  /** The leader's match index for `follower`; 0 if it is not the leader of `term`. */
   matchOf(leader: MemberId, term: number, follower: MemberId): number {
     const raft = this.#cores.get(leader);
     if (raft?.role !== "leader" || raft.term !== term) return 0;
@@ -139,13 +142,13 @@ export class Trace {
     return line;
   }
 
-  /** A member that is being added needs a line before it is named, or the specification does not know where it begins. */
+  /** A new member needs a line before it is referenced, or the specification has no initial state for it. */
   introduce(nid: string): void {
     if (this.#lines.some(({ event }) => event.nid === nid)) return;
     this.write(emptyServer(nid));
   }
 
-  /** A heartbeat is left out unless somebody receives it and it counts. */
+  /** A heartbeat is omitted unless its receipt is traced. */
   writeBeat(event: TraceEvent): void {
     const line = this.write(event);
     line.isLeftOut = true;
@@ -155,13 +158,15 @@ export class Trace {
     else sent.push(line);
   }
 
-  /** Puts the sending of a heartbeat that counts into the trace. */
+  /** Includes the send event of a heartbeat whose receipt is traced. */
   heard(event: TraceEvent): void {
     const line = this.#beats.get(beatKey(event))?.shift();
     if (line !== undefined) line.isLeftOut = false;
   }
 
-  /** Puts a line before the newest Ready of a member for which `fits` holds. False if there is none. */
+  /**
+   * Inserts a line before the member's latest Ready that satisfies `fits`. Returns false if there is none.
+   */
   writeBeforeReady(
     nid: string,
     fits: (ready: TraceEvent) => boolean,
@@ -180,7 +185,10 @@ export class Trace {
   }
 }
 
-/** The specification begins with all founders. Those that have no line are as the first one was. */
+/**
+ * The specification starts with all initial members. Those without a line get the first member's initial
+ * state.
+ */
 function missingFounders(events: readonly TraceEvent[]): TraceEvent[] {
   const [first] = events;
   if (first === undefined) return [];
@@ -192,7 +200,7 @@ function beatKey({ msg }: TraceEvent): string {
   return `${msg!.from}>${msg!.to} ${msg!.term} ${msg!.commit}`;
 }
 
-/** An answer in the member's own term: it gives nothing to write and nothing to send. */
+/** A response in the member's own term, which causes no write and no message. */
 function isMereAnswer({ name, msg, state }: TraceEvent): boolean {
   return name.startsWith("Receive") && name.endsWith("Response") && msg!.term <= state.term;
 }

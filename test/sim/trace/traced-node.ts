@@ -1,4 +1,4 @@
-/** A core of any class that writes a trace. */
+/** Wraps any Raft core class so that it writes a trace. */
 import type { MemberId, RaftIndex, Term } from "../../../src/lib/ids.ts";
 import { type Message, MessageType } from "../../../src/lib/raft-message.ts";
 import { confChangeOf } from "../../../src/raft/confchange/wire.ts";
@@ -36,7 +36,7 @@ export function makeTracedNode(Base: NodeClass, config: RaftConfig, start: RaftS
     }
 
     override step(message: Message): void {
-      // etcd's members do not say in a refusal what is committed, and the specification's do not either.
+      // Neither etcd nor the specification includes the commit index in a vote rejection.
       const zero = { commit: 0 as RaftIndex, logTerm: 0 as Term };
       const heard = message.type === MessageType.voteResp ? { ...message, ...zero } : message;
       this.#tracer.received.step(heard, () => super.step(heard));
@@ -61,7 +61,7 @@ export function makeTracedNode(Base: NodeClass, config: RaftConfig, start: RaftS
   return new TracedNode({ ...config, preVote: false }, start);
 }
 
-/** Whom the first entries of a new cluster name, if the log is still no more than that. */
+/** The members added by the bootstrap entries, if the log contains nothing else yet. */
 function foundersOf({ snapshot, entries }: RaftStart): MemberId[] {
   if (snapshot !== undefined) return [];
   return entries.flatMap((entry) => confChangeOf(entry)?.changes.map(({ nodeId }) => nodeId) ?? []);

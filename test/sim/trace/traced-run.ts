@@ -1,6 +1,6 @@
 /**
- * A short, eventful life of a simulated cluster, with its trace. Whole servers take part, as in every simulation, but there
- * is little to do and much goes wrong, so that a trace of a few hundred lines has all kinds of events.
+ * A short traced simulation. It runs complete servers, like every simulation, but with little load and many
+ * faults, so that a few hundred lines cover all kinds of events.
  */
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import {
@@ -27,21 +27,21 @@ import { makeTracedNode } from "./traced-node.ts";
 
 export interface TracedRunOptions {
   readonly seed: number;
-  /** The trace ends a little after so many. */
+  /** The trace ends shortly after this many lines. */
   readonly linesMax: number;
   readonly bug?: PlantedBug;
-  /** Members look after themselves, and lose disks, move, come and go (auto-faults.ts). */
+  /** Runs with `--initial-cluster-state auto` and the faults in auto-faults.ts. */
   readonly isAuto?: boolean;
-  /** Writes to the logs take up to so long; 1 ms unless given. */
+  /** Maximum WAL write latency. Default 1 ms. */
   readonly diskMaxMs?: number;
 }
 
-/** Simulated time after which a run ends in any case. */
+/** Upper bound on a run's simulated time. */
 const runMs = 60_000;
 const membersMax = 5;
-/** Traces are short. */
+/** Frequent, because traces are short. */
 const autoFaultEveryMs = 1_000;
-/** When a process that ended by itself is started again. */
+/** Delay before a process that exited is restarted. */
 const restartMs = 500;
 
 const faultKinds: readonly FaultKind[] = [
@@ -66,7 +66,7 @@ export class TracedRun {
   readonly #changesMembers: boolean;
   #puts = 0;
   #joined = 0;
-  /** Why a member could not go on, where there is a bug. */
+  /** The first fatal error of a member, which indicates a bug. */
   #fatal: Error | undefined;
 
   constructor({ seed, linesMax, bug, isAuto = false, diskMaxMs = 1 }: TracedRunOptions) {
@@ -89,7 +89,7 @@ export class TracedRun {
         onFatal: (member, error) => {
           if (isAuto && isLostData(error)) member.loseData(error);
           member.crash("kill");
-          // One that joins may come too early, and is started again by whoever added it.
+          // A joining member may start too early; `#startAdded` restarts it.
           if (member.id !== undefined) this.#fatal ??= error;
         },
       },
@@ -122,7 +122,7 @@ export class TracedRun {
     }
   }
 
-  /** Runs until the trace is long enough, or has to end. Rejects if a member without a bug cannot go on. */
+  /** Runs until the trace is long enough or must end, or until a member fails; see `fatal`. */
   async run(): Promise<Trace> {
     const { events } = this.#cluster;
     this.#cluster.startAll();
@@ -136,7 +136,7 @@ export class TracedRun {
     return this.trace;
   }
 
-  /** The error with which a member ended that should have gone on. */
+  /** The error of a member that exited unexpectedly. */
   get fatal(): Error | undefined {
     return this.#fatal;
   }
@@ -190,11 +190,11 @@ export class TracedRun {
     }
   }
 
-  /** Asks any member that is up. Undefined if there is no answer. */
+  /** Calls a random member that is up. Returns undefined if the call fails. */
   async #call<Schema extends DescMessage>(method: string, schema: Schema, request: MessageInitShape<Schema>) {
     const up = this.#cluster.members.filter(({ isUp }) => isUp);
     if (up.length === 0) return undefined;
-    // Also one that only believes that it leads, so that there are entries that others will replace.
+    // Includes deposed leaders, so that some entries are later overwritten.
     const leaders = up.filter(({ server }) => server?.isLeader);
     const member = this.#random.pick(leaders.length > 0 && this.#random.chance(0.6) ? leaders : up);
     const bytes = toBinary(schema, create(schema, request));

@@ -1,6 +1,6 @@
 /**
- * A store that outlives its process: one in memory, and beside it what a disk would have of it. A crash leaves everything
- * that was made durable, and of what was written after that any beginning.
+ * An in-memory store with a simulated disk image that outlives the process. A crash keeps everything durable,
+ * plus any prefix of the later writes.
  */
 import type {
   Backend,
@@ -24,13 +24,13 @@ import type { Prng } from "../../../src/lib/prng.ts";
 
 type Written = { readonly generation: Generation } | { readonly compact: Revision };
 
-/** What a disk has of a store. */
+/** A store's state on disk. */
 export interface StoreImage {
-  /** In the order in which it was written. */
+  /** In write order. */
   readonly written: Written[];
-  /** How much of it is surely there. */
+  /** How many elements of `written` are durable. */
   durableCount: number;
-  /** Where that leaves the store. */
+  /** The store's position after the durable writes. */
   durable: BackendPosition;
 }
 
@@ -38,7 +38,7 @@ export function emptyImage(): StoreImage {
   return { written: [], durableCount: 0, durable: new MemoryBackend().position };
 }
 
-/** What a loss of power leaves of a store. */
+/** The image after a power failure. */
 export function imageAfterLoss(image: StoreImage, random: Prng): StoreImage {
   const { written, durableCount } = image;
   return {
@@ -47,15 +47,15 @@ export function imageAfterLoss(image: StoreImage, random: Prng): StoreImage {
   };
 }
 
-/** The same store for the next process. */
+/** The image after a process kill, which loses nothing. */
 export function imageAfterKill(image: StoreImage): StoreImage {
   return { ...image, written: [...image.written] };
 }
 
-/** How long things take: resolves after some time, never if the process dies before. */
+/** Simulates I/O latency. Never resolves if the process dies first. */
 export type Delay = (what: "write" | "sync" | "piece") => Promise<void>;
 
-/** Opens what is in `image`; what is written goes into it. */
+/** Opens a store from `image`, and records its writes there. */
 export async function openDurableStore(image: StoreImage, delay: Delay): Promise<DurableStore> {
   let opening = true;
   const inner = new MemoryBackend({ pause: () => (opening ? Promise.resolve() : delay("piece")) });
@@ -64,7 +64,7 @@ export async function openDurableStore(image: StoreImage, delay: Delay): Promise
     else await inner.compact(step.compact);
   }
   opening = false;
-  // A database that is opened has on disk what it shows.
+  // Everything visible in a freshly opened database is durable.
   image.durableCount = image.written.length;
   image.durable = inner.position;
   return new DurableStore(image, inner, delay);
@@ -76,7 +76,7 @@ export class DurableStore implements Backend {
   readonly #inner: MemoryBackend;
   readonly #delay: Delay;
   #closed = false;
-  /** Writes are done in the order of the calls. */
+  /** Serializes writes in call order. */
   #writes: Promise<void> = Promise.resolve();
 
   constructor(image: StoreImage, inner: MemoryBackend, delay: Delay) {

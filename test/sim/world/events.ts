@@ -1,4 +1,4 @@
-/** Simulated time: what is to happen, in order. Two things of the same moment happen in the order in which they were put in. */
+/** The event queue that drives simulated time. Simultaneous events run in insertion order. */
 
 interface Event {
   readonly atMs: number;
@@ -21,7 +21,7 @@ export class Events {
     return this.#nowMs;
   }
 
-  /** How many events have happened. */
+  /** The number of events that have run. */
   get count(): number {
     return this.#count;
   }
@@ -36,7 +36,7 @@ export class Events {
     };
   }
 
-  /** Lets everything happen that is due until then. Promises settle after each event. */
+  /** Runs all events due by `endMs`. Promises settle after each event. */
   async runUntil(endMs: number): Promise<void> {
     for (;;) {
       const next = this.#heap[0];
@@ -46,7 +46,7 @@ export class Events {
       this.#nowMs = next.atMs;
       this.#count++;
       next.run();
-      // A real turn of the event loop: by then all promises that could go on have gone on.
+      // One real event-loop iteration drains all microtasks.
       await new Promise<void>((resolve) => setImmediate(resolve));
     }
     this.#nowMs = Math.max(this.#nowMs, endMs);

@@ -1,6 +1,6 @@
 /**
- * The clock of one simulated member: it runs a little faster or slower than time itself, looking at it takes time, and it
- * falls silent when the process dies.
+ * The clock of one simulated member. It drifts slightly, advances on each read, and stops firing timers when
+ * the process dies.
  */
 import type { Clock, Timer } from "../../../src/lib/clock.ts";
 import { TurnBudget } from "../../../src/lib/turn-budget.ts";
@@ -8,20 +8,20 @@ import type { Events } from "./events.ts";
 
 export interface MemberClockOptions {
   readonly events: Events;
-  /** Its seconds in a real second: about 1. */
+  /** Clock seconds per simulated second; close to 1. */
   readonly rate: number;
-  /** What it adds to the time of day. */
+  /** Offset of the wall clock. */
   readonly wallOffsetMs: number;
-  /** What a look at the clock takes, so that work that watches it gives way to other work. */
+  /** How far each read advances the clock, so that time-sliced work yields. */
   readonly lookMs: number;
   readonly isAlive: () => boolean;
 }
 
-/** 2027. */
+/** In 2027. */
 const epochMs = 1_800_000_000_000;
-/** Looks do not bring it ahead of time by more than this. */
+/** Reads advance the clock at most this far ahead of simulated time. */
 const aheadMsMax = 15;
-/** What a turn of the event loop takes. */
+/** Duration of one event-loop iteration. */
 const turnMs = 0.05;
 
 export class MemberClock implements Clock {
@@ -29,7 +29,7 @@ export class MemberClock implements Clock {
   readonly #options: MemberClockOptions;
   readonly #startMs: number;
   #lastMs = 0;
-  /** When the member's process is stopped (and not dead): its timers wait. */
+  /** Callbacks deferred while the process is paused. */
   #frozen: (() => void)[] | undefined;
 
   constructor(options: MemberClockOptions) {
@@ -45,7 +45,7 @@ export class MemberClock implements Clock {
     return this.#lastMs;
   }
 
-  /** What this clock showed, or would have shown, at a moment of simulated time. */
+  /** This clock's reading at simulated time `worldMs`. */
   monotonicAt(worldMs: number): number {
     return (worldMs - this.#startMs) * this.#options.rate;
   }
@@ -64,7 +64,7 @@ export class MemberClock implements Clock {
     this.#options.events.after(turnMs, () => this.run(callback));
   }
 
-  /** Runs something in this process, if it lives; later, if it is stopped. */
+  /** Runs `callback` if the process is alive, deferring it while the process is paused. */
   run(callback: () => void): void {
     if (!this.#options.isAlive()) return;
     if (this.#frozen === undefined) callback();
@@ -75,12 +75,12 @@ export class MemberClock implements Clock {
     return this.#frozen !== undefined;
   }
 
-  /** As SIGSTOP does. */
+  /** Like SIGSTOP. */
   freeze(): void {
     this.#frozen ??= [];
   }
 
-  /** As SIGCONT does: what waited happens now, in its order. */
+  /** Like SIGCONT: deferred callbacks run in order. */
   thaw(): void {
     const waiting = this.#frozen ?? [];
     this.#frozen = undefined;

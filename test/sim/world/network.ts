@@ -1,6 +1,6 @@
 /**
- * The network between simulated members. Every message may be lost, late, doubled or overtaken; links may be cut in one
- * direction or both. What crosses it is bytes, encoded and decoded as on a real one.
+ * The network between simulated members. Any message may be lost, delayed, duplicated or reordered, and links
+ * may be cut in one or both directions. Raft messages are encoded and decoded as on a real network.
  */
 import { decodeMessage, encodeMessage } from "../../../src/codec/raft-message.ts";
 import type { MemberId } from "../../../src/lib/ids.ts";
@@ -8,12 +8,12 @@ import type { Prng } from "../../../src/lib/prng.ts";
 import { type Message, MessageType } from "../../../src/lib/raft-message.ts";
 import type { Events } from "./events.ts";
 
-/** How long it takes until a connection is found to be broken whose other end has died. */
+/** Time to detect a connection whose other end has died. */
 const lookMs = 300;
 
-/** Whoever can be reached: a member by its process, while that lives. */
+/** A network endpoint: a member's current process. */
 export interface Station {
-  /** Another number for each process. */
+  /** Changes with each process. */
   readonly incarnation: number;
   readonly name: string;
   readonly isUp: boolean;
@@ -22,13 +22,13 @@ export interface Station {
 }
 
 export interface NetworkSettings {
-  /** Parts of all messages. */
+  /** Fractions of all messages. */
   lost: number;
   doubled: number;
-  /** Late by up to `lateMs`. */
+  /** The fraction that is delayed by up to `lateMs`. */
   late: number;
   lateMs: number;
-  /** The usual time of a message. */
+  /** Normal latency range. */
   minMs: number;
   maxMs: number;
 }
@@ -41,7 +41,7 @@ export class Network {
   readonly #byId = new Map<MemberId, Station>();
   /** Cut directions, as "from>to" of station names. */
   readonly #cuts = new Set<string>();
-  /** Since when the two can reach each other, as far as the links go. */
+  /** When the link between each pair was last restored. */
   readonly #linkedSinceMs = new Map<string, number>();
   readonly #upSinceMs = new Map<string, number>();
   settings: NetworkSettings = kindNetwork;
@@ -90,13 +90,13 @@ export class Network {
 
   sendMessage(from: Station, message: Message): void {
     const bytes = encodeMessage(message);
-    // Raft does not mind messages that come twice, but for proposals on their way to the leader: a transport that doubles
-    // those would double a client's write. None does; TCP sees to that.
+    // Raft tolerates duplicates, except of forwarded proposals, which would duplicate a client's write. TCP
+    // prevents that in a real transport.
     const isDoubled = this.#random.chance(this.settings.doubled) && message.type !== MessageType.prop;
     const copies = isDoubled ? 2 : 1;
     const arrive = (to: Station | undefined) => {
       if (to === undefined) {
-        // Transports notice some of what they lose.
+        // A real transport detects some of its losses.
         if (this.#random.chance(0.3)) this.#back(() => from.reportUnreachable(message.to));
       } else {
         to.receive(decodeMessage(bytes), from);
@@ -105,7 +105,7 @@ export class Network {
     for (let i = 0; i < copies; i++) this.#carry(from, () => this.#byId.get(message.to), arrive);
   }
 
-  /** A question and its answer. Rejects when either gets lost, after a while as whoever asks would. */
+  /** Sends a request and awaits the response. If either is lost, rejects after a delay, like a timeout. */
   ask<T>(from: Station, id: MemberId, answer: (to: Station) => Promise<T>): Promise<T> {
     return this.askAt(
       from,
@@ -115,7 +115,10 @@ export class Network {
     );
   }
 
-  /** The same for whoever is at an address. `isThere` says which processes hear questions and answers. */
+  /**
+   * Sends a request to the station that `there` returns. `isThere` selects the processes that can receive
+   * requests and responses.
+   */
   askAt<T>(
     from: Station,
     there: () => Station | undefined,
@@ -144,7 +147,7 @@ export class Network {
           (value) => answered(() => resolve(value)),
           (error: unknown) => answered(() => reject(error)),
         );
-        // A process that dies takes its connections along, and its promises never end.
+        // A process that dies drops its connections, and its promises never settle.
         const { incarnation } = to;
         const look = () => {
           if (isAnswered) return;
@@ -157,7 +160,7 @@ export class Network {
     });
   }
 
-  /** Takes something from one to another; `arrive` is told who has it, or undefined when it is lost. */
+  /** Transmits one message. `arrive` receives the destination, or undefined if the message is lost. */
   #carry(
     from: Station,
     find: () => Station | undefined,

@@ -1,4 +1,4 @@
-/** Simulated members that form a cluster, and the world they live in. */
+/** A cluster of simulated members, with its event queue and network. */
 
 import { createLogger, type Logger } from "../../../src/lib/logger.ts";
 import { Prng } from "../../../src/lib/prng.ts";
@@ -11,7 +11,7 @@ import { type MemberHooks, SimMember } from "./sim-member.ts";
 
 export interface SimClusterOptions {
   readonly seed: number;
-  /** Founding members. */
+  /** The initial cluster size. */
   readonly size: number;
   /** `--initial-cluster-state auto`. */
   readonly isAuto?: boolean;
@@ -25,7 +25,7 @@ export class SimCluster {
   readonly random: Prng;
   readonly network: Network;
   readonly members: SimMember[] = [];
-  /** Members that could not go on. */
+  /** Members that exited with a fatal error. */
   readonly fatal: { readonly member: SimMember; readonly error: Error }[] = [];
   readonly #options: SimClusterOptions;
 
@@ -43,7 +43,9 @@ export class SimCluster {
     for (const member of this.members) member.start();
   }
 
-  /** Makes one more member of a cluster that looks after itself. All are started with the new list from now on. */
+  /**
+   * Adds a member to an `auto` cluster. All members use the new `--initial-cluster` from their next start.
+   */
   grow(name: string): SimMember {
     const initialCluster = new Map(
       this.members.filter(({ isGone }) => !isGone).map((one) => [one.name, [one.peerUrl]]),
@@ -54,7 +56,7 @@ export class SimCluster {
     return member;
   }
 
-  /** Another machine with the name and the flags of a member, but for its own address. */
+  /** Creates another host with a member's name and flags, but its own address. */
   twin({ name, initialCluster }: SimMember, address: string): SimMember {
     const member = this.#make(name, "auto", new Map([...initialCluster, [name, [address]]]));
     member.peerUrl = address;
@@ -66,17 +68,17 @@ export class SimCluster {
     return this.#make(name, "auto", initialCluster);
   }
 
-  /** Gives all members other addresses. They have to be down. */
+  /** Changes the addresses of all members, which must be down. */
   moveAll(urlsByName: ReadonlyMap<string, string>): void {
     const initialCluster = new Map([...urlsByName].map(([name, url]) => [name, [url]]));
     for (const member of this.members) {
       member.peerUrl = urlsByName.get(member.name) ?? member.peerUrl;
-      // A machine is in its own flags, also one that nobody else counts on.
+      // A host always lists itself in its flags, even if no other member does.
       member.initialCluster = new Map([...initialCluster, [member.name, [member.peerUrl]]]);
     }
   }
 
-  /** Makes a member that joins the cluster that it is given. */
+  /** Creates a member that joins `initialCluster`. */
   join(name: string, initialCluster: ReadonlyMap<string, readonly string[]>): SimMember {
     return this.#make(name, "existing", initialCluster);
   }
@@ -131,7 +133,7 @@ export class SimCluster {
     return this.members.flatMap(({ server }) => (server === undefined ? [] : [server]));
   }
 
-  /** Members that believe that they lead; of several the one of the newest term is right. */
+  /** The member that considers itself the leader; of several, the one with the highest term. */
   get leader(): SimMember | undefined {
     const leading = this.members.filter(({ server }) => server?.isLeader);
     leading.sort((a, b) => b.server!.raftStatus().term - a.server!.raftStatus().term);
@@ -142,7 +144,7 @@ export class SimCluster {
     await this.events.runUntil(this.events.nowMs + ms);
   }
 
-  /** Lets time pass until something is true. Throws when it is not after `limitMs`. */
+  /** Advances time until `isTrue` holds. Throws after `limitMs`. */
   async until(what: string, isTrue: () => boolean, limitMs = 30_000): Promise<void> {
     const endMs = this.events.nowMs + limitMs;
     while (!isTrue()) {

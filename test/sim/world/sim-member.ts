@@ -1,6 +1,6 @@
 /**
- * One simulated member: what is on its disks, and the process that uses it while there is one. The process is the real
- * server, with the real log on a simulated disk.
+ * One simulated member: its disks, and its process while it is running. The process is the real server, with
+ * the real WAL on a simulated disk.
  */
 
 import { DatabaseFile } from "../../../src/bbolt/database-file.ts";
@@ -50,29 +50,29 @@ export interface SimMemberOptions {
   readonly hooks: MemberHooks;
 }
 
-/** What those who check, and those who plant bugs, take part in. */
+/** Hooks for checkers and injected bugs. */
 export interface MemberHooks {
   makeNode(config: RaftConfig, start: RaftStart, member: SimMember): RawNode;
   wrapWal(wal: Wal, member: SimMember): Wal;
-  /** A store was opened. */
+  /** Called when a store is opened. */
   onStore(store: DurableStore, member: SimMember): void;
-  /** A process has its server; it is about to start. */
+  /** Called when a server has been created, before it starts. */
   onServer(server: EtcdServer, member: SimMember): void;
   onRemoved(member: SimMember): void;
-  /** Changes what a member with `auto` goes by. */
+  /** Overrides the inputs of the `auto` state machine. */
   bendAuto?(parts: AutoParts): AutoParts;
-  /** The member's process cannot go on. */
+  /** Called when the member's process fails. */
   onFatal(member: SimMember, error: Error): void;
-  /** Members that are up, by peer URL, for one that joins. */
+  /** Finds a member that is up by its peer URL, for a joining member. */
   findByUrl(url: string): SimMember | undefined;
   others(member: SimMember): readonly SimMember[];
 }
 
 export interface DiskSpeed {
-  /** Of a durable write. */
+  /** Latency range of a durable write. */
   minMs: number;
   maxMs: number;
-  /** The part of writes that take up to `slowMs`. */
+  /** The fraction of writes that take up to `slowMs`. */
   slow: number;
   slowMs: number;
 }
@@ -91,10 +91,10 @@ export class SimMember implements Station {
   readonly #keepEntries: number;
   #disk = new FaultDisk();
   #slots = emptySlots();
-  /** Processes so far. What belongs to an earlier one does nothing more. */
+  /** Changes on each start and crash. Callbacks of an earlier incarnation are ignored. */
   incarnation = 0;
   #isRunning = false;
-  /** It was told to stop, and has not ended yet. */
+  /** Shutdown was requested, and the process has not exited yet. */
   isStopping = false;
   #peers: SimPeers | undefined;
   clock: MemberClock | undefined;
@@ -102,19 +102,19 @@ export class SimMember implements Station {
   routes: GrpcRoutes | undefined;
   stores: SimSlots | undefined;
   id: MemberId | undefined;
-  /** With `auto`. */
+  /** Used with `--initial-cluster-state auto`. */
   readonly auto: SimAutoHost;
-  /** An older state of the disks, for one that is set back. */
+  /** An earlier state of the disks, for a rollback. */
   #image: { readonly disk: FaultDisk; readonly slots: SlotImages } | undefined;
-  /** It was removed from the cluster, and is gone for good. */
+  /** The member was permanently removed from the cluster. */
   isGone = false;
-  /** Nobody starts its process any more. */
+  /** The process is never restarted. */
   staysDown = false;
-  /** The disks that are not mounted. */
+  /** The member's disks while they are unmounted. */
   #unmounted: { readonly disk: FaultDisk; readonly slots: SlotImages } | undefined;
   /** `--initial-cluster`: peer URLs by name. */
   initialCluster: ReadonlyMap<string, readonly string[]>;
-  /** The error with which the next write to the log fails. */
+  /** The error code with which the next WAL write fails. */
   failNextWrite: string | undefined;
   readonly diskSpeed: DiskSpeed = { minMs: 0.1, maxMs: 1, slow: 0, slowMs: 0 };
 
@@ -133,17 +133,17 @@ export class SimMember implements Station {
     return this.#disk;
   }
 
-  /** Whether its process lives: perhaps it has no server yet. */
+  /** Whether the process is alive; it may not have a server yet. */
   get isRunning(): boolean {
     return this.#isRunning;
   }
 
-  /** Whether others reach it. A process that is stopped with SIGSTOP keeps its connections. */
+  /** Whether peers can reach it. A process paused with SIGSTOP keeps its connections. */
   get isUp(): boolean {
     return this.#isRunning && this.server !== undefined;
   }
 
-  /** Begins a new process. */
+  /** Starts a new process. */
   start(): void {
     if (this.#isRunning || this.isGone || this.staysDown) return;
     this.#isRunning = true;
@@ -181,7 +181,7 @@ export class SimMember implements Station {
     this.#knockLater();
     const started = server.start();
     if (!this.isStopping) return started;
-    // Calls that are under way may end first, while it takes part like any other.
+    // In-flight calls get a grace period, during which the member participates normally.
     await new Promise<void>((resolve) => this.clock?.after(shutdownGraceMs, resolve));
     return this.stop();
   }
@@ -192,7 +192,7 @@ export class SimMember implements Station {
     return status;
   }
 
-  /** Transports connect to each other now and then, and whoever was removed is told. */
+  /** Transports redial periodically, which is how a removed member learns of its removal. */
   #knockLater(): void {
     this.clock?.after(500 + this.#random.below(1000), () => {
       const { network, hooks } = this.#options;
@@ -204,7 +204,7 @@ export class SimMember implements Station {
     });
   }
 
-  /** Loses power, or only its process. */
+  /** Simulates a power failure or a process kill. */
   crash(kind: "power" | "kill"): void {
     if (!this.#isRunning) return;
     this.#isRunning = false;
@@ -217,13 +217,13 @@ export class SimMember implements Station {
     this.#slots = kind === "power" ? slotsAfterLoss(this.#slots, random) : slotsAfterKill(this.#slots);
   }
 
-  /** The member cannot use its data any more, and its next process knows. */
+  /** Marks the data as unusable for the next process. */
   loseData(error: Error): void {
     this.auto.lost = error;
     this.id = undefined;
   }
 
-  /** Somebody puts an empty disk in. The member has to be down. */
+  /** Replaces the disk with an empty one. The member must be down. */
   loseDisk(): void {
     this.auto.lost = undefined;
     this.replaceDisk();
@@ -240,13 +240,13 @@ export class SimMember implements Station {
     return this.#unmounted === undefined;
   }
 
-  /** The next process finds empty folders. The member has to be down. */
+  /** The next process finds empty directories. The member must be down. */
   unmount(): void {
     this.#unmounted = { disk: this.#disk, slots: this.#slots };
     this.loseDisk();
   }
 
-  /** Its own disks are there again, and hide what was written meanwhile. The member has to be down. */
+  /** Remounts the original disks, hiding anything written meanwhile. The member must be down. */
   mount(): void {
     if (this.#unmounted === undefined) return;
     this.auto.lost = undefined;
@@ -255,12 +255,12 @@ export class SimMember implements Station {
     this.#unmounted = undefined;
   }
 
-  /** Keeps what a disk has now. The member has to be down. */
+  /** Saves the current disk state. The member must be down. */
   keepImage(): void {
     this.#image = { disk: this.#disk.afterKill(), slots: slotsAfterKill(this.#slots) };
   }
 
-  /** Puts back what was kept; false if nothing was. The member has to be down. */
+  /** Restores the saved disk state; false if there is none. The member must be down. */
   setBack(): boolean {
     if (this.#image === undefined) return false;
     const { disk, slots } = this.#image;
@@ -270,7 +270,7 @@ export class SimMember implements Station {
     return true;
   }
 
-  /** Stops as on SIGTERM: a process that has no server yet, as soon as it has one. */
+  /** Shuts down as on SIGTERM. A process without a server stops as soon as it has one. */
   async stop(): Promise<void> {
     const { server, incarnation } = this;
     this.isStopping = true;
@@ -291,7 +291,7 @@ export class SimMember implements Station {
     });
   }
 
-  /** Another member says that this one is removed. */
+  /** Called when a peer reports that this member was removed. */
   tellRemoved(): void {
     const { server, clock } = this;
     clock?.run(() => server?.wasRemoved());
@@ -308,7 +308,7 @@ export class SimMember implements Station {
     await this.server?.receiveSnapshot({ message, open: () => DatabaseFile.open(disk, "snap/db") });
   }
 
-  // What a process is made of.
+  // The dependencies of a new process.
 
   async #bootstrapOptions(): Promise<BootstrapOptions> {
     const { events, logger, settings, hooks, initialClusterState } = this.#options;
@@ -384,7 +384,10 @@ export class SimMember implements Station {
     return { wal: this.#options.hooks.wrapWal(wal, this), contents };
   }
 
-  /** The disk as this process has it: everything takes time, and nothing happens once the process is dead. */
+  /**
+   * This process's view of the disk: writes have latency, and no operation completes once the process is
+   * dead.
+   */
   #openDisk(isOver: () => boolean): Disk {
     const disk = this.#disk;
     disk.hook = async ({ kind, position, length }) => {
@@ -408,19 +411,19 @@ export class SimMember implements Station {
     const code = this.failNextWrite;
     this.failNextWrite = undefined;
     if (code === undefined) return undefined;
-    // What there was no room for begins with a block.
+    // A partial write ends at a block boundary.
     const end = position + this.#random.below(length + 1);
     return { code, writtenBytes: Math.max(0, end - (end % blockBytes) - position) };
   }
 
-  /** Never ends for a process that dies meanwhile. */
+  /** Never resolves if the process dies meanwhile. */
   #delay(isOver: () => boolean): Promise<void> {
     const { minMs, maxMs, slow, slowMs } = this.diskSpeed;
     const random = this.#random;
     const delayMs = random.chance(slow) ? random.float() * slowMs : minMs + random.float() * (maxMs - minMs);
     return new Promise((resolve) => {
       this.#options.events.after(delayMs, () => {
-        // A disk goes on while a process is stopped, but the process does not hear of it.
+        // The disk keeps working while the process is paused, but completions are deferred.
         if (!isOver()) this.clock!.run(resolve);
       });
     });

@@ -1,4 +1,4 @@
-/** The Raft core of a simulated member, with those who check looking on. */
+/** The Raft core of a simulated member, with hooks for the checkers. */
 import type { RaftIndex } from "../../../src/lib/ids.ts";
 import type { Entry } from "../../../src/lib/raft-entry.ts";
 import type { RaftConfig } from "../../../src/raft/config.ts";
@@ -10,12 +10,12 @@ export type NodeClass = new (config: RaftConfig, start: RaftStart) => RawNode;
 
 export interface NodeWatcher {
   onReady(node: RawNode, ready: Ready): void;
-  /** These are about to be applied. */
+  /** Called before the entries are applied. */
   onCommitted(entries: readonly Entry[]): void;
   onApplied(index: RaftIndex): void;
 }
 
-/** A node of the given class; `watcher` sees what it does, and what is really in its log. */
+/** Creates a node of class `Base`. `watcher` observes its output and the actual contents of its log. */
 export function makeWatchedNode(
   Base: NodeClass,
   config: RaftConfig,

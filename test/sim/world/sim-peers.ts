@@ -1,4 +1,4 @@
-/** The transport between simulated members, as a server sees it. */
+/** The simulated implementation of `Peers`. */
 import { errors } from "../../../src/errors/table.ts";
 import type { LeaseId, MemberId } from "../../../src/lib/ids.ts";
 import type { Message } from "../../../src/lib/raft-message.ts";
@@ -11,7 +11,7 @@ import type { LeaseTimes, OutgoingSnapshot, PeerHash, Peers } from "../../../src
 import type { Network } from "./network.ts";
 import type { SimMember } from "./sim-member.ts";
 
-/** Bytes of a snapshot that a simulated connection takes in a millisecond. */
+/** Snapshot throughput of a simulated connection. */
 const snapshotBytesPerMs = 20_000;
 
 export class SimPeers implements Peers {
@@ -19,7 +19,7 @@ export class SimPeers implements Peers {
   readonly #local: SimMember;
   /** The process that this transport belongs to. */
   readonly #incarnation: number;
-  /** Where members are. One that was heard of by its requests is found wherever it is. */
+  /** Peer URLs by member. A member known only from its requests is reachable at any address. */
   readonly #known = new Map<MemberId, readonly string[] | "anywhere">();
 
   constructor(network: Network, local: SimMember) {
@@ -53,7 +53,7 @@ export class SimPeers implements Peers {
             this.#deliver(message, parts, done);
             return;
           }
-          // The bytes of a chunk may be used again for the next one.
+          // The source may reuse a chunk's buffer.
           if (!isPause(value)) parts.push(value.slice());
           bytes += isPause(value) ? 1000 : value.length;
         }
@@ -85,7 +85,9 @@ export class SimPeers implements Peers {
     return to === undefined || urls.includes(to.peerUrl);
   }
 
-  /** Requests say where their sender is, so that a member that joins can answer those who know it. */
+  /**
+   * Requests carry the sender's URLs, so that a joining member can reply to peers that it does not know yet.
+   */
   heardFrom(id: MemberId): void {
     if (!this.#known.has(id)) this.#known.set(id, "anywhere");
   }
@@ -94,7 +96,7 @@ export class SimPeers implements Peers {
     this.#known.delete(id);
   }
 
-  // A simulated connection has no stream that could be left unread.
+  // Simulated connections have no streams to pause.
   pauseAppends(): void {}
   resumeAppends(): void {}
 

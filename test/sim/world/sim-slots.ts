@@ -1,4 +1,4 @@
-/** Where a simulated member's stores are: as `cmd/serve/store-slots.ts` keeps them in folders, but in memory. */
+/** An in-memory equivalent of `cmd/serve/store-slots.ts` for a simulated member's stores. */
 import type { Backend } from "../../../src/backend/backend.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { StoreSlots } from "../../../src/server/snapshot/store-slots.ts";
@@ -15,7 +15,7 @@ import {
 /** The stores on a member's disk. */
 export interface SlotImages {
   stores: StoreImage[];
-  /** One that is being filled, and is not there after a crash. */
+  /** A store that is still being filled; a crash discards it. */
   unfinished: StoreImage | undefined;
 }
 
@@ -36,7 +36,7 @@ interface Slot {
   readonly store: DurableStore;
 }
 
-/** `onStore` is told of each store that is opened. */
+/** `onStore` is called for each store that is opened. */
 export async function openSlots(
   images: SlotImages,
   delay: Delay,
