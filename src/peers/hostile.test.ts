@@ -63,7 +63,7 @@ const chunk = (bytes: Uint8Array) =>
   Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from("\r\n")]);
 
 describe("hostile requests", () => {
-  it("that fill the port neither lock a member out nor cut its streams", async () => {
+  it("that fill the port neither lock a member out nor close its streams", async () => {
     const a = await TestMember.start({ id: 1, connectionsMax: 12 });
     const b = await TestMember.start({ id: 2 });
     const fill = async () => {
@@ -84,7 +84,7 @@ describe("hostile requests", () => {
     await Promise.all([a.stop(), b.stop()]);
   });
 
-  it("that are no HTTP end their connection only", async () => {
+  it("that are not valid HTTP close only their own connection", async () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
@@ -98,11 +98,11 @@ describe("hostile requests", () => {
     await until("all are closed", () => answers.every(({ isClosed }) => isClosed));
     for (const { text } of answers.slice(0, 3)) assert.match(text, /^HTTP\/1\.1 400 |^$/);
     a.transport.send([heartbeat(a, b, 5)]);
-    await until("members still talk", () => b.received.length === 1);
+    await until("the members still exchange messages", () => b.received.length === 1);
     await Promise.all(members.map((member) => member.stop()));
   });
 
-  it("that never end are given up", async () => {
+  it("that never complete time out", async () => {
     const limits = { http: { ...defaultHttp1Limits, headTimeoutMs: 100, bodyTimeoutMs: 100 } };
     const a = await TestMember.start({ id: 1, limits });
     const answers = [
@@ -112,12 +112,12 @@ describe("hostile requests", () => {
       raw(a, `POST /raft/snapshot HTTP/1.1\r\n${identity}Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n`),
     ];
     await until("all are closed", () => answers.every(({ isClosed }) => isClosed));
-    await until("nothing is left", () => a.server.openConnections === 0);
+    await until("no connection is left", () => a.server.openConnections === 0);
     assert.equal(a.received.length, 0);
     await a.stop();
   });
 
-  it("that break off in a snapshot leave nothing behind", async () => {
+  it("that abort a snapshot leave no files", async () => {
     const a = await TestMember.start({ id: 1 });
     const b = await TestMember.start({ id: 2 });
     const message = encodeMessage(snapshotMessage(b, a, 7));
@@ -131,14 +131,20 @@ describe("hostile requests", () => {
         chunk(new Uint8Array(2_000_000)),
       ]),
     );
-    await until("it is being received", () => a.logged(/receiving database snapshot/) !== undefined);
+    await until(
+      "the snapshot is being received",
+      () => a.logged(/receiving database snapshot/) !== undefined,
+    );
     answer.socket.destroy();
-    await until("it is given up", () => a.logged(/failed to save incoming database snapshot/) !== undefined);
+    await until(
+      "the snapshot is abandoned",
+      () => a.logged(/failed to save incoming database snapshot/) !== undefined,
+    );
     assert.deepEqual([a.received, a.snapshots.size, a.disk.paths()], [[], 0, []]);
     await Promise.all([a.stop(), b.stop()]);
   });
 
-  it("with a database that does not match its digest are refused", async () => {
+  it("with a database that does not match its digest are rejected", async () => {
     const a = await TestMember.start({ id: 1 });
     const b = await TestMember.start({ id: 2 });
     const message = encodeMessage(snapshotMessage(b, a, 7));
@@ -154,24 +160,24 @@ describe("hostile requests", () => {
         Buffer.from(`0\r\nX-Etclite-Snapshot-Sha256: ${"0".repeat(64)}\r\n\r\n`),
       ]),
     );
-    await until("it is answered", () => answer.text !== "");
+    await until("the response arrives", () => answer.text !== "");
     assert.match(answer.text, /^HTTP\/1\.1 500 [\s\S]*snapshot digest mismatch/);
     assert.deepEqual([a.received, a.snapshots.size, a.disk.paths()], [[], 0, []]);
     await Promise.all([a.stop(), b.stop()]);
   });
 
-  it("with more on a stream's connection lose the stream", async () => {
+  it("that send extra data on a stream's connection lose the stream", async () => {
     const a = await TestMember.start({ id: 1 });
     const b = await TestMember.start({ id: 2 });
     a.transport.add(peerOf(b));
     const answer = raw(a, `GET /raft/stream/message/2 HTTP/1.1\r\n${identity}X-Raft-To: 1\r\n\r\n`);
-    await until("the stream stands", () => answer.text.includes("200 OK"));
+    await until("the stream is open", () => answer.text.includes("200 OK"));
     answer.socket.write("GET / HTTP/1.1\r\n\r\n");
     await until("it is closed", () => answer.isClosed);
     await Promise.all([a.stop(), b.stop()]);
   });
 
-  it("from many strangers are not remembered without end", async () => {
+  it("from many unknown senders are tracked only up to a limit", async () => {
     const a = await TestMember.start({ id: 1, limits: { remotes: 5 } });
     const b = await TestMember.start({ id: 2 });
     for (let id = 100; id < 150; id++) {
@@ -180,7 +186,7 @@ describe("hostile requests", () => {
       const head = `POST /raft HTTP/1.1\r\n${from}X-PeerURLs: http://127.0.0.1:1\r\nContent-Length: ${body.length}\r\n\r\n`;
       raw(a, Buffer.concat([Buffer.from(head), body]));
     }
-    await until("all are heard", () => a.received.length === 50);
+    await until("all messages arrive", () => a.received.length === 50);
     assert.equal(a.log.filter(({ message }) => message === "added new remote peer").length, 5);
     assert.equal((a.metrics.expose().match(/^etcd_network_peer_received_bytes_total/gm) ?? []).length, 6);
     await Promise.all([a.stop(), b.stop()]);
@@ -197,7 +203,7 @@ describe("hostile streams", () => {
     });
     a.transport.add({ id: 2n as MemberId, peerUrls: [url] });
     await until(
-      "the stream is given up",
+      "the stream is closed",
       () => a.logged(/lost TCP streaming connection with remote peer/) !== undefined,
     );
     server.close();
@@ -211,12 +217,16 @@ describe("hostile streams", () => {
       /limit exceeded|failed to parse/,
     ],
     ["announce a chunk of 2^60 bytes", Buffer.from("fffffffffffffff\r\n"), /malformed chunk size/],
-    ["send no frames", chunk(new Uint8Array(100).fill(0x99)), /failed to parse type 153|limit exceeded/],
-    ["send no chunks", Buffer.from("hello\r\n\r\n"), /malformed chunk size/],
-    ["say nothing", new Uint8Array(0), /i\/o timeout/],
+    [
+      "send malformed frames",
+      chunk(new Uint8Array(100).fill(0x99)),
+      /failed to parse type 153|limit exceeded/,
+    ],
+    ["send malformed chunks", Buffer.from("hello\r\n\r\n"), /malformed chunk size/],
+    ["send nothing", new Uint8Array(0), /i\/o timeout/],
   ];
   for (const [name, bytes, reason] of bad) {
-    it(`that ${name} are given up`, async () => {
+    it(`that ${name} are closed`, async () => {
       const a = await reading(bytes);
       assert.deepEqual(a.received, []);
       assert.ok(a.logged(reason), JSON.stringify(a.log.at(-1)));
@@ -224,7 +234,7 @@ describe("hostile streams", () => {
     });
   }
 
-  it("that announce much and send little cost little", async () => {
+  it("that announce a large frame but send little use little memory", async () => {
     const a = await TestMember.start({ id: 1, limits: { streamTimeoutMs: 60_000 } });
     const sockets: Socket[] = [];
     const { url, server } = await fakePeer((socket) => {
@@ -234,7 +244,7 @@ describe("hostile streams", () => {
       sockets.push(socket);
     });
     a.transport.add({ id: 2n as MemberId, peerUrls: [url] });
-    await until("both streams stand", () => sockets.length === 2);
+    await until("both streams are open", () => sockets.length === 2);
     const before = process.memoryUsage().rss;
     for (let i = 0; i < 500; i++) {
       for (const socket of sockets) socket.write(chunk(new Uint8Array([2])));
@@ -246,7 +256,7 @@ describe("hostile streams", () => {
     server.close();
   });
 
-  it("with random octets never bring the member down", async () => {
+  it("with random bytes never crash the member", async () => {
     for (let seed = 1; seed <= 30; seed++) {
       const random = new Prng(seed);
       const bytes = Uint8Array.from({ length: 1 + random.below(200) }, () =>
@@ -260,7 +270,7 @@ describe("hostile streams", () => {
       a.transport.add({ id: 2n as MemberId, peerUrls: [url] });
       const failed = /lost TCP streaming|peer deactivated again|unsupported/;
       await until(
-        `seed ${seed} is over`,
+        `seed ${seed} is done`,
         () => a.log.filter((line) => failed.test(line.message)).length >= 2,
       );
       await a.stop();
@@ -268,7 +278,7 @@ describe("hostile streams", () => {
     }
   });
 
-  it("that come from something older are let be", async () => {
+  it("from an unsupported older server are ignored and redialed", async () => {
     const a = await TestMember.start({ id: 1 });
     let asked = 0;
     const { url, server } = await fakePeer((socket) => {
@@ -276,7 +286,7 @@ describe("hostile streams", () => {
       socket.end("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi");
     });
     a.transport.add({ id: 2n as MemberId, peerUrls: [url] });
-    await until("it was asked again", () => asked > 4);
+    await until("the peer is redialed", () => asked > 4);
     assert.equal(a.transport.activePeers, 0);
     assert.equal(a.logged(/established TCP/), undefined);
     await a.stop();

@@ -27,7 +27,7 @@ async function stopAll(members: readonly TestMember[]): Promise<void> {
 }
 
 describe("members", () => {
-  it("bring messages to each other, each kind on its own stream", async () => {
+  it("deliver messages to each other, each type on its own stream", async () => {
     const members = await startMembers(3);
     const [a, b, c] = members as [TestMember, TestMember, TestMember];
     await untilConnected(members);
@@ -37,13 +37,16 @@ describe("members", () => {
       heartbeat(a, c, 8),
       append(a, b, 4, 2, 10),
     ]);
-    await until("b has all", () => b.received.length === 3);
-    await until("c has its own", () => c.received.length === 1);
+    await until("b has received its messages", () => b.received.length === 3);
+    await until("c has received its message", () => c.received.length === 1);
     const appends = b.received.filter(({ type }) => type === MessageType.app);
     assert.deepEqual(appends, [append(a, b, 1, 3, 100), append(a, b, 4, 2, 10)]);
     assert.deepEqual(c.received, [heartbeat(a, c, 8)]);
     b.transport.send([heartbeat(b, a, 9), heartbeat(b, c, 10)]);
-    await until("a and c have b's", () => a.received.length === 1 && c.received.length === 2);
+    await until(
+      "a and c have received b's messages",
+      () => a.received.length === 1 && c.received.length === 2,
+    );
     assert.equal(a.transport.activePeers, 2);
     assert.ok(a.transport.activeSinceMs(b.id)! <= performance.now());
     assert.equal(a.transport.activeSinceMs(77n as MemberId), undefined);
@@ -56,7 +59,7 @@ describe("members", () => {
     assert.match(a.metrics.expose(), /^etcd_network_active_peers\{Local="1",Remote="2"\} 0$/m);
   });
 
-  it("lose nothing of what fits while a stream stands", async () => {
+  it("lose no messages within the queue limits while a stream is open", async () => {
     const members = await startMembers(2, {
       limits: { streamBytes: 1024 * 1024 * 1024, streamMessages: 100_000 },
     });
@@ -69,7 +72,7 @@ describe("members", () => {
       index += count;
       if (i % 50 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
-    await until("everything is there", () => b.received.length === 4_000);
+    await until("all messages arrive", () => b.received.length === 4_000);
     let next = 1;
     for (const message of b.received.filter(({ type }) => type === MessageType.app)) {
       assert.equal(message.index, next);
@@ -80,7 +83,7 @@ describe("members", () => {
     await stopAll(members);
   });
 
-  it("find each other again when one restarts", async () => {
+  it("reconnect after one restarts", async () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
@@ -88,17 +91,17 @@ describe("members", () => {
     await until("a has noticed", () => a.transport.activePeers === 0);
     assert.ok(a.logged(/peer became inactive/));
     a.transport.send([heartbeat(a, b, 1)]);
-    await until("a is told that it got lost", () => a.unreachable.includes(b.id));
+    await until("the loss is reported to a", () => a.unreachable.includes(b.id));
     const again = await TestMember.start({ id: 2, port: b.port });
     introduce(again, [a]);
     await untilConnected([again], 2);
     await until("a reaches it", () => a.transport.activePeers === 1);
     a.transport.send([append(a, again, 1, 1, 10), heartbeat(a, again, 2)]);
-    await until("the new one gets messages", () => again.received.length === 2);
+    await until("the restarted member receives messages", () => again.received.length === 2);
     await stopAll([a, again]);
   });
 
-  it("dial again one that comes up when what was in between has forgotten the first dial", async () => {
+  it("redial a peer that comes up after a middlebox dropped the first dial", async () => {
     const b = await TestMember.start({ id: 2 });
     const between: Socket[] = [];
     let isUp = false;
@@ -128,18 +131,18 @@ describe("members", () => {
     proxy.close();
   });
 
-  it("speak by posts where there are no streams", async () => {
+  it("use POST requests when there are no streams", async () => {
     const a = await TestMember.start({ id: 1 });
     const b = await TestMember.start({ id: 2 });
     // b does not know a, so it opens no stream and rejects a's.
     a.transport.add(peerOf(b));
     a.transport.send([heartbeat(a, b, 1), append(a, b, 1, 2, 10)]);
-    await until("both have come", () => b.received.length === 2);
+    await until("both messages arrive", () => b.received.length === 2);
     assert.ok(b.logged(/failed to find remote peer in cluster/));
     await stopAll([a, b]);
   });
 
-  it("answer a member that they do not know yet", async () => {
+  it("reply to a member that they do not know yet", async () => {
     const a = await TestMember.start({ id: 1 });
     const b = await TestMember.start({ id: 2 });
     const urls = { localUrls: [a.url] };
@@ -149,9 +152,9 @@ describe("members", () => {
     known.transport.add(peerOf(b));
     known.transport.send([heartbeat(known, b, 1)]);
     await until("b has it", () => b.received.length === 1);
-    await until("b knows how to answer", () => b.logged(/added new remote peer/) !== undefined);
+    await until("b has recorded the sender's URL", () => b.logged(/added new remote peer/) !== undefined);
     b.transport.send([heartbeat(b, known, 2)]);
-    await until("the answer is there", () => known.received.length === 1);
+    await until("the reply arrives", () => known.received.length === 1);
     await stopAll([known, b]);
   });
 
@@ -164,7 +167,7 @@ describe("members", () => {
     b.transport.add(peerOf(a));
     await untilConnected([a, b]);
     a.transport.send([heartbeat(a, b)]);
-    await until("it has come", () => b.received.length === 1);
+    await until("the message arrives", () => b.received.length === 1);
     await stopAll([a, b]);
   });
 
@@ -183,7 +186,7 @@ describe("members", () => {
     await stopAll([a, moved]);
   });
 
-  it("count one as there that is heard from, whatever failed before", async () => {
+  it("mark a peer active on receiving from it, despite earlier failures", async () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
@@ -191,12 +194,12 @@ describe("members", () => {
     a.transport.add({ id: b.id, peerUrls: ["http://127.0.0.1:1"] });
     assert.equal(await a.sendSnapshot(snapshotMessage(a, b, 5), []), false);
     b.transport.send([heartbeat(b, a, 9)]);
-    await until("a has heard b", () => a.received.length === 1);
+    await until("a has received b's message", () => a.received.length === 1);
     assert.notEqual(a.transport.activeSinceMs(b.id), undefined);
     await stopAll(members);
   });
 
-  it("hear no more of one that was removed, and tell it", async () => {
+  it("reject messages from a removed member, and notify it", async () => {
     const members = await startMembers(3);
     const [a, b, c] = members as [TestMember, TestMember, TestMember];
     await untilConnected(members);
@@ -204,12 +207,12 @@ describe("members", () => {
       member.removed.add(c.id);
       member.transport.remove(c.id);
     }
-    await until("c is told", () => c.localRemoved === 1);
+    await until("c is notified", () => c.localRemoved === 1);
     const before = a.received.length;
     c.transport.send([heartbeat(c, a, 1)]);
     a.transport.send([heartbeat(a, c, 1)]);
     await until(
-      "c's message is refused",
+      "c's message is rejected",
       () => a.logged(/rejected Raft message from removed member/) !== undefined,
     );
     assert.equal(a.received.length, before);
@@ -218,24 +221,22 @@ describe("members", () => {
     await stopAll(members);
   });
 
-  it("make the sender wait while appends are not read, and lose none", async () => {
+  it("apply backpressure while appends are paused, without losing any", async () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
     b.transport.pauseAppends();
     for (let i = 0; i < 40; i++) a.transport.send([append(a, b, i + 1, 1, 1_000_000)]);
     a.transport.send([heartbeat(a, b, 1)]);
-    await until("the heartbeat has come", () =>
-      b.received.some(({ type }) => type === MessageType.heartbeat),
-    );
+    await until("the heartbeat arrives", () => b.received.some(({ type }) => type === MessageType.heartbeat));
     assert.equal(b.received.length, 1);
     b.transport.resumeAppends();
-    await until("all appends have come", () => b.received.length === 41);
+    await until("all appends arrive", () => b.received.length === 41);
     assert.deepEqual(a.unreachable, []);
     await stopAll(members);
   });
 
-  it("drop what finds no room, say so, and go on", async () => {
+  it("drop and report messages when the queue is full, then continue", async () => {
     const members = await startMembers(2, { limits: { streamBytes: 1_000_000, streamTimeoutMs: 60_000 } });
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
@@ -250,14 +251,14 @@ describe("members", () => {
     b.transport.resumeAppends();
     const probe = append(a, b, 1_000_000, 1, 10);
     const arrived = () => b.received.some(({ index }) => index === probe.index);
-    await until("a later append comes", () => {
+    await until("a later append arrives", () => {
       if (!arrived()) a.transport.send([probe]);
       return arrived();
     });
     await stopAll(members);
   });
 
-  it("give a stream up that takes nothing", { timeout: 60_000 }, async () => {
+  it("close a stream whose writes stall", { timeout: 60_000 }, async () => {
     // Only the stall can close a stream here, however slow the host is.
     const limits = { streamStallTimeoutMs: 300, linkHeartbeatMs: 50, streamTimeoutMs: 60_000 };
     const members = await startMembers(2, { limits });
@@ -266,14 +267,14 @@ describe("members", () => {
     b.transport.pauseAppends();
     for (let i = 0; i < 60; i++) a.transport.send([append(a, b, i + 1, 1, 1_000_000)]);
     await until(
-      "a gives up",
+      "a times out",
       () => a.logged(/failed to write 2 on stream MsgApp v2 \(i\/o timeout\)/) !== undefined,
     );
-    await until("a is told", () => a.unreachable.includes(b.id));
+    await until("the loss is reported to a", () => a.unreachable.includes(b.id));
     await stopAll(members);
   });
 
-  it("talk over TLS, each showing its certificate", async () => {
+  it("communicate over mutual TLS", async () => {
     const ca = certificates.authority;
     const options = (server: { cert: string; key: string }) => ({
       serverTls: { ...server, ca, requestCert: true, rejectUnauthorized: true },
@@ -290,14 +291,17 @@ describe("members", () => {
     a.transport.send([append(a, b, 1, 10, 1_000)]);
     void b.sendSnapshot(snapshotMessage(b, a, 9), [new Uint8Array(500_000).fill(3)]);
     b.transport.send([heartbeat(b, a)]);
-    await until("all have come", () => b.received.length === 1 && a.received.length === 2);
+    await until("all messages arrive", () => b.received.length === 1 && a.received.length === 2);
     assert.deepEqual(a.snapshots.get(9), new Uint8Array(500_000).fill(3));
-    await until("a stranger fails", () => stranger.logged(/peer deactivated again/) !== undefined);
+    await until(
+      "the member without a certificate fails",
+      () => stranger.logged(/peer deactivated again/) !== undefined,
+    );
     assert.equal(stranger.transport.activePeers, 0);
     await stopAll([a, b, stranger]);
   });
 
-  it("talk over unix sockets", async () => {
+  it("communicate over Unix sockets", async () => {
     const dir = await mkdtemp(join(tmpdir(), "etclite-peer-"));
     const members: TestMember[] = [];
     for (const id of [1, 2])
@@ -306,7 +310,7 @@ describe("members", () => {
     for (const member of members) introduce(member, members);
     await untilConnected(members);
     a.transport.send([heartbeat(a, b)]);
-    await until("it has come", () => b.received.length === 1);
+    await until("the message arrives", () => b.received.length === 1);
     await stopAll(members);
     await rm(dir, { recursive: true });
   });
@@ -323,7 +327,7 @@ describe("members", () => {
 describe("snapshots", () => {
   const piece = (fill: number, bytes: number) => new Uint8Array(bytes).fill(fill);
 
-  it("are brought with their database", async () => {
+  it("are delivered with their database", async () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
@@ -339,7 +343,7 @@ describe("snapshots", () => {
     await stopAll(members);
   });
 
-  it("wait where their source makes a pause", async () => {
+  it("yield to the event loop when their source pauses", async () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
@@ -417,12 +421,15 @@ describe("snapshots", () => {
       throw new Error("the disk is gone");
     }
     assert.equal(await a.sendSnapshot(snapshotMessage(a, b, 42), broken()), false);
-    await until("it is given up", () => b.logged(/failed to save incoming database snapshot/) !== undefined);
+    await until(
+      "the snapshot is abandoned",
+      () => b.logged(/failed to save incoming database snapshot/) !== undefined,
+    );
     assert.deepEqual([b.received, [...b.snapshots], b.disk.paths()], [[], [], []]);
     await stopAll(members);
   });
 
-  it("are refused by a member that cannot keep them", async () => {
+  it("are rejected by a member that cannot store them", async () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);

@@ -7,7 +7,7 @@ import { recordingLogger } from "../lib/testing/recording-logger.ts";
 import { PeerMetrics } from "./peer-metrics.ts";
 import { Prober, type ProberOptions } from "./prober.ts";
 
-it("tells of a member whose clock is more than a second off, in the log and as a metric", async () => {
+it("reports a peer's clock offset as a metric, and logs it above one second", async () => {
   const clock = new FakeClock();
   const logger = recordingLogger();
   const metrics = new Metrics();

@@ -15,8 +15,8 @@ const promised = {
 };
 const run = { commit: "1234567", date: "2026-12-23", output: "x\n12000 pulls\n" };
 
-describe("the table of promises", () => {
-  it("shows the figures of a run, and tells them again", () => {
+describe("the table of guarantees", () => {
+  it("writes the figures of a run and reads them back", () => {
     const proof = proofOf(promised, run);
     assert.equal(proof, "12,000 pulls; 2026-12-23, 1234567");
     assert.equal(commitOf(proof), "1234567");
@@ -25,14 +25,14 @@ describe("the table of promises", () => {
     assert.equal(proofIn(table, promised), proof);
   });
 
-  it("says when the sources have changed since", () => {
+  it("marks a result as outdated when the sources have changed", () => {
     const proof = proofOf(promised, run);
     const table = tableOf([promised], new Map([[promised, proof]]), () => false);
     assert.ok(table.includes(` | not shown; earlier: ${proof} |`));
     assert.equal(proofIn(table, promised), proof);
   });
 
-  it("knows nothing of a promise without a run, or with another command", () => {
+  it("has no result without a run, or for a different command", () => {
     const table = tableOf([promised], new Map(), () => false);
     assert.equal(proofIn(table, promised), "not shown");
     assert.equal(commitOf("not shown"), undefined);
@@ -40,7 +40,7 @@ describe("the table of promises", () => {
     assert.equal(proofIn(proven, { ...promised, command: "npm run suite -- push" }), "not shown");
   });
 
-  it("is in docs/reliability.md, with all promises", () => {
+  it("is in docs/reliability.md, with all guarantees", () => {
     const document = readFileSync(join(repository, "docs", "reliability.md"), "utf8");
     const table = tableOf(promises, new Map(), () => false);
     assert.ok(withTable(document, table).includes(table));

@@ -22,9 +22,9 @@ const { values } = parseArgs({
 });
 if (values.help) {
   console.log(`usage: npm run prove -- [options]
-  --only TEXT     only commands with this text in them
-  --again         also those that have passed with these sources; fuzzing is repeated only where its code has changed
-  --page          runs nothing, and writes docs/reliability.md anew`);
+  --only TEXT     run only commands that contain TEXT
+  --again         rerun commands that have passed with these sources; fuzzing is repeated only for changed code
+  --page          regenerate docs/reliability.md without running anything`);
   process.exit(0);
 }
 
@@ -32,9 +32,7 @@ if (values.help) {
 const sources = ["src", "proto", "compile.ts", "package-lock.json"];
 const withoutTests = [...sources, ":!*.test.ts", ":!*/testing/*"];
 if (haveChanges(withoutTests)) {
-  console.error(
-    `there are changes in ${sources.join(", ")} that no commit has, so a proof could not say what it is of`,
-  );
+  console.error(`uncommitted changes in ${sources.join(", ")}: results must refer to a commit`);
   process.exit(2);
 }
 

@@ -11,7 +11,7 @@ import { Simulation } from "./simulation.ts";
 const limitMs = 120_000;
 const seedsMax = 20;
 
-describe("a simulation notices when", () => {
+describe("the simulation fails when", () => {
   for (const rule of rulesTakenOut) {
     it(rule.name, { timeout: limitMs }, async () => assert.match(await firstFailure(rule), rule.found));
   }

@@ -22,7 +22,7 @@ export const rulesTakenOut: readonly PlantedBug[] = [
     faults: ["isolate leader", "partition"],
     autoFaults: ["lost disk"],
     autoFaultEveryMs: 500,
-    found: /safety|linearizable|revision|durable|waited in vain/,
+    found: /safety|linearizable|revision|durable|timed out waiting/,
     onServer: ({ cluster }) => {
       const { members } = cluster;
       cluster.members = () => members.call(cluster).map((member) => ({ ...member, isLearner: false }));
@@ -49,7 +49,7 @@ export const rulesTakenOut: readonly PlantedBug[] = [
     name: "members are dialed only at their recorded addresses",
     faults: [],
     autoFaults: ["other addresses"],
-    found: /waited in vain/,
+    found: /timed out waiting/,
     bendAuto: (parts) => ({ ...parts, flags: { ...parts.flags, urlsByName: new Map() } }),
   },
 ];

@@ -11,7 +11,7 @@ const limitMs = 120_000;
 /** Maximum seeds per bug, since some appear only by chance. */
 const seedsMax = 60;
 
-describe("a simulation finds", () => {
+describe("the simulation detects", () => {
   for (const bug of bugs) {
     it(bug.name, { timeout: limitMs }, async () => {
       const found = await firstFailure(bug);

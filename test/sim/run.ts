@@ -26,13 +26,13 @@ const { values } = parseArgs({
 });
 if (values.help) {
   console.log(`usage: npm run suite -- sim [options]
-  --minutes N     for how long (1, unless there is --seeds)
-  --seed N        the first seed (any)
-  --seeds N       how many
+  --minutes N     duration (default 1, unless --seeds is given)
+  --seed N        first seed (default random)
+  --seeds N       number of seeds
   --auto          --initial-cluster-state auto: lost disks, moves, foreign clusters and simultaneous starts
-  --keep-going    also after a seed that fails
-  --verbose       what members log
-  --bugs          puts in the bugs that etcd had, sees that each is found, and writes docs/reliability.md anew`);
+  --keep-going    continue after a failing seed
+  --verbose       print the members' logs
+  --bugs          injects etcd's past bugs, checks that each is detected, and updates docs/reliability.md`);
   process.exit(0);
 }
 
@@ -43,7 +43,7 @@ const seedsMax = values.seeds === undefined ? Number.POSITIVE_INFINITY : Number(
 const minutes =
   values.minutes === undefined ? (values.seeds === undefined ? 1 : 1e6) : Number(values.minutes);
 if (![firstSeed, minutes].every(Number.isFinite) || Number.isNaN(seedsMax)) {
-  console.error("--minutes, --seed and --seeds are numbers");
+  console.error("--minutes, --seed and --seeds must be numbers");
   process.exit(2);
 }
 

@@ -9,16 +9,16 @@ const seeds = [1, 2, 3, 5, 8, 12, 101, 102];
 
 /** Seeds that once found a bug, with its description. */
 const regressions = new Map([
-  [92, "a leader that was stopped for a while called a lease gone that the next one had granted"],
+  [92, "a paused leader reported a lease as gone that its successor had granted"],
   [145, "a member that joined and crashed before its first entry could not be started again"],
   [226, "the last voter could be removed"],
-  [170487520, "a write that failed was found out only when all was mended, and the member stayed down"],
-  [8051, "a member that could not join was started again and again in the same instant"],
+  [170487520, "a write failure surfaced only after the fault phase, and the member stayed down"],
+  [8051, "a member that could not join was restarted endlessly without time advancing"],
 ]);
 
 const reports: SimulationReport[] = [];
 
-describe("simulated clusters keep their promises", () => {
+describe("simulated clusters uphold their guarantees", () => {
   for (const seed of seeds) {
     it(`with seed ${seed}`, { timeout: limitMs }, async () => {
       reports.push(await new Simulation({ seed }).run());
@@ -31,7 +31,7 @@ describe("simulated clusters keep their promises", () => {
     });
   }
 
-  it("and much happened meanwhile", () => {
+  it("under enough activity to be meaningful", () => {
     const sum = (of: (report: SimulationReport) => number) =>
       reports.reduce((total, one) => total + of(one), 0);
     assert.ok(sum(({ answered }) => answered) > 5_000);
@@ -44,7 +44,7 @@ describe("simulated clusters keep their promises", () => {
     assert.ok(sum(({ hashesCompared }) => hashesCompared) > 1_000);
   });
 
-  it("and happens again from the same seed", { timeout: limitMs }, async () => {
+  it("deterministically for a given seed", { timeout: limitMs }, async () => {
     const [first, second] = [await shortRun(77), await shortRun(77)];
     assert.deepEqual(first, second);
     assert.notEqual((await shortRun(78)).events, first.events);

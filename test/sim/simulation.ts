@@ -125,7 +125,7 @@ export class Simulation {
           if (!options.isAuto || member.staysDown) return;
           const { events } = this.#cluster;
           if (events.nowMs > this.#calmMs + settlingMs) {
-            this.#fail(new Violation("members stay", `${member.name} was taken out while it was there`));
+            this.#fail(new Violation("members stay", `${member.name} was removed while it was active`));
           }
           // With `auto`, a supervisor is assumed to restart the process.
           events.after(restartMs, () => member.start());
@@ -312,7 +312,7 @@ export class Simulation {
   async #waited(sinceMs: number, forWhat: string): Promise<void> {
     const { events } = this.#cluster;
     if (events.nowMs - sinceMs > (this.#options.calmMsMax ?? calmMsMaxByDefault))
-      throw new Violation("liveness", `waited in vain for ${forWhat}`);
+      throw new Violation("liveness", `timed out waiting for ${forWhat}`);
     await this.#runUntil(events.nowMs + 200);
   }
 
@@ -350,7 +350,7 @@ export class Simulation {
           JSON.stringify({ client, op, startMs, endMs, result }),
         )
         .join("\n    ");
-      throw new Violation("linearizable", `calls to ${key} cannot have happened in any order:\n    ${stuck}`);
+      throw new Violation("linearizable", `calls to ${key} have no valid linearization:\n    ${stuck}`);
     }
   }
 

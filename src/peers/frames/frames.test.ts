@@ -116,7 +116,7 @@ describe("msgappv2 frames", () => {
     assert.deepEqual(bytes, expected);
   });
 
-  it("come back as they went, however they are cut", () => {
+  it("round-trip regardless of chunk boundaries", () => {
     for (let seed = 1; seed <= 15; seed++) {
       const random = new Prng(seed);
       const messages = randomAppends(random, 20);
@@ -125,12 +125,12 @@ describe("msgappv2 frames", () => {
       assert.deepEqual(decode(new AppendDecoder(two, one, limits), bytes, cuts), messages, `seed ${seed}`);
       if (seed <= 2) {
         const octets = decode(new AppendDecoder(two, one, limits), bytes, bytesOf(bytes));
-        assert.deepEqual(octets, messages, `seed ${seed}, by octets`);
+        assert.deepEqual(octets, messages, `seed ${seed}, byte by byte`);
       }
     }
   });
 
-  it("are whole messages again after one was dropped", () => {
+  it("use a full message after a dropped one", () => {
     const encoder = new AppendEncoder();
     encode(encoder, [append(2, 2, 5, [entry(6, 2)], 5)]);
     // The message with entry 7 was dropped.
@@ -154,7 +154,7 @@ describe("msgappv2 frames", () => {
   };
 
   const bad: readonly (readonly [string, () => Uint8Array, RegExp])[] = [
-    ["a kind that is none", () => frame(3), /failed to parse type 3/],
+    ["an unknown frame type", () => frame(3), /failed to parse type 3/],
     ["entries before any message", () => frame(1, 1), /before any message/],
     [
       "a message without a term",
@@ -162,37 +162,41 @@ describe("msgappv2 frames", () => {
       /without a term/,
     ],
     ["too many entries", () => joined(begun(), frame(1, 10_001)), /too many entries/],
-    ["a count above all numbers", () => joined(begun(), frame(1), new Uint8Array(8).fill(255)), /too many/],
-    ["an entry too large", () => joined(begun(), frame(1, 1, 1024 * 1024 + 1)), /limit exceeded/],
-    ["a message too large", () => frame(2, 1024 * 1024 + 1), /limit exceeded/],
     [
-      "an entry that is no message",
-      () => joined(begun(), frame(1, 1, 2), new Uint8Array([0xff, 0xff])),
-      /parse/,
+      "an entry count above the safe integer range",
+      () => joined(begun(), frame(1), new Uint8Array(8).fill(255)),
+      /too many/,
     ],
+    ["an oversized entry", () => joined(begun(), frame(1, 1, 1024 * 1024 + 1)), /limit exceeded/],
+    ["an oversized message", () => frame(2, 1024 * 1024 + 1), /limit exceeded/],
+    ["a malformed entry", () => joined(begun(), frame(1, 1, 2), new Uint8Array([0xff, 0xff])), /parse/],
     [
-      "an entry out of place",
+      "a non-consecutive entry",
       () => joined(begun(), frame(1, 1), framedEntry(entry(12, 7)), new Uint8Array(8)),
-      /in the place of 11/,
+      /expected 11/,
     ],
     [
       "an entry of a later term",
       () => joined(begun(), frame(1, 1), framedEntry(entry(11, 8)), new Uint8Array(8)),
-      /wrong term/,
+      /invalid term/,
     ],
-    ["an entry of nothing", () => joined(begun(), frame(1, 1, 0, 0)), /in the place of 11/],
-    ["a commit above all numbers", () => joined(begun(), frame(1, 0), new Uint8Array(8).fill(255)), /commit/],
+    ["an empty entry", () => joined(begun(), frame(1, 1, 0, 0)), /expected 11/],
+    [
+      "a commit index above the safe integer range",
+      () => joined(begun(), frame(1, 0), new Uint8Array(8).fill(255)),
+      /commit/,
+    ],
     [
       "a message of another type",
       () => {
         const bytes = encodeMessage(makeMessage({ type: MessageType.vote, from: one, to: two }));
         return joined(frame(2, bytes.length), bytes);
       },
-      /no MsgApp/,
+      /expected MsgApp/,
     ],
   ];
   for (const [name, make, reason] of bad) {
-    it(`refuse ${name}`, () => {
+    it(`reject ${name}`, () => {
       assert.throws(
         () => decode(decoderOf(), make()),
         (error: Error) => {
@@ -204,13 +208,13 @@ describe("msgappv2 frames", () => {
     });
   }
 
-  it("hold the limit for all entries of a message together", () => {
+  it("apply the size limit to the sum of a message's entries", () => {
     const parts = [begun(), frame(1, 5)];
     for (let i = 0; i < 5; i++) parts.push(framedEntry(entry(11 + i, 7, new Uint8Array(300_000))));
     assert.throws(() => decode(decoderOf(), joined(...parts)), /limit exceeded/);
   });
 
-  it("survive random bytes in place of their own", () => {
+  it("throw only FrameError on random corruption", () => {
     for (let seed = 1; seed <= 150; seed++) {
       const random = new Prng(seed);
       const bytes = encode(new AppendEncoder(), randomAppends(random, 5));
@@ -231,19 +235,19 @@ describe("message frames", () => {
     append(3, 2, 4, [entry(5, 3), entry(6, 3)], 4),
   ];
 
-  it("come back as they went, without the signs of life", () => {
+  it("round-trip, omitting link heartbeats", () => {
     const bytes = encode(new MessageEncoder(), [linkHeartbeat, ...messages, linkHeartbeat]);
     assert.deepEqual(decode(new MessageDecoder(limits), bytes), messages);
     assert.deepEqual(decode(new MessageDecoder(limits), bytes, bytesOf(bytes)), messages);
   });
 
-  it("refuse what is too large before it has come", () => {
+  it("reject an oversized message from its length prefix", () => {
     const bytes = new Uint8Array(8);
     writeUint64(bytes, 0, limits.messageBytes + 1);
     assert.throws(() => decode(new MessageDecoder(limits), bytes), /limit exceeded/);
   });
 
-  it("refuse snapshots of nothing", () => {
+  it("reject empty snapshots", () => {
     const none = makeMessage({ type: MessageType.snap, from: one, to: two });
     const metadata = { index: 0 as RaftIndex, term: 1 as Term, confState: emptyConfState };
     const empty = { ...none, snapshot: { metadata, data: new Uint8Array(0) } };
@@ -253,7 +257,7 @@ describe("message frames", () => {
     }
   });
 
-  it("refuse snapshots of a configuration that cannot be", () => {
+  it("reject snapshots with an invalid configuration", () => {
     const metadata = { index: 9 as RaftIndex, term: 1 as Term, confState: emptyConfState };
     const bytesOf = (confState: Partial<ConfState>) => {
       const snapshot = {
@@ -276,7 +280,7 @@ describe("message frames", () => {
     }
   });
 
-  it("refuse more entries than the limit while reading them", () => {
+  it("enforce the entry limit while decoding", () => {
     const entries = Array.from({ length: 20 }, (_, i) => entry(i + 1, 1, new Uint8Array(0)));
     const bytes = encode(new MessageEncoder(), [append(1, 0, 0, entries, 0)]);
     assert.throws(
@@ -287,8 +291,8 @@ describe("message frames", () => {
   });
 });
 
-describe("a queue of bytes", () => {
-  it("gives what was put in, as views where it can", () => {
+describe("ByteQueue", () => {
+  it("returns the pushed bytes, as views where possible", () => {
     for (let seed = 1; seed <= 30; seed++) {
       const random = new Prng(seed);
       const queue = new ByteQueue();

@@ -19,7 +19,7 @@ const identity = {
   "X-Etcd-Cluster-ID": "c1",
 };
 
-describe("the members' port", () => {
+describe("the peer port", () => {
   let member: TestMember;
   let other: TestMember;
   let isBehind = false;
@@ -96,14 +96,14 @@ describe("the members' port", () => {
   const post = (message: Message, headers: Record<string, string> = identity) =>
     ask("/raft", { method: "POST", headers, body: encodeMessage(message) });
 
-  it("takes a message", async () => {
+  it("accepts a Raft message", async () => {
     const answer = await post(heartbeat(other, member, 3));
     assert.equal(answer.status, 204);
     assert.equal(answer.headers.get("x-etcd-cluster-id"), "c1");
     assert.deepEqual(member.received.at(-1), heartbeat(other, member, 3));
   });
 
-  it("refuses what is no message", async () => {
+  it("rejects malformed and oversized messages", async () => {
     const body = new Uint8Array([0xff, 0xff, 0xff]);
     const answer = await ask("/raft", { method: "POST", body });
     assert.deepEqual([answer.status, answer.text], [400, "error unmarshalling raft message\n"]);
@@ -113,7 +113,7 @@ describe("the members' port", () => {
     assert.equal(snapshot.status, 400);
   });
 
-  it("refuses other methods", async () => {
+  it("rejects wrong HTTP methods", async () => {
     for (const [path, method, allowed] of [
       ["/raft", "GET", "POST"],
       ["/raft/snapshot", "PUT", "POST"],
@@ -129,7 +129,7 @@ describe("the members' port", () => {
     assert.equal((await ask("/leases")).status, 405);
   });
 
-  it("refuses another cluster", async () => {
+  it("rejects requests from another cluster", async () => {
     for (const path of ["/raft", "/raft/snapshot", "/raft/stream/message/2"]) {
       const method = path.includes("stream") ? "GET" : "POST";
       const answer = await ask(path, { method, headers: { ...identity, "X-Etcd-Cluster-ID": "c2" } });
@@ -146,20 +146,20 @@ describe("the members' port", () => {
     ["none", { "X-Server-Version": "new" }],
   ] as const;
   for (const [name, header] of versions) {
-    it(`refuses a version that is ${name}`, async () => {
+    it(`rejects a version that is ${name}`, async () => {
       const answer = await post(heartbeat(other, member), { ...identity, ...header });
       assert.deepEqual([answer.status, answer.text], [412, "incompatible version\n"]);
     });
   }
 
-  it("takes versions around its own", async () => {
+  it("accepts compatible versions", async () => {
     for (const version of ["3.0.0", "3.6.11", "3.8.0-alpha.0", "4.0.0"]) {
       const answer = await post(heartbeat(other, member), { ...identity, "X-Server-Version": version });
       assert.equal(answer.status, 204, version);
     }
   });
 
-  it("tells a member that it was removed, or that it means another one", async () => {
+  it("rejects removed senders and misaddressed messages", async () => {
     member.removed.add(9n as MemberId);
     const gone = await post({ ...heartbeat(other, member), from: 9n as MemberId });
     assert.deepEqual(
@@ -175,7 +175,7 @@ describe("the members' port", () => {
     );
   });
 
-  it("gives no stream to strangers, nor for others", async () => {
+  it("rejects stream requests that are malformed, misaddressed or from unknown members", async () => {
     const cases = [
       ["/raft/stream/message/7", "1", 404, "error sender not found\n"],
       ["/raft/stream/message/xyz", "1", 404, "invalid from\n"],
@@ -190,7 +190,7 @@ describe("the members' port", () => {
     }
   });
 
-  it("is probed", async () => {
+  it("responds to probes", async () => {
     const before = Date.now();
     const answer = await ask("/raft/probing", { headers: {} });
     const health = JSON.parse(answer.text) as { OK: boolean; Now: string };
@@ -211,7 +211,7 @@ describe("the members' port", () => {
     assert.equal(version.text, '{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}');
   });
 
-  it("renews leases for members that do not lead", async () => {
+  it("renews leases for followers", async () => {
     const renew = async (id: bigint) => {
       const body = toBinary(LeaseKeepAliveRequestSchema, create(LeaseKeepAliveRequestSchema, { ID: id }));
       const response = await fetch(`${member.url}/leases`, { method: "POST", body });
@@ -240,7 +240,7 @@ describe("the members' port", () => {
 
   const leader = (): Member => ({ ...members[0]!, peerUrls: [member.url] });
 
-  it("is asked about leases by members of ours", async () => {
+  it("serves etclite's lease requests", async () => {
     const renew = (...ids: bigint[]) => renewLeases(leader(), ids as LeaseId[], askOptions);
     const times = (id: bigint, withKeys: boolean) =>
       fetchLeaseTimes(leader(), id as LeaseId, withKeys, askOptions);
@@ -267,7 +267,7 @@ describe("the members' port", () => {
     );
   });
 
-  it("promotes learners for members that do not lead", async () => {
+  it("promotes learners for followers", async () => {
     const askLeader = (id: bigint) => promote(leader(), id as MemberId, undefined, askOptions);
     assert.deepEqual(await askLeader(members[1]!.id), members);
     await assert.rejects(askLeader(1n), { message: errors.memberNotLearner.text });
@@ -285,7 +285,7 @@ describe("the members' port", () => {
     assert.equal((await ask("/members/promote/1")).headers.get("allow"), "POST");
   });
 
-  it("tells whether a downgrade is under way", async () => {
+  it("reports whether a downgrade is in progress", async () => {
     const path = "/downgrade/enabled";
     const answer = await ask(path);
     assert.deepEqual([answer.status, answer.text], [200, "true"]);
@@ -297,7 +297,7 @@ describe("the members' port", () => {
     assert.deepEqual([late.status, late.text], [500, `failed linearized read: ${errors.stopped.text}\n`]);
   });
 
-  it("has no other pages", async () => {
+  it("responds with 404 to other paths", async () => {
     const unknown = await ask("/members/else?x=1", { method: "POST", body: "abc" });
     assert.deepEqual([unknown.status, unknown.text], [404, "404 page not found\n"]);
     // A client that does not normalize the path: "//x" is part of the path, not a host.
@@ -308,7 +308,7 @@ describe("the members' port", () => {
     assert.match(odd, /^HTTP\/1\.1 404 /);
   });
 
-  it("refuses snapshot posts that are none", async () => {
+  it("rejects malformed snapshot uploads", async () => {
     const empty = await ask("/raft/snapshot", { method: "POST", body: new Uint8Array(0) });
     assert.deepEqual([empty.status, empty.text], [400, "failed to decode raft message (unexpected EOF)\n"]);
     const framed = (message: Message) => {
@@ -330,9 +330,9 @@ describe("the members' port", () => {
     assert.match(member.metrics.expose(), /^etcd_network_snapshot_receive_failures\{From="2"\} [1-9]/m);
   });
 
-  it("serves many requests of one connection", async () => {
+  it("serves many concurrent requests", async () => {
     const before = member.received.length;
     await Promise.all(Array.from({ length: 200 }, (_, i) => post(heartbeat(other, member, i))));
-    await until("all are there", () => member.received.length === before + 200);
+    await until("all messages arrive", () => member.received.length === before + 200);
   });
 });

@@ -14,7 +14,7 @@ describe("GET /members/hashkv", () => {
     const peerHash = async (revision: number) => {
       if (revision === 1) throw errors.compacted();
       if (revision === 99) throw errors.futureRev();
-      if (revision === 98) throw new Error("store.db is damaged");
+      if (revision === 98) throw new Error("store.db is corrupt");
       return revision === 0 ? { ...found, hashRevision: 9 } : found;
     };
     member = await TestMember.start({ id: 1, member: { peerHash } });
@@ -24,19 +24,19 @@ describe("GET /members/hashkv", () => {
   const ask = (revision: number, clusterId = 0xc1n) =>
     fetchHash(member.url, revision, clusterId as ClusterId, askOptions);
 
-  it("tells the hash at a revision, and at the newest", async () => {
+  it("returns the hash at a given revision and at the current one", async () => {
     assert.deepEqual(await ask(7), found);
     assert.deepEqual(await ask(0), { ...found, hashRevision: 9 });
   });
 
-  it("says why not, as members know it", async () => {
+  it("returns errors that peers recognize", async () => {
     await assert.rejects(ask(1), { message: errors.compacted.text });
     await assert.rejects(ask(99), { message: errors.futureRev.text });
-    await assert.rejects(ask(98), { message: "unknown error: store.db is damaged" });
+    await assert.rejects(ask(98), { message: "unknown error: store.db is corrupt" });
     await assert.rejects(ask(7, 0xc2n), { message: errors.clusterIdMismatch.text });
   });
 
-  it("is etcd's on the wire", async () => {
+  it("uses etcd's wire format", async () => {
     const { client } = askOptions;
     const send = async (method: string, body: string, headers = {}) => {
       const request = { method, path: "/members/hashkv", headers, body: new TextEncoder().encode(body) };

@@ -46,7 +46,7 @@ describe("a member that starts with --initial-cluster-state auto", () => {
   before(async () => {
     const join = async (request: JoinRequest): Promise<JoinResponse> => {
       received.push(request);
-      if (request.name === "late") return { kind: "rejected", reason: "n2 is on its way" };
+      if (request.name === "late") return { kind: "rejected", reason: "n2 does not vote yet" };
       if (request.name === "lost") throw errors.noLeader();
       return { kind: "added", id: 7n as MemberId, clusterId: status.clusterId, members };
     };
@@ -82,7 +82,7 @@ describe("a member that starts with --initial-cluster-state auto", () => {
     });
     assert.deepEqual(received.at(-1), request);
     const late = await requestJoin([auto.url], { ...request, name: "late" }, askOptions);
-    assert.deepEqual(late, { kind: "rejected", reason: "n2 is on its way" });
+    assert.deepEqual(late, { kind: "rejected", reason: "n2 does not vote yet" });
     const lost = requestJoin([auto.url], { ...request, name: "lost" }, askOptions);
     await assert.rejects(lost, { message: errors.noLeader.text });
   });

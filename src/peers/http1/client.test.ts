@@ -28,11 +28,11 @@ async function withServer(run: (client: HttpClient, port: number, seen: () => nu
   }
 }
 
-describe("a request on a kept connection that breaks", () => {
+describe("a request on a pooled connection that breaks", () => {
   const options = { timeoutMs: 10_000, maxBodyBytes: 1000 };
   const post = { method: "POST", path: "/raft", headers: {}, body: new Uint8Array([1]) };
 
-  it("is sent again on a new one", () =>
+  it("is retried on a new connection", () =>
     withServer(async (client, port, seen) => {
       const url = parseEtcdUrl(`http://127.0.0.1:${port}`);
       await client.request(url, post, options);
@@ -40,7 +40,7 @@ describe("a request on a kept connection that breaks", () => {
       assert.equal(seen(), 3);
     }));
 
-  it("is lost, and never sent again, if it must not arrive twice", () =>
+  it("is not retried if it must be sent at most once", () =>
     withServer(async (client, port, seen) => {
       const url = parseEtcdUrl(`http://127.0.0.1:${port}`);
       await client.request(url, { ...post, isOnce: true }, options);

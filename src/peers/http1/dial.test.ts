@@ -7,8 +7,8 @@ import { systemClock } from "../../runtime/system-clock.ts";
 import { TestAuthority } from "../../transport/testing/make-certificates.ts";
 import { dial, hostPort } from "./dial.ts";
 
-describe("a call of another member", () => {
-  it("comes from the address that was chosen", async () => {
+describe("dialing a peer", () => {
+  it("uses the configured source address", async () => {
     // On other platforms the loopback interface has only one address.
     const localAddress = process.platform === "linux" ? "127.0.0.9" : "127.0.0.1";
     const from = Promise.withResolvers<string | undefined>();
@@ -25,8 +25,8 @@ describe("a call of another member", () => {
   });
 });
 
-describe("the name of another member", () => {
-  it("may end in a dot, which is for DNS alone", async () => {
+describe("a peer's host name", () => {
+  it("may have a trailing dot, which is not sent in SNI", async () => {
     const authority = await TestAuthority.make();
     const { cert, key } = await authority.issue({ dns: ["localhost"] });
     const shown = Promise.withResolvers<unknown>();
@@ -43,7 +43,7 @@ describe("the name of another member", () => {
     server.close();
   });
 
-  it("is in the Host field as others know it", () => {
+  it("is normalized in the Host header", () => {
     assert.equal(hostPort(parseEtcdUrl("http://m1.test.:2380")), "m1.test:2380");
     assert.equal(hostPort(parseEtcdUrl("http://[fe80::1%25eth0]:2380")), "[fe80::1]:2380");
   });

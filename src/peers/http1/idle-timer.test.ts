@@ -17,8 +17,8 @@ async function pass(clock: FakeClock, ms: number): Promise<void> {
   }
 }
 
-describe("a timer of silence", () => {
-  it("goes off when nothing is heard", async () => {
+describe("IdleTimer", () => {
+  it("fires when there is no activity", async () => {
     const clock = new FakeClock();
     const { timer, told } = timerOn(clock);
     timer.start();
@@ -26,7 +26,7 @@ describe("a timer of silence", () => {
     assert.deepEqual(told, [100]);
   });
 
-  it("waits anew for whatever is heard", async () => {
+  it("restarts on each activity", async () => {
     const clock = new FakeClock();
     const { timer, told } = timerOn(clock);
     timer.start();
@@ -39,7 +39,7 @@ describe("a timer of silence", () => {
     assert.deepEqual(told, [1000]);
   });
 
-  it("says nothing once stopped, and starts again", async () => {
+  it("does not fire once stopped, and can be restarted", async () => {
     const clock = new FakeClock();
     const { timer, told } = timerOn(clock);
     timer.start();
@@ -53,7 +53,7 @@ describe("a timer of silence", () => {
     assert.deepEqual(told, [350]);
   });
 
-  it("lets a process that was halted read first what came meanwhile", async () => {
+  it("lets a paused process read pending data before it fires", async () => {
     const clock = new FakeClock();
     const { timer, told } = timerOn(clock);
     timer.start();

@@ -57,7 +57,7 @@ const stream =
   "POST /raft HTTP/1.1\r\nHost: a:1\r\nContent-Length: 0\r\n\r\n";
 
 describe("HTTP/1.1 parser", () => {
-  it("reads heads, bodies of both kinds and trailers", () => {
+  it("parses heads, fixed-length and chunked bodies, and trailers", () => {
     const seen = parseRequests(stream);
     assert.deepEqual(
       seen.heads.map(({ start }) => start),
@@ -69,7 +69,7 @@ describe("HTTP/1.1 parser", () => {
     assert.equal(seen.ended, 5);
   });
 
-  it("does not care how the bytes are cut", () => {
+  it("gives the same result for any chunk boundaries", () => {
     const whole = parseRequests(stream);
     const bytes = Array.from({ length: stream.length }, (_, i) => i);
     assert.deepEqual(parseRequests(stream, bytes), whole);
@@ -80,7 +80,7 @@ describe("HTTP/1.1 parser", () => {
     }
   });
 
-  it("keeps what comes while it is stopped", () => {
+  it("buffers input while it is stopped", () => {
     const { parser, seen } = requestParser((self) => self.stop());
     parser.push(Buffer.from(stream.slice(0, 120), "latin1"));
     parser.push(Buffer.from(stream.slice(120), "latin1"));
@@ -95,38 +95,44 @@ describe("HTTP/1.1 parser", () => {
   });
 
   const bad: readonly (readonly [string, string])[] = [
-    ["a method in small letters", "get / HTTP/1.1\r\n\r\n"],
-    ["another version", "GET / HTTP/2.0\r\n\r\n"],
+    ["a lower-case method", "get / HTTP/1.1\r\n\r\n"],
+    ["an unsupported version", "GET / HTTP/2.0\r\n\r\n"],
     ["a space in the target", "GET /a b HTTP/1.1\r\n\r\n"],
     ["a folded header", "GET / HTTP/1.1\r\nA: b\r\n c\r\n\r\n"],
     ["a header without a name", "GET / HTTP/1.1\r\n: b\r\n\r\n"],
     ["a space before the colon", "GET / HTTP/1.1\r\nA : b\r\n\r\n"],
-    ["a lone line feed in a head", "GET / HTTP/1.1\r\nA: b\nC: d\r\n\r\n"],
-    ["two lengths", "POST / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nx"],
-    ["a length and chunks", "POST / HTTP/1.1\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n"],
+    ["a bare line feed in a head", "GET / HTTP/1.1\r\nA: b\nC: d\r\n\r\n"],
+    [
+      "duplicate Content-Length headers",
+      "POST / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nx",
+    ],
+    [
+      "Content-Length with chunked encoding",
+      "POST / HTTP/1.1\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n",
+    ],
     ["a negative length", "POST / HTTP/1.1\r\nContent-Length: -1\r\n\r\n"],
     ["a huge length", "POST / HTTP/1.1\r\nContent-Length: 99999999999999999999\r\n\r\n"],
-    ["another coding", "POST / HTTP/1.1\r\nTransfer-Encoding: gzip, chunked\r\n\r\n"],
-    ["a chunk size that is none", "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\nxyz\r\n"],
+    ["an unsupported transfer coding", "POST / HTTP/1.1\r\nTransfer-Encoding: gzip, chunked\r\n\r\n"],
+    ["a malformed chunk size", "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\nxyz\r\n"],
     ["a huge chunk size", "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\nffffffffffffffff\r\n"],
-    ["a chunk without its end", "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nabc\r\n"],
-    ["a chunk line without end", `POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1;${"x".repeat(300)}`],
-    ["a head without end", `GET / HTTP/1.1\r\nA: ${"x".repeat(20_000)}`],
+    ["an unterminated chunk", "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nabc\r\n"],
+    ["an oversized chunk line", `POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1;${"x".repeat(300)}`],
+    ["an oversized head", `GET / HTTP/1.1\r\nA: ${"x".repeat(20_000)}`],
     ["too many headers", `GET / HTTP/1.1\r\n${"A: b\r\n".repeat(101)}\r\n`],
-    ["an end within a head", "GET / HTTP/1.1\r\nA:"],
-    ["an end within a body", "POST / HTTP/1.1\r\nContent-Length: 5\r\n\r\nabc"],
-    ["an end before the last chunk", "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n"],
-    ["an end within trailers", "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nA: b\r\n"],
+    ["EOF within a head", "GET / HTTP/1.1\r\nA:"],
+    ["EOF within a body", "POST / HTTP/1.1\r\nContent-Length: 5\r\n\r\nabc"],
+    ["EOF before the last chunk", "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n"],
+    ["EOF within trailers", "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nA: b\r\n"],
   ];
   for (const [name, text] of bad) {
-    it(`refuses ${name}`, () => {
+    it(`rejects ${name}`, () => {
       assert.throws(() => parseRequests(text), HttpError);
       const bytes = Array.from({ length: text.length }, (_, i) => i);
       assert.throws(() => parseRequests(text, bytes), HttpError);
     });
   }
 
-  it("reads a head full of spaces as soon as any other", () => {
+  it("parses a head full of spaces in linear time", () => {
     const spaces = " ".repeat(15_000);
     const start = process.cpuUsage();
     for (let i = 0; i < 10; i++) {
@@ -139,7 +145,7 @@ describe("HTTP/1.1 parser", () => {
     assert.ok(user < 400_000, `it took ${user} us`);
   });
 
-  it("survives random bytes in place of its own", () => {
+  it("throws only HttpError on random corruption", () => {
     for (let seed = 1; seed <= 500; seed++) {
       const random = new Prng(seed);
       const bytes = Buffer.from(stream, "latin1");
@@ -169,7 +175,7 @@ describe("HTTP/1.1 parser", () => {
     assert.deepEqual([bodies.join(""), ended], ["abcdef", true]);
   });
 
-  it("knows responses that have no body whatever they say", () => {
+  it("expects no body after 204 and 304, regardless of headers", () => {
     const heads: number[] = [];
     let ends = 0;
     const parser = new HttpParser(parseResponseHead, defaultHttp1Limits, {

@@ -15,8 +15,8 @@ const memberOf = (id: bigint, name: string, peerUrls: readonly string[]): Member
   isLearner: false,
 });
 
-describe("a member that joins", () => {
-  it("learns the cluster from the first that answers", async () => {
+describe("a joining member", () => {
+  it("fetches the cluster from the first URL that responds", async () => {
     const listed = [memberOf(1n, "a", ["http://a:1"]), memberOf(large, "", ["http://b:1", "http://a:0"])];
     const downgrade = { enabled: false, targetVersion: "" };
     const a = await TestMember.start({ id: 1, member: { cluster: { members: () => listed, downgrade } } });
@@ -28,13 +28,13 @@ describe("a member that joins", () => {
     await a.stop();
   });
 
-  it("refuses a cluster of nobody", async () => {
+  it("rejects an empty member list", async () => {
     const a = await TestMember.start({ id: 1 });
     await assert.rejects(fetchCluster([a.url], askOptions), /failed to get raft cluster member\(s\)/);
     await a.stop();
   });
 
-  it("reads ids of 64 bits, and names that look like them", () => {
+  it("parses 64-bit IDs, and names that look like an ID field", () => {
     const text = `[{"id":18446744073709551601,"peerURLs":["http://a:1"],"name":"x\\"id\\":5","clientURLs":["http://c:1"]}]`;
     assert.deepEqual(parseMembers(text), [
       { ...memberOf(large, 'x"id":5', ["http://a:1"]), clientUrls: ["http://c:1"] },
@@ -44,7 +44,7 @@ describe("a member that joins", () => {
     }
   });
 
-  it("asks a member for its versions, at each of its URLs", async () => {
+  it("fetches a member's versions, trying each of its URLs", async () => {
     const versions = { server: "3.6.1", cluster: "3.6.0", storage: "3.6.0" };
     const a = await TestMember.start({ id: 1, member: { versions } });
     const dead = await TestMember.start({ id: 2 });
@@ -52,7 +52,7 @@ describe("a member that joins", () => {
     assert.deepEqual(await fetchVersions(memberOf(1n, "a", [dead.url, a.url]), askOptions), versions);
     await assert.rejects(
       fetchVersions(memberOf(2n, "b", [dead.url]), askOptions),
-      /does not tell its version/,
+      /failed to get the version of member/,
     );
     await a.stop();
   });

@@ -16,8 +16,8 @@ const memberAt = (id: number, ...peerUrls: string[]): Member => ({
   isLearner: false,
 });
 
-describe("asking a member how it is", () => {
-  it("gets what it says of itself, from the first URL that answers", async () => {
+describe("status requests to a peer", () => {
+  it("return its report from the first URL that responds", async () => {
     const status = { header: { memberId: 1n }, version: "3.7.4", leader: 2n };
     const a = await TestMember.start({
       id: 1,
@@ -29,11 +29,11 @@ describe("asking a member how it is", () => {
     assert.equal(report.problem, "a full disk");
     assert.equal(report.status?.leader, 2n);
     await assert.rejects(fetchReport(memberAt(1, dead.url), askOptions), /ECONNREFUSED|refused/i);
-    await assert.rejects(fetchReport(memberAt(3, a.url), askOptions), /another member answers/);
+    await assert.rejects(fetchReport(memberAt(3, a.url), askOptions), /a different member responded/);
     await a.stop();
   });
 
-  it("gets what its audit log says", async () => {
+  it("return its audit records", async () => {
     const auditLines = async (revisions: readonly number[]) =>
       revisions.map((each) => `{"revision":${each}}`);
     const a = await TestMember.start({ id: 1, member: { auditLines } });
@@ -42,7 +42,7 @@ describe("asking a member how it is", () => {
     await a.stop();
   });
 
-  it("gets the version of an etcd, which knows no such question", async () => {
+  it("return only the version for etcd, which lacks the endpoint", async () => {
     const etcd = createServer((request, response) => {
       response.statusCode = request.url === "/version" ? 200 : 404;
       response.end(request.url === "/version" ? '{"etcdserver":"3.6.8","etcdcluster":"3.6.0"}' : "404");

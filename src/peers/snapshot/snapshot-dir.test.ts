@@ -14,8 +14,8 @@ const whole = `${dir}/000000000000002a.snap.db`;
 const dirOn = (disk: FaultDisk, verify: (path: string) => Promise<void> = async () => {}) =>
   SnapshotDir.open({ disk, dir, clock: systemClock, metrics: new Metrics(), verify });
 
-describe("snapshots as files", () => {
-  it("have their name when they are whole", async () => {
+describe("snapshot files", () => {
+  it("get their final name when complete", async () => {
     const disk = new FaultDisk();
     const verified: string[] = [];
     const dir = await dirOn(disk, async (path) => void verified.push(path));
@@ -32,7 +32,7 @@ describe("snapshots as files", () => {
     assert.deepEqual(disk.paths(), []);
   });
 
-  it("never have it before, wherever the disk fails", async () => {
+  it("never get their final name early, wherever the disk fails", async () => {
     for (let operations = 1; operations < 12; operations++) {
       const disk = new FaultDisk();
       let left = operations;
@@ -43,14 +43,14 @@ describe("snapshots as files", () => {
         await file!.write(new Uint8Array(3_000).fill(7));
         await file!.commit();
         return "whole";
-      })().catch(() => "not whole");
+      })().catch(() => "incomplete");
       const isThere = disk.paths().includes(whole);
       assert.equal(isThere, outcome === "whole", `${operations} operations`);
       if (isThere) assert.deepEqual(disk.contentOf(whole), new Uint8Array(3_000).fill(7));
     }
   });
 
-  it("that are no databases are refused", async () => {
+  it("that are not databases are rejected", async () => {
     const disk = new FaultDisk();
     const folder = await SnapshotDir.open({ disk, dir, clock: systemClock, metrics: new Metrics() });
     const file = await folder.create(index);
@@ -61,7 +61,7 @@ describe("snapshots as files", () => {
     assert.deepEqual(disk.paths(), []);
   });
 
-  it("leave what a crash leaves, which is removed later", async () => {
+  it("left by a crash are removed on the next open", async () => {
     const disk = new FaultDisk();
     const folder = await dirOn(disk);
     await (await folder.create(index)).write(new Uint8Array([1]));
@@ -72,7 +72,7 @@ describe("snapshots as files", () => {
     assert.deepEqual(after.paths(), [`${dir}/other.part`]);
   });
 
-  it("may come twice", async () => {
+  it("may be received twice for one index", async () => {
     const disk = new FaultDisk();
     const dir = await dirOn(disk);
     const first = await dir.create(index);

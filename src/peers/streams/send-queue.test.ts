@@ -12,8 +12,8 @@ const app = (index: number, bytes: number): Message =>
   });
 const heartbeat = makeMessage({ type: MessageType.heartbeat });
 
-describe("a queue of messages", () => {
-  it("lets heartbeats pass bulk, and keeps the order among each", () => {
+describe("SendQueue", () => {
+  it("puts heartbeats ahead of appends, keeping the order within each class", () => {
     const queue = new SendQueue({ streamMessages: 10, streamBytes: 10_000 });
     const vote = makeMessage({ type: MessageType.vote });
     for (const message of [app(1, 10), app(2, 10), heartbeat, app(3, 10), vote])
@@ -23,7 +23,7 @@ describe("a queue of messages", () => {
     assert.equal(queue.shift(), undefined);
   });
 
-  it("is full by count", () => {
+  it("limits the number of messages", () => {
     const queue = new SendQueue({ streamMessages: 3, streamBytes: 10_000 });
     for (let i = 0; i < 3; i++) assert.ok(queue.push(heartbeat));
     assert.equal(queue.push(heartbeat), false);
@@ -31,7 +31,7 @@ describe("a queue of messages", () => {
     assert.ok(queue.push(heartbeat));
   });
 
-  it("is full by bytes, but takes any one message", () => {
+  it("limits bytes, but accepts any single message", () => {
     const queue = new SendQueue({ streamMessages: 100, streamBytes: 1000 });
     assert.ok(queue.push(app(1, 5000)));
     assert.equal(queue.push(app(2, 1)), false);
@@ -43,7 +43,7 @@ describe("a queue of messages", () => {
     assert.ok(queue.push(app(3, 700)));
   });
 
-  it("gives its room back over many messages", () => {
+  it("releases capacity as messages are removed", () => {
     const queue = new SendQueue({ streamMessages: 5000, streamBytes: 1_000_000 });
     let next = 0;
     let expected = 0;

@@ -94,8 +94,8 @@ const append = (index: number, bytes: number): Message =>
     entries: [{ type: 0, term: 1 as Term, index: (index + 1) as RaftIndex, data: new Uint8Array(bytes) }],
   });
 
-describe("a writer of a stream", () => {
-  it("sends what gathers in a turn with one write", async () => {
+describe("StreamWriter", () => {
+  it("coalesces messages sent synchronously into one write", async () => {
     const clock = new FakeClock();
     const { writer } = writerOn(clock);
     const stream = new SlowStream();
@@ -107,7 +107,7 @@ describe("a writer of a stream", () => {
     assert.equal(stream.received.length, 10);
   });
 
-  it("lets a heartbeat wait for no more than the message that is being written", async () => {
+  it("delays a heartbeat only by the message being written", async () => {
     const clock = new FakeClock();
     const { writer } = writerOn(clock);
     const stream = new SlowStream();
@@ -125,7 +125,7 @@ describe("a writer of a stream", () => {
     assert.equal(stream.received.length, 21);
   });
 
-  it("gives a sign of life when there is nothing else", async () => {
+  it("sends link heartbeats while idle", async () => {
     const clock = new FakeClock();
     const { writer } = writerOn(clock);
     const stream = new SlowStream();
@@ -143,7 +143,7 @@ describe("a writer of a stream", () => {
     assert.ok(stream.isEnded);
   });
 
-  it("gives up a stream that takes nothing, and says what is lost", async () => {
+  it("closes a stalled stream and reports the loss", async () => {
     const clock = new FakeClock();
     const { writer, status, lost } = writerOn(clock);
     const stream = new SlowStream();
@@ -158,7 +158,7 @@ describe("a writer of a stream", () => {
     assert.deepEqual([writer.isWorking, status.isActive, lost.times], [false, false, 1]);
   });
 
-  it("is full after so many messages, and begins anew with a new stream", async () => {
+  it("rejects messages at the queue limit, and resets the queue for a new stream", async () => {
     const clock = new FakeClock();
     const { writer, lost } = writerOn(clock);
     const first = new SlowStream();

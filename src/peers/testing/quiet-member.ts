@@ -1,7 +1,7 @@
 /** A stub `LocalMember` that ignores all input, with per-test overrides. */
 import type { LocalMember } from "../local-member.ts";
 
-const unknown = () => Promise.reject(new Error("a quiet member knows nothing"));
+const unknown = () => Promise.reject(new Error("not implemented by the stub member"));
 
 export function quietMember(changes: Partial<LocalMember>): LocalMember {
   return {

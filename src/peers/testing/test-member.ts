@@ -171,7 +171,7 @@ export function introduce(member: TestMember, members: readonly TestMember[]): v
 export async function until(what: string, condition: () => boolean, timeoutMs = 60_000): Promise<void> {
   const endMs = performance.now() + timeoutMs;
   while (!condition()) {
-    if (performance.now() > endMs) throw new Error(`waited in vain until ${what}`);
+    if (performance.now() > endMs) throw new Error(`timed out waiting until ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 2));
   }
 }
@@ -180,7 +180,7 @@ export async function until(what: string, condition: () => boolean, timeoutMs = 
 export async function untilConnected(members: readonly TestMember[], count = members.length): Promise<void> {
   const pattern = "established TCP streaming connection with remote peer";
   const wanted = (count - 1) * 4;
-  await until("all streams stand", () =>
+  await until("all streams are open", () =>
     members.every(({ log }) => log.filter(({ message }) => message === pattern).length >= wanted),
   );
 }

@@ -44,13 +44,13 @@ export class LeaseCheck {
     const revokedMs = this.#truth.revokedAtMs.get(id);
     if (ttlSeconds === 0) {
       if (revokedMs === undefined)
-        throw new Violation("leases", `lease ${id} is called gone and was not revoked`);
+        throw new Violation("leases", `lease ${id} was reported gone but was not revoked`);
       return;
     }
     if (!held.revokeAsked && revokedMs !== undefined && startMs > revokedMs) {
       throw new Violation(
         "leases",
-        `lease ${id} is called alive at ${startMs} after its end at ${revokedMs}`,
+        `lease ${id} was reported alive at ${startMs}, after its revocation at ${revokedMs}`,
       );
     }
     held.aliveFromMs = Math.max(held.aliveFromMs, startMs);

@@ -93,7 +93,7 @@ export class MembersCheck {
     const known = this.#rowsAt.get(index);
     if (known === undefined) this.#rowsAt.set(index, { hash, who });
     else if (known.hash !== hash) {
-      throw new Violation("equal state", `${who} and ${known.who} have other rows after entry ${index}`);
+      throw new Violation("equal state", `${who} and ${known.who} have different rows after entry ${index}`);
     } else this.hashesCompared++;
   }
 

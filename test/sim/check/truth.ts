@@ -82,7 +82,10 @@ export class Truth {
     if (known !== undefined) {
       if (!sameEntry(known.entry, entry)) {
         const terms = `terms ${known.entry.term} and ${entry.term}`;
-        throw new Violation("state machine safety", `${who} applies another entry ${entry.index} (${terms})`);
+        throw new Violation(
+          "state machine safety",
+          `${who} applies a different entry ${entry.index} (${terms})`,
+        );
       }
       return;
     }

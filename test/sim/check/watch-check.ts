@@ -77,16 +77,16 @@ export class WatchCheck {
       wanted.key === event.key &&
       wanted.now?.value === event.value &&
       (wanted.now?.version ?? 0) === event.version;
-    if (!same) this.#fail("true", `got another event than the one of revision ${event.revision}`);
+    if (!same) this.#fail("true", `got an unexpected event at revision ${event.revision}`);
     this.#seenOfNext++;
   }
 
   #seenUpTo(revision: number): void {
     if (revision > this.#truth.revision)
-      this.#fail("true", `was told of revision ${revision}, which nobody committed`);
+      this.#fail("true", `was told of revision ${revision}, which was never committed`);
     while (this.next <= revision) {
       if (this.#wantedAt(this.next).length !== this.#seenOfNext) {
-        this.#fail("complete", `has not got all events of revision ${this.next}, and is at ${revision}`);
+        this.#fail("complete", `is missing events of revision ${this.next}, and is at ${revision}`);
       }
       this.next++;
       this.#seenOfNext = 0;

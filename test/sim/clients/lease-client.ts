@@ -142,7 +142,7 @@ export class LeaseClient {
   #mustBeGone(id: LeaseId): void {
     this.#forget(id);
     if (this.#workload.truth.leases.has(id)) {
-      throw new Violation("leases", `lease ${id} is called gone and is not`);
+      throw new Violation("leases", `lease ${id} was reported gone but still exists`);
     }
   }
 

@@ -47,7 +47,7 @@ export class Operator {
   /** What the cluster is still waiting for before it is quiescent. */
   get missing(): string | undefined {
     const { members } = this.#workload.cluster;
-    if (this.#members.length === 0) return "the operator to be told who is a member";
+    if (this.#members.length === 0) return "the operator to receive the member list";
     const left = this.#members.find(
       ({ peerURLs }) => !members.some(({ peerUrl }) => peerUrl === peerURLs[0]),
     );
@@ -55,7 +55,7 @@ export class Operator {
     const alien = members.find(
       ({ peerUrl, id, isGone }) => !isGone && id !== undefined && !this.isMember(peerUrl),
     );
-    return alien && `${alien.name} to learn that it is no member`;
+    return alien && `${alien.name} to learn that it was removed`;
   }
 
   /** Whether the operator's member list contains `peerUrl`. */

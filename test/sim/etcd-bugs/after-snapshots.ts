@@ -100,7 +100,7 @@ export async function defragmentMeanwhile(seed: number, onServer: Plant = () => 
   if (defragmentations < 2) throw new Error("nothing was defragmented meanwhile");
   const written = await client.put(behind, "after", "1").catch((error: Error) => error);
   // Surfaces the error of any member that has failed.
-  await cluster.until("all to go on", () => cluster.fatal.length === 0);
+  await cluster.until("no member to have failed", () => cluster.fatal.length === 0);
   if (written instanceof Error) throw written;
   if (refusal !== undefined) throw refusal;
   new MembersCheck(new Truth(1), () => 0).compare(cluster.members);

@@ -14,7 +14,7 @@ import { heading, rowStart } from "./page.ts";
 const limitMs = 120_000;
 const triesMax = 60;
 
-describe("a bug that etcd had is found here:", () => {
+describe("etcd's past bugs are detected:", () => {
   for (const bug of etcdBugs) {
     const { firstSeed = 1, name, issue } = bug;
     it(`${name} (${issue})`, { timeout: limitMs }, async () => {
@@ -23,7 +23,7 @@ describe("a bug that etcd had is found here:", () => {
     });
   }
 
-  it("in docs/reliability.md, too", () => {
+  it("all are listed in docs/reliability.md", () => {
     const section = readFileSync(join(repository, "docs", "reliability.md"), "utf8").split(heading)[1] ?? "";
     for (const bug of etcdBugs) {
       assert.ok(section.includes(rowStart(bug)), `npm run suite -- sim --bugs: ${bug.name}`);
@@ -31,18 +31,16 @@ describe("a bug that etcd had is found here:", () => {
   });
 });
 
-describe("the program as it is", () => {
-  it("answers no read by heartbeats of before", () => readAsOldLeader());
+describe("without injected bugs, a member", () => {
+  it("does not confirm a read with stale heartbeat responses", () => readAsOldLeader());
 
   for (const seed of [1, 2, 6]) {
-    it(`gives no rights to whom a member did not know, with seed ${seed}`, { timeout: limitMs }, () =>
+    it(`enforces permissions that it learned from a snapshot, with seed ${seed}`, { timeout: limitMs }, () =>
       authenticateMeanwhile(seed),
     );
     it(`can be defragmented while a snapshot is installed, with seed ${seed}`, { timeout: limitMs }, () =>
       defragmentMeanwhile(seed),
     );
-    it(`takes a snapshot that comes twice, with seed ${seed}`, { timeout: limitMs }, () =>
-      receiveTwice(seed),
-    );
+    it(`tolerates a duplicate snapshot, with seed ${seed}`, { timeout: limitMs }, () => receiveTwice(seed));
   }
 });

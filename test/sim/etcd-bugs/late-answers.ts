@@ -19,7 +19,7 @@ export async function readAsOldLeader(nodeClass: NodeClass = TestNode): Promise<
   cluster.deliver();
   for (const id of [2, 3]) cluster.work(id);
   const late = cluster.takeType(MessageType.heartbeatResp);
-  if (late.length !== 2) throw new Error(`${late.length} answers to heartbeats`);
+  if (late.length !== 2) throw new Error(`${late.length} heartbeat responses`);
   cluster.isolate(1);
   for (const id of [2, 3]) cluster.core(id).leader = 0n as MemberId;
   cluster.elect(2);
@@ -34,7 +34,7 @@ export async function readAsOldLeader(nodeClass: NodeClass = TestNode): Promise<
   if (answered === undefined) return;
   const { commitIndex } = next.node;
   throw new Error(
-    `linearizable: a read is answered at entry ${answered.index}, after ${commitIndex} was committed`,
+    `linearizable: a read was served at entry ${answered.index}, after ${commitIndex} was committed`,
   );
 }
 

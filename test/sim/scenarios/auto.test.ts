@@ -41,8 +41,8 @@ async function startSetBack(cluster: SimCluster) {
   return { member, id };
 }
 
-describe("members that look after themselves", { timeout: limitMs }, () => {
-  it("begin a cluster when the last one is there, with an id that no other has", async () => {
+describe("members with --initial-cluster-state auto", { timeout: limitMs }, () => {
+  it("bootstrap a cluster with a unique ID once all are running", async () => {
     const cluster = new SimCluster({ seed: 1, size: 3, isAuto: true });
     const [first, second, third] = cluster.members;
     first!.start();
@@ -57,7 +57,7 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
     assert.notEqual(idOf(cluster), idOf(again));
   });
 
-  it("wait for disks that are not mounted, instead of beginning anew", async () => {
+  it("wait for unmounted disks instead of bootstrapping again", async () => {
     const cluster = await begun(3);
     const [witness, ...without] = cluster.members;
     await new ClusterClient(cluster).put(cluster.leader!, "a", "1");
@@ -67,13 +67,13 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
       member.start();
     }
     await cluster.run(20_000);
-    assert.deepEqual(cluster.servers, [], "two empty folders made a cluster");
+    assert.deepEqual(cluster.servers, [], "two empty data directories formed a cluster");
     witness!.start();
     await cluster.run(20_000);
     assert.deepEqual(
       cluster.servers,
       [witness!.server],
-      "the data of one member made a cluster with empty ones",
+      "one member with data formed a cluster with empty ones",
     );
     assert.equal(cluster.leader, undefined);
     for (const member of without) {
@@ -85,7 +85,7 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
     assert.equal(await new ClusterClient(cluster).get(cluster.leader!, "a"), "1");
   });
 
-  it("do not begin anew beside members that came later", async () => {
+  it("do not bootstrap again while members that joined later have data", async () => {
     const cluster = await begun(12);
     const founders = [...cluster.members];
     const { initialCluster } = founders[0]!;
@@ -108,7 +108,7 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
     );
   });
 
-  it("do not begin anew while one has damaged data", async () => {
+  it("do not bootstrap again while one has corrupt data", async () => {
     const cluster = await begun(4);
     const [damaged, ...lost] = cluster.members;
     for (const member of cluster.members) member.crash("kill");
@@ -119,7 +119,7 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
     assert.deepEqual(cluster.servers, []);
   });
 
-  it("come back from a lost disk under a new id, and vote when they have everything", async () => {
+  it("rejoin under a new ID after losing a disk, and vote once caught up", async () => {
     const cluster = await begun(5);
     await new ClusterClient(cluster).put(cluster.leader!, "a", "1");
     const member = cluster.members[1]!;
@@ -135,14 +135,14 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
     }
   });
 
-  it("are not replaced while another one is on its way back", async () => {
+  it("are not replaced while another replacement is in progress", async () => {
     const cluster = await begun(6, 5);
     const leader = cluster.leader!;
     const [first, second] = others(cluster, leader);
     first!.crash("kill");
     first!.loseDisk();
     first!.start();
-    await cluster.until("the first to be taken in", () =>
+    await cluster.until("the first to be added", () =>
       leader.server!.cluster.members().some(({ isLearner }) => isLearner),
     );
     first!.crash("kill");
@@ -156,7 +156,7 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
     await cluster.until("both to vote", () => isVoter(first!) && isVoter(second!));
   });
 
-  it("are not replaced by a leader that has no majority, and may find their disks again", async () => {
+  it("are not replaced by a leader without a quorum, and can resume with their disks", async () => {
     const cluster = await begun(11);
     const leader = cluster.leader!;
     const [away, other] = others(cluster, leader);
@@ -177,24 +177,24 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
     assert.equal(away!.server?.cluster.isRemoved(id!), false);
   });
 
-  it("take a disk that was set back for a lost one", async () => {
+  it("treat a rolled-back disk as a lost one", async () => {
     const cluster = await begun(7);
     const { member, id } = await startSetBack(cluster);
     await cluster.until("it to vote again", () => member.id !== id && isVoter(member));
     assert.ok(cluster.leader!.server!.cluster.isRemoved(id!));
   });
 
-  it("do not take part with a disk that was set back when they are stopped while they start", async () => {
+  it("do not participate with a rolled-back disk if stopped during startup", async () => {
     const cluster = await begun(7);
     const { member, id } = await startSetBack(cluster);
     void member.stop();
-    await cluster.until("its process to end", () => !member.isRunning);
+    await cluster.until("its process to exit", () => !member.isRunning);
     member.start();
     await cluster.until("it to vote again", () => member.id !== id && isVoter(member));
     assert.ok(cluster.leader!.server!.cluster.isRemoved(id!));
   });
 
-  it("leave a member alone whose name another machine has too", async () => {
+  it("do not evict a running member when another host has the same name", async () => {
     const cluster = await begun(8);
     const member = others(cluster, cluster.leader!)[0]!;
     const { id } = member;
@@ -212,7 +212,7 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
     assert.equal(member.server, undefined);
   });
 
-  it("stay after they were taken out until the others know", async () => {
+  it("keep running after their removal until their peers have applied it", async () => {
     const cluster = await begun(10, 4);
     // Membership changes require all members to have been connected for a few seconds.
     await cluster.run(6_000);
@@ -230,12 +230,12 @@ describe("members that look after themselves", { timeout: limitMs }, () => {
     await cluster.run(500);
     assert.ok(leaving!.isUp && !hasLeft);
     cluster.network.heal();
-    await cluster.until("the answer", () => hasLeft);
+    await cluster.until("the response", () => hasLeft);
     assert.ok(unaware!.server!.cluster.isRemoved(id));
-    await cluster.until("its process to end", () => !leaving!.isRunning);
+    await cluster.until("its process to exit", () => !leaving!.isRunning);
   });
 
-  it("find each other when all have exchanged their addresses", async () => {
+  it("reconnect after all have swapped addresses", async () => {
     const cluster = await begun(9);
     await new ClusterClient(cluster).put(cluster.leader!, "a", "1");
     const urls = cluster.members.map(({ peerUrl }) => peerUrl);

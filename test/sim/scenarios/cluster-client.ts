@@ -109,7 +109,7 @@ export class ClusterClient {
       isOver = true;
     };
     promise.then(over, over);
-    await this.#cluster.until("an answer", () => isOver, 60_000);
+    await this.#cluster.until("a response", () => isOver, 60_000);
     return promise;
   }
 }

@@ -36,7 +36,7 @@ function cutOff(cluster: SimCluster, member: SimMember): void {
 }
 
 describe("a new cluster", () => {
-  it("has a leader in less than an election timeout, and members with names", async () => {
+  it("elects a leader promptly and publishes its members' names", async () => {
     const { cluster, client } = await started();
     assert.ok(cluster.events.nowMs < 5_000);
     const { members } = await client.call(cluster.members[0]!, "memberList", {});
@@ -52,8 +52,8 @@ describe("a new cluster", () => {
   });
 });
 
-describe("the last member that is left", () => {
-  it("goes on after it was killed soon after the other one was removed", async () => {
+describe("the last remaining member", () => {
+  it("recovers if it is killed just after the other member was removed", async () => {
     const { cluster, client } = await started({ size: 2 });
     const survivor = cluster.leader!;
     const other = cluster.members.find((member) => member !== survivor)!;
@@ -65,10 +65,10 @@ describe("the last member that is left", () => {
     survivor.start();
     await cluster.until("a leader", () => cluster.leader === survivor);
     await client.put(survivor, "a", "1");
-    await cluster.until("the other one to end", () => !other.isUp);
+    await cluster.until("the other member to exit", () => !other.isUp);
   });
 
-  it("goes on too if its disk had not kept the removal yet", async () => {
+  it("recovers even if the removal was not yet durable on its disk", async () => {
     const { cluster, client, followers } = await started({ size: 2 });
     const [survivor] = followers() as [SimMember];
     const leader = cluster.leader!;
@@ -84,7 +84,7 @@ describe("the last member that is left", () => {
 });
 
 describe("without a leader", () => {
-  it("writes wait for one, and reads too", async () => {
+  it("reads and writes wait for an election", async () => {
     const { cluster, client, followers } = await started();
     cluster.leader!.crash("kill");
     const [follower] = followers();
@@ -99,7 +99,7 @@ describe("without a leader", () => {
     assert.equal(await client.get(follower!, "a"), "2");
   });
 
-  it("a member that is cut off refuses both in the end, and still answers from its own state", async () => {
+  it("a partitioned member times out writes and linearizable reads, but serves serializable reads", async () => {
     const { cluster, client, followers } = await started();
     const [follower] = followers();
     await client.put(follower!, "a", "1");
@@ -119,7 +119,7 @@ describe("without a leader", () => {
 });
 
 describe("leadership", () => {
-  it("moves to whom it is given, and only the leader gives it", async () => {
+  it("moves to the requested member, and only the leader accepts the request", async () => {
     const { cluster, client, followers } = await started();
     const [target, other] = followers();
     await fails(client.call(other!, "moveLeader", { targetID: target!.id! }), errors.notLeader);
@@ -128,7 +128,7 @@ describe("leadership", () => {
     assert.equal(cluster.leader, target);
   });
 
-  it("is handed over by a leader that stops, in much less than a second", async () => {
+  it("is transferred by a stopping leader in well under a second", async () => {
     const { cluster, client } = await started();
     const leader = cluster.leader!;
     const startMs = cluster.events.nowMs;
@@ -142,7 +142,7 @@ describe("leadership", () => {
 });
 
 describe("leases", () => {
-  it("are renewed and looked at through any member", async () => {
+  it("can be renewed and queried through any member", async () => {
     const { cluster, client } = await started();
     const { ID } = await client.call(cluster.members[0]!, "grant", { TTL: 60n });
     await cluster.run(5_000);
@@ -159,7 +159,7 @@ describe("leases", () => {
     }
   });
 
-  it("are not renewed by a leader whose machine was suspended while another one let them end", async () => {
+  it("are not renewed by a suspended leader after a new leader has expired them", async () => {
     const { cluster, client } = await started();
     const leader = cluster.leader!;
     const { ID } = await client.call(leader, "grant", { TTL: 5n });
@@ -168,7 +168,7 @@ describe("leases", () => {
     clock.freeze();
     cutOff(cluster, leader);
     const isGone = ({ server }: SimMember) => !server!.lessor.has(ID as LeaseId);
-    await cluster.until("the lease to end", () => cluster.members.some(isGone));
+    await cluster.until("the lease to expire", () => cluster.members.some(isGone));
     // A monotonic clock does not advance during suspend.
     const awakeMs = cluster.events.nowMs;
     clock.monotonicMs = () => beforeMs + cluster.events.nowMs - awakeMs;
@@ -177,7 +177,7 @@ describe("leases", () => {
     assert.equal(await client.keepAlive(leader, ID), 0);
   });
 
-  it("keep what they have left when the leader stops", async () => {
+  it("keep their remaining TTL when the leader stops", async () => {
     const { cluster, client } = await started();
     const { ID } = await client.call(cluster.leader!, "grant", { TTL: 100n });
     await cluster.run(40_000);
@@ -189,7 +189,7 @@ describe("leases", () => {
 });
 
 describe("members", () => {
-  it("join as learners that read single answers from their own state alone, and vote once they are promoted", async () => {
+  it("join as learners that serve only serializable unary reads, and vote once promoted", async () => {
     const { cluster, client, followers } = await started();
     await cluster.run(6_000);
     const [voter] = followers();
@@ -226,14 +226,14 @@ describe("members", () => {
     await fails(client.call(voter!, "memberPromote", { ID: 99n }), errors.memberNotFound);
   });
 
-  it("stop by themselves when they are removed, the leader as well", async () => {
+  it("exit when they are removed, including the leader", async () => {
     const lines: string[] = [];
     const { cluster, client } = await started({ log: (line) => lines.push(line) });
     const leader = cluster.leader!;
     await cluster.run(6_000);
     const answer = await client.call(leader, "memberRemove", { ID: leader.id! });
     assert.equal(answer.members.length, 2);
-    await cluster.until("the removed member to end", () => leader.isGone, 3_000);
+    await cluster.until("the removed member to exit", () => leader.isGone, 3_000);
     assert.ok(
       lines.some((line) => line.includes("the member has been permanently removed from the cluster")),
     );
@@ -246,7 +246,7 @@ describe("members", () => {
     await fails(client.call(cluster.leader!, "memberRemove", { ID: leader.id! }), errors.memberNotFound);
   });
 
-  it("are removed one after the other when two are to go at once", { timeout: 60_000 }, async () => {
+  it("are removed sequentially when two removals are concurrent", { timeout: 60_000 }, async () => {
     const { cluster, client, followers } = await started({ size: 5 });
     await cluster.run(6_000);
     const [first, second, one, other] = followers();
@@ -256,7 +256,7 @@ describe("members", () => {
     };
     const answers = await client.wait(Promise.all([remove(first!, one!), remove(second!, other!)]));
     for (const { kind } of answers) assert.equal(kind, "answer");
-    await cluster.until("both to end", () => one!.isGone && other!.isGone);
+    await cluster.until("both to exit", () => one!.isGone && other!.isGone);
     for (const member of cluster.running) assert.equal(member.server!.cluster.members().length, 3);
   });
 

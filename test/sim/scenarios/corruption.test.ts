@@ -40,7 +40,7 @@ function beginAgain(member: SimMember, error: Error): void {
 function flipBit(member: SimMember, key: string): void {
   const { server } = member;
   const kv = server!.store.keyValueAt(toBinaryKey(bytesOf(key)), server!.store.revision);
-  assert.ok(kv, "the key is there");
+  assert.ok(kv, "the key exists");
   kv.value[0]! ^= 1;
 }
 
@@ -50,8 +50,8 @@ const corrupted = ({ server }: SimMember) =>
     .filter(({ alarm }) => alarm === AlarmType.CORRUPT)
     .map(({ memberID }) => memberID);
 
-describe("a member whose data changes by itself", () => {
-  it("is found by the periodic check", async () => {
+describe("a member with silently corrupted data", () => {
+  it("is detected by the periodic check", async () => {
     const { cluster, client, follower } = await started({ checkMs: 1_000, compactHashCheckMs: 0 });
     await cluster.run(5_000);
     for (const member of cluster.members) assert.deepEqual(corrupted(member), []);
@@ -61,7 +61,7 @@ describe("a member whose data changes by itself", () => {
     await assert.rejects(client.put(cluster.leader!, "key1", "x"), { message: errors.corrupt.text });
   });
 
-  it("is found after a compaction", async () => {
+  it("is detected after a compaction", async () => {
     const { cluster, client, follower } = await started({ checkMs: 0, compactHashCheckMs: 1_000 });
     await client.wait(cluster.leader!.server!.compact(10));
     await cluster.run(3_000);
@@ -72,28 +72,28 @@ describe("a member whose data changes by itself", () => {
     assert.deepEqual(corrupted(cluster.leader!), [follower.id]);
   });
 
-  it("gets a copy of the others' data where members look after themselves", async () => {
+  it("gets a copy of its peers' data with --initial-cluster-state auto", async () => {
     const { cluster, client, follower } = await started({ checkMs: 1_000, compactHashCheckMs: 0 }, true);
     const { id } = follower;
     flipBit(follower, "key2");
     await cluster.until("an alarm", () => corrupted(cluster.leader!).length > 0);
     await cluster.until("a new identity", () => follower.id !== undefined && follower.id !== id);
     await cluster.until(
-      "the end of the alarm",
+      "the alarm to be disarmed",
       () => cluster.leader !== undefined && corrupted(cluster.leader).length === 0,
     );
     await client.put(cluster.leader!, "key1", "x");
     assert.equal(await client.get(follower, "key2"), "value16");
   });
 
-  it("is not followed by the others when it leads", async () => {
+  it("is replaced even if it is the leader", async () => {
     const { cluster, client } = await started({ checkMs: 1_000, compactHashCheckMs: 0 }, true);
     const wrong = cluster.leader!;
     const ids = cluster.members.map(({ id }) => id);
     flipBit(wrong, "key2");
     await cluster.until("a new identity", () => wrong.id !== undefined && !ids.includes(wrong.id));
     await cluster.until(
-      "the end of the alarm",
+      "the alarm to be disarmed",
       () => cluster.leader !== undefined && corrupted(cluster.leader).length === 0,
     );
     for (const [i, member] of cluster.members.entries())

@@ -21,7 +21,7 @@ function misrecord({ cluster }: EtcdServer, knowsRaft: boolean): void {
   cluster.load(new Map(rows), new Map(), version, knowsRaft ? confState : undefined);
 }
 
-it("a leader has a voter recorded as such by members that go by their rows", async () => {
+it("a leader corrects a stale learner row on members that trust their rows", async () => {
   const learnersOf = ({ server }: SimMember) =>
     server!.cluster.members().filter(({ isLearner }) => isLearner).length;
   let isSecond = false;

@@ -15,7 +15,7 @@ function hashOf({ server }: SimMember): number {
 const indexOf = ({ server }: SimMember): number => server?.raftStatus().appliedIndex ?? 0;
 
 describe("a snapshot between members", () => {
-  it("brings keys, leases and members", { timeout: limitMs }, async () => {
+  it("transfers keys, leases and members", { timeout: limitMs }, async () => {
     const lines: string[] = [];
     const { cluster, client, behind, lease } = await withOneBehind({ log: (line) => lines.push(line) });
     cluster.network.heal();
@@ -32,7 +32,7 @@ describe("a snapshot between members", () => {
     assert.ok((await client.call(behind, "timeToLive", { ID: lease })).TTL > 900n);
   });
 
-  it("is taken over at the next start when a crash comes right after it is in the log", async () => {
+  it("is installed at the next start after a crash just after its WAL record", async () => {
     const lines: string[] = [];
     let crashes = 0;
     const { cluster, behind } = await withOneBehind({
@@ -72,7 +72,7 @@ describe("a snapshot between members", () => {
   });
 
   for (const kind of ["power", "kill", "SIGTERM"] as const) {
-    it(`survives the end of its process (${kind}) at any moment`, { timeout: limitMs }, async () => {
+    it(`survives a process exit (${kind}) at any point`, { timeout: limitMs }, async () => {
       let wasInstalled = false;
       let crashes = 0;
       for (let crashMs = 0; !wasInstalled; crashMs += kind === "kill" ? 3.5 : 1.5) {
@@ -92,12 +92,12 @@ describe("a snapshot between members", () => {
         crashes++;
         if (kind === "SIGTERM") behind.stop();
         else behind.crash(kind);
-        await cluster.until("the process to end", () => !behind.isRunning);
+        await cluster.until("the process to exit", () => !behind.isRunning);
         await cluster.run(50);
         behind.start();
         const isEqual = () => behind.isUp && indexOf(behind) === indexOf(cluster.leader!);
-        await cluster.until(`all to be equal after an end at ${crashMs} ms`, isEqual);
-        assert.equal(hashOf(behind), hashOf(cluster.leader!), `end at ${crashMs} ms`);
+        await cluster.until(`all to be equal after an exit at ${crashMs} ms`, isEqual);
+        assert.equal(hashOf(behind), hashOf(cluster.leader!), `exit at ${crashMs} ms`);
         assert.equal(behind.server!.store.revision, cluster.leader!.server!.store.revision);
       }
       assert.ok(crashes > 20, String(crashes));

@@ -36,7 +36,7 @@ const ended = (work: Promise<unknown>) =>
   );
 
 describe("a disk that stalls", () => {
-  it("makes a leader hand over, and leases are renewed through the others all the time", async () => {
+  it("makes the leader transfer leadership, while lease renewals continue through its peers", async () => {
     const { cluster, client, leader } = await started();
     const [one, two] = cluster.members.filter((member) => member !== leader);
     const ID = 5n;
@@ -63,7 +63,7 @@ describe("a disk that stalls", () => {
     assert.equal(await client.get(leader, "a"), await client.get(one!, "a"));
   });
 
-  it("makes reads of a follower time out like all else, and not wait for the disk", async () => {
+  it("makes a follower's reads time out instead of waiting for the disk", async () => {
     const { cluster, client, leader } = await started();
     const follower = cluster.members.find((member) => member !== leader)!;
     stall(follower);
@@ -78,7 +78,7 @@ describe("a disk that stalls", () => {
     assert.equal(await client.get(follower, "a"), "1");
   });
 
-  it("moves nothing when the others have no quorum without it", async () => {
+  it("causes no transfer if the peers have no quorum without the leader", async () => {
     const { cluster, client, leader } = await started(2);
     stall(leader);
     assert.match(await ended(client.put(leader, "a", "1")), /^etcdserver: request timed out/);

@@ -189,7 +189,7 @@ export class NodeTracer {
 
   #sent(fields: Partial<Message> & { readonly type: MessageType; readonly to: MemberId }): void {
     if (this.#awaitedVoters !== undefined) {
-      this.trace.stop("a member that was started spoke before it had its configuration again");
+      this.trace.stop("a restarted member sent a message before it had restored its configuration");
       return;
     }
     // Runs even when the trace is full, because the response determines whether the last message counts.
@@ -227,7 +227,7 @@ export class NodeTracer {
       return;
     }
     if (change.type === ConfChangeType.removeNode && !this.raft.tracker.progress.has(change.nodeId)) {
-      this.trace.stop("a member was to be removed that is not there any more");
+      this.trace.stop("the member to be removed is no longer in the configuration");
       return;
     }
     this.#openChangeTerm = this.raft.term;
@@ -279,13 +279,13 @@ export class NodeTracer {
     const lost = marks.slice(at + 1);
     if (at >= 0) {
       if (lost.some(({ hasSent }) => hasSent))
-        trace.stop("a restart without a write that nobody had to wait for, after messages that went with it");
+        trace.stop("a restart that lost an asynchronous write whose messages had already been sent");
       else if (trace.hasReplacedEntriesSince(marks[at]!.line))
         trace.stop("a restart with entries that had been replaced in memory only");
       else for (const { line } of lost) line.isLeftOut = true;
     } else if (!breaksPromise(marks, now)) {
       // Unacknowledged writes may be partially durable, and a commit index alone is not synced.
-      trace.stop("a restart from a write that had come to the disk in part");
+      trace.stop("a restart from a partially durable write");
     }
     return (marks[at] ?? reported).line.event.conf[0].toSorted().join();
   }

@@ -42,7 +42,7 @@ export class ReceivedMessages {
     if (!this.#counts(message, before)) line.isLeftOut = true;
     else if (message.type === MessageType.heartbeat) node.trace.heard(line.event);
     else if (message.type === MessageType.snap && !this.#sendSnapshot(msg))
-      node.trace.stopBefore(line, "a snapshot is newer than what its sender had written down as committed");
+      node.trace.stopBefore(line, "a snapshot is newer than its sender's traced commit index");
   }
 
   answered(answer: Partial<Message>): void {

@@ -35,14 +35,14 @@ async function traceOf(seed: number): Promise<TraceEvent[]> {
 }
 
 describe("the trace of a simulated cluster", () => {
-  it("is the same again from the same seed", { timeout: limitMs }, async () => {
+  it("is deterministic for a given seed", { timeout: limitMs }, async () => {
     const events = await traceOf(1);
     assert.ok(events.length >= linesMax, `${events.length} lines`);
     assert.deepEqual(await traceOf(1), events);
     assert.notDeepEqual(await traceOf(2), events);
   });
 
-  it("says where a member's commit index came from, also if it ends there", {
+  it("explains every commit index change, even at the end of the trace", {
     timeout: limitMs,
   }, async () => {
     // This trace reaches its limit while a member installs a snapshot.
@@ -57,7 +57,7 @@ describe("the trace of a simulated cluster", () => {
     }
   });
 
-  it("lets nobody hear an answer to a heartbeat before it was sent", { timeout: limitMs }, async () => {
+  it("never has a heartbeat response received before it is sent", { timeout: limitMs }, async () => {
     // With this seed, the response to an earlier, untraced heartbeat arrives while the next one is handled.
     const answers = new Map<string, { held: number; sent: number }>();
     for (const { name, nid, msg } of await traceOf(190_274_910)) {
@@ -66,17 +66,17 @@ describe("the trace of a simulated cluster", () => {
       if (name === "Ready") Object.assign(own, { held: 0, sent: own.sent + own.held });
       else if (name === "ReceiveAppendEntriesRequest" && msg!.type === "MsgHeartbeat") own.held++;
       else if (name === "ReceiveAppendEntriesResponse" && msg!.type === "MsgHeartbeatResp") {
-        assert.ok(answers.get(msg!.from)!.sent-- > 0, `${msg!.to} hears ${msg!.from}`);
+        assert.ok(answers.get(msg!.from)!.sent-- > 0, `${msg!.to} received from ${msg!.from}`);
       }
     }
   });
 
-  it("ends before a restart that brings replaced entries back", { timeout: limitMs }, async () => {
+  it("ends before a restart that restores replaced entries", { timeout: limitMs }, async () => {
     const { end } = await new TracedRun({ seed: 365_848_120, linesMax }).run();
     assert.equal(end, "a restart with entries that had been replaced in memory only");
   });
 
-  it("has every kind of event, over some seeds", { timeout: limitMs }, async () => {
+  it("covers every kind of event across seeds", { timeout: limitMs }, async () => {
     const kinds = new Map<string, number>();
     const missing = () => expectedKinds.filter((kind) => !kinds.has(kind));
     for (let seed = 1; seed <= seedsMax && missing().length > 0; seed++) {

@@ -74,7 +74,7 @@ export async function open(): Promise<Target> {
       // Clear the recorded messages, which would otherwise accumulate.
       for (const list of [member.received, member.unreachable]) list.length = 0;
       member.snapshots.clear();
-      const failed = member.log.splice(0).find(({ message }) => message === "a handler failed");
+      const failed = member.log.splice(0).find(({ message }) => message === "peer request handler failed");
       assert.equal(failed, undefined, `a handler failed: ${JSON.stringify(failed?.fields)}`);
     },
     async close() {
