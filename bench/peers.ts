@@ -15,7 +15,7 @@ import { PeerServer } from "../src/peers/peer-server.ts";
 import { PeerTransport } from "../src/peers/peer-transport.ts";
 import { createPeerRoutes } from "../src/peers/routes.ts";
 import { SnapshotDir } from "../src/peers/snapshot/snapshot-dir.ts";
-import { quietMember } from "../src/peers/testing/quiet-member.ts";
+import { stubMember } from "../src/peers/testing/stub-member.ts";
 import { systemClock } from "../src/runtime/system-clock.ts";
 
 const { values } = parseArgs({
@@ -44,7 +44,7 @@ async function startMember(id: MemberId, receive: (message: Message) => void) {
   const reportUnreachable = () => {
     losses++;
   };
-  const member = quietMember({ receive, reportUnreachable });
+  const member = stubMember({ receive, reportUnreachable });
   transport.serve(member);
   const routes = createPeerRoutes({ transport, member, clock: systemClock, logger: silentLogger });
   const server = new PeerServer({ routes, clock: systemClock, logger: silentLogger });

@@ -20,25 +20,25 @@ import {
 const identity =
   "Host: a\r\nX-Server-From: 2\r\nX-Server-Version: 3.7.4\r\nX-Min-Cluster-Version: 3.0.0\r\nX-Etcd-Cluster-ID: c1\r\n";
 
-interface RawAnswer {
+interface RawResponse {
   readonly text: string;
   readonly socket: Socket;
   isClosed: boolean;
 }
 
 /** Sends raw bytes and collects the response. */
-function raw(member: TestMember, text: string | Uint8Array): RawAnswer & { text: string } {
+function raw(member: TestMember, text: string | Uint8Array): RawResponse & { text: string } {
   const socket = connect(member.port, "127.0.0.1");
-  const answer = { text: "", socket, isClosed: false };
+  const response = { text: "", socket, isClosed: false };
   socket.on("data", (bytes: Buffer) => {
-    answer.text += bytes.toString("latin1");
+    response.text += bytes.toString("latin1");
   });
   socket.on("error", () => {});
   socket.on("close", () => {
-    answer.isClosed = true;
+    response.isClosed = true;
   });
   socket.write(text);
-  return answer;
+  return response;
 }
 
 /** A fake peer that calls `serve` for each connection once the request head has arrived. */
@@ -88,15 +88,15 @@ describe("hostile requests", () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
-    const answers = [
+    const responses = [
       raw(a, "GET /raft HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n"),
       raw(a, `POST /raft HTTP/1.1\r\n${identity}Transfer-Encoding: chunked\r\n\r\nxyz\r\n`),
       raw(a, `GET /raft/probing HTTP/1.1\r\n${"A: b\r\n".repeat(200)}\r\n`),
       raw(a, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"),
       raw(a, new Uint8Array(9_000).fill(0xee)),
     ];
-    await until("all are closed", () => answers.every(({ isClosed }) => isClosed));
-    for (const { text } of answers.slice(0, 3)) assert.match(text, /^HTTP\/1\.1 400 |^$/);
+    await until("all are closed", () => responses.every(({ isClosed }) => isClosed));
+    for (const { text } of responses.slice(0, 3)) assert.match(text, /^HTTP\/1\.1 400 |^$/);
     a.transport.send([heartbeat(a, b, 5)]);
     await until("the members still exchange messages", () => b.received.length === 1);
     await Promise.all(members.map((member) => member.stop()));
@@ -105,13 +105,13 @@ describe("hostile requests", () => {
   it("that never complete time out", async () => {
     const limits = { http: { ...defaultHttp1Limits, headTimeoutMs: 100, bodyTimeoutMs: 100 } };
     const a = await TestMember.start({ id: 1, limits });
-    const answers = [
+    const responses = [
       raw(a, ""),
       raw(a, "GET /raft/probing HTTP/1.1\r\nHost:"),
       raw(a, `POST /raft HTTP/1.1\r\n${identity}Content-Length: 100\r\n\r\nabc`),
       raw(a, `POST /raft/snapshot HTTP/1.1\r\n${identity}Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n`),
     ];
-    await until("all are closed", () => answers.every(({ isClosed }) => isClosed));
+    await until("all are closed", () => responses.every(({ isClosed }) => isClosed));
     await until("no connection is left", () => a.server.openConnections === 0);
     assert.equal(a.received.length, 0);
     await a.stop();
@@ -123,7 +123,7 @@ describe("hostile requests", () => {
     const message = encodeMessage(snapshotMessage(b, a, 7));
     const length = Buffer.alloc(8);
     length.writeBigUInt64BE(BigInt(message.length));
-    const answer = raw(
+    const response = raw(
       a,
       Buffer.concat([
         Buffer.from(`POST /raft/snapshot HTTP/1.1\r\n${identity}Transfer-Encoding: chunked\r\n\r\n`),
@@ -135,7 +135,7 @@ describe("hostile requests", () => {
       "the snapshot is being received",
       () => a.logged(/receiving database snapshot/) !== undefined,
     );
-    answer.socket.destroy();
+    response.socket.destroy();
     await until(
       "the snapshot is abandoned",
       () => a.logged(/failed to save incoming database snapshot/) !== undefined,
@@ -150,7 +150,7 @@ describe("hostile requests", () => {
     const message = encodeMessage(snapshotMessage(b, a, 7));
     const length = Buffer.alloc(8);
     length.writeBigUInt64BE(BigInt(message.length));
-    const answer = raw(
+    const response = raw(
       a,
       Buffer.concat([
         Buffer.from(
@@ -160,8 +160,8 @@ describe("hostile requests", () => {
         Buffer.from(`0\r\nX-Etclite-Snapshot-Sha256: ${"0".repeat(64)}\r\n\r\n`),
       ]),
     );
-    await until("the response arrives", () => answer.text !== "");
-    assert.match(answer.text, /^HTTP\/1\.1 500 [\s\S]*snapshot digest mismatch/);
+    await until("the response arrives", () => response.text !== "");
+    assert.match(response.text, /^HTTP\/1\.1 500 [\s\S]*snapshot digest mismatch/);
     assert.deepEqual([a.received, a.snapshots.size, a.disk.paths()], [[], 0, []]);
     await Promise.all([a.stop(), b.stop()]);
   });
@@ -170,10 +170,10 @@ describe("hostile requests", () => {
     const a = await TestMember.start({ id: 1 });
     const b = await TestMember.start({ id: 2 });
     a.transport.add(peerOf(b));
-    const answer = raw(a, `GET /raft/stream/message/2 HTTP/1.1\r\n${identity}X-Raft-To: 1\r\n\r\n`);
-    await until("the stream is open", () => answer.text.includes("200 OK"));
-    answer.socket.write("GET / HTTP/1.1\r\n\r\n");
-    await until("it is closed", () => answer.isClosed);
+    const response = raw(a, `GET /raft/stream/message/2 HTTP/1.1\r\n${identity}X-Raft-To: 1\r\n\r\n`);
+    await until("the stream is open", () => response.text.includes("200 OK"));
+    response.socket.write("GET / HTTP/1.1\r\n\r\n");
+    await until("it is closed", () => response.isClosed);
     await Promise.all([a.stop(), b.stop()]);
   });
 
@@ -280,13 +280,13 @@ describe("hostile streams", () => {
 
   it("from an unsupported older server are ignored and redialed", async () => {
     const a = await TestMember.start({ id: 1 });
-    let asked = 0;
+    let dials = 0;
     const { url, server } = await fakePeer((socket) => {
-      asked++;
+      dials++;
       socket.end("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi");
     });
     a.transport.add({ id: 2n as MemberId, peerUrls: [url] });
-    await until("the peer is redialed", () => asked > 4);
+    await until("the peer is redialed", () => dials > 4);
     assert.equal(a.transport.activePeers, 0);
     assert.equal(a.logged(/established TCP/), undefined);
     await a.stop();

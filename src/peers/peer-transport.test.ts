@@ -325,13 +325,19 @@ describe("members", () => {
 });
 
 describe("snapshots", () => {
-  const piece = (fill: number, bytes: number) => new Uint8Array(bytes).fill(fill);
+  const filled = (fill: number, bytes: number) => new Uint8Array(bytes).fill(fill);
 
   it("are delivered with their database", async () => {
     const members = await startMembers(2);
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
-    const database = [piece(1, 10), piece(2, 3_000_000), piece(3, 1), new Uint8Array(0), piece(4, 70_000)];
+    const database = [
+      filled(1, 10),
+      filled(2, 3_000_000),
+      filled(3, 1),
+      new Uint8Array(0),
+      filled(4, 70_000),
+    ];
     assert.equal(await a.sendSnapshot(snapshotMessage(a, b, 42), database), true);
     assert.deepEqual(b.received, [snapshotMessage(a, b, 42)]);
     assert.equal(Buffer.compare(b.snapshots.get(42)!, joined(database)), 0);
@@ -355,7 +361,7 @@ describe("snapshots", () => {
         seen.push(turns);
         yield undefined;
       }
-      yield piece(1, 10);
+      yield filled(1, 10);
     })();
     const message = snapshotMessage(a, b, 42);
     const sent = new Promise((resolve) =>
@@ -363,7 +369,7 @@ describe("snapshots", () => {
     );
     assert.equal(await sent, true);
     assert.deepEqual(seen, [0, 1, 2]);
-    assert.deepEqual(b.snapshots.get(42), piece(1, 10));
+    assert.deepEqual(b.snapshots.get(42), filled(1, 10));
     await stopAll(members);
   });
 
@@ -401,7 +407,7 @@ describe("snapshots", () => {
       for (let i = 0; i < 1_000; i++) {
         made += 100_000;
         ahead = Math.max(ahead, made - written);
-        yield piece(i, 100_000);
+        yield filled(i, 100_000);
       }
     }
     assert.equal(await a.sendSnapshot(snapshotMessage(a, b, 42), database()), true);
@@ -417,7 +423,7 @@ describe("snapshots", () => {
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
     function* broken() {
-      yield piece(1, 100_000);
+      yield filled(1, 100_000);
       throw new Error("the disk is gone");
     }
     assert.equal(await a.sendSnapshot(snapshotMessage(a, b, 42), broken()), false);
@@ -434,7 +440,7 @@ describe("snapshots", () => {
     const [a, b] = members as [TestMember, TestMember];
     await untilConnected(members);
     b.disk.hook = ({ kind }) => (kind === "write" ? { code: "ENOSPC" } : undefined);
-    const database = Array.from({ length: 200 }, (_, i) => piece(i, 100_000));
+    const database = Array.from({ length: 200 }, (_, i) => filled(i, 100_000));
     assert.equal(await a.sendSnapshot(snapshotMessage(a, b, 42), database), false);
     assert.ok(a.logged(/failed to send database snapshot.*ENOSPC/));
     assert.deepEqual([b.received, b.disk.paths()], [[], []]);

@@ -6,7 +6,7 @@ import { repository } from "../support/paths.ts";
 import { commitOf, proofIn, proofOf, tableOf, withTable } from "./page.ts";
 import { promises } from "./promises.ts";
 
-const promised = {
+const guarantee = {
   promise: "It holds.",
   how: "It is pulled.",
   command: "npm run suite -- pull",
@@ -17,27 +17,27 @@ const run = { commit: "1234567", date: "2026-12-23", output: "x\n12000 pulls\n" 
 
 describe("the table of guarantees", () => {
   it("writes the figures of a run and reads them back", () => {
-    const proof = proofOf(promised, run);
+    const proof = proofOf(guarantee, run);
     assert.equal(proof, "12,000 pulls; 2026-12-23, 1234567");
     assert.equal(commitOf(proof), "1234567");
-    const table = tableOf([promised], new Map([[promised, proof]]), () => true);
+    const table = tableOf([guarantee], new Map([[guarantee, proof]]), () => true);
     assert.ok(table.includes(` | ${proof} |`));
-    assert.equal(proofIn(table, promised), proof);
+    assert.equal(proofIn(table, guarantee), proof);
   });
 
   it("marks a result as outdated when the sources have changed", () => {
-    const proof = proofOf(promised, run);
-    const table = tableOf([promised], new Map([[promised, proof]]), () => false);
+    const proof = proofOf(guarantee, run);
+    const table = tableOf([guarantee], new Map([[guarantee, proof]]), () => false);
     assert.ok(table.includes(` | not shown; earlier: ${proof} |`));
-    assert.equal(proofIn(table, promised), proof);
+    assert.equal(proofIn(table, guarantee), proof);
   });
 
   it("has no result without a run, or for a different command", () => {
-    const table = tableOf([promised], new Map(), () => false);
-    assert.equal(proofIn(table, promised), "not shown");
+    const table = tableOf([guarantee], new Map(), () => false);
+    assert.equal(proofIn(table, guarantee), "not shown");
     assert.equal(commitOf("not shown"), undefined);
-    const proven = tableOf([promised], new Map([[promised, proofOf(promised, run)]]), () => true);
-    assert.equal(proofIn(proven, { ...promised, command: "npm run suite -- push" }), "not shown");
+    const proven = tableOf([guarantee], new Map([[guarantee, proofOf(guarantee, run)]]), () => true);
+    assert.equal(proofIn(proven, { ...guarantee, command: "npm run suite -- push" }), "not shown");
   });
 
   it("is in docs/reliability.md, with all guarantees", () => {

@@ -1,5 +1,5 @@
 /** Generates the table of guarantees in docs/reliability.md, and replaces tables in that page. */
-import type { Promised } from "./promises.ts";
+import type { Guarantee } from "./promises.ts";
 
 /** A successful run of a command. */
 export interface Run {
@@ -10,9 +10,9 @@ export interface Run {
 }
 
 const promisesHeading = "## Each promise, and its proof\n";
-export const notShown = "not shown";
+export const notVerified = "not shown";
 /** Prefix for a result obtained with sources that have since changed. */
-const earlier = `${notShown}; earlier: `;
+const earlier = `${notVerified}; earlier: `;
 
 /** Replaces the table below `heading`. Throws if the heading or the table is missing. */
 export function withTable(document: string, table: string, heading = promisesHeading): string {
@@ -29,20 +29,20 @@ export function withTable(document: string, table: string, heading = promisesHea
  * the sources are unchanged since that result.
  */
 export function tableOf(
-  promises: readonly Promised[],
-  proofs: ReadonlyMap<Promised, string>,
-  isOfNow: (proof: string) => boolean,
+  promises: readonly Guarantee[],
+  proofs: ReadonlyMap<Guarantee, string>,
+  isCurrent: (proof: string) => boolean,
 ): string {
-  const cellOf = (proof: string) => (proof === notShown || isOfNow(proof) ? proof : earlier + proof);
-  const rows = promises.map((promised) => {
-    const { promise, how, command } = promised;
-    return `| ${promise} | ${how} | \`${command}\` | ${cellOf(proofs.get(promised) ?? notShown)} |\n`;
+  const cellOf = (proof: string) => (proof === notVerified || isCurrent(proof) ? proof : earlier + proof);
+  const rows = promises.map((guarantee) => {
+    const { promise, how, command } = guarantee;
+    return `| ${promise} | ${how} | \`${command}\` | ${cellOf(proofs.get(guarantee) ?? notVerified)} |\n`;
   });
   return `| promise | how it is tested | command | last run |\n| --- | --- | --- | --- |\n${rows.join("")}`;
 }
 
 /** Formats a run's figures, date and commit. Throws if the command no longer prints the figures. */
-export function proofOf({ command, pattern, words }: Promised, { commit, date, output }: Run): string {
+export function proofOf({ command, pattern, words }: Guarantee, { commit, date, output }: Run): string {
   const found = pattern.exec(output);
   if (!found) throw new Error(`${command} no longer prints ${pattern}`);
   const figures = words.replaceAll(/\$(\d)/g, (_, group) =>
@@ -54,9 +54,9 @@ export function proofOf({ command, pattern, words }: Promised, { commit, date, o
 /**
  * Reads the recorded result of a guarantee and command from the page, which is the only record of past runs.
  */
-export function proofIn(document: string, { promise, command }: Promised): string {
+export function proofIn(document: string, { promise, command }: Guarantee): string {
   const rows = document.split("\n").filter((line) => line.startsWith(`| ${promise} |`));
-  const [, proof = notShown] = rows.join("").split(` | \`${command}\` | `);
+  const [, proof = notVerified] = rows.join("").split(` | \`${command}\` | `);
   return proof.replace(/ \|$/, "").replace(earlier, "");
 }
 

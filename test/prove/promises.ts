@@ -1,6 +1,6 @@
 /** A guarantee in docs/reliability.md and the command that tests it. */
 
-export interface Promised {
+export interface Guarantee {
   readonly promise: string;
   /** How it is tested. */
   readonly how: string;
@@ -13,7 +13,7 @@ export interface Promised {
 
 const tests = { pattern: /^ *(\d+) pass$/m, words: "$1 tests" } as const;
 
-export const promises: readonly Promised[] = [
+export const promises: readonly Guarantee[] = [
   {
     promise: "What was acknowledged is there after a crash.",
     how: "The server is killed at random instants while 48 clients write.",

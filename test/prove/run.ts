@@ -38,14 +38,16 @@ if (haveChanges(withoutTests)) {
 
 const page = join(repository, "docs", "reliability.md");
 const commit = lastCommit();
-const proofs = new Map(promises.map((promised) => [promised, proofIn(readFileSync(page, "utf8"), promised)]));
-const isOfNow = (proof: string): boolean => {
+const proofs = new Map(
+  promises.map((guarantee) => [guarantee, proofIn(readFileSync(page, "utf8"), guarantee)]),
+);
+const isCurrent = (proof: string): boolean => {
   const tested = commitOf(proof);
   return tested !== undefined && unchangedSince(tested, withoutTests);
 };
 
 const writePage = (): void =>
-  writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(promises, proofs, isOfNow)));
+  writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(promises, proofs, isCurrent)));
 
 async function prove(command: string): Promise<boolean> {
   console.log(`== ${command}`);
@@ -57,17 +59,17 @@ async function prove(command: string): Promise<boolean> {
     echo: true,
   });
   // A run with skipped parts verifies nothing.
-  const isShown = status === 0 && !/^\d+ skipped$/m.test(stdout);
+  const isVerified = status === 0 && !/^\d+ skipped$/m.test(stdout);
   const run = { commit, date: new Date().toISOString().slice(0, 10), output: stdout + stderr };
-  for (const promised of promises.filter((other) => other.command === command)) {
-    if (isShown) proofs.set(promised, proofOf(promised, run));
-    else proofs.delete(promised);
+  for (const guarantee of promises.filter((other) => other.command === command)) {
+    if (isVerified) proofs.set(guarantee, proofOf(guarantee, run));
+    else proofs.delete(guarantee);
   }
   writePage();
-  return isShown;
+  return isVerified;
 }
 
-const due = promises.filter((promised) => values.again || !isOfNow(proofs.get(promised)!));
+const due = promises.filter((guarantee) => values.again || !isCurrent(proofs.get(guarantee)!));
 const commands = [...new Set(due.map(({ command }) => command))].filter(
   (command) => !values.page && command.includes(values.only),
 );

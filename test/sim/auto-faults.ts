@@ -72,7 +72,7 @@ export class AutoFaults {
   }
 
   /** Voters that have their data. */
-  get #whole(): readonly SimMember[] {
+  get #healthyVoters(): readonly SimMember[] {
     const voters =
       this.#cluster.leader?.server?.cluster.members().filter(({ isLearner }) => !isLearner) ?? [];
     return this.#members.filter(
@@ -82,7 +82,7 @@ export class AutoFaults {
 
   /** Whether no member is being replaced or added, so that the cluster can lose one. */
   get #canSpareOne(): boolean {
-    return this.#whole.length === this.#members.length;
+    return this.#healthyVoters.length === this.#members.length;
   }
 
   /** Returns false if the fault cannot be injected now. */
@@ -91,7 +91,7 @@ export class AutoFaults {
       case "lost disk":
         return this.#loseDisk();
       case "disk set back":
-        return this.#setBack();
+        return this.#rollBack();
       case "disks not mounted":
         return this.#unmount();
       case "other addresses":
@@ -106,7 +106,7 @@ export class AutoFaults {
   }
 
   #loseDisk(): boolean {
-    const whole = this.#whole;
+    const whole = this.#healthyVoters;
     if (this.#isMissed || whole.length - 1 <= this.#members.length / 2) return false;
     const victim = this.#random.pick(whole);
     victim.crash("power");
@@ -120,7 +120,7 @@ export class AutoFaults {
    * leader can detect this, so it stays reachable until the victim has polled it, and may be partitioned
    * afterwards.
    */
-  #setBack(): boolean {
+  #rollBack(): boolean {
     const { leader, network, events } = this.#cluster;
     const victim = this.#random.pick(this.#members);
     if (!this.#canSpareOne || leader === undefined || victim === leader || !victim.isUp) return false;
@@ -136,7 +136,7 @@ export class AutoFaults {
       // Another member may have been replaced meanwhile.
       if (!this.#faults.isStopped && leader === this.#cluster.leader && this.#canSpareOne) {
         victim.crash("kill");
-        victim.setBack();
+        victim.rollBack();
         victim.start();
         if (this.#random.chance(0.7)) this.#cutOffWhenUp(leader, victim);
       }

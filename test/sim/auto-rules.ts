@@ -7,14 +7,14 @@ import type { EtcdServer } from "../../src/server/etcd-server.ts";
 import { type BootstrapStatus, statusHeader, tokenDigest } from "../../src/server/members/auto/protocol.ts";
 import type { Peers } from "../../src/server/peers.ts";
 import { foreignCluster, type StartSimulation, simultaneousStarts, unmountedDisks } from "./auto-starts.ts";
-import type { PlantedBug } from "./planted-bug.ts";
-import type { AutoParts } from "./world/sim-auto-host.ts";
+import type { InjectedBug } from "./injected-bug.ts";
+import type { AutoInputs } from "./world/sim-auto-host.ts";
 
 /** Accesses the server's private dependencies. */
 const partsOf = (server: EtcdServer): { readonly peers: Peers } =>
   (server as unknown as { parts: { peers: Peers } }).parts;
 
-export const rulesTakenOut: readonly PlantedBug[] = [
+export const disabledRules: readonly InjectedBug[] = [
   {
     name: "members are replaced while another one does not vote yet",
     size: 5,
@@ -33,7 +33,7 @@ export const rulesTakenOut: readonly PlantedBug[] = [
     faults: [],
     autoFaults: ["disk set back"],
     found: /safety|linearizable|revision|durable/,
-    bendAuto: (parts) => ({ ...parts, bendStart: (start) => ({ ...start, validate: async () => {} }) }),
+    patchAuto: (parts) => ({ ...parts, patchStart: (start) => ({ ...start, validate: async () => {} }) }),
   },
   {
     name: "an active member is replaced",
@@ -50,7 +50,7 @@ export const rulesTakenOut: readonly PlantedBug[] = [
     faults: [],
     autoFaults: ["other addresses"],
     found: /timed out waiting/,
-    bendAuto: (parts) => ({ ...parts, flags: { ...parts.flags, urlsByName: new Map() } }),
+    patchAuto: (parts) => ({ ...parts, flags: { ...parts.flags, urlsByName: new Map() } }),
   },
 ];
 
@@ -59,14 +59,14 @@ export interface StartRule {
   readonly name: string;
   readonly simulate: StartSimulation;
   readonly found: RegExp;
-  readonly bendAuto: (parts: AutoParts) => AutoParts;
+  readonly patchAuto: (parts: AutoInputs) => AutoInputs;
 }
 
 /** Rewrites each status before the member sees it. `expected` is the name that its flags give the address. */
-function bendStatus(
-  parts: AutoParts,
+function patchStatus(
+  parts: AutoInputs,
   bend: (status: BootstrapStatus, expected: string) => BootstrapStatus,
-): AutoParts {
+): AutoInputs {
   const { client, flags } = parts;
   const status: typeof client.status = async (urls, ...rest) => {
     const [expected = ""] = [...flags.urlsByName].find(([, known]) => known.join() === urls.join()) ?? [];
@@ -75,12 +75,12 @@ function bendStatus(
   return { ...parts, client: { ...client, status } };
 }
 
-export const startRulesTakenOut: readonly StartRule[] = [
+export const disabledStartRules: readonly StartRule[] = [
   {
     name: "a cluster is bootstrapped although not every member has reported an empty data directory",
     simulate: unmountedDisks,
     found: /a second cluster/,
-    bendAuto: (parts) => ({
+    patchAuto: (parts) => ({
       ...parts,
       callers: () => [],
       client: {
@@ -108,9 +108,9 @@ export const startRulesTakenOut: readonly StartRule[] = [
     name: "the cluster token is not compared",
     simulate: foreignCluster,
     found: /different token was added/,
-    bendAuto: (parts) => {
+    patchAuto: (parts) => {
       const digest = tokenDigest("status", parts.flags.token);
-      const { client } = bendStatus(parts, (status) => ({ ...status, tokenDigest: digest }));
+      const { client } = patchStatus(parts, (status) => ({ ...status, tokenDigest: digest }));
       const join: typeof client.join = (urls, request, timeoutMs) =>
         client.join(urls, { ...request, tokenDigest: tokenDigest("join", "sim") }, timeoutMs);
       return { ...parts, client: { ...client, join } };
@@ -120,14 +120,14 @@ export const startRulesTakenOut: readonly StartRule[] = [
     name: "the responder's name is not compared",
     simulate: foreignCluster,
     found: /different name was added/,
-    bendAuto: (parts) => bendStatus(parts, (status, name) => ({ ...status, name })),
+    patchAuto: (parts) => patchStatus(parts, (status, name) => ({ ...status, name })),
   },
   {
     name: "the names of the cluster's members are not compared",
     simulate: foreignCluster,
     found: /different members was added/,
-    bendAuto: (parts) =>
-      bendStatus(parts, (status) =>
+    patchAuto: (parts) =>
+      patchStatus(parts, (status) =>
         status.kind === "joined"
           ? { ...status, members: status.members.filter(({ name }) => parts.flags.urlsByName.has(name)) }
           : status,
@@ -137,9 +137,9 @@ export const startRulesTakenOut: readonly StartRule[] = [
     name: "a single member starts although a peer does not respond",
     simulate: simultaneousStarts,
     found: /split brain/,
-    bendAuto: (parts) => ({
+    patchAuto: (parts) => ({
       ...parts,
-      bendStart: (start) => ({
+      patchStart: (start) => ({
         ...start,
         validate: (local, client) => start.validate({ ...local, hasRemovedMembers: true }, client),
       }),
@@ -149,7 +149,7 @@ export const startRulesTakenOut: readonly StartRule[] = [
     name: "members that start together ignore each other's claims",
     simulate: simultaneousStarts,
     found: /split brain/,
-    bendAuto: (parts) =>
-      bendStatus(parts, (status) => (status.kind === "unjoined" ? { ...status, claim: undefined } : status)),
+    patchAuto: (parts) =>
+      patchStatus(parts, (status) => (status.kind === "unjoined" ? { ...status, claim: undefined } : status)),
   },
 ];

@@ -5,13 +5,13 @@
 import { Prng } from "../../src/lib/prng.ts";
 import { Violation } from "./check/violation.ts";
 import { ClusterClient } from "./scenarios/cluster-client.ts";
-import type { AutoParts } from "./world/sim-auto-host.ts";
+import type { AutoInputs } from "./world/sim-auto-host.ts";
 import { SimCluster, urlOf } from "./world/sim-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";
 
 export interface StartOptions {
   readonly seed: number;
-  readonly bendAuto?: (parts: AutoParts) => AutoParts;
+  readonly patchAuto?: (parts: AutoInputs) => AutoInputs;
   readonly log?: (line: string) => void;
 }
 
@@ -154,7 +154,7 @@ async function disturb(
 }
 
 async function simulate(
-  { seed, bendAuto = (parts) => parts, log }: StartOptions,
+  { seed, patchAuto = (parts) => parts, log }: StartOptions,
   size: number,
   run: (cluster: SimCluster, random: Prng) => Promise<void>,
 ): Promise<void> {
@@ -164,7 +164,7 @@ async function simulate(
     size,
     isAuto: true,
     settings,
-    hooks: { bendAuto },
+    hooks: { patchAuto },
     ...(log && { log }),
   });
   try {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { bugs } from "./bugs.ts";
 import { planOf } from "./faults.ts";
-import type { PlantedBug } from "./planted-bug.ts";
+import type { InjectedBug } from "./injected-bug.ts";
 import { Simulation } from "./simulation.ts";
 
 /** Generous, for busy hosts. */
@@ -20,7 +20,7 @@ describe("the simulation detects", () => {
   }
 });
 
-async function firstFailure(bug: PlantedBug): Promise<string> {
+async function firstFailure(bug: InjectedBug): Promise<string> {
   const { firstSeed = 1 } = bug;
   for (let seed = firstSeed; seed < firstSeed + seedsMax; seed++) {
     try {

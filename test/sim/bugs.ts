@@ -12,7 +12,7 @@ import { everyOp } from "../../src/requests/kv/txn.ts";
 import { leaseRevoke } from "../../src/requests/lease/lease-revoke.ts";
 import type { EtcdServer } from "../../src/server/etcd-server.ts";
 import type { SingleRequestHandler } from "../../src/transport/grpc.ts";
-import type { PlantedBug } from "./planted-bug.ts";
+import type { InjectedBug } from "./injected-bug.ts";
 
 /** Grants its vote to every candidate, even several times in one term. */
 class VotesTwice extends RawNode {
@@ -74,7 +74,7 @@ class BelievesItsLog extends RawNode {
 }
 
 /** Acknowledges WAL writes before they are durable. */
-const answersBeforeSync: PlantedBug = {
+const acksBeforeSync: InjectedBug = {
   name: "answer before sync",
   found: /safety|durable|linearizable|corrupted or lost|liveness/,
   firstSeed: 23,
@@ -95,7 +95,7 @@ const answersBeforeSync: PlantedBug = {
 };
 
 /** Expires leases five seconds early. */
-const endsLeasesEarly: PlantedBug = {
+const endsLeasesEarly: InjectedBug = {
   name: "lease early",
   found: /leases never end early/,
   faults: [],
@@ -107,7 +107,7 @@ const endsLeasesEarly: PlantedBug = {
 };
 
 /** A new leader neither extends leases nor accounts for earlier renewals. */
-const forgetsRenewals: PlantedBug = {
+const forgetsRenewals: InjectedBug = {
   name: "new leader forgets renewals",
   found: /leases never end early/,
   faults: ["transfer", "kill"],
@@ -118,7 +118,7 @@ const forgetsRenewals: PlantedBug = {
 };
 
 /** Omits every 40th revision from watch events. */
-const skipsEvents: PlantedBug = {
+const skipsEvents: InjectedBug = {
   name: "watch gap",
   found: /watches are/,
   faults: [],
@@ -133,7 +133,7 @@ const skipsEvents: PlantedBug = {
 };
 
 /** Watchers are not notified when a snapshot replaces the store. */
-const keepsWatchingOldStore: PlantedBug = {
+const keepsWatchingOldStore: InjectedBug = {
   name: "watchers of a replaced store",
   found: /watcher \d+ to get everything|watches are/,
   firstSeed: 201,
@@ -144,7 +144,7 @@ const keepsWatchingOldStore: PlantedBug = {
 };
 
 /** Followers propose lease revocations themselves, based on their own clocks. */
-const followersEndLeases: PlantedBug = {
+const followersEndLeases: InjectedBug = {
   name: "stale leader ends leases",
   found: /leases never end early/,
   faults: ["transfer", "freeze"],
@@ -163,7 +163,7 @@ const followersEndLeases: PlantedBug = {
 };
 
 /** Evaluates a transaction without reads or writes on local data, without a read index. */
-const comparesLocally: PlantedBug = {
+const comparesLocally: InjectedBug = {
   name: "stale compares",
   found: /linearizable.*compare at depth/,
   faults: ["partition", "isolate leader"],
@@ -200,7 +200,7 @@ class AppliesBeforeCommit extends RawNode {
   }
 }
 
-export const bugs: readonly PlantedBug[] = [
+export const bugs: readonly InjectedBug[] = [
   {
     name: "vote twice",
     found: /election safety|state machine safety/,
@@ -208,7 +208,7 @@ export const bugs: readonly PlantedBug[] = [
     faults: ["partition", "kill", "one way"],
     nodeClass: VotesTwice,
   },
-  answersBeforeSync,
+  acksBeforeSync,
   {
     name: "skip read index",
     found: /linearizable|leases:/,

@@ -1,7 +1,7 @@
 /** Fault injection. Each seed has its own mix of fault kinds and rates. */
 import type { Prng } from "../../src/lib/prng.ts";
 import type { ClientNetwork } from "./clients/client-network.ts";
-import { kindNetwork } from "./world/network.ts";
+import { healthyNetwork } from "./world/network.ts";
 import type { SimCluster } from "./world/sim-cluster.ts";
 import type { SimMember } from "./world/sim-member.ts";
 
@@ -91,11 +91,11 @@ export class Faults {
     this.#stopped = true;
     const { network, members } = this.#cluster;
     network.heal();
-    network.settings = kindNetwork;
+    network.settings = healthyNetwork;
     this.#clients.settings = { lost: 0, minMs: 0.2, maxMs: 1 };
     for (const member of members) {
       member.clock?.thaw();
-      Object.assign(member.diskSpeed, kindDisk);
+      Object.assign(member.diskSpeed, healthyDisk);
       member.failNextWrite = undefined;
       member.start();
     }
@@ -123,7 +123,7 @@ export class Faults {
       case "isolate leader":
         return this.#isolate(this.#cluster.leader);
       case "heal":
-        if (network.isWhole) return false;
+        if (network.isFullyConnected) return false;
         network.heal();
         return true;
       case "kill":
@@ -144,13 +144,13 @@ export class Faults {
         network.settings = bad
           ? {
               lost: random.float() * 0.1,
-              doubled: random.float() * 0.1,
+              duplicated: random.float() * 0.1,
               late: random.float() * 0.1,
               lateMs: 200 + random.below(4_000),
               minMs: 0.2,
               maxMs: 2 + random.below(60),
             }
-          : kindNetwork;
+          : healthyNetwork;
         this.#clients.settings = {
           lost: bad ? random.float() * 0.05 : 0,
           minMs: 0.2,
@@ -258,7 +258,7 @@ export class Faults {
     const slow = this.#random.chance(0.7);
     const speed = slow
       ? { minMs: 0.5, maxMs: 1 + this.#random.below(40), slow: 0.05, slowMs: this.#random.below(3_000) }
-      : kindDisk;
+      : healthyDisk;
     Object.assign(this.#random.pick(running).diskSpeed, speed);
     return true;
   }
@@ -272,4 +272,4 @@ export class Faults {
   }
 }
 
-const kindDisk = { minMs: 0.1, maxMs: 1, slow: 0, slowMs: 0 };
+const healthyDisk = { minMs: 0.1, maxMs: 1, slow: 0, slowMs: 0 };

@@ -12,9 +12,9 @@ import { WalIoError } from "../../src/wal/wal.ts";
 import { History } from "../support/linearizability/history.ts";
 import { checkLinearizable } from "../support/linearizability/linearizability.ts";
 import { type AutoFaultKind, AutoFaults } from "./auto-faults.ts";
-import { AnswersCheck } from "./check/answers-check.ts";
 import { LeaseCheck } from "./check/lease-check.ts";
 import { MembersCheck } from "./check/members-check.ts";
+import { ResponseCheck } from "./check/response-check.ts";
 import { Truth } from "./check/truth.ts";
 import { Violation } from "./check/violation.ts";
 import { WatchCheck } from "./check/watch-check.ts";
@@ -27,7 +27,7 @@ import { KeyPool, RegisterClient } from "./clients/register-client.ts";
 import { WatchClient } from "./clients/watch-client.ts";
 import type { Workload, WorkloadCounts } from "./clients/workload.ts";
 import { type FaultKind, type FaultPlan, Faults, planFaults } from "./faults.ts";
-import type { PlantedBug } from "./planted-bug.ts";
+import type { InjectedBug } from "./injected-bug.ts";
 import { SimCluster } from "./world/sim-cluster.ts";
 import { makeWatchedNode } from "./world/sim-node.ts";
 
@@ -43,7 +43,7 @@ export interface SimulationOptions {
   readonly calmMsMax?: number;
   readonly plan?: FaultPlan;
   readonly settings?: Partial<EtcdServerSettings>;
-  readonly bug?: PlantedBug;
+  readonly bug?: InjectedBug;
   /** Receives the members' log lines, prefixed with the time. By default they are discarded. */
   readonly log?: (line: string) => void;
 }
@@ -119,7 +119,7 @@ export class Simulation {
           }),
         wrapWal: (wal, member) => bug?.wrapWal?.(wal, member) ?? wal,
         onStore: (store) => bug?.onStore?.(store),
-        bendAuto: (parts) => bug?.bendAuto?.(parts) ?? parts,
+        patchAuto: (parts) => bug?.patchAuto?.(parts) ?? parts,
         onServer: (server, member) => bug?.onServer?.(server, member),
         onRemoved: (member) => {
           if (!options.isAuto || member.staysDown) return;
@@ -163,7 +163,7 @@ export class Simulation {
       random: new Prng(seed, 5),
       truth: this.#truth,
       history: this.#history,
-      answers: new AnswersCheck(this.#truth),
+      responseCheck: new ResponseCheck(this.#truth),
       leases: this.#leases,
       fail: (error) => this.#fail(error),
       isOver: () => this.#isOver,
@@ -192,9 +192,9 @@ export class Simulation {
       this.#startClients();
       this.#faults.start();
       this.#autoFaults?.start();
-      this.#lookOften();
+      this.#scheduleChecks();
       await this.#runUntil(faultyMs);
-      await this.#calm();
+      await this.#recover();
       this.#checkHistories();
     } catch (error) {
       const what = error instanceof Error ? error.message : String(error);
@@ -249,14 +249,14 @@ export class Simulation {
     }
   }
 
-  #lookOften(): void {
+  #scheduleChecks(): void {
     this.#cluster.events.after(300, () => {
       if (this.#isOver) return;
       this.#check(() => this.#members.compare(this.#cluster.members));
-      this.#check(() => this.#leases.look());
+      this.#check(() => this.#leases.checkNewEntries());
       const alarm = this.#cluster.running.map(({ auto }) => auto.monitor?.splitBrain).find(Boolean);
       if (alarm !== undefined) this.#fail(new Violation("no split brain", alarm));
-      this.#lookOften();
+      this.#scheduleChecks();
     });
   }
 
@@ -284,10 +284,10 @@ export class Simulation {
   /**
    * The recovery phase: all members must converge, all watchers must catch up, and all keys must be readable.
    */
-  async #calm(): Promise<void> {
+  async #recover(): Promise<void> {
     const { events } = this.#cluster;
     this.#faults.stop();
-    this.#operator?.beCalm();
+    this.#operator?.stopChanges();
     const calmMs = events.nowMs;
     this.#calmMs = calmMs;
     const reader = new RegisterClient(this.#workload, new KeyPool(1), 999);
@@ -303,8 +303,8 @@ export class Simulation {
     // Renewals stop, so all leases must expire.
     this.#isOver = true;
     while (this.#truth.leases.size > 0) await this.#waited(calmMs, "all leases to end");
-    this.#leases.look();
-    while (!this.#hasComeToRest()) await this.#waited(calmMs, this.#whyNotAtRest());
+    this.#leases.checkNewEntries();
+    while (!this.#isQuiescent()) await this.#waited(calmMs, this.#pendingCondition());
     for (const member of this.#cluster.running) this.#members.compareWithTruth(member);
     this.#members.compare(this.#cluster.members);
   }
@@ -316,11 +316,11 @@ export class Simulation {
     await this.#runUntil(events.nowMs + 200);
   }
 
-  #hasComeToRest(): boolean {
-    return this.#whyNotAtRest() === "";
+  #isQuiescent(): boolean {
+    return this.#pendingCondition() === "";
   }
 
-  #whyNotAtRest(): string {
+  #pendingCondition(): string {
     const { members } = this.#cluster;
     for (const { name, peerUrl, server, id, isGone } of members) {
       // A member that never joined may have been removed before it started.

@@ -124,8 +124,8 @@ describe("msgappv2 frames", () => {
       const cuts = bytesOf(bytes).filter(() => random.chance(0.002));
       assert.deepEqual(decode(new AppendDecoder(two, one, limits), bytes, cuts), messages, `seed ${seed}`);
       if (seed <= 2) {
-        const octets = decode(new AppendDecoder(two, one, limits), bytes, bytesOf(bytes));
-        assert.deepEqual(octets, messages, `seed ${seed}, byte by byte`);
+        const byByte = decode(new AppendDecoder(two, one, limits), bytes, bytesOf(bytes));
+        assert.deepEqual(byByte, messages, `seed ${seed}, byte by byte`);
       }
     }
   });
@@ -146,7 +146,7 @@ describe("msgappv2 frames", () => {
     return bytes;
   };
   const joined = (...parts: Uint8Array[]) => Uint8Array.from(parts.flatMap((part) => [...part]));
-  const begun = () => encode(new AppendEncoder(), [append(7, 7, 10, [], 10)]);
+  const opening = () => encode(new AppendEncoder(), [append(7, 7, 10, [], 10)]);
   const framedEntry = (it: Entry) => {
     const bytes = new Uint8Array(8 + entrySize(it));
     writeEntry(bytes, writeUint64(bytes, 0, entrySize(it)), it);
@@ -161,29 +161,29 @@ describe("msgappv2 frames", () => {
       () => encode(new AppendEncoder(), [append(0, 0, 10, [], 0)]),
       /without a term/,
     ],
-    ["too many entries", () => joined(begun(), frame(1, 10_001)), /too many entries/],
+    ["too many entries", () => joined(opening(), frame(1, 10_001)), /too many entries/],
     [
       "an entry count above the safe integer range",
-      () => joined(begun(), frame(1), new Uint8Array(8).fill(255)),
+      () => joined(opening(), frame(1), new Uint8Array(8).fill(255)),
       /too many/,
     ],
-    ["an oversized entry", () => joined(begun(), frame(1, 1, 1024 * 1024 + 1)), /limit exceeded/],
+    ["an oversized entry", () => joined(opening(), frame(1, 1, 1024 * 1024 + 1)), /limit exceeded/],
     ["an oversized message", () => frame(2, 1024 * 1024 + 1), /limit exceeded/],
-    ["a malformed entry", () => joined(begun(), frame(1, 1, 2), new Uint8Array([0xff, 0xff])), /parse/],
+    ["a malformed entry", () => joined(opening(), frame(1, 1, 2), new Uint8Array([0xff, 0xff])), /parse/],
     [
       "a non-consecutive entry",
-      () => joined(begun(), frame(1, 1), framedEntry(entry(12, 7)), new Uint8Array(8)),
+      () => joined(opening(), frame(1, 1), framedEntry(entry(12, 7)), new Uint8Array(8)),
       /expected 11/,
     ],
     [
       "an entry of a later term",
-      () => joined(begun(), frame(1, 1), framedEntry(entry(11, 8)), new Uint8Array(8)),
+      () => joined(opening(), frame(1, 1), framedEntry(entry(11, 8)), new Uint8Array(8)),
       /invalid term/,
     ],
-    ["an empty entry", () => joined(begun(), frame(1, 1, 0, 0)), /expected 11/],
+    ["an empty entry", () => joined(opening(), frame(1, 1, 0, 0)), /expected 11/],
     [
       "a commit index above the safe integer range",
-      () => joined(begun(), frame(1, 0), new Uint8Array(8).fill(255)),
+      () => joined(opening(), frame(1, 0), new Uint8Array(8).fill(255)),
       /commit/,
     ],
     [
@@ -209,7 +209,7 @@ describe("msgappv2 frames", () => {
   }
 
   it("apply the size limit to the sum of a message's entries", () => {
-    const parts = [begun(), frame(1, 5)];
+    const parts = [opening(), frame(1, 5)];
     for (let i = 0; i < 5; i++) parts.push(framedEntry(entry(11 + i, 7, new Uint8Array(300_000))));
     assert.throws(() => decode(decoderOf(), joined(...parts)), /limit exceeded/);
   });

@@ -10,7 +10,14 @@ import type { LeaseId, MemberId } from "../../lib/ids.ts";
 import { type Message, MessageType, makeMessage } from "../../lib/raft-message.ts";
 import type { Member } from "../../membership/member.ts";
 import { fetchLeaseTimes, promote, renewLeases } from "../requests/leader.ts";
-import { askOptions, heartbeat, peerOf, snapshotMessage, TestMember, until } from "../testing/test-member.ts";
+import {
+  heartbeat,
+  peerOf,
+  requestOptions,
+  snapshotMessage,
+  TestMember,
+  until,
+} from "../testing/test-member.ts";
 
 const identity = {
   "X-Server-From": "2",
@@ -81,33 +88,33 @@ describe("the peer port", () => {
     await other.stop();
   });
 
-  interface Wanted {
+  interface RequestSpec {
     readonly method?: string;
     readonly headers?: Record<string, string>;
     readonly body?: Uint8Array | string;
   }
 
-  async function ask(path: string, { method = "GET", headers = identity, body }: Wanted = {}) {
+  async function request(path: string, { method = "GET", headers = identity, body }: RequestSpec = {}) {
     const withBody = body === undefined ? {} : { body };
     const response = await fetch(`${member.url}${path}`, { method, headers, ...withBody } as RequestInit);
     return { status: response.status, text: await response.text(), headers: response.headers };
   }
 
   const post = (message: Message, headers: Record<string, string> = identity) =>
-    ask("/raft", { method: "POST", headers, body: encodeMessage(message) });
+    request("/raft", { method: "POST", headers, body: encodeMessage(message) });
 
   it("accepts a Raft message", async () => {
-    const answer = await post(heartbeat(other, member, 3));
-    assert.equal(answer.status, 204);
-    assert.equal(answer.headers.get("x-etcd-cluster-id"), "c1");
+    const response = await post(heartbeat(other, member, 3));
+    assert.equal(response.status, 204);
+    assert.equal(response.headers.get("x-etcd-cluster-id"), "c1");
     assert.deepEqual(member.received.at(-1), heartbeat(other, member, 3));
   });
 
   it("rejects malformed and oversized messages", async () => {
     const body = new Uint8Array([0xff, 0xff, 0xff]);
-    const answer = await ask("/raft", { method: "POST", body });
-    assert.deepEqual([answer.status, answer.text], [400, "error unmarshalling raft message\n"]);
-    const large = await ask("/raft", { method: "POST", body: new Uint8Array(100_001) });
+    const response = await request("/raft", { method: "POST", body });
+    assert.deepEqual([response.status, response.text], [400, "error unmarshalling raft message\n"]);
+    const large = await request("/raft", { method: "POST", body: new Uint8Array(100_001) });
     assert.deepEqual([large.status, large.text], [400, "error reading raft message\n"]);
     const snapshot = await post(snapshotMessage(other, member, 3));
     assert.equal(snapshot.status, 400);
@@ -121,20 +128,20 @@ describe("the peer port", () => {
       ["/members", "POST", "GET"],
       ["/version", "DELETE", "GET"],
     ] as const) {
-      const answer = await ask(path, { method });
-      assert.equal(answer.status, 405, path);
-      assert.equal(answer.text, "Method Not Allowed\n");
-      assert.equal(answer.headers.get("allow"), allowed);
+      const response = await request(path, { method });
+      assert.equal(response.status, 405, path);
+      assert.equal(response.text, "Method Not Allowed\n");
+      assert.equal(response.headers.get("allow"), allowed);
     }
-    assert.equal((await ask("/leases")).status, 405);
+    assert.equal((await request("/leases")).status, 405);
   });
 
   it("rejects requests from another cluster", async () => {
     for (const path of ["/raft", "/raft/snapshot", "/raft/stream/message/2"]) {
       const method = path.includes("stream") ? "GET" : "POST";
-      const answer = await ask(path, { method, headers: { ...identity, "X-Etcd-Cluster-ID": "c2" } });
-      assert.deepEqual([answer.status, answer.text], [412, "cluster ID mismatch\n"], path);
-      assert.equal(answer.headers.get("x-etcd-cluster-id"), "c1");
+      const response = await request(path, { method, headers: { ...identity, "X-Etcd-Cluster-ID": "c2" } });
+      assert.deepEqual([response.status, response.text], [412, "cluster ID mismatch\n"], path);
+      assert.equal(response.headers.get("x-etcd-cluster-id"), "c1");
     }
     assert.ok(member.logged(/request cluster ID mismatch/));
   });
@@ -147,15 +154,15 @@ describe("the peer port", () => {
   ] as const;
   for (const [name, header] of versions) {
     it(`rejects a version that is ${name}`, async () => {
-      const answer = await post(heartbeat(other, member), { ...identity, ...header });
-      assert.deepEqual([answer.status, answer.text], [412, "incompatible version\n"]);
+      const response = await post(heartbeat(other, member), { ...identity, ...header });
+      assert.deepEqual([response.status, response.text], [412, "incompatible version\n"]);
     });
   }
 
   it("accepts compatible versions", async () => {
     for (const version of ["3.0.0", "3.6.11", "3.8.0-alpha.0", "4.0.0"]) {
-      const answer = await post(heartbeat(other, member), { ...identity, "X-Server-Version": version });
-      assert.equal(answer.status, 204, version);
+      const response = await post(heartbeat(other, member), { ...identity, "X-Server-Version": version });
+      assert.equal(response.status, 204, version);
     }
   });
 
@@ -166,7 +173,7 @@ describe("the peer port", () => {
       [gone.status, gone.text],
       [403, '{"message":"cannot process message from removed member"}'],
     );
-    const stream = await ask("/raft/stream/message/9", { headers: { ...identity, "X-Raft-To": "1" } });
+    const stream = await request("/raft/stream/message/9", { headers: { ...identity, "X-Raft-To": "1" } });
     assert.deepEqual([stream.status, stream.text], [410, "removed member\n"]);
     const mismatch = await post({ ...heartbeat(other, member), to: 3n as MemberId });
     assert.deepEqual(
@@ -184,30 +191,30 @@ describe("the peer port", () => {
       ["/raft/stream/msgapp/2", "", 412, "to field mismatch\n"],
     ] as const;
     for (const [path, to, status, text] of cases) {
-      const answer = await ask(path, { headers: { ...identity, "X-Raft-To": to } });
-      assert.deepEqual([answer.status, answer.text], [status, text], path);
-      assert.equal(answer.headers.get("x-server-version"), "3.7.5");
+      const response = await request(path, { headers: { ...identity, "X-Raft-To": to } });
+      assert.deepEqual([response.status, response.text], [status, text], path);
+      assert.equal(response.headers.get("x-server-version"), "3.7.5");
     }
   });
 
   it("responds to probes", async () => {
     const before = Date.now();
-    const answer = await ask("/raft/probing", { headers: {} });
-    const health = JSON.parse(answer.text) as { OK: boolean; Now: string };
+    const response = await request("/raft/probing", { headers: {} });
+    const health = JSON.parse(response.text) as { OK: boolean; Now: string };
     assert.equal(health.OK, true);
     const now = Date.parse(health.Now);
     assert.ok(now > before - 10_000 && now < Date.now() + 10_000);
   });
 
   it("lists members and versions", async () => {
-    const members = await ask("/members", { headers: {} });
+    const members = await request("/members", { headers: {} });
     assert.equal(members.headers.get("x-etcd-cluster-id"), "c1");
     assert.equal(
       members.text,
       '[{"id":1,"peerURLs":["http://a:1"],"name":"one","clientURLs":["http://a:2"]},' +
         '{"id":18446744073709551601,"peerURLs":["http://b:1"],"isLearner":true}]\n',
     );
-    const version = await ask("/version", { headers: {} });
+    const version = await request("/version", { headers: {} });
     assert.equal(version.text, '{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}');
   });
 
@@ -232,24 +239,25 @@ describe("the peer port", () => {
       [behind.status, text(behind)],
       [408, "waiting for node to catch up its applied index has timed out\n"],
     );
-    const large = await ask("/leases", { method: "POST", body: new Uint8Array(70_000) });
+    const large = await request("/leases", { method: "POST", body: new Uint8Array(70_000) });
     assert.equal(large.status, 413);
-    const malformed = await ask("/leases", { method: "POST", body: new Uint8Array([0xff]) });
+    const malformed = await request("/leases", { method: "POST", body: new Uint8Array([0xff]) });
     assert.deepEqual([malformed.status, malformed.text], [400, "error unmarshalling request\n"]);
   });
 
   const leader = (): Member => ({ ...members[0]!, peerUrls: [member.url] });
 
   it("serves etclite's lease requests", async () => {
-    const renew = (...ids: bigint[]) => renewLeases(leader(), ids as LeaseId[], askOptions);
+    const renew = (...ids: bigint[]) => renewLeases(leader(), ids as LeaseId[], requestOptions);
     const times = (id: bigint, withKeys: boolean) =>
-      fetchLeaseTimes(leader(), id as LeaseId, withKeys, askOptions);
+      fetchLeaseTimes(leader(), id as LeaseId, withKeys, requestOptions);
     const notFound = { message: errors.leaseNotFound.text };
     assert.deepEqual(await renew(5n), [60]);
     assert.deepEqual(await renew(4n), [0]);
     assert.deepEqual(await renew(-4n, 5n, 7n), [0, 60, 0]);
     await assert.rejects(renew(5n, 6n), /not a primary lessor/);
-    const batch = (bytes: number) => ask("/etclite/leases", { method: "POST", body: new Uint8Array(bytes) });
+    const batch = (bytes: number) =>
+      request("/etclite/leases", { method: "POST", body: new Uint8Array(bytes) });
     assert.equal((await batch(7)).status, 400);
     assert.equal((await batch(8008)).status, 413);
     await assert.rejects(renew(6n), /lease: unknown error\(not a primary lessor\)/);
@@ -262,43 +270,43 @@ describe("the peer port", () => {
     await assert.rejects(renew(5n), { message: errors.timeoutWaitAppliedIndex.text });
     isBehind = false;
     await assert.rejects(
-      renewLeases({ ...leader(), peerUrls: [] }, [5n as LeaseId], askOptions),
+      renewLeases({ ...leader(), peerUrls: [] }, [5n as LeaseId], requestOptions),
       /no peer URL/,
     );
   });
 
   it("promotes learners for followers", async () => {
-    const askLeader = (id: bigint) => promote(leader(), id as MemberId, undefined, askOptions);
-    assert.deepEqual(await askLeader(members[1]!.id), members);
-    await assert.rejects(askLeader(1n), { message: errors.memberNotLearner.text });
-    await assert.rejects(askLeader(2n), { message: errors.memberNotFound.text });
-    await assert.rejects(askLeader(3n), { message: errors.learnerNotReady.text });
-    await assert.rejects(askLeader(4n), { message: errors.memberNotEnoughStarted.text });
+    const requestPromotion = (id: bigint) => promote(leader(), id as MemberId, undefined, requestOptions);
+    assert.deepEqual(await requestPromotion(members[1]!.id), members);
+    await assert.rejects(requestPromotion(1n), { message: errors.memberNotLearner.text });
+    await assert.rejects(requestPromotion(2n), { message: errors.memberNotFound.text });
+    await assert.rejects(requestPromotion(3n), { message: errors.learnerNotReady.text });
+    await assert.rejects(requestPromotion(4n), { message: errors.memberNotEnoughStarted.text });
     const post = async (id: string) => {
-      const { status, text } = await ask(`/members/promote/${id}`, { method: "POST" });
+      const { status, text } = await request(`/members/promote/${id}`, { method: "POST" });
       return [status, text];
     };
     assert.deepEqual(await post("x"), [404, "member x not found in cluster\n"]);
     assert.deepEqual(await post("2"), [404, "membership: ID not found\n"]);
     assert.deepEqual(await post("1"), [412, "membership: can only promote a learner member\n"]);
     assert.deepEqual(await post("3"), [412, `${errors.learnerNotReady.text}\n`]);
-    assert.equal((await ask("/members/promote/1")).headers.get("allow"), "POST");
+    assert.equal((await request("/members/promote/1")).headers.get("allow"), "POST");
   });
 
   it("reports whether a downgrade is in progress", async () => {
     const path = "/downgrade/enabled";
-    const answer = await ask(path);
-    assert.deepEqual([answer.status, answer.text], [200, "true"]);
-    assert.equal(answer.headers.get("x-etcd-cluster-id"), "c1");
-    assert.equal((await ask(path, { method: "POST" })).status, 405);
+    const response = await request(path);
+    assert.deepEqual([response.status, response.text], [200, "true"]);
+    assert.equal(response.headers.get("x-etcd-cluster-id"), "c1");
+    assert.equal((await request(path, { method: "POST" })).status, 405);
     isStopping = true;
-    const late = await ask(path);
+    const late = await request(path);
     isStopping = false;
     assert.deepEqual([late.status, late.text], [500, `failed linearized read: ${errors.stopped.text}\n`]);
   });
 
   it("responds with 404 to other paths", async () => {
-    const unknown = await ask("/members/else?x=1", { method: "POST", body: "abc" });
+    const unknown = await request("/members/else?x=1", { method: "POST", body: "abc" });
     assert.deepEqual([unknown.status, unknown.text], [404, "404 page not found\n"]);
     // A client that does not normalize the path: "//x" is part of the path, not a host.
     const socket = connect(Number(new URL(member.url).port), "127.0.0.1");
@@ -309,7 +317,7 @@ describe("the peer port", () => {
   });
 
   it("rejects malformed snapshot uploads", async () => {
-    const empty = await ask("/raft/snapshot", { method: "POST", body: new Uint8Array(0) });
+    const empty = await request("/raft/snapshot", { method: "POST", body: new Uint8Array(0) });
     assert.deepEqual([empty.status, empty.text], [400, "failed to decode raft message (unexpected EOF)\n"]);
     const framed = (message: Message) => {
       const bytes = encodeMessage(message);
@@ -319,13 +327,13 @@ describe("the peer port", () => {
       return body;
     };
     const vote = makeMessage({ type: MessageType.vote, from: other.id, to: member.id });
-    const wrong = await ask("/raft/snapshot", { method: "POST", body: framed(vote) });
+    const wrong = await request("/raft/snapshot", { method: "POST", body: framed(vote) });
     assert.deepEqual([wrong.status, wrong.text], [400, "wrong raft message type\n"]);
-    const huge = await ask("/raft/snapshot", { method: "POST", body: new Uint8Array(8).fill(0x7f) });
+    const huge = await request("/raft/snapshot", { method: "POST", body: new Uint8Array(8).fill(0x7f) });
     assert.equal(huge.status, 400);
     assert.match(huge.text, /error limit exceeded/);
     const removed = { ...snapshotMessage(other, member, 5), from: 9n as MemberId };
-    assert.equal((await ask("/raft/snapshot", { method: "POST", body: framed(removed) })).status, 403);
+    assert.equal((await request("/raft/snapshot", { method: "POST", body: framed(removed) })).status, 403);
     assert.equal(member.snapshots.size, 0);
     assert.match(member.metrics.expose(), /^etcd_network_snapshot_receive_failures\{From="2"\} [1-9]/m);
   });

@@ -4,7 +4,7 @@ import { errors } from "../../errors/table.ts";
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 import type { ClusterId } from "../../lib/ids.ts";
 import { fetchHash } from "../requests/hash-kv.ts";
-import { askOptions, TestMember } from "../testing/test-member.ts";
+import { requestOptions, TestMember } from "../testing/test-member.ts";
 
 const found = { hash: 0xffff_fffe, compactRevision: -1, hashRevision: 7, revision: 9 };
 
@@ -21,30 +21,30 @@ describe("GET /members/hashkv", () => {
   });
   after(() => member.stop());
 
-  const ask = (revision: number, clusterId = 0xc1n) =>
-    fetchHash(member.url, revision, clusterId as ClusterId, askOptions);
+  const request = (revision: number, clusterId = 0xc1n) =>
+    fetchHash(member.url, revision, clusterId as ClusterId, requestOptions);
 
   it("returns the hash at a given revision and at the current one", async () => {
-    assert.deepEqual(await ask(7), found);
-    assert.deepEqual(await ask(0), { ...found, hashRevision: 9 });
+    assert.deepEqual(await request(7), found);
+    assert.deepEqual(await request(0), { ...found, hashRevision: 9 });
   });
 
   it("returns errors that peers recognize", async () => {
-    await assert.rejects(ask(1), { message: errors.compacted.text });
-    await assert.rejects(ask(99), { message: errors.futureRev.text });
-    await assert.rejects(ask(98), { message: "unknown error: store.db is corrupt" });
-    await assert.rejects(ask(7, 0xc2n), { message: errors.clusterIdMismatch.text });
+    await assert.rejects(request(1), { message: errors.compacted.text });
+    await assert.rejects(request(99), { message: errors.futureRev.text });
+    await assert.rejects(request(98), { message: "unknown error: store.db is corrupt" });
+    await assert.rejects(request(7, 0xc2n), { message: errors.clusterIdMismatch.text });
   });
 
   it("uses etcd's wire format", async () => {
-    const { client } = askOptions;
+    const { client } = requestOptions;
     const send = async (method: string, body: string, headers = {}) => {
       const request = { method, path: "/members/hashkv", headers, body: new TextEncoder().encode(body) };
-      const answer = await client.request(parseEtcdUrl(member.url), request, {
+      const response = await client.request(parseEtcdUrl(member.url), request, {
         timeoutMs: 5_000,
         maxBodyBytes: 1000,
       });
-      return [answer.status, new TextDecoder().decode(answer.body)];
+      return [response.status, new TextDecoder().decode(response.body)];
     };
     assert.deepEqual(await send("GET", '{"revision":7}'), [
       200,

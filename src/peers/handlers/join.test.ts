@@ -12,7 +12,7 @@ import {
 } from "../../server/members/auto/protocol.ts";
 import { joinPath, statusPath } from "../join-messages.ts";
 import { fetchStatus, requestJoin } from "../requests/join.ts";
-import { askOptions, TestMember } from "../testing/test-member.ts";
+import { requestOptions, TestMember } from "../testing/test-member.ts";
 
 const big = 0xfedc_ba98_7654_3210n;
 const members: Member[] = [
@@ -63,7 +63,7 @@ describe("a member that starts with --initial-cluster-state auto", () => {
   });
 
   it("receives the cluster's status", async () => {
-    assert.deepEqual(await fetchStatus([auto.url], big as MemberId, askOptions), status);
+    assert.deepEqual(await fetchStatus([auto.url], big as MemberId, requestOptions), status);
     assert.equal(received.at(-1), big);
   });
 
@@ -74,21 +74,21 @@ describe("a member that starts with --initial-cluster-state auto", () => {
       name: "n3",
       peerUrls: ["http://n3:2380", "http://n3:2381"],
     };
-    assert.deepEqual(await requestJoin([auto.url], request, askOptions), {
+    assert.deepEqual(await requestJoin([auto.url], request, requestOptions), {
       kind: "added",
       id: 7n,
       clusterId: status.clusterId,
       members,
     });
     assert.deepEqual(received.at(-1), request);
-    const late = await requestJoin([auto.url], { ...request, name: "late" }, askOptions);
+    const late = await requestJoin([auto.url], { ...request, name: "late" }, requestOptions);
     assert.deepEqual(late, { kind: "rejected", reason: "n2 does not vote yet" });
-    const lost = requestJoin([auto.url], { ...request, name: "lost" }, askOptions);
+    const lost = requestJoin([auto.url], { ...request, name: "lost" }, requestOptions);
     await assert.rejects(lost, { message: errors.noLeader.text });
   });
 
   it("notices a member that runs without auto, which responds with 404", async () => {
-    await assert.rejects(fetchStatus([plain.url], 1n as MemberId, askOptions), AutoUnsupportedError);
+    await assert.rejects(fetchStatus([plain.url], 1n as MemberId, requestOptions), AutoUnsupportedError);
     const request = {
       clusterId: status.clusterId,
       tokenDigest: "j",
@@ -96,7 +96,7 @@ describe("a member that starts with --initial-cluster-state auto", () => {
       peerUrls: ["http://n3:2380"],
     };
     await assert.rejects(
-      requestJoin([plain.url], request, askOptions),
+      requestJoin([plain.url], request, requestOptions),
       /runs without --initial-cluster-state auto/,
     );
   });
@@ -106,7 +106,7 @@ describe("a member that starts with --initial-cluster-state auto", () => {
       const headers = { "Content-Type": "application/protobuf", ...more };
       const request = { method, path, headers, body: new TextEncoder().encode(body) };
       const options = { timeoutMs: 5_000, maxBodyBytes: 1000 };
-      const response = await askOptions.client.request(parseEtcdUrl(auto.url), request, options);
+      const response = await requestOptions.client.request(parseEtcdUrl(auto.url), request, options);
       return `${response.status} ${new TextDecoder().decode(response.body).trim()}`;
     };
     assert.equal(await send("GET", `${statusPath}x`), "400 expected the id of a member, in hexadecimal");

@@ -4,9 +4,9 @@ import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { IdleTimer } from "./idle-timer.ts";
 
 function timerOn(clock: FakeClock): { timer: IdleTimer; told: number[] } {
-  const told: number[] = [];
-  const timer = new IdleTimer(clock, 100, () => told.push(clock.monotonicMs()));
-  return { timer, told };
+  const firedAt: number[] = [];
+  const timer = new IdleTimer(clock, 100, () => firedAt.push(clock.monotonicMs()));
+  return { timer, told: firedAt };
 }
 
 /** Advances time and runs event-loop iterations, as in a running process. */
@@ -20,50 +20,50 @@ async function pass(clock: FakeClock, ms: number): Promise<void> {
 describe("IdleTimer", () => {
   it("fires when there is no activity", async () => {
     const clock = new FakeClock();
-    const { timer, told } = timerOn(clock);
+    const { timer, told: firedAt } = timerOn(clock);
     timer.start();
     await pass(clock, 500);
-    assert.deepEqual(told, [100]);
+    assert.deepEqual(firedAt, [100]);
   });
 
   it("restarts on each activity", async () => {
     const clock = new FakeClock();
-    const { timer, told } = timerOn(clock);
+    const { timer, told: firedAt } = timerOn(clock);
     timer.start();
     for (let i = 0; i < 10; i++) {
       await pass(clock, 90);
       timer.touch();
     }
-    assert.deepEqual(told, []);
+    assert.deepEqual(firedAt, []);
     await pass(clock, 200);
-    assert.deepEqual(told, [1000]);
+    assert.deepEqual(firedAt, [1000]);
   });
 
   it("does not fire once stopped, and can be restarted", async () => {
     const clock = new FakeClock();
-    const { timer, told } = timerOn(clock);
+    const { timer, told: firedAt } = timerOn(clock);
     timer.start();
     await pass(clock, 50);
     timer.stop();
     await pass(clock, 200);
     timer.start();
     await pass(clock, 99);
-    assert.deepEqual(told, []);
+    assert.deepEqual(firedAt, []);
     await pass(clock, 1);
-    assert.deepEqual(told, [350]);
+    assert.deepEqual(firedAt, [350]);
   });
 
   it("lets a paused process read pending data before it fires", async () => {
     const clock = new FakeClock();
-    const { timer, told } = timerOn(clock);
+    const { timer, told: firedAt } = timerOn(clock);
     timer.start();
     // The process is paused, so the timeout elapses before anything can be read.
     await clock.advance(5_000);
     timer.touch();
     clock.turn();
     await pass(clock, 99);
-    assert.deepEqual(told, []);
+    assert.deepEqual(firedAt, []);
     await pass(clock, 200);
-    assert.deepEqual(told, [5_100]);
+    assert.deepEqual(firedAt, [5_100]);
   });
 });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
-import { askOptions, TestMember } from "../testing/test-member.ts";
+import { requestOptions, TestMember } from "../testing/test-member.ts";
 import { fetchCluster, parseMembers } from "./cluster.ts";
 import { fetchVersions } from "./versions.ts";
 
@@ -22,15 +22,15 @@ describe("a joining member", () => {
     const a = await TestMember.start({ id: 1, member: { cluster: { members: () => listed, downgrade } } });
     const dead = await TestMember.start({ id: 2 });
     await dead.stop();
-    const cluster = await fetchCluster([dead.url, a.url], askOptions);
+    const cluster = await fetchCluster([dead.url, a.url], requestOptions);
     assert.deepEqual(cluster, { id: 0xc1n, members: listed });
-    await assert.rejects(fetchCluster([dead.url], askOptions), /could not retrieve cluster information/);
+    await assert.rejects(fetchCluster([dead.url], requestOptions), /could not retrieve cluster information/);
     await a.stop();
   });
 
   it("rejects an empty member list", async () => {
     const a = await TestMember.start({ id: 1 });
-    await assert.rejects(fetchCluster([a.url], askOptions), /failed to get raft cluster member\(s\)/);
+    await assert.rejects(fetchCluster([a.url], requestOptions), /failed to get raft cluster member\(s\)/);
     await a.stop();
   });
 
@@ -49,9 +49,9 @@ describe("a joining member", () => {
     const a = await TestMember.start({ id: 1, member: { versions } });
     const dead = await TestMember.start({ id: 2 });
     await dead.stop();
-    assert.deepEqual(await fetchVersions(memberOf(1n, "a", [dead.url, a.url]), askOptions), versions);
+    assert.deepEqual(await fetchVersions(memberOf(1n, "a", [dead.url, a.url]), requestOptions), versions);
     await assert.rejects(
-      fetchVersions(memberOf(2n, "b", [dead.url]), askOptions),
+      fetchVersions(memberOf(2n, "b", [dead.url]), requestOptions),
       /failed to get the version of member/,
     );
     await a.stop();

@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { describe, it } from "node:test";
 import type { MemberId } from "../../lib/ids.ts";
 import type { Member } from "../../membership/member.ts";
-import { askOptions, TestMember } from "../testing/test-member.ts";
+import { requestOptions, TestMember } from "../testing/test-member.ts";
 import { fetchAuditLines } from "./audit-lines.ts";
 import { fetchReport } from "./report.ts";
 
@@ -25,11 +25,11 @@ describe("status requests to a peer", () => {
     });
     const dead = await TestMember.start({ id: 2 });
     await dead.stop();
-    const report = await fetchReport(memberAt(1, dead.url, a.url), askOptions);
+    const report = await fetchReport(memberAt(1, dead.url, a.url), requestOptions);
     assert.equal(report.problem, "a full disk");
     assert.equal(report.status?.leader, 2n);
-    await assert.rejects(fetchReport(memberAt(1, dead.url), askOptions), /ECONNREFUSED|refused/i);
-    await assert.rejects(fetchReport(memberAt(3, a.url), askOptions), /a different member responded/);
+    await assert.rejects(fetchReport(memberAt(1, dead.url), requestOptions), /ECONNREFUSED|refused/i);
+    await assert.rejects(fetchReport(memberAt(3, a.url), requestOptions), /a different member responded/);
     await a.stop();
   });
 
@@ -37,7 +37,7 @@ describe("status requests to a peer", () => {
     const auditLines = async (revisions: readonly number[]) =>
       revisions.map((each) => `{"revision":${each}}`);
     const a = await TestMember.start({ id: 1, member: { auditLines } });
-    const lines = await fetchAuditLines(memberAt(1, a.url), [3, 2 ** 40], askOptions);
+    const lines = await fetchAuditLines(memberAt(1, a.url), [3, 2 ** 40], requestOptions);
     assert.deepEqual(lines, ['{"revision":3}', '{"revision":1099511627776}']);
     await a.stop();
   });
@@ -49,7 +49,7 @@ describe("status requests to a peer", () => {
     });
     await new Promise<void>((resolve) => etcd.listen(0, "127.0.0.1", resolve));
     const url = `http://127.0.0.1:${(etcd.address() as AddressInfo).port}`;
-    assert.deepEqual(await fetchReport(memberAt(1, url), askOptions), {
+    assert.deepEqual(await fetchReport(memberAt(1, url), requestOptions), {
       status: { version: "3.6.8" },
       problem: "",
     });

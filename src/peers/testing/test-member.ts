@@ -18,7 +18,7 @@ import { PeerTransport, type PeerTransportOptions } from "../peer-transport.ts";
 import type { RequestOptions } from "../requests/cluster.ts";
 import { createPeerRoutes } from "../routes.ts";
 import { SnapshotDir } from "../snapshot/snapshot-dir.ts";
-import { quietMember } from "./quiet-member.ts";
+import { stubMember } from "./stub-member.ts";
 
 export const testCluster = 0xc1n as ClusterId;
 
@@ -46,7 +46,7 @@ export interface TestMemberOptions extends Partial<PeerTransportOptions> {
 }
 
 /** For requests to test members from outside the cluster. */
-export const askOptions: RequestOptions = {
+export const requestOptions: RequestOptions = {
   client: new HttpClient({ clock: systemClock, limits: defaultHttp1Limits, dialTimeoutMs: 1_000 }),
   logger: silentLogger,
   timeoutMs: 5_000,
@@ -85,7 +85,7 @@ export class TestMember {
       ...options,
       limits: { ...testLimits, ...options.limits },
     });
-    const member = quietMember({
+    const member = stubMember({
       receive: (message) => void this.received.push(message),
       receiveSnapshot: async ({ message }) => {
         const { index } = message.snapshot!.metadata;

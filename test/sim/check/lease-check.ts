@@ -14,13 +14,13 @@ interface Held {
   /** Start time of the last successful renewal. */
   aliveFromMs: number;
   /** Whether a client has requested revocation. */
-  revokeAsked: boolean;
+  revokeRequested: boolean;
 }
 
 export class LeaseCheck {
   readonly #truth: Truth;
   readonly #held = new Map<LeaseId, Held>();
-  #looked = 0;
+  #checkedCount = 0;
   renewals = 0;
   expiries = 0;
 
@@ -30,8 +30,8 @@ export class LeaseCheck {
 
   /** Records an acknowledged grant that started at `startMs`. */
   granted(id: LeaseId, ttlSeconds: number, startMs: number): void {
-    this.#held.set(id, { id, ttlMs: ttlSeconds * 1000, aliveFromMs: startMs, revokeAsked: false });
-    this.look();
+    this.#held.set(id, { id, ttlMs: ttlSeconds * 1000, aliveFromMs: startMs, revokeRequested: false });
+    this.checkNewEntries();
   }
 
   /**
@@ -47,7 +47,7 @@ export class LeaseCheck {
         throw new Violation("leases", `lease ${id} was reported gone but was not revoked`);
       return;
     }
-    if (!held.revokeAsked && revokedMs !== undefined && startMs > revokedMs) {
+    if (!held.revokeRequested && revokedMs !== undefined && startMs > revokedMs) {
       throw new Violation(
         "leases",
         `lease ${id} was reported alive at ${startMs}, after its revocation at ${revokedMs}`,
@@ -58,26 +58,26 @@ export class LeaseCheck {
     this.#check(held);
   }
 
-  revokeAsked(id: LeaseId): void {
+  revokeRequested(id: LeaseId): void {
     const held = this.#held.get(id);
-    if (held !== undefined) held.revokeAsked = true;
+    if (held !== undefined) held.revokeRequested = true;
   }
 
   /** Checks the entries committed since the last call. */
-  look(): void {
+  checkNewEntries(): void {
     const { entries } = this.#truth;
-    for (; this.#looked < entries.length; this.#looked++) {
-      const { revokedLease } = entries[this.#looked]!;
+    for (; this.#checkedCount < entries.length; this.#checkedCount++) {
+      const { revokedLease } = entries[this.#checkedCount]!;
       const held = revokedLease === undefined ? undefined : this.#held.get(revokedLease);
       if (held === undefined) continue;
       this.#check(held);
-      if (!held.revokeAsked) this.expiries++;
+      if (!held.revokeRequested) this.expiries++;
     }
   }
 
   #check(held: Held): void {
     const endMs = this.#truth.revokedAtMs.get(held.id);
-    if (endMs === undefined || held.revokeAsked) return;
+    if (endMs === undefined || held.revokeRequested) return;
     const earliestMs = held.aliveFromMs + held.ttlMs * (1 - clockError) - clockAheadMs;
     if (endMs >= earliestMs) return;
     throw new Violation(

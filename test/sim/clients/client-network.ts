@@ -37,7 +37,7 @@ export class ClientNetwork {
   readonly #events: Events;
   readonly #random: Prng;
   /** The client's call timeout. */
-  patienceMs = 6_000;
+  timeoutMs = 6_000;
   settings: ClientNetworkSettings = { lost: 0, minMs: 0.2, maxMs: 1 };
 
   constructor(events: Events, random: Prng) {
@@ -48,20 +48,20 @@ export class ClientNetwork {
   /** Makes a unary call. */
   call(member: SimMember, path: string, request: Uint8Array): Promise<CallResult> {
     return new Promise((resolve) => {
-      let answer: Uint8Array | undefined;
+      let response: Uint8Array | undefined;
       const stream = this.open(member, path, {
         onMessage: (bytes) => {
-          answer = bytes;
+          response = bytes;
         },
         onEnd: (error) => {
           timer.cancel();
           if (error === "refused") resolve({ kind: "refused" });
           else if (error === "lost") resolve({ kind: "unknown" });
           else if (error) resolve({ kind: "error", error });
-          else resolve({ kind: "answer", bytes: answer! });
+          else resolve({ kind: "answer", bytes: response! });
         },
       });
-      const timer = this.#events.after(this.patienceMs, () => {
+      const timer = this.#events.after(this.timeoutMs, () => {
         stream.close();
         resolve({ kind: "unknown" });
       });
@@ -86,11 +86,11 @@ export class ClientNetwork {
       isOver = true;
       ends.onEnd(error);
     };
-    const back = (tell: () => void) => {
+    const back = (deliver: () => void) => {
       this.#later(() => {
         if (isOver) return;
         if (member.incarnation !== incarnation || this.#random.chance(this.settings.lost)) breakOff();
-        else tell();
+        else deliver();
       }, inOrder.back);
     };
     const inOrder = { there: { atMs: 0 }, back: { atMs: 0 } };
@@ -115,12 +115,12 @@ export class ClientNetwork {
       }, inOrder.there);
     };
     // A client with an open connection notices when the server dies.
-    const look = () => {
+    const checkAlive = () => {
       if (isOver) return;
       if (member.incarnation !== incarnation) finish("lost");
-      else this.#events.after(200, look);
+      else this.#events.after(200, checkAlive);
     };
-    this.#events.after(200, look);
+    this.#events.after(200, checkAlive);
     return {
       send: (message) => there(() => handler.message(message)),
       halfClose: () => there(() => handler.halfClose()),

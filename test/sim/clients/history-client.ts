@@ -49,7 +49,7 @@ export class HistoryClient {
 
   /** The outcome depends on the compact revision, and all members must agree on it. */
   async #readOldAndWrite(): Promise<void> {
-    const { random, truth, answers, counts } = this.#workload;
+    const { random, truth, responseCheck, counts } = this.#workload;
     const [key, value] = [random.pick(keys), `${this.#number}:${++this.#values}`];
     const oldest = Math.max(1, truth.compactRevision - 2);
     const revision = oldest + random.below(truth.revision - oldest + 1);
@@ -65,16 +65,16 @@ export class HistoryClient {
         create(RequestOpSchema, { request: { case: "requestPut", value: put } }),
       ],
     });
-    const { floor } = answers;
+    const { floor } = responseCheck;
     const member = anyMember(this.#workload);
     const bytes = await this.#call("KV/Txn", toBinary(TxnRequestSchema, request), member);
     if (bytes === undefined) return;
     const { header, responses } = fromBinary(TxnResponseSchema, bytes);
     const what = `transaction of client ${this.#number} through ${member.name}`;
-    answers.ended(what, Number(header!.revision), floor);
-    answers.acknowledged(what, Number(header!.revision), [{ key, value }]);
+    responseCheck.ended(what, Number(header!.revision), floor);
+    responseCheck.acknowledged(what, Number(header!.revision), [{ key, value }]);
     const found = responses[0]!.response;
-    if (found.case === "responseRange") answers.readRange(what, "h/", "h0", revision, found.value.kvs);
+    if (found.case === "responseRange") responseCheck.readRange(what, "h/", "h0", revision, found.value.kvs);
     counts.answered++;
   }
 

@@ -37,7 +37,7 @@ export class LeaseClient {
 
   async #step(): Promise<void> {
     const { random, leases } = this.#workload;
-    leases.look();
+    leases.checkNewEntries();
     const dice = random.below(100);
     const lease = this.#leases.length > 0 ? random.pick(this.#leases) : undefined;
     if (lease === undefined || (dice < 15 && this.#leases.length < leasesMax)) await this.#grant();
@@ -98,11 +98,11 @@ export class LeaseClient {
   }
 
   async #attach(lease: LeaseId): Promise<void> {
-    const { network, answers, random } = this.#workload;
+    const { network, responseCheck, random } = this.#workload;
     const key = `l/${this.#number}/${random.below(4)}`;
     const value = String(random.below(1_000_000));
     const request = create(PutRequestSchema, { key: bytesOf(key), value: bytesOf(value), lease });
-    const { floor } = answers;
+    const { floor } = responseCheck;
     const result = await network.call(
       anyMember(this.#workload),
       "/etcdserverpb.KV/Put",
@@ -112,8 +112,8 @@ export class LeaseClient {
       this.#mustBeGone(lease);
     } else if (result.kind === "answer") {
       const revision = Number(fromBinary(LeaseGrantResponseSchema, result.bytes).header!.revision);
-      answers.ended(`put with lease ${lease}`, revision, floor);
-      answers.acknowledged(`put with lease ${lease}`, revision, [{ key, value }]);
+      responseCheck.ended(`put with lease ${lease}`, revision, floor);
+      responseCheck.acknowledged(`put with lease ${lease}`, revision, [{ key, value }]);
     }
   }
 
@@ -132,7 +132,7 @@ export class LeaseClient {
 
   async #revoke(id: LeaseId): Promise<void> {
     const { network, leases } = this.#workload;
-    leases.revokeAsked(id);
+    leases.revokeRequested(id);
     this.#forget(id);
     const request = toBinary(LeaseRevokeRequestSchema, create(LeaseRevokeRequestSchema, { ID: id }));
     const result = await network.call(anyMember(this.#workload), "/etcdserverpb.Lease/LeaseRevoke", request);

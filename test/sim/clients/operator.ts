@@ -40,7 +40,7 @@ export class Operator {
   }
 
   /** Stops making changes, and only completes those in progress. */
-  beCalm(): void {
+  stopChanges(): void {
     this.#isCalm = true;
   }
 
@@ -96,8 +96,8 @@ export class Operator {
   async #add(isLearner: boolean): Promise<void> {
     const name = `j${++this.#made}`;
     const request = create(MemberAddRequestSchema, { peerURLs: [urlOf(name)], isLearner });
-    const answer = await this.#call("MemberAdd", toBinary(MemberAddRequestSchema, request));
-    if (answer) this.changes++;
+    const response = await this.#call("MemberAdd", toBinary(MemberAddRequestSchema, request));
+    if (response) this.changes++;
   }
 
   async #promote({ ID }: Member): Promise<void> {

@@ -52,9 +52,9 @@ export class RangeClient {
 
   /** Tests whether a key has changed since the call started, in a transaction without operations nested `depth` levels deep. */
   async #compare(depth: number): Promise<void> {
-    const { network, answers, random, counts, truth } = this.#workload;
+    const { network, responseCheck, random, counts, truth } = this.#workload;
     const key = random.pick(keys);
-    const { floor } = answers;
+    const { floor } = responseCheck;
     const modRevisionAt = (revision: number) => truth.keyAt(key, revision)?.modRevision ?? 0;
     const targetUnion = { case: "modRevision", value: BigInt(modRevisionAt(floor)) } as const;
     const compare = { key: bytesOf(key), target: Compare_CompareTarget.MOD, targetUnion };
@@ -71,7 +71,7 @@ export class RangeClient {
     let response = fromBinary(TxnResponseSchema, result.bytes);
     const revision = Number(response.header!.revision);
     const what = `compare at depth ${depth} of client ${this.#number} through ${member.name}`;
-    answers.ended(what, revision, floor);
+    responseCheck.ended(what, revision, floor);
     for (let level = 0; level < depth; level++)
       response = response.responses[0]!.response.value as TxnResponse;
     if (response.succeeded !== (modRevisionAt(revision) === modRevisionAt(floor))) {
@@ -81,7 +81,7 @@ export class RangeClient {
   }
 
   async #write(): Promise<void> {
-    const { network, answers, random, counts } = this.#workload;
+    const { network, responseCheck, random, counts } = this.#workload;
     const chosen = [...new Set(Array.from({ length: 1 + random.below(4) }, () => random.pick(keys)))];
     const changes = chosen.map((key) =>
       random.chance(0.85)
@@ -90,7 +90,7 @@ export class RangeClient {
     );
     const request = create(TxnRequestSchema, { success: changes.map(operation) });
     const member = anyMember(this.#workload);
-    const { floor } = answers;
+    const { floor } = responseCheck;
     const result = await network.call(member, "/etcdserverpb.KV/Txn", toBinary(TxnRequestSchema, request));
     if (result.kind !== "answer") {
       counts[result.kind === "unknown" ? "unknown" : "failed"]++;
@@ -99,21 +99,21 @@ export class RangeClient {
     const { header, responses } = fromBinary(TxnResponseSchema, result.bytes);
     const what = `transaction of client ${this.#number} through ${member.name}`;
     const revision = Number(header!.revision);
-    answers.ended(what, revision, floor);
+    responseCheck.ended(what, revision, floor);
     const effective = changes.filter((change, i) => {
       const { response } = responses[i]!;
       return "value" in change || (response.case === "responseDeleteRange" && response.value.deleted > 0n);
     });
-    answers.acknowledged(what, revision, effective);
+    responseCheck.acknowledged(what, revision, effective);
     counts.answered++;
   }
 
   async #read(serializable: boolean): Promise<void> {
-    const { network, answers, random, counts } = this.#workload;
+    const { network, responseCheck, random, counts } = this.#workload;
     const [from, to] = [random.pick(keys), "s/z"];
     const request = create(RangeRequestSchema, { key: bytesOf(from), rangeEnd: bytesOf(to), serializable });
     const member = anyMember(this.#workload);
-    const { floor } = answers;
+    const { floor } = responseCheck;
     const result = await network.call(
       member,
       "/etcdserverpb.KV/Range",
@@ -126,8 +126,8 @@ export class RangeClient {
     const { header, kvs } = fromBinary(RangeResponseSchema, result.bytes);
     const revision = Number(header!.revision);
     const what = `${serializable ? "serializable " : ""}range of client ${this.#number} through ${member.name}`;
-    if (!serializable) answers.ended(what, revision, floor);
-    answers.readRange(what, from, to, revision, kvs);
+    if (!serializable) responseCheck.ended(what, revision, floor);
+    responseCheck.readRange(what, from, to, revision, kvs);
     counts.answered++;
   }
 

@@ -94,14 +94,14 @@ export class RegisterClient {
 
   /** Returns false if the call failed. */
   async #call(key: string, op: RegisterOp): Promise<boolean> {
-    const { history, cluster, network, answers, counts } = this.#workload;
+    const { history, cluster, network, responseCheck, counts } = this.#workload;
     const call = history.begin(key, this.#number, op, cluster.events.nowMs);
-    const { floor } = answers;
+    const { floor } = responseCheck;
     const { path, request } = requestOf(key, op);
     const result = await network.call(this.#member, path, request);
     if (result.kind === "answer") {
       call.endMs = cluster.events.nowMs;
-      this.#answered(key, call, result.bytes, floor);
+      this.#recordResponse(key, call, result.bytes, floor);
       counts.answered++;
       return true;
     }
@@ -112,8 +112,8 @@ export class RegisterClient {
     return false;
   }
 
-  #answered(key: string, call: RegisterCall, bytes: Uint8Array, floor: number): void {
-    const { answers } = this.#workload;
+  #recordResponse(key: string, call: RegisterCall, bytes: Uint8Array, floor: number): void {
+    const { responseCheck } = this.#workload;
     const { op } = call;
     const what = `${op.kind} of ${key} by client ${this.#number} through ${this.#member.name}`;
     switch (op.kind) {
@@ -121,8 +121,8 @@ export class RegisterClient {
         const { header, kvs } = fromBinary(RangeResponseSchema, bytes);
         const kv = kvs[0];
         const revision = Number(header!.revision);
-        answers.ended(what, revision, floor);
-        answers.read(what, key, revision, kv);
+        responseCheck.ended(what, revision, floor);
+        responseCheck.read(what, key, revision, kv);
         const seen = kv && { value: toBinaryKey(kv.value), version: Number(kv.version) };
         this.#seen.set(key, seen?.value);
         call.result = { kind: "get", seen };
@@ -130,8 +130,8 @@ export class RegisterClient {
       }
       case "put": {
         const revision = Number(fromBinary(PutResponseSchema, bytes).header!.revision);
-        answers.ended(what, revision, floor);
-        answers.acknowledged(what, revision, [{ key, value: op.value }]);
+        responseCheck.ended(what, revision, floor);
+        responseCheck.acknowledged(what, revision, [{ key, value: op.value }]);
         this.#seen.set(key, op.value);
         call.result = { kind: "put" };
         return;
@@ -139,8 +139,8 @@ export class RegisterClient {
       case "delete": {
         const { header, deleted } = fromBinary(DeleteRangeResponseSchema, bytes);
         const revision = Number(header!.revision);
-        answers.ended(what, revision, floor);
-        if (deleted > 0n) answers.acknowledged(what, revision, [{ key }]);
+        responseCheck.ended(what, revision, floor);
+        if (deleted > 0n) responseCheck.acknowledged(what, revision, [{ key }]);
         this.#seen.set(key, undefined);
         call.result = { kind: "delete", deleted: deleted > 0n };
         return;
@@ -148,8 +148,8 @@ export class RegisterClient {
       case "cas": {
         const { header, succeeded } = fromBinary(TxnResponseSchema, bytes);
         const revision = Number(header!.revision);
-        answers.ended(what, revision, floor);
-        if (succeeded) answers.acknowledged(what, revision, [{ key, value: op.value }]);
+        responseCheck.ended(what, revision, floor);
+        if (succeeded) responseCheck.acknowledged(what, revision, [{ key, value: op.value }]);
         call.result = { kind: "cas", succeeded };
       }
     }

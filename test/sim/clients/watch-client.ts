@@ -19,7 +19,7 @@ export class WatchClient {
 
   start(): void {
     this.#connect();
-    this.#beUnsteady();
+    this.#scheduleDisruption();
   }
 
   #connect(): void {
@@ -62,7 +62,7 @@ export class WatchClient {
   }
 
   /** Occasionally stops reading for a while, or switches to another member. */
-  #beUnsteady(): void {
+  #scheduleDisruption(): void {
     const { cluster, random, isOver } = this.#workload;
     cluster.events.after(random.below(4_000), () => {
       if (isOver()) return;
@@ -74,7 +74,7 @@ export class WatchClient {
         stream?.close();
         this.#connect();
       }
-      this.#beUnsteady();
+      this.#scheduleDisruption();
     });
   }
 }

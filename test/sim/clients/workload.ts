@@ -1,8 +1,8 @@
 /** State shared by all simulated clients: the cluster, the checkers and the random source. */
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { History } from "../../support/linearizability/history.ts";
-import type { AnswersCheck } from "../check/answers-check.ts";
 import type { LeaseCheck } from "../check/lease-check.ts";
+import type { ResponseCheck } from "../check/response-check.ts";
 import type { Truth } from "../check/truth.ts";
 import type { SimCluster } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
@@ -14,7 +14,7 @@ export interface Workload {
   readonly random: Prng;
   readonly truth: Truth;
   readonly history: History;
-  readonly answers: AnswersCheck;
+  readonly responseCheck: ResponseCheck;
   readonly leases: LeaseCheck;
   /** Fails the simulation with a violation. */
   readonly fail: (error: unknown) => void;

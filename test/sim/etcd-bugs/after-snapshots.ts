@@ -51,8 +51,8 @@ export async function authenticateMeanwhile(seed: number, onServer: Plant = () =
   cluster.network.heal();
   await cluster.until("all to be equal", () => appliedBy(behind) === appliedBy(cluster.leader!));
   const guest = { username: "guest", authRevision: auth.state.revision };
-  const refusal = await write("guests", guest).catch((error: Error) => error.message);
-  if (refusal !== "etcdserver: permission denied") throw new Error(`a guest could write: ${refusal}`);
+  const rejection = await write("guests", guest).catch((error: Error) => error.message);
+  if (rejection !== "etcdserver: permission denied") throw new Error(`a guest could write: ${rejection}`);
   await write("last", cluster.leader!.server!.auth.asRoot);
   await cluster.until("all to have applied it", () =>
     cluster.members.every((member) => appliedBy(member) === appliedBy(cluster.leader!)),
@@ -85,12 +85,12 @@ export async function defragmentMeanwhile(seed: number, onServer: Plant = () => 
   Object.assign(behind.diskSpeed, { minMs: 1, maxMs: 20 });
   const isEqual = () => appliedBy(behind) === appliedBy(cluster.leader!);
   let defragmentations = 0;
-  let refusal: Error | undefined;
+  let rejection: Error | undefined;
   const again = () => {
     if (isEqual()) return;
     defragmentations++;
     const refused = (error: Error) => {
-      refusal = error;
+      rejection = error;
     };
     behind.server!.defragment().then(() => cluster.events.after(1, again), refused);
   };
@@ -102,7 +102,7 @@ export async function defragmentMeanwhile(seed: number, onServer: Plant = () => 
   // Surfaces the error of any member that has failed.
   await cluster.until("no member to have failed", () => cluster.fatal.length === 0);
   if (written instanceof Error) throw written;
-  if (refusal !== undefined) throw refusal;
+  if (rejection !== undefined) throw rejection;
   new MembersCheck(new Truth(1), () => 0).compare(cluster.members);
 }
 
@@ -137,7 +137,7 @@ export const bugsAfterSnapshots: readonly EtcdBug[] = [
     issue: 14571,
     name: "Enabling auth can lead to inconsistency",
     here: "When a leader's snapshot is installed, a member keeps the users and permissions that it had.",
-    judge: "members compared after authentication was enabled without one of them",
+    detector: "members compared after authentication was enabled without one of them",
     unit: "clusters",
     found: /^equal HashKV/,
     run: (seed) => authenticateMeanwhile(seed, keepsUsers),
@@ -146,7 +146,7 @@ export const bugsAfterSnapshots: readonly EtcdBug[] = [
     issue: 18055,
     name: "Panic when two snapshots are received in a short period",
     here: "A snapshot that comes in removes the one before, though that is just being installed.",
-    judge: "a member that gets its leader's snapshot twice",
+    detector: "a member that gets its leader's snapshot twice",
     unit: "clusters",
     found: /there is no next store/,
     firstSeed: 12,
@@ -156,7 +156,7 @@ export const bugsAfterSnapshots: readonly EtcdBug[] = [
     issue: 20271,
     name: "Panic from db page expected to be 5",
     here: "A defragmentation closes the store in use to exchange its file, though a leader's snapshot has brought another store meanwhile.",
-    judge: "a member that is defragmented while it gets its leader's snapshot",
+    detector: "a member that is defragmented while it gets its leader's snapshot",
     unit: "clusters",
     found: /closed/,
     run: (seed) => defragmentMeanwhile(seed, closesAnother),

@@ -8,15 +8,15 @@ import { planOf } from "../faults.ts";
 import { Simulation } from "../simulation.ts";
 import { bugsAfterSnapshots } from "./after-snapshots.ts";
 import type { EtcdBug } from "./etcd-bug.ts";
-import { bugsInClusters, type PlantedEtcdBug } from "./in-clusters.ts";
-import { oldReadAnswers } from "./late-answers.ts";
+import { bugsInClusters, type InjectedEtcdBug } from "./in-clusters.ts";
+import { staleHeartbeatResponses } from "./late-responses.ts";
 
 const faultyMs = 6_000;
 
-function inSimulation(planted: PlantedEtcdBug): EtcdBug {
+function inSimulation(planted: InjectedEtcdBug): EtcdBug {
   return {
     ...planted,
-    judge: "the simulation",
+    detector: "the simulation",
     unit: "clusters",
     run: (seed) => new Simulation({ seed, bug: planted, faultyMs, plan: planOf(planted.faults) }).run(),
   };
@@ -26,7 +26,7 @@ const progressOvertakesEvents: EtcdBug = {
   issue: 15220,
   name: "Watch progress notification not synced with stream",
   here: "Progress is told at once, also while events are on their way to watchers.",
-  judge: "random watchers, compared with the list of all changes",
+  detector: "random watchers, compared with the list of all changes",
   unit: "histories",
   found: /no event comes after it was promised to have come/,
   run: (seed) =>
@@ -39,6 +39,6 @@ const progressOvertakesEvents: EtcdBug = {
 export const etcdBugs: readonly EtcdBug[] = [
   ...bugsInClusters.map(inSimulation),
   ...bugsAfterSnapshots,
-  oldReadAnswers,
+  staleHeartbeatResponses,
   progressOvertakesEvents,
 ].toSorted((a, b) => a.issue - b.issue);

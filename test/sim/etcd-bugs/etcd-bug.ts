@@ -10,7 +10,7 @@ export interface EtcdBugText {
 
 export interface EtcdBug extends EtcdBugText {
   /** The test that detects it, for docs/reliability.md. */
-  readonly judge: string;
+  readonly detector: string;
   /** What one attempt consists of. */
   readonly unit: "clusters" | "histories";
   /** Matches the expected failure message. */

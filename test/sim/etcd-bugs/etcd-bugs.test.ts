@@ -7,7 +7,7 @@ import { repository } from "../../support/paths.ts";
 import { authenticateMeanwhile, defragmentMeanwhile, receiveTwice } from "./after-snapshots.ts";
 import { etcdBugs } from "./all.ts";
 import { find } from "./etcd-bug.ts";
-import { readAsOldLeader } from "./late-answers.ts";
+import { readAsOldLeader } from "./late-responses.ts";
 import { heading, rowStart } from "./page.ts";
 
 /** Generous, for busy hosts. */

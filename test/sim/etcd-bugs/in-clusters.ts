@@ -5,13 +5,13 @@ import type { Revision } from "../../../src/lib/ids.ts";
 import type { Steps } from "../../../src/lib/steps.ts";
 import type { ChangeSlice } from "../../../src/mvcc/types.ts";
 import type { Watcher } from "../../../src/mvcc/watch/watcher.ts";
-import type { PlantedBug } from "../planted-bug.ts";
+import type { InjectedBug } from "../injected-bug.ts";
 import { DurableStore } from "../world/durable-store.ts";
 import type { EtcdBugText } from "./etcd-bug.ts";
 
-export type PlantedEtcdBug = PlantedBug & EtcdBugText;
+export type InjectedEtcdBug = InjectedBug & EtcdBugText;
 
-const indexBeforeData: PlantedEtcdBug = {
+const indexBeforeData: InjectedEtcdBug = {
   issue: 13766,
   name: "Inconsistent revision caused by crash during high load",
   here: "The applied index is written to the store before the data that belong to it.",
@@ -30,7 +30,7 @@ const indexBeforeData: PlantedEtcdBug = {
   },
 };
 
-const aloneAnswersEarly: PlantedEtcdBug = {
+const singleMemberAcksEarly: InjectedEtcdBug = {
   issue: 14370,
   name: "Single node cluster can lose a write on crash",
   here: "A member that is alone takes an entry for written when its write has only begun.",
@@ -54,7 +54,7 @@ const aloneAnswersEarly: PlantedEtcdBug = {
   }),
 };
 
-const defragmentationLosesIndex: PlantedEtcdBug = {
+const defragmentationLosesIndex: InjectedEtcdBug = {
   issue: 14685,
   name: "Inconsistent revision caused by crash during defrag",
   here: "After a defragmentation, data are written to the store before the applied index that belongs to them.",
@@ -80,7 +80,7 @@ const defragmentationLosesIndex: PlantedEtcdBug = {
   },
 };
 
-const watchersBeginAgain: PlantedEtcdBug = {
+const watchersBeginAgain: InjectedEtcdBug = {
   issue: 15271,
   name: "Watch traveling back in time after network partition",
   here: "When a leader's snapshot is installed, watchers go back to the revision that they once began with.",
@@ -110,7 +110,7 @@ const watchersBeginAgain: PlantedEtcdBug = {
   },
 };
 
-const eventsFromTwoLayers: PlantedEtcdBug = {
+const eventsFromTwoLayers: InjectedEtcdBug = {
   issue: 17247,
   name: "Duplicated watch event due to bug in TXN caching",
   here: "Changes that are being written to the store are read there and in memory, and both are told to watchers.",
@@ -136,7 +136,7 @@ const eventsFromTwoLayers: PlantedEtcdBug = {
   },
 };
 
-const slowWatchersMissEvents: PlantedEtcdBug = {
+const slowWatchersMissEvents: InjectedEtcdBug = {
   issue: 17529,
   name: "Watch events lost during stream starvation",
   here: "A watcher whose client reads again after a while goes on with the newest revision, and not where it was.",
@@ -151,7 +151,7 @@ const slowWatchersMissEvents: PlantedEtcdBug = {
   },
 };
 
-const revisionFromRows: PlantedEtcdBug = {
+const revisionFromRows: InjectedEtcdBug = {
   issue: 17780,
   name: "Revision decreasing caused by crash during compaction",
   here: "At a start the revision is that of the newest change in the store, which a compaction may have removed.",
@@ -173,7 +173,7 @@ const revisionFromRows: PlantedEtcdBug = {
   },
 };
 
-const compactionTakesDeletion: PlantedEtcdBug = {
+const compactionTakesDeletion: InjectedEtcdBug = {
   issue: 18089,
   name: "Watch dropping an event when compacting on delete",
   here: "A compaction removes deletions at its own revision too, and watchers that begin there miss them.",
@@ -192,7 +192,7 @@ const compactionTakesDeletion: PlantedEtcdBug = {
   },
 };
 
-const rangesOfOthers: PlantedEtcdBug = {
+const rangesOfOthers: InjectedEtcdBug = {
   issue: 18667,
   name: "Inconsistency when reading compacted revision in TXN",
   here: "Only the leader looks whether a transaction reads a revision that is compacted, and refuses it then.",
@@ -208,7 +208,7 @@ const rangesOfOthers: PlantedEtcdBug = {
   },
 };
 
-const startForgetsDeletions: PlantedEtcdBug = {
+const startForgetsDeletions: InjectedEtcdBug = {
   issue: 19179,
   name: "Missing delete event on watch opened on same revision as compaction",
   here: "After a start, a deletion is not told to watchers if a compaction left nothing else of its key.",
@@ -227,7 +227,7 @@ const startForgetsDeletions: PlantedEtcdBug = {
   },
 };
 
-const progressBeforeStart: PlantedEtcdBug = {
+const progressBeforeStart: InjectedEtcdBug = {
   issue: 20221,
   name: "Watch on future revision returns notifications",
   here: "A watcher that waits for a revision to come is told the progress of the member until then.",
@@ -244,7 +244,7 @@ const progressBeforeStart: PlantedEtcdBug = {
   },
 };
 
-const eventsBeforeStart: PlantedEtcdBug = {
+const eventsBeforeStart: InjectedEtcdBug = {
   issue: 20221,
   name: "Watch on future revision returns old events",
   here: "A watcher that waits for a revision to come gets the member's next event, whatever its revision.",
@@ -261,9 +261,9 @@ const eventsBeforeStart: PlantedEtcdBug = {
   },
 };
 
-export const bugsInClusters: readonly PlantedEtcdBug[] = [
+export const bugsInClusters: readonly InjectedEtcdBug[] = [
   indexBeforeData,
-  aloneAnswersEarly,
+  singleMemberAcksEarly,
   defragmentationLosesIndex,
   watchersBeginAgain,
   eventsFromTwoLayers,

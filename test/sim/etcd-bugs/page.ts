@@ -16,9 +16,9 @@ export function rowStart({ name, issue, here }: EtcdBug): string {
 }
 
 /** A simulation's failure message names the violated guarantee. */
-function foundBy({ judge }: EtcdBug, { message }: Found): string {
+function foundBy({ detector }: EtcdBug, { message }: Found): string {
   const promise = /^seed \d+, at \d+ ms: ([^:]+):/.exec(message)?.[1];
-  return promise === undefined ? judge : `${judge}: ${promise}`;
+  return promise === undefined ? detector : `${detector}: ${promise}`;
 }
 
 function afterOf({ unit }: EtcdBug, { tries }: Found): string {

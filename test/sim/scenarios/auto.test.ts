@@ -9,7 +9,7 @@ import { ClusterClient } from "./cluster-client.ts";
 
 const limitMs = 60_000;
 
-async function begun(seed: number, size = 3): Promise<SimCluster> {
+async function startCluster(seed: number, size = 3): Promise<SimCluster> {
   const cluster = new SimCluster({ seed, size, isAuto: true });
   cluster.startAll();
   await cluster.until("all to vote", () => cluster.members.every(isVoter));
@@ -26,7 +26,7 @@ const others = (cluster: SimCluster, member: SimMember) =>
   cluster.members.filter((other) => other !== member);
 
 /** Starts a member whose disk has lost its last acknowledged writes. Returns it with its previous ID. */
-async function startSetBack(cluster: SimCluster) {
+async function startRolledBack(cluster: SimCluster) {
   const member = others(cluster, cluster.leader!)[0]!;
   member.crash("kill");
   member.keepImage();
@@ -36,7 +36,7 @@ async function startSetBack(cluster: SimCluster) {
   await cluster.run(1_000);
   const { id } = member;
   member.crash("kill");
-  member.setBack();
+  member.rollBack();
   member.start();
   return { member, id };
 }
@@ -51,14 +51,14 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
     assert.equal(cluster.servers.length, 0);
     third!.start();
     await cluster.until("a leader", () => cluster.leader !== undefined);
-    const again = await begun(2);
+    const again = await startCluster(2);
     await again.until("a leader", () => again.leader !== undefined);
     const idOf = ({ leader }: SimCluster) => leader!.server!.cluster.id;
     assert.notEqual(idOf(cluster), idOf(again));
   });
 
   it("wait for unmounted disks instead of bootstrapping again", async () => {
-    const cluster = await begun(3);
+    const cluster = await startCluster(3);
     const [witness, ...without] = cluster.members;
     await new ClusterClient(cluster).put(cluster.leader!, "a", "1");
     for (const member of cluster.members) member.crash("power");
@@ -86,9 +86,9 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
   });
 
   it("do not bootstrap again while members that joined later have data", async () => {
-    const cluster = await begun(12);
-    const founders = [...cluster.members];
-    const { initialCluster } = founders[0]!;
+    const cluster = await startCluster(12);
+    const initialMembers = [...cluster.members];
+    const { initialCluster } = initialMembers[0]!;
     for (const name of ["g1", "g2"]) {
       const member = cluster.grow(name);
       member.start();
@@ -96,20 +96,20 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
     }
     await new ClusterClient(cluster).put(cluster.leader!, "a", "1");
     for (const member of cluster.members) member.crash("kill");
-    for (const member of founders) {
+    for (const member of initialMembers) {
       member.loseDisk();
       member.initialCluster = initialCluster;
     }
     cluster.startAll();
     await cluster.run(10_000);
     assert.deepEqual(
-      founders.map(({ server }) => server),
+      initialMembers.map(({ server }) => server),
       [undefined, undefined, undefined],
     );
   });
 
   it("do not bootstrap again while one has corrupt data", async () => {
-    const cluster = await begun(4);
+    const cluster = await startCluster(4);
     const [damaged, ...lost] = cluster.members;
     for (const member of cluster.members) member.crash("kill");
     damaged!.loseData(new LostDataError("damaged"));
@@ -120,7 +120,7 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
   });
 
   it("rejoin under a new ID after losing a disk, and vote once caught up", async () => {
-    const cluster = await begun(5);
+    const cluster = await startCluster(5);
     await new ClusterClient(cluster).put(cluster.leader!, "a", "1");
     const member = cluster.members[1]!;
     const { id } = member;
@@ -136,7 +136,7 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
   });
 
   it("are not replaced while another replacement is in progress", async () => {
-    const cluster = await begun(6, 5);
+    const cluster = await startCluster(6, 5);
     const leader = cluster.leader!;
     const [first, second] = others(cluster, leader);
     first!.crash("kill");
@@ -157,7 +157,7 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
   });
 
   it("are not replaced by a leader without a quorum, and can resume with their disks", async () => {
-    const cluster = await begun(11);
+    const cluster = await startCluster(11);
     const leader = cluster.leader!;
     const [away, other] = others(cluster, leader);
     const { id } = away!;
@@ -178,15 +178,15 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
   });
 
   it("treat a rolled-back disk as a lost one", async () => {
-    const cluster = await begun(7);
-    const { member, id } = await startSetBack(cluster);
+    const cluster = await startCluster(7);
+    const { member, id } = await startRolledBack(cluster);
     await cluster.until("it to vote again", () => member.id !== id && isVoter(member));
     assert.ok(cluster.leader!.server!.cluster.isRemoved(id!));
   });
 
   it("do not participate with a rolled-back disk if stopped during startup", async () => {
-    const cluster = await begun(7);
-    const { member, id } = await startSetBack(cluster);
+    const cluster = await startCluster(7);
+    const { member, id } = await startRolledBack(cluster);
     void member.stop();
     await cluster.until("its process to exit", () => !member.isRunning);
     member.start();
@@ -195,7 +195,7 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
   });
 
   it("do not evict a running member when another host has the same name", async () => {
-    const cluster = await begun(8);
+    const cluster = await startCluster(8);
     const member = others(cluster, cluster.leader!)[0]!;
     const { id } = member;
     const twin = cluster.twin(member, "http://twin:2380");
@@ -213,7 +213,7 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
   });
 
   it("keep running after their removal until their peers have applied it", async () => {
-    const cluster = await begun(10, 4);
+    const cluster = await startCluster(10, 4);
     // Membership changes require all members to have been connected for a few seconds.
     await cluster.run(6_000);
     const [leaving, unaware] = others(cluster, cluster.leader!);
@@ -236,7 +236,7 @@ describe("members with --initial-cluster-state auto", { timeout: limitMs }, () =
   });
 
   it("reconnect after all have swapped addresses", async () => {
-    const cluster = await begun(9);
+    const cluster = await startCluster(9);
     await new ClusterClient(cluster).put(cluster.leader!, "a", "1");
     const urls = cluster.members.map(({ peerUrl }) => peerUrl);
     for (const member of cluster.members) member.crash("power");
@@ -274,7 +274,7 @@ describe("members that each ran as a single-member cluster", { timeout: limitMs 
       size: 2,
       isAuto: true,
       hooks: {
-        bendAuto: (parts) => ({ ...parts, bendStart: (start) => ({ ...start, validate: async () => {} }) }),
+        patchAuto: (parts) => ({ ...parts, patchStart: (start) => ({ ...start, validate: async () => {} }) }),
       },
     });
     const [kept, stopped] = cluster.members as [SimMember, SimMember];

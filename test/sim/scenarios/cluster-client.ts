@@ -71,8 +71,8 @@ export class ClusterClient {
   ) {
     const [path, input, output] = methods[name] as Methods[Name];
     const bytes = toBinary(input as DescMessage, create(input as DescMessage, request as never));
-    const answer = this.network.call(member, `/etcdserverpb.${path}`, bytes);
-    const result = await this.wait(answer);
+    const response = this.network.call(member, `/etcdserverpb.${path}`, bytes);
+    const result = await this.wait(response);
     if (result.kind === "error") throw result.error;
     if (result.kind !== "answer") throw new Error(result.kind);
     return fromBinary(output as Methods[Name][2], result.bytes);

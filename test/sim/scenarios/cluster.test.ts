@@ -109,7 +109,7 @@ describe("without a leader", () => {
     const status = await client.call(follower!, "status", {});
     assert.deepEqual(status.errors, [errors.noLeader.text]);
     assert.equal(await client.get(follower!, "a", true), "1");
-    client.network.patienceMs = 20_000;
+    client.network.timeoutMs = 20_000;
     await fails(client.get(follower!, "a"), errors.timeout);
     // etcd's clients retry on this error.
     await fails(client.put(follower!, "a", "3"), errors.contextDeadlineExceeded);
@@ -231,8 +231,8 @@ describe("members", () => {
     const { cluster, client } = await started({ log: (line) => lines.push(line) });
     const leader = cluster.leader!;
     await cluster.run(6_000);
-    const answer = await client.call(leader, "memberRemove", { ID: leader.id! });
-    assert.equal(answer.members.length, 2);
+    const response = await client.call(leader, "memberRemove", { ID: leader.id! });
+    assert.equal(response.members.length, 2);
     await cluster.until("the removed member to exit", () => leader.isGone, 3_000);
     assert.ok(
       lines.some((line) => line.includes("the member has been permanently removed from the cluster")),

@@ -17,7 +17,7 @@ async function started(corruption: CorruptionSettings, isAuto = false) {
     size: 3,
     isAuto,
     settings: { corruption },
-    ...(isAuto ? { hooks: { onFatal: beginAgain } } : {}),
+    ...(isAuto ? { hooks: { onFatal: restartWithLostData } } : {}),
   });
   const client = new ClusterClient(cluster);
   cluster.startAll();
@@ -29,7 +29,7 @@ async function started(corruption: CorruptionSettings, isAuto = false) {
 }
 
 /** Emulates the server's restart under `--initial-cluster-state auto`. */
-function beginAgain(member: SimMember, error: Error): void {
+function restartWithLostData(member: SimMember, error: Error): void {
   assert.ok(isLostData(error), error.stack);
   member.loseData(error);
   member.crash("kill");

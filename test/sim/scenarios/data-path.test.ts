@@ -10,7 +10,7 @@ import {
 } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import type { LeaseId } from "../../../src/lib/ids.ts";
 import { bytesOf } from "../clients/workload.ts";
-import { kindNetwork } from "../world/network.ts";
+import { healthyNetwork } from "../world/network.ts";
 import { SimCluster } from "../world/sim-cluster.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { ClusterClient } from "./cluster-client.ts";
@@ -23,7 +23,7 @@ async function started() {
   const client = new ClusterClient(cluster);
   cluster.startAll();
   await cluster.until("the cluster version", () => cluster.leader?.server?.cluster.version === "3.7.0");
-  cluster.network.settings = { ...kindNetwork, minMs: 25, maxMs: 25 };
+  cluster.network.settings = { ...healthyNetwork, minMs: 25, maxMs: 25 };
   const leader = cluster.leader!;
   const follower = cluster.members.find((member) => member !== leader)!;
   const grant = (ids: readonly LeaseId[], ttlSeconds: number) => {

@@ -78,9 +78,9 @@ describe("a snapshot between members", () => {
       for (let crashMs = 0; !wasInstalled; crashMs += kind === "kill" ? 3.5 : 1.5) {
         const { cluster, behind } = await withOneBehind();
         let isInstalled = false;
-        const look = behind.server!.watchHub;
-        const restore = look.restore.bind(look);
-        look.restore = (store) => {
+        const hub = behind.server!.watchHub;
+        const restore = hub.restore.bind(hub);
+        hub.restore = (store) => {
           isInstalled = true;
           restore(store);
         };

@@ -10,7 +10,7 @@ import { ClusterClient } from "./cluster-client.ts";
 async function started(size = 3) {
   const cluster = new SimCluster({ seed: 1, size });
   const client = new ClusterClient(cluster);
-  client.network.patienceMs = 60_000;
+  client.network.timeoutMs = 60_000;
   cluster.startAll();
   await cluster.until("a leader", () => cluster.leader !== undefined);
   await cluster.until("its version", () => cluster.leader!.server!.cluster.version === "3.7.0");
@@ -47,9 +47,9 @@ describe("a disk that stalls", () => {
     const leftMs: number[] = [];
     for (let i = 0; i < 15; i++) {
       await client.put(i % 2 === 0 ? one! : two!, "b", `${i}`);
-      const askedMs = cluster.events.nowMs;
+      const startMs = cluster.events.nowMs;
       assert.equal(await client.keepAlive(one!, ID), 5);
-      leftMs.push(cluster.events.nowMs - askedMs);
+      leftMs.push(cluster.events.nowMs - startMs);
       await cluster.run(1_000);
     }
     assert.ok(Math.max(...leftMs) < 3_000, `renewals took ${leftMs} ms`);
@@ -68,9 +68,9 @@ describe("a disk that stalls", () => {
     const follower = cluster.members.find((member) => member !== leader)!;
     stall(follower);
     await client.put(leader, "a", "1");
-    const askedMs = cluster.events.nowMs;
+    const startMs = cluster.events.nowMs;
     assert.equal(await ended(client.get(follower, "a")), errors.timeout.text);
-    const tookMs = cluster.events.nowMs - askedMs;
+    const tookMs = cluster.events.nowMs - startMs;
     assert.ok(tookMs >= 7_000 && tookMs < 8_000, `took ${tookMs} ms`);
     assert.equal(cluster.leader, leader);
     recover(follower);

@@ -29,7 +29,7 @@ const actions = {
 } as const;
 
 /** The member's own vote or acknowledgement, waiting to become durable. */
-interface OwnAnswer {
+interface SelfResponse {
   readonly message: TracedMessage;
   token: number;
 }
@@ -43,7 +43,7 @@ export class NodeTracer {
   #role: TracedState["role"] = "StateFollower";
   /** Tracing of this process starts when these voters are in effect. */
   #awaitedVoters: string | undefined;
-  #ownAnswers: OwnAnswer[] = [];
+  #selfResponses: SelfResponse[] = [];
   /**
    * The term in which this process proposed a configuration change that it has not applied as leader; 0 if
    * none.
@@ -51,13 +51,13 @@ export class NodeTracer {
   #openChangeTerm = 0;
   readonly received: ReceivedMessages;
 
-  constructor(trace: Trace, raft: Raft, founders: readonly MemberId[]) {
+  constructor(trace: Trace, raft: Raft, initialMembers: readonly MemberId[]) {
     this.trace = trace;
     this.raft = raft;
     this.name = trace.nameOf(raft.id);
     this.received = new ReceivedMessages(this);
     trace.register(raft);
-    this.#awaitedVoters = this.#begin(founders);
+    this.#awaitedVoters = this.#begin(initialMembers);
     this.#watch();
     this.#maybeStart();
   }
@@ -98,11 +98,11 @@ export class NodeTracer {
     if (this.raft.role === "leader" && ready.entries.length > 0) {
       const message = this.#toSelf(MessageType.appResp, this.raft.log.last);
       this.write("SendAppendEntriesResponse", { msg: message });
-      this.#ownAnswers.push({ message, token: 0 });
+      this.#selfResponses.push({ message, token: 0 });
     }
-    for (const answer of this.#ownAnswers) answer.token ||= ready.token;
+    for (const response of this.#selfResponses) response.token ||= ready.token;
     const line = this.write("Ready");
-    this.trace.sendBeatAnswers(this.name);
+    this.trace.sendHeartbeatResponses(this.name);
     const firstIndex = ready.entries[0]?.index ?? Number.POSITIVE_INFINITY;
     this.trace
       .recordOf(this.raft.id)
@@ -116,14 +116,14 @@ export class NodeTracer {
       const record = this.trace.recordOf(this.raft.id);
       const newest = record.marks.findLastIndex((mark) => mark.token !== 0 && mark.token <= token);
       if (newest > 0) record.marks.splice(0, newest);
-      const isDurable = (answer: OwnAnswer) => answer.token !== 0 && answer.token <= token;
-      for (const { message } of this.#ownAnswers.filter(isDurable)) this.#hearSelf(message);
-      this.#ownAnswers = this.#ownAnswers.filter((answer) => !isDurable(answer));
+      const isDurable = (response: SelfResponse) => response.token !== 0 && response.token <= token;
+      for (const { message } of this.#selfResponses.filter(isDurable)) this.#receiveFromSelf(message);
+      this.#selfResponses = this.#selfResponses.filter((response) => !isDurable(response));
     }
     this.run(work);
   }
 
-  #hearSelf(message: TracedMessage): void {
+  #receiveFromSelf(message: TracedMessage): void {
     const isVote = message.type === "MsgVoteResp";
     if (message.term !== this.raft.term || this.raft.role !== (isVote ? "candidate" : "leader")) return;
     this.write(isVote ? "ReceiveRequestVoteResponse" : "ReceiveAppendEntriesResponse", { msg: message });
@@ -206,7 +206,7 @@ export class NodeTracer {
       });
     } else if (type === MessageType.voteResp && to === this.raft.id) {
       this.write("SendRequestVoteResponse", { msg: message });
-      this.#ownAnswers.push({ message, token: 0 });
+      this.#selfResponses.push({ message, token: 0 });
     } else this.received.answered(fields);
   }
 
@@ -266,13 +266,13 @@ export class NodeTracer {
    * Determines which state of the previous process was durable. Returns the voters that this process must
    * start with.
    */
-  #begin(founders: readonly MemberId[]): string {
+  #begin(initialMembers: readonly MemberId[]): string {
     const { trace, raft } = this;
     const { marks } = trace.recordOf(raft.id);
     const now = this.state();
     const [reported] = marks;
     if (reported === undefined) {
-      const voters = founders.length > 0 ? founders.map((id) => trace.nameOf(id)) : now.conf[0];
+      const voters = initialMembers.length > 0 ? initialMembers.map((id) => trace.nameOf(id)) : now.conf[0];
       return voters.toSorted().join();
     }
     const at = marks.findLastIndex(({ line: { event } }) => isSame(event, now));
@@ -283,7 +283,7 @@ export class NodeTracer {
       else if (trace.hasReplacedEntriesSince(marks[at]!.line))
         trace.stop("a restart with entries that had been replaced in memory only");
       else for (const { line } of lost) line.isLeftOut = true;
-    } else if (!breaksPromise(marks, now)) {
+    } else if (!lostDurableState(marks, now)) {
       // Unacknowledged writes may be partially durable, and a commit index alone is not synced.
       trace.stop("a restart from a partially durable write");
     }
@@ -310,7 +310,7 @@ function isSame(a: TracedState, b: TracedState): boolean {
 }
 
 /** Whether the disk holds less than was reported durable. */
-function breaksPromise([reported, ...later]: readonly DurableMark[], now: TracedState): boolean {
+function lostDurableState([reported, ...later]: readonly DurableMark[], now: TracedState): boolean {
   const { log, state } = reported!.line.event;
   const kept = Math.min(log, ...later.map(({ firstIndex }) => firstIndex));
   const lostVote = now.state.term === state.term && state.vote !== "0" && now.state.vote !== state.vote;

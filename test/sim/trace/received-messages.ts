@@ -18,7 +18,7 @@ export class ReceivedMessages {
   readonly #node: NodeTracer;
   #current: Message | undefined;
   /** The response to the current message. */
-  #answer: Partial<Message> | undefined;
+  #response: Partial<Message> | undefined;
 
   constructor(node: NodeTracer) {
     this.#node = node;
@@ -35,7 +35,7 @@ export class ReceivedMessages {
     const msg =
       message.type === MessageType.snap ? this.#snapshotAsAppend(message) : this.#traced(message, before);
     this.#current = message;
-    this.#answer = undefined;
+    this.#response = undefined;
     const line = node.write(name, { msg });
     node.run(work);
     this.#current = undefined;
@@ -45,8 +45,8 @@ export class ReceivedMessages {
       node.trace.stopBefore(line, "a snapshot is newer than its sender's traced commit index");
   }
 
-  answered(answer: Partial<Message>): void {
-    this.#answer = answer;
+  answered(response: Partial<Message>): void {
+    this.#response = response;
   }
 
   /** Whether the current message introduced this term. */
@@ -78,40 +78,42 @@ export class ReceivedMessages {
   /** Whether the specification acts on the message, and in the same way as etclite. */
   #counts(message: Message, before: TracedState): boolean {
     const { raft, trace } = this.#node;
-    const answer = this.#answer;
+    const response = this.#response;
     const isNews = message.term > before.state.term;
     const pair = `${trace.nameOf(message.from)}>${trace.nameOf(message.to)} ${message.term}`;
     switch (message.type) {
       case MessageType.vote: {
-        if (answer === undefined) return false;
+        if (response === undefined) return false;
         // A member with a known leader rejects vote requests that the specification would grant.
         const isFree = raft.vote === noMember || raft.vote === message.from;
-        if (!answer.reject || !isFree || !raft.log.isUpToDate(message.logTerm, message.index)) return true;
-        trace.unheard.add(`${trace.nameOf(message.to)}>${trace.nameOf(message.from)} ${message.term}`);
+        if (!response.reject || !isFree || !raft.log.isUpToDate(message.logTerm, message.index)) return true;
+        trace.untracedRejections.add(
+          `${trace.nameOf(message.to)}>${trace.nameOf(message.from)} ${message.term}`,
+        );
         return false;
       }
       case MessageType.voteResp:
         return (
-          !trace.unheard.has(pair) &&
-          (isNews || (before.role === "StateCandidate" && this.#isOfNow(message, before)))
+          !trace.untracedRejections.has(pair) &&
+          (isNews || (before.role === "StateCandidate" && this.#isCurrentTerm(message, before)))
         );
       case MessageType.heartbeat: {
-        if (answer === undefined) return false;
+        if (response === undefined) return false;
         const after = this.#node.state();
         const isSame = after.role === before.role && after.state.commit === before.state.commit;
-        if (isNews || !isSame || answer.type !== MessageType.heartbeatResp || !trace.firstBeats.has(pair)) {
+        if (isNews || !isSame || response.type !== MessageType.heartbeatResp || !trace.firstBeats.has(pair)) {
           // The first heartbeat of each term and its response are always traced.
           trace.firstBeats.add(pair);
-          if (answer.type === MessageType.heartbeatResp) trace.holdBeatAnswer(this.#node.name, pair);
+          if (response.type === MessageType.heartbeatResp) trace.holdHeartbeatResponse(this.#node.name, pair);
           return true;
         }
         return false;
       }
       case MessageType.heartbeatResp: {
         const answered = `${trace.nameOf(message.to)}>${trace.nameOf(message.from)} ${message.term}`;
-        const at = trace.beatAnswers.indexOf(answered);
-        if (at < 0 || before.role !== "StateLeader" || !this.#isOfNow(message, before)) return false;
-        trace.beatAnswers.splice(at, 1);
+        const at = trace.heartbeatResponses.indexOf(answered);
+        if (at < 0 || before.role !== "StateLeader" || !this.#isCurrentTerm(message, before)) return false;
+        trace.heartbeatResponses.splice(at, 1);
         return true;
       }
       case MessageType.appResp:
@@ -119,13 +121,13 @@ export class ReceivedMessages {
         // An append from an earlier term gets an empty response. Its sender may be the leader again when that
         // arrives.
         if (!isNews && !message.reject && message.index === 0) return false;
-        return isNews || (before.role === "StateLeader" && this.#isOfNow(message, before));
+        return isNews || (before.role === "StateLeader" && this.#isCurrentTerm(message, before));
       default:
-        return answer !== undefined;
+        return response !== undefined;
     }
   }
 
-  #isOfNow(message: Message, before: TracedState): boolean {
+  #isCurrentTerm(message: Message, before: TracedState): boolean {
     return message.term === before.state.term;
   }
 

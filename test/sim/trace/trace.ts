@@ -33,13 +33,13 @@ export class Trace {
   /** Heartbeats that were sent and not yet received, by `beatKey`. */
   readonly #beats = new Map<string, Line[]>();
   /** Vote rejections that the specification would not make, as `voter>candidate term`. */
-  readonly unheard = new Set<string>();
+  readonly untracedRejections = new Set<string>();
   /** Followers that have received a heartbeat in a term, as `leader>follower term`. */
   readonly firstBeats = new Set<string>();
   /** Traced heartbeat responses in flight to the leader, in the same format. */
-  readonly beatAnswers: string[] = [];
+  readonly heartbeatResponses: string[] = [];
   /** Heartbeat responses waiting for the follower's next Ready, by follower. */
-  readonly #heldBeatAnswers = new Map<string, string[]>();
+  readonly #heldHeartbeatResponses = new Map<string, string[]>();
   readonly #cores = new Map<MemberId, Raft>();
   readonly #linesMax: number;
   /** Why the trace has ended. */
@@ -58,10 +58,10 @@ export class Trace {
       if (isLeftOut) continue;
       if (event.name === "Ready") {
         if (!busy.delete(event.nid)) continue;
-      } else if (!isMereAnswer(event)) busy.add(event.nid);
+      } else if (!isPassiveResponse(event)) busy.add(event.nid);
       events.push(event);
     }
-    return [...events, ...missingFounders(events)];
+    return [...events, ...missingInitialMembers(events)];
   }
 
   get isFull(): boolean {
@@ -69,15 +69,15 @@ export class Trace {
   }
 
   /** Ends the trace because the specification cannot express the next event. */
-  stop(why: string): void {
-    this.end ??= why;
+  stop(reason: string): void {
+    this.end ??= reason;
   }
 
   /** Like `stop`, but also removes `line` and all later lines. */
-  stopBefore(line: Line, why: string): void {
+  stopBefore(line: Line, reason: string): void {
     const at = this.#lines.indexOf(line);
     if (at >= 0) this.#lines.length = at;
-    this.stop(why);
+    this.stop(reason);
   }
 
   /**
@@ -113,18 +113,18 @@ export class Trace {
   /** Registers a member's new process. */
   register(raft: Raft): void {
     this.#cores.set(raft.id, raft);
-    this.#heldBeatAnswers.delete(this.nameOf(raft.id));
+    this.#heldHeartbeatResponses.delete(this.nameOf(raft.id));
   }
 
-  /** `pair` is as in `beatAnswers`. */
-  holdBeatAnswer(nid: string, pair: string): void {
-    this.#heldBeatAnswers.set(nid, [...(this.#heldBeatAnswers.get(nid) ?? []), pair]);
+  /** `pair` is as in `heartbeatResponses`. */
+  holdHeartbeatResponse(nid: string, pair: string): void {
+    this.#heldHeartbeatResponses.set(nid, [...(this.#heldHeartbeatResponses.get(nid) ?? []), pair]);
   }
 
   /** Must be called on each Ready. */
-  sendBeatAnswers(nid: string): void {
-    this.beatAnswers.push(...(this.#heldBeatAnswers.get(nid) ?? []));
-    this.#heldBeatAnswers.delete(nid);
+  sendHeartbeatResponses(nid: string): void {
+    this.heartbeatResponses.push(...(this.#heldHeartbeatResponses.get(nid) ?? []));
+    this.#heldHeartbeatResponses.delete(nid);
   }
 
   /** The leader's match index for `follower`; 0 if it is not the leader of `term`. */
@@ -189,7 +189,7 @@ export class Trace {
  * The specification starts with all initial members. Those without a line get the first member's initial
  * state.
  */
-function missingFounders(events: readonly TraceEvent[]): TraceEvent[] {
+function missingInitialMembers(events: readonly TraceEvent[]): TraceEvent[] {
   const [first] = events;
   if (first === undefined) return [];
   const missing = first.conf[0].filter((founder) => !events.some(({ nid }) => nid === founder));
@@ -201,6 +201,6 @@ function beatKey({ msg }: TraceEvent): string {
 }
 
 /** A response in the member's own term, which causes no write and no message. */
-function isMereAnswer({ name, msg, state }: TraceEvent): boolean {
+function isPassiveResponse({ name, msg, state }: TraceEvent): boolean {
   return name.startsWith("Receive") && name.endsWith("Response") && msg!.term <= state.term;
 }

@@ -16,7 +16,7 @@ export function makeTracedNode(Base: NodeClass, config: RaftConfig, start: RaftS
 
     constructor(...args: ConstructorParameters<NodeClass>) {
       super(...args);
-      this.#tracer = new NodeTracer(trace, this.raft, foundersOf(start));
+      this.#tracer = new NodeTracer(trace, this.raft, initialMembersOf(start));
     }
 
     override tick(): void {
@@ -62,7 +62,7 @@ export function makeTracedNode(Base: NodeClass, config: RaftConfig, start: RaftS
 }
 
 /** The members added by the bootstrap entries, if the log contains nothing else yet. */
-function foundersOf({ snapshot, entries }: RaftStart): MemberId[] {
+function initialMembersOf({ snapshot, entries }: RaftStart): MemberId[] {
   if (snapshot !== undefined) return [];
   return entries.flatMap((entry) => confChangeOf(entry)?.changes.map(({ nodeId }) => nodeId) ?? []);
 }

@@ -19,8 +19,8 @@ import { AutoFaults } from "../auto-faults.ts";
 import { ClientNetwork } from "../clients/client-network.ts";
 import { bytesOf } from "../clients/workload.ts";
 import { type FaultKind, Faults } from "../faults.ts";
-import type { PlantedBug } from "../planted-bug.ts";
-import { kindNetwork } from "../world/network.ts";
+import type { InjectedBug } from "../injected-bug.ts";
+import { healthyNetwork } from "../world/network.ts";
 import { SimCluster, urlOf } from "../world/sim-cluster.ts";
 import { Trace } from "./trace.ts";
 import { makeTracedNode } from "./traced-node.ts";
@@ -29,7 +29,7 @@ export interface TracedRunOptions {
   readonly seed: number;
   /** The trace ends shortly after this many lines. */
   readonly linesMax: number;
-  readonly bug?: PlantedBug;
+  readonly bug?: InjectedBug;
   /** Runs with `--initial-cluster-state auto` and the faults in auto-faults.ts. */
   readonly isAuto?: boolean;
   /** Maximum WAL write latency. Default 1 ms. */
@@ -97,15 +97,15 @@ export class TracedRun {
     const { events, network, members } = this.#cluster;
     for (const { diskSpeed } of members) diskSpeed.maxMs = diskMaxMs;
     network.settings = random.chance(0.5)
-      ? kindNetwork
+      ? healthyNetwork
       : {
-          ...kindNetwork,
+          ...healthyNetwork,
           lost: random.float() * 0.1,
           late: random.float() * 0.2,
           lateMs: random.below(1_500),
         };
     this.#network = new ClientNetwork(events, new Prng(seed, 21));
-    this.#network.patienceMs = 1_000;
+    this.#network.timeoutMs = 1_000;
     const weights = new Map<FaultKind, number>([
       ["heal", 3],
       ["restart", 4],

@@ -13,7 +13,7 @@ export interface MemberClockOptions {
   /** Offset of the wall clock. */
   readonly wallOffsetMs: number;
   /** How far each read advances the clock, so that time-sliced work yields. */
-  readonly lookMs: number;
+  readonly readCostMs: number;
   readonly isAlive: () => boolean;
 }
 
@@ -38,9 +38,9 @@ export class MemberClock implements Clock {
   }
 
   monotonicMs(): number {
-    const { events, rate, lookMs } = this.#options;
+    const { events, rate, readCostMs } = this.#options;
     const trueMs = (events.nowMs - this.#startMs) * rate;
-    const nextMs = Math.min(this.#lastMs + lookMs, trueMs + aheadMsMax);
+    const nextMs = Math.min(this.#lastMs + readCostMs, trueMs + aheadMsMax);
     this.#lastMs = Math.max(this.#lastMs, nextMs, trueMs);
     return this.#lastMs;
   }

@@ -9,7 +9,7 @@ import { type Message, MessageType } from "../../../src/lib/raft-message.ts";
 import type { Events } from "./events.ts";
 
 /** Time to detect a connection whose other end has died. */
-const lookMs = 300;
+const livenessCheckMs = 300;
 
 /** A network endpoint: a member's current process. */
 export interface Station {
@@ -24,7 +24,7 @@ export interface Station {
 export interface NetworkSettings {
   /** Fractions of all messages. */
   lost: number;
-  doubled: number;
+  duplicated: number;
   /** The fraction that is delayed by up to `lateMs`. */
   late: number;
   lateMs: number;
@@ -33,7 +33,14 @@ export interface NetworkSettings {
   maxMs: number;
 }
 
-export const kindNetwork: NetworkSettings = { lost: 0, doubled: 0, late: 0, lateMs: 0, minMs: 0.2, maxMs: 2 };
+export const healthyNetwork: NetworkSettings = {
+  lost: 0,
+  duplicated: 0,
+  late: 0,
+  lateMs: 0,
+  minMs: 0.2,
+  maxMs: 2,
+};
 
 export class Network {
   readonly #events: Events;
@@ -44,7 +51,7 @@ export class Network {
   /** When the link between each pair was last restored. */
   readonly #linkedSinceMs = new Map<string, number>();
   readonly #upSinceMs = new Map<string, number>();
-  settings: NetworkSettings = kindNetwork;
+  settings: NetworkSettings = healthyNetwork;
   lostCount = 0;
   sentCount = 0;
 
@@ -72,7 +79,7 @@ export class Network {
     for (const pair of this.#linkedSinceMs.keys()) this.#linkedSinceMs.set(pair, this.#events.nowMs);
   }
 
-  get isWhole(): boolean {
+  get isFullyConnected(): boolean {
     return this.#cuts.size === 0;
   }
 
@@ -92,7 +99,7 @@ export class Network {
     const bytes = encodeMessage(message);
     // Raft tolerates duplicates, except of forwarded proposals, which would duplicate a client's write. TCP
     // prevents that in a real transport.
-    const isDoubled = this.#random.chance(this.settings.doubled) && message.type !== MessageType.prop;
+    const isDoubled = this.#random.chance(this.settings.duplicated) && message.type !== MessageType.prop;
     const copies = isDoubled ? 2 : 1;
     const arrive = (to: Station | undefined) => {
       if (to === undefined) {
@@ -106,11 +113,11 @@ export class Network {
   }
 
   /** Sends a request and awaits the response. If either is lost, rejects after a delay, like a timeout. */
-  ask<T>(from: Station, id: MemberId, answer: (to: Station) => Promise<T>): Promise<T> {
-    return this.askAt(
+  request<T>(from: Station, id: MemberId, handle: (to: Station) => Promise<T>): Promise<T> {
+    return this.requestAt(
       from,
       () => this.#byId.get(id),
-      answer,
+      handle,
       ({ isUp }) => isUp,
     );
   }
@@ -119,10 +126,10 @@ export class Network {
    * Sends a request to the station that `there` returns. `isThere` selects the processes that can receive
    * requests and responses.
    */
-  askAt<T>(
+  requestAt<T>(
     from: Station,
     there: () => Station | undefined,
-    answer: (to: Station) => Promise<T>,
+    handle: (to: Station) => Promise<T>,
     isThere: (station: Station) => boolean,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
@@ -134,27 +141,27 @@ export class Network {
           lose();
           return;
         }
-        const back = (tell: () => void) => {
-          const returned = (found: Station | undefined) => (found === undefined ? lose() : tell());
+        const back = (deliver: () => void) => {
+          const returned = (found: Station | undefined) => (found === undefined ? lose() : deliver());
           this.#carry(to, () => from, returned, isThere);
         };
-        let isAnswered = false;
-        const answered = (tell: () => void) => {
-          isAnswered = true;
-          back(tell);
+        let hasResponded = false;
+        const respond = (deliver: () => void) => {
+          hasResponded = true;
+          back(deliver);
         };
-        answer(to).then(
-          (value) => answered(() => resolve(value)),
-          (error: unknown) => answered(() => reject(error)),
+        handle(to).then(
+          (value) => respond(() => resolve(value)),
+          (error: unknown) => respond(() => reject(error)),
         );
         // A process that dies drops its connections, and its promises never settle.
         const { incarnation } = to;
-        const look = () => {
-          if (isAnswered) return;
-          if (to.incarnation === incarnation) this.#events.after(lookMs, look);
+        const checkAlive = () => {
+          if (hasResponded) return;
+          if (to.incarnation === incarnation) this.#events.after(livenessCheckMs, checkAlive);
           else lose();
         };
-        look();
+        checkAlive();
       };
       this.#carry(from, there, arrive, isThere);
     });

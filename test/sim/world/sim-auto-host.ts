@@ -13,11 +13,11 @@ import type { MemberHooks, SimMember } from "./sim-member.ts";
 const recordDir = "record";
 
 /** The inputs of the state machine. A test replaces some of them to disable a rule. */
-export interface AutoParts {
+export interface AutoInputs {
   readonly flags: AutoFlags;
   readonly client: AutoClient;
   readonly callers: () => readonly string[];
-  readonly bendStart: (start: AutoStart) => AutoStart;
+  readonly patchStart: (start: AutoStart) => AutoStart;
 }
 
 export interface SimAutoHostOptions {
@@ -52,13 +52,13 @@ export class SimAutoHost {
       urlsByName: member.initialCluster,
       token: this.token,
     };
-    const plain: AutoParts = {
+    const plain: AutoInputs = {
       flags,
       client: this.#client,
       callers: () => this.#callers,
-      bendStart: (start) => start,
+      patchStart: (start) => start,
     };
-    const parts = hooks.bendAuto?.(plain) ?? plain;
+    const parts = hooks.patchAuto?.(plain) ?? plain;
     const { client, callers } = parts;
     const publish = (status: Unjoined | undefined) => {
       this.status = status;
@@ -95,7 +95,7 @@ export class SimAutoHost {
           client,
           joinExisting: () => Promise.reject(new Error("all members run with auto")),
         }),
-        start: (options, start) => this.#start(options, parts.bendStart(start), client),
+        start: (options, start) => this.#start(options, parts.patchStart(start), client),
       },
       this.lost,
     );
@@ -135,7 +135,7 @@ export class SimAutoHost {
         clock.after(timeoutMs, () => reject(new Error("timed out")));
         const there = () =>
           hooks.others(member).find((other) => other.isRunning && urls.includes(other.peerUrl));
-        const pending = network.askAt(
+        const pending = network.requestAt(
           member,
           there,
           (to) => respond(to as SimMember),

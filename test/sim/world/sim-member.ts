@@ -27,7 +27,7 @@ import type { DurableStore } from "./durable-store.ts";
 import type { Events } from "./events.ts";
 import { MemberClock } from "./member-clock.ts";
 import type { Network, Station } from "./network.ts";
-import { type AutoParts, SimAutoHost } from "./sim-auto-host.ts";
+import { type AutoInputs, SimAutoHost } from "./sim-auto-host.ts";
 import { SimPeers } from "./sim-peers.ts";
 import {
   emptySlots,
@@ -60,7 +60,7 @@ export interface MemberHooks {
   onServer(server: EtcdServer, member: SimMember): void;
   onRemoved(member: SimMember): void;
   /** Overrides the inputs of the `auto` state machine. */
-  bendAuto?(parts: AutoParts): AutoParts;
+  patchAuto?(parts: AutoInputs): AutoInputs;
   /** Called when the member's process fails. */
   onFatal(member: SimMember, error: Error): void;
   /** Finds a member that is up by its peer URL, for a joining member. */
@@ -154,7 +154,7 @@ export class SimMember implements Station {
       events: this.#options.events,
       rate: 0.995 + random.float() * 0.01,
       wallOffsetMs: random.below(20_000) - 10_000,
-      lookMs: random.chance(0.5) ? 0.01 : 0.5,
+      readCostMs: random.chance(0.5) ? 0.01 : 0.5,
       isAlive: () => this.#isRunning && this.incarnation === incarnation,
     });
     this.#run(incarnation).catch((error: unknown) => {
@@ -178,7 +178,7 @@ export class SimMember implements Station {
     this.routes = createRoutes(server, new HealthStatus());
     this.#options.network.register(server.cluster.localId, this);
     this.#options.hooks.onServer(server, this);
-    this.#knockLater();
+    this.#scheduleRedial();
     const started = server.start();
     if (!this.isStopping) return started;
     // In-flight calls get a grace period, during which the member participates normally.
@@ -193,14 +193,14 @@ export class SimMember implements Station {
   }
 
   /** Transports redial periodically, which is how a removed member learns of its removal. */
-  #knockLater(): void {
+  #scheduleRedial(): void {
     this.clock?.after(500 + this.#random.below(1000), () => {
       const { network, hooks } = this.#options;
       for (const other of hooks.others(this)) {
         if (!other.isUp || network.isCut(this, other) || network.isCut(other, this)) continue;
         if (this.id !== undefined && other.server?.isRemoved(this.id)) this.server?.wasRemoved();
       }
-      this.#knockLater();
+      this.#scheduleRedial();
     });
   }
 
@@ -261,7 +261,7 @@ export class SimMember implements Station {
   }
 
   /** Restores the saved disk state; false if there is none. The member must be down. */
-  setBack(): boolean {
+  rollBack(): boolean {
     if (this.#image === undefined) return false;
     const { disk, slots } = this.#image;
     this.#disk = disk.afterKill();
@@ -283,7 +283,7 @@ export class SimMember implements Station {
     const { server, clock } = this;
     if (server === undefined) return;
     clock?.run(() => {
-      if (server.isRemoved(message.from)) (from as SimMember).tellRemoved();
+      if (server.isRemoved(message.from)) (from as SimMember).notifyRemoved();
       else {
         this.#peers?.heardFrom(message.from);
         server.receive(message);
@@ -292,7 +292,7 @@ export class SimMember implements Station {
   }
 
   /** Called when a peer reports that this member was removed. */
-  tellRemoved(): void {
+  notifyRemoved(): void {
     const { server, clock } = this;
     clock?.run(() => server?.wasRemoved());
   }

@@ -67,8 +67,8 @@ export class SimPeers implements Peers {
   }
 
   #deliver(message: Message, parts: readonly Uint8Array[], done: (ok: boolean) => void): void {
-    const answer = this.#ask(message.to, (to) => to.receiveSnapshot(message, joined(parts)));
-    answer.then(
+    const response = this.#request(message.to, (to) => to.receiveSnapshot(message, joined(parts)));
+    response.then(
       () => done(true),
       () => done(false),
     );
@@ -107,43 +107,43 @@ export class SimPeers implements Peers {
   }
 
   versions(member: Member): Promise<MemberVersions> {
-    return this.#ask(member.id, async ({ server }) => server.versions);
+    return this.#request(member.id, async ({ server }) => server.versions);
   }
 
   report(member: Member): Promise<MemberReport> {
-    return this.#ask(member.id, async ({ server }) => server.report());
+    return this.#request(member.id, async ({ server }) => server.report());
   }
 
   auditLines(member: Member, revisions: readonly number[]): Promise<readonly string[]> {
-    return this.#ask(member.id, ({ server }) => server.auditLines(revisions));
+    return this.#request(member.id, ({ server }) => server.auditLines(revisions));
   }
 
   hashKv(member: Member, _url: string, revision: number): Promise<PeerHash> {
-    return this.#ask(member.id, ({ server }) => server.peerHash(revision));
+    return this.#request(member.id, ({ server }) => server.peerHash(revision));
   }
 
   renewLeases(leader: Member, ids: readonly LeaseId[]): Promise<number[]> {
-    return this.#ask(leader.id, ({ server }) => server.renewLeasesHere(ids));
+    return this.#request(leader.id, ({ server }) => server.renewLeasesHere(ids));
   }
 
   leaseTimes(leader: Member, id: LeaseId, withKeys: boolean): Promise<LeaseTimes> {
-    return this.#ask(leader.id, ({ server }) => server.leaseTimesHere(id, withKeys));
+    return this.#request(leader.id, ({ server }) => server.leaseTimesHere(id, withKeys));
   }
 
   promote(leader: Member, id: MemberId): Promise<Member[]> {
-    return this.#ask(leader.id, ({ server }) => server.members.promoteHere(id));
+    return this.#request(leader.id, ({ server }) => server.members.promoteHere(id));
   }
 
   join(leader: Member, request: JoinRequest, origin: JoinOrigin): Promise<JoinResponse> {
-    return this.#ask(
+    return this.#request(
       leader.id,
       ({ server }) => server.joinHere(request, origin) ?? Promise.reject(errors.notLeader()),
     );
   }
 
-  #ask<T>(id: MemberId, answer: (to: LiveMember) => Promise<T>): Promise<T> {
+  #request<T>(id: MemberId, answer: (to: LiveMember) => Promise<T>): Promise<T> {
     if (!this.#reaches(id)) return Promise.reject(new Error("unknown peer"));
-    return this.#network.ask(this.#local, id, (station) => {
+    return this.#network.request(this.#local, id, (station) => {
       const to = station as SimMember;
       return to.server === undefined ? Promise.reject(errors.stopped()) : answer(to as LiveMember);
     });
@@ -153,11 +153,11 @@ export class SimPeers implements Peers {
 type LiveMember = SimMember & { readonly server: NonNullable<SimMember["server"]> };
 
 function joined(parts: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
+  const buffer = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let at = 0;
   for (const part of parts) {
-    whole.set(part, at);
+    buffer.set(part, at);
     at += part.length;
   }
-  return whole;
+  return buffer;
 }

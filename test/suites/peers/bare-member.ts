@@ -20,7 +20,7 @@ import { PeerTransport } from "../../../src/peers/peer-transport.ts";
 import { clusterFinder } from "../../../src/peers/requests/cluster-finder.ts";
 import { createPeerRoutes } from "../../../src/peers/routes.ts";
 import { SnapshotDir } from "../../../src/peers/snapshot/snapshot-dir.ts";
-import { quietMember } from "../../../src/peers/testing/quiet-member.ts";
+import { stubMember } from "../../../src/peers/testing/stub-member.ts";
 import { ConfChangeType } from "../../../src/raft/confchange/types.ts";
 import { decodeConfChange, decodeConfChangeV2 } from "../../../src/raft/confchange/wire.ts";
 import type { RaftLogger } from "../../../src/raft/config.ts";
@@ -101,7 +101,7 @@ export class BareMember {
   }
 
   #localMember(snapshots: SnapshotDir): LocalMember {
-    return quietMember({
+    return stubMember({
       cluster: {
         members: () => [...this.members.values()].sort((a, b) => (a.id < b.id ? -1 : 1)),
         downgrade: { enabled: false, targetVersion: "" },

@@ -6,7 +6,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { bugs } from "../../sim/bugs.ts";
-import type { PlantedBug } from "../../sim/planted-bug.ts";
+import type { InjectedBug } from "../../sim/injected-bug.ts";
 import { countKinds, type TraceEvent } from "../../sim/trace/trace-event.ts";
 import { TracedRun, type TracedRunOptions } from "../../sim/trace/traced-run.ts";
 import { Report } from "../../support/report.ts";
@@ -91,7 +91,7 @@ async function judgeSeeds(judge: Judge): Promise<void> {
 }
 
 /** A bug has to be refused, or be one of those that the specification has no words for. */
-async function judgeBug(bug: PlantedBug): Promise<void> {
+async function judgeBug(bug: InjectedBug): Promise<void> {
   const seen = seenBugs.get(bug.name);
   if (seen === undefined) {
     if (unseenBugs.includes(bug.name)) console.log(`cannot see "${bug.name}": it has no words for it`);
@@ -102,7 +102,7 @@ async function judgeBug(bug: PlantedBug): Promise<void> {
 }
 
 /** The known seed shows a bug as long as nothing changes the order in which chance is asked; others show it too. */
-async function findBug(bug: PlantedBug, { seed, ...run }: SeenBug): Promise<void> {
+async function findBug(bug: InjectedBug, { seed, ...run }: SeenBug): Promise<void> {
   for (const [from, count] of [
     [seed, 1],
     [seed + 1, batchMax],

@@ -4,11 +4,11 @@ import type { Wal } from "../../src/wal/wal.ts";
 import type { AutoFaultKind } from "./auto-faults.ts";
 import type { FaultKind } from "./faults.ts";
 import type { DurableStore } from "./world/durable-store.ts";
-import type { AutoParts } from "./world/sim-auto-host.ts";
+import type { AutoInputs } from "./world/sim-auto-host.ts";
 import type { SimMember } from "./world/sim-member.ts";
 import type { NodeClass } from "./world/sim-node.ts";
 
-export interface PlantedBug {
+export interface InjectedBug {
   readonly name: string;
   /** The faults needed to trigger it. */
   readonly faults: readonly FaultKind[];
@@ -28,7 +28,7 @@ export interface PlantedBug {
   /** Called when a store is opened, at startup or for a snapshot. */
   readonly onStore?: (store: DurableStore) => void;
   /** For members with `--initial-cluster-state auto`. */
-  readonly bendAuto?: (parts: AutoParts) => AutoParts;
+  readonly patchAuto?: (parts: AutoInputs) => AutoInputs;
   readonly autoFaults?: readonly AutoFaultKind[];
   /** Mean simulated time between those faults. */
   readonly autoFaultEveryMs?: number;

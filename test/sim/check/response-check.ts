@@ -8,7 +8,7 @@ import { toBinaryKey } from "../../../src/lib/binary-key.ts";
 import type { Truth, TruthKey } from "./truth.ts";
 import { Violation } from "./violation.ts";
 
-export class AnswersCheck {
+export class ResponseCheck {
   readonly #truth: Truth;
   /** The highest revision returned to any client. */
   #newest = 1;

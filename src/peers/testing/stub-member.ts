@@ -3,7 +3,7 @@ import type { LocalMember } from "../local-member.ts";
 
 const unknown = () => Promise.reject(new Error("not implemented by the stub member"));
 
-export function quietMember(changes: Partial<LocalMember>): LocalMember {
+export function stubMember(changes: Partial<LocalMember>): LocalMember {
   return {
     cluster: { members: () => [], downgrade: { enabled: false, targetVersion: "" } },
     versions: { server: "3.7.4", cluster: "3.7.0", storage: "3.7.0" },

@@ -48,11 +48,11 @@ class ReusesReadIds extends TestNode {
   }
 }
 
-export const oldReadAnswers: EtcdBug = {
+export const staleHeartbeatResponses: EtcdBug = {
   issue: 20418,
   name: "Stale reads caused by process pausing",
   here: "The heartbeats for one read look like those for the next, so a late answer to one confirms a later read.",
-  judge: "a leader that gets old answers when another one leads",
+  detector: "a leader that gets old answers when another one leads",
   unit: "clusters",
   found: /^linearizable/,
   run: () => readAsOldLeader(ReusesReadIds),
