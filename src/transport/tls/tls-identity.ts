@@ -151,7 +151,7 @@ export class TlsIdentity implements TlsGate {
   }
 
   /** The same for a server that was dialled. */
-  whyNotServer(socket: TLSSocket): string | undefined {
+  serverIdentityError(socket: TLSSocket): string | undefined {
     return this.settings.selfSigned
       ? undefined
       : whyNotAllowed(socket, this.settings, this.#material.revoked);
