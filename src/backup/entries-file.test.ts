@@ -34,7 +34,7 @@ const read = (bytes: Uint8Array): (Entry | RecoveryPoint)[] =>
   );
 
 describe("a file of entries", () => {
-  // Entries that fill a piece, that are longer than one, and without data.
+  // Includes entries that fill a chunk, exceed a chunk, and are empty.
   const sizes = [10, 0, 300_000, 5, 262_100, 17, 1_000_000, 1];
   const entries = sizes.map((bytes, at) => entry(100 + at, bytes));
   const records = [...entries.slice(0, 3), moment(102), ...entries.slice(3), moment(107)];

@@ -41,7 +41,7 @@ describe("names of a backup's files", () => {
       `${timeline}/snapshot-${number}-${number}.db`,
       `${timeline}/snapshot-${number}-${number}-1.db`,
       `${timeline}/snapshot-9999999999999999-${number}-${number}.db`,
-      // Ends before it begins.
+      // The last index precedes the first.
       `${timeline}/entries-0000000000000002-${number}-${number}-${number}.log`,
     ]) {
       assert.equal(parseName(name), undefined, name);

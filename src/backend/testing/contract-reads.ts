@@ -1,4 +1,4 @@
-/** The part of the contract that is about reading. */
+/** Contract tests for reads. */
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import type { LeaseId } from "../../lib/ids.ts";
@@ -137,7 +137,7 @@ function past(subject: ContractSubject): void {
       const maker = new HistoryMaker();
       const model = new NaiveModel();
       for (let i = 0; i < 500; i++) {
-        // Some revisions belong to others; every 37th is a deletion; generations of uneven length.
+        // Interleave another key, delete at every 37th step, and vary the generation size.
         maker.put(i % 5 === 0 ? "other" : "hot", `value ${i}`);
         if (i % 37 === 0) maker.delete("hot");
         if (i % 61 === 0) await write(backend, maker, model);

@@ -1,4 +1,4 @@
-/** What the suites of the contract share. */
+/** Helpers shared by the contract suites. */
 import assert from "node:assert/strict";
 import type { Revision } from "../../lib/ids.ts";
 import type { Backend, BinaryKey, KeySpan, Version } from "../backend.ts";
@@ -11,7 +11,7 @@ export interface ContractSubject {
   open(): Promise<Backend>;
   /** Closes a store and opens the same data again; undefined if nothing survives a close. */
   readonly reopen?: (backend: Backend) => Promise<Backend>;
-  /** Looks over what a store left behind when it was closed; throws if it finds something wrong. */
+  /** Checks a closed store and throws if it is inconsistent. */
   readonly inspect?: (closed: Backend) => Promise<void>;
 }
 
@@ -19,7 +19,7 @@ export const everything: KeySpan = { from: "", to: undefined };
 export const rev = (revision: number) => revision as Revision;
 export const allBytes = Number.POSITIVE_INFINITY;
 
-/** Buffers and Uint8Arrays are the same to us. */
+/** Converts the value to a plain Uint8Array, so that a Buffer compares equal. */
 export function plain<T extends { readonly value: Uint8Array }>(row: T | undefined): T | undefined {
   return row && { ...row, value: new Uint8Array(row.value) };
 }

@@ -1,6 +1,4 @@
-/**
- * What every backend has to do. A new implementation calls `contractSuite` from a test file of its own; see DESIGN.md.
- */
+/** The tests that every backend must pass. See DESIGN.md. */
 import { describe } from "node:test";
 import { readContract } from "./contract-reads.ts";
 import type { ContractSubject } from "./contract-subject.ts";

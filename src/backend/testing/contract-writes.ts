@@ -1,4 +1,4 @@
-/** The part of the contract that is about writing, compacting and closing. */
+/** Contract tests for writing, compacting and closing. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { LeaseId } from "../../lib/ids.ts";
@@ -82,7 +82,7 @@ function compaction(subject: ContractSubject): void {
       };
       const batchRows = 50;
       await backend.compact(rev(maker.revision), undefined, { batchRows, rest });
-      // A backend may look at a few more rows in a batch, but not at all of them.
+      // A backend may scan a few extra rows per batch, but must pause at least once.
       assert.ok(rests > 0 && rests <= length / batchRows, `${rests} rests for ${length} rows`);
       model.compact(maker.revision);
       sameRows(backend.history({ revision: rev(0), sub: 0 }, 10_000, allBytes), model.versions);

@@ -1,6 +1,6 @@
 /**
- * Writes a known history into a store until it is killed, going on from where the store stands, and says what it was
- * told: `open N`, `written N`, `durable N` (applied indexes). Arguments: folder, seed.
+ * Resumes a known history from the store's position and writes until killed. Prints acknowledged applied
+ * indexes as `open N`, `written N` and `durable N`. Arguments: directory, seed.
  */
 import { Prng } from "../../lib/prng.ts";
 import { openSqliteBackend } from "../sqlite/sqlite-backend.ts";
@@ -11,7 +11,7 @@ const [dir, seedText] = process.argv.slice(2);
 const seed = Number(seedText);
 const say = (what: string, index: number) => process.stdout.write(`${what} ${index}\n`);
 
-// A short -wal file, so that checkpoints are among what is interrupted.
+// A small WAL limit, so that kills also interrupt checkpoints.
 const store = await openSqliteBackend({ dir: dir!, walBytesMax: 200_000 });
 const history = new KnownHistory({ ...crashHistory, seed });
 const { appliedIndex } = store.position;

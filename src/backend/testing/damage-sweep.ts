@@ -1,6 +1,6 @@
 /**
- * Changes one byte of a closed store after the other, and sees who notices: the checker, and whoever reads. Damage to a
- * byte that is used has to be reported, and what is read has to be right or refused.
+ * Corrupts a closed store one byte at a time. `checkStore` must report corruption in any used byte, and reads
+ * must either be correct or fail.
  */
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -18,7 +18,7 @@ import { openLocally } from "./local-client.ts";
 import { NaiveModel } from "./naive-model.ts";
 import { ByteUse, emptyTypes, usedBytes } from "./used-bytes.ts";
 
-/** Small pages: then there are inner pages and overflow pages in a file that is not large. */
+/** Small pages, so that even a small file has interior and overflow pages. */
 const pageSize = 1024;
 
 export interface SweptStore {
@@ -28,7 +28,7 @@ export interface SweptStore {
   readonly expected: Expected;
 }
 
-/** A store with some of everything, after a compaction and a defragmentation, closed. */
+/** Builds and closes a compacted, defragmented store with every kind of row. */
 export async function storeToSweep(dir: string, seed: number): Promise<SweptStore> {
   const random = new Prng(seed);
   const maker = new HistoryMaker();
@@ -86,29 +86,28 @@ function someChanges(random: Prng): Change[] {
   return [...changes.values()];
 }
 
-/**
- * Bytes of the file's header of which any value is as good as another: a number that only has to change when the schema
- * does, and the version of the SQLite that wrote last.
- */
+/** Header bytes for which any value is valid: the schema cookie and the version of the last SQLite writer. */
 const anyValue = new Set([40, 41, 42, 43, 96, 97, 98, 99]);
 
 export interface Trial {
   readonly offset: number;
   readonly change: number;
-  /** Whether the byte is used, and says something else now. */
+  /** Whether the change alters the meaning of a used byte. */
   readonly used: boolean;
-  /** Whether it is one that neither a row's checksum nor SQLite covers when it is read: only the checker finds damage
-   * there. DESIGN.md says how likely it is. */
+  /**
+   * Whether neither row checksums nor SQLite protect the byte, so that only `checkStore` detects the change
+   * (see DESIGN.md).
+   */
   readonly isStructure: boolean;
-  /** By the checker. */
+  /** Whether `checkStore` reported a problem. */
   readonly reported: boolean;
-  /** What a reader of everything got: all right, an error that names the file, or what was wrong. */
+  /** The outcome of reading everything: correct data, an error that names the file, or wrong data. */
   readonly read: "right" | "refused" | { readonly wrong: string };
-  /** The same of counts, which are only asked for when all else was right. */
+  /** The outcome of the counts, which run only if the reads were correct. */
   readonly counted: "right" | "refused" | { readonly wrong: string } | undefined;
 }
 
-/** Changes the byte at `offset` in a copy of a store, by `change`, which is xor-ed with it. */
+/** XORs the byte at `offset` with `change` in a copy of the store, then checks and reads the copy. */
 export async function tryByte(
   dir: string,
   store: SweptStore,
@@ -142,13 +141,13 @@ export async function tryByte(
   return { offset, change, used: matters(store, offset, change), isStructure, reported, read, counted };
 }
 
-/** Whether a change of a byte makes a difference to anybody. */
+/** Whether the change alters the meaning of the file. */
 function matters(store: SweptStore, offset: number, change: number): boolean {
   if (anyValue.has(offset) || store.used[offset] === ByteUse.none) return false;
   return store.used[offset] !== ByteUse.rowidType || !emptyTypes.has(store.bytes[offset]! ^ change);
 }
 
-/** What must not be: in words, or undefined if all is as it should be. */
+/** Describes the violation in a trial, or returns undefined if there is none. */
 export function objectionTo(trial: Trial): string | undefined {
   const { offset, change, used, isStructure, reported, read, counted } = trial;
   const wrong = [read, counted].find((outcome) => typeof outcome === "object");
@@ -159,7 +158,7 @@ export function objectionTo(trial: Trial): string | undefined {
   return undefined;
 }
 
-/** What to change a byte by: often one bit, else anything. */
+/** Returns a random XOR mask: a single bit half of the time. */
 export function someChange(random: Prng): number {
   return random.chance(0.5) ? 1 << random.below(8) : 1 + random.below(255);
 }

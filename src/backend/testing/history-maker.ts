@@ -1,6 +1,6 @@
 /**
- * Makes generations as mvcc would: revisions that follow each other, versions that count, tombstones only for keys
- * that live.
+ * Builds generations as mvcc would: consecutive revisions, increasing versions, and tombstones only for live
+ * keys.
  */
 import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { noLease } from "../../lib/ids.ts";
@@ -24,7 +24,10 @@ export class HistoryMaker {
     return this.#live.has(key);
   }
 
-  /** One revision. Deletes of keys that do not live are left out; without any effect there is no revision. */
+  /**
+   * Adds one revision. Deletes of absent keys are skipped, and a transaction without effect creates no
+   * revision.
+   */
   transaction(...changes: readonly Change[]): this {
     const revision = (this.revision + 1) as Revision;
     let sub = 0;
@@ -88,7 +91,7 @@ export class HistoryMaker {
     return this;
   }
 
-  /** What was made since the last call. */
+  /** Returns the changes since the last call. */
   generation(): Generation {
     const generation = {
       versions: this.#versions,

@@ -1,4 +1,4 @@
-/** What every backend has to do with the versions that another store has kept: those of a restored snapshot. */
+/** Contract tests for importing another store's versions, as when restoring a snapshot. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { LeaseId, RaftIndex } from "../../lib/ids.ts";
@@ -32,7 +32,7 @@ function change(maker: HistoryMaker, random: Prng, times: number): void {
   }
 }
 
-/** Hands a model's versions over in pieces, as they come out of a file. */
+/** Imports the model's versions in batches, as when reading a snapshot file. */
 async function importAll(
   backend: Backend,
   model: NaiveModel,
@@ -42,7 +42,7 @@ async function importAll(
   const { versions } = model;
   for (let at = 0; at < versions.length; ) {
     let end = Math.min(versions.length, at + 1 + random.below(60));
-    // A revision is never cut in two.
+    // Never split a revision.
     while (end < versions.length && versions[end]!.modRevision === versions[end - 1]!.modRevision) end++;
     const part = versions.slice(at, end);
     at = end;
@@ -114,7 +114,7 @@ export function importSuite(subject: ContractSubject): void {
       const { maker, model } = compactedHistory(new Prng(1));
       const orphan = model.versions.find(({ version }) => version > 1)!;
       const backend = await subject.open();
-      if (subject.reopen === undefined) return; // memory takes what it is given
+      if (subject.reopen === undefined) return; // the memory backend does not check this
       const position = { appliedIndex: 1 as RaftIndex, appliedTerm: 1 as never, compactRevision: rev(0) };
       const generation = { versions: [orphan], meta: [], revision: rev(maker.revision), ...position };
       await assert.rejects(backend.write(generation));

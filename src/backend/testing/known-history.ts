@@ -1,6 +1,6 @@
 /**
- * A history that can be made again from its seed, a generation at a time: so that a store found on disk can be compared
- * with what it should hold, however far it got.
+ * A history that is reproducible from its seed, one generation at a time, so that a store can be verified at
+ * any position.
  */
 import { Prng } from "../../lib/prng.ts";
 import type { Generation } from "../backend.ts";
@@ -10,9 +10,9 @@ import { NaiveModel } from "./naive-model.ts";
 export interface KnownHistoryOptions {
   readonly seed: number;
   readonly keys: number;
-  /** Transactions in a generation: up to so many. */
+  /** Maximum number of transactions per generation. */
   readonly transactionsMax: number;
-  /** How often a generation also compacts, from 0 to 1. */
+  /** Probability that a generation also compacts. */
   readonly compactions: number;
 }
 
@@ -52,8 +52,7 @@ export class KnownHistory {
     return maker.generation();
   }
 
-  /** Goes on until a store that has applied so much could have been written; undefined if that is between two
-   * generations. */
+  /** Replays the history up to `appliedIndex`. Returns undefined if that is not a generation boundary. */
   modelAt(appliedIndex: number): NaiveModel | undefined {
     const model = new NaiveModel();
     while (this.#maker.appliedIndex < appliedIndex) model.write(this.next());

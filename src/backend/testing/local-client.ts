@@ -36,7 +36,7 @@ class LocalClient implements WriterClient {
   }
 }
 
-/** `wrap` stands between the store and SQLite, so that it can fail as a test wants. */
+/** `wrap` can intercept the SQLite driver to inject faults. */
 export async function openLocally(
   dir: string,
   options: Partial<WriterOptions> = {},

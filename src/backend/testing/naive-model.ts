@@ -1,7 +1,4 @@
-/**
- * What a backend should answer, computed in the most obvious way: all versions in one array, looked through from end to
- * end for every question.
- */
+/** A reference model of a backend: all versions in one array, scanned linearly for every query. */
 import type { LeaseId, Revision } from "../../lib/ids.ts";
 import type { BinaryKey, Generation, KeySpan, Version } from "../backend.ts";
 

@@ -1,6 +1,6 @@
 /**
- * Random work on a backend, compared with the naive model after every step. A failure names its seed; setting
- * ETCLITE_TEST_SEED runs that one alone.
+ * Runs random operations on a backend and compares it with the naive model. Set ETCLITE_TEST_SEED to rerun a
+ * failing seed.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -44,7 +44,7 @@ class Run {
   readonly #model = new NaiveModel();
   readonly #keys: BinaryKey[];
   #backend: Backend | undefined;
-  /** Generations whose writing nobody has waited for. */
+  /** Writes that have not been awaited. */
   #unwritten: Promise<void>[] = [];
   #compacting: Promise<unknown> = Promise.resolve();
 
@@ -55,7 +55,7 @@ class Run {
     this.#keys = Array.from({ length: count }, () => this.#randomKey());
   }
 
-  /** Short keys of few letters, so that some are beginnings of others. */
+  /** Short keys from a small alphabet, so that some are prefixes of others. */
   #randomKey(): BinaryKey {
     const length = this.#random.below(7);
     let key = "";
@@ -153,7 +153,7 @@ class Run {
     return { from, to: this.#random.chance(0.3) ? undefined : this.#random.pick(this.#keys) };
   }
 
-  /** Only for revisions that are written, and not compacted: for others the contract leaves it open. */
+  /** Compares only written, uncompacted revisions; the contract leaves others unspecified. */
   #compareAtRandom(): void {
     const backend = this.#backend!;
     const model = this.#model;
@@ -180,7 +180,7 @@ class Run {
     if (this.#unwritten.length === 0) this.#compareNewest(backend, model);
   }
 
-  /** What has no revision is only certain when nothing is being written. */
+  /** Reads without a revision are only deterministic while no write is pending. */
   #compareNewest(backend: Backend, model: NaiveModel): void {
     const key = this.#random.pick(this.#keys);
     assert.equal(liveRevision(backend.newestHead(key)), liveRevision(model.newestHead(key)));

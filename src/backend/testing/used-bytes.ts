@@ -1,26 +1,25 @@
 /**
- * Which bytes of a database file hold anything. Follows SQLite's file format (sqlite.org/fileformat2.html) by itself,
- * from the roots of the tables on, so that what it leaves is what no reader of the format can come to: free pages, the
- * gap between a page's cell pointers and its cells, the rest of an overflow page.
+ * Maps the bytes in use in a database file by walking its b-trees independently of SQLite. Unmarked bytes are
+ * unreachable: free pages, the gap between cell pointers and cells, and the unused tails of overflow pages.
+ * @see https://sqlite.org/fileformat2.html
  */
 import { assert } from "../../lib/assert.ts";
 
 export const ByteUse = {
   none: 0,
   used: 1,
-  /** Says that a column is NULL, which is the one that the row's number stands for: no reader looks at it, as long as it
-   * is of a type without any bytes. */
+  /** The NULL serial type of a rowid alias column. Readers ignore it as long as it is a zero-length type. */
   rowidType: 2,
-  /** How many rows a page has, and which page is below an inner one. */
+  /** A cell count or a child page pointer. */
   structure: 3,
 } as const;
 
-/** A `ByteUse` for each byte. The file must be whole, without a -wal file, and with auto_vacuum. */
+/** Returns a `ByteUse` for each byte. The file must be intact, checkpointed and use auto_vacuum. */
 export function usedBytes(file: Buffer): Uint8Array {
   return new FileWalk(file).walk();
 }
 
-/** The types of columns that take no bytes: NULL, 0, 1, and two that are not in use. */
+/** Zero-length serial types: NULL, 0, 1 and two reserved types. */
 export const emptyTypes: ReadonlySet<number> = new Set([0, 8, 9, 10, 11]);
 
 const headerBytes = 100;
@@ -59,7 +58,7 @@ class FileWalk {
     return (page - 1) * this.#pageSize;
   }
 
-  /** Pages of five bytes for each of the pages behind them, from page 2 on. */
+  /** Pointer-map pages start at page 2 and hold five bytes for each following page. */
   #pointerMap(): void {
     const pages = this.#file.length / this.#pageSize;
     const entries = Math.floor(this.#usable / 5);
@@ -68,7 +67,7 @@ class FileWalk {
     }
   }
 
-  /** Trunks list the free pages; what is in those is nothing. */
+  /** Freelist trunk pages list the free pages, whose contents are unused. */
   #freePages(first: number): void {
     for (let trunk = first; trunk !== 0; ) {
       const at = this.#offsetOf(trunk);
@@ -88,7 +87,7 @@ class FileWalk {
     this.#mark(header, headerSize + 2 * cells);
     this.#used.fill(ByteUse.structure, header + 3, header + 5);
     if (isInner) this.#used.fill(ByteUse.structure, header + 8, header + 12);
-    // Each free block says where the next is, and its own length.
+    // Each freeblock holds the offset of the next one and its own length.
     for (let block = file.readUInt16BE(header + 1); block !== 0; block = file.readUInt16BE(start + block)) {
       this.#mark(start + block, 4);
     }
@@ -119,7 +118,7 @@ class FileWalk {
     this.#mark(cell, at - cell + local + (spills ? 4 : 0));
     if (kind === kinds.innerIndex) this.#used.fill(ByteUse.structure, cell, cell + 4);
     if (kind === kinds.leafTable) {
-      // Of our tables with row numbers the first column is the number.
+      // In this schema, the first column of every rowid table is the rowid alias.
       const type = varintAt(file, at).end;
       if (file[type] === 0) this.#used[type] = ByteUse.rowidType;
     }
