@@ -19,7 +19,7 @@ describe("DirectoryTarget", () => {
 
   targetSuite({ fresh: async () => new DirectoryTarget(await freshDir()), largeBytes: 5_000_000 });
 
-  it("removes what killed processes have left, and nothing that may still be written", async () => {
+  it("removes abandoned uploads and keeps recent ones", async () => {
     const dir = await freshDir();
     const target = new DirectoryTarget(dir);
     const unfinished = join(dir, ".unfinished");

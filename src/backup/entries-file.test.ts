@@ -33,13 +33,13 @@ const read = (bytes: Uint8Array): (Entry | RecoveryPoint)[] =>
     "entry" in record ? record.entry : record.recoveryPoint,
   );
 
-describe("a file of entries", () => {
+describe("an entries file", () => {
   // Includes entries that fill a chunk, exceed a chunk, and are empty.
   const sizes = [10, 0, 300_000, 5, 262_100, 17, 1_000_000, 1];
   const entries = sizes.map((bytes, at) => entry(100 + at, bytes));
   const records = [...entries.slice(0, 3), moment(102), ...entries.slice(3), moment(107)];
 
-  it("is read as it was written", () => {
+  it("round-trips", () => {
     const file = fileOf(records);
     assert.equal(file.firstIndex, 100);
     assert.deepEqual([file.index, file.revision, file.atMs], [107, 214, moment(107).atMs]);
@@ -47,7 +47,7 @@ describe("a file of entries", () => {
     assert.deepEqual(read(whole(file)), records);
   });
 
-  it("says at each point how long it has become", () => {
+  it("reports its size after each entry", () => {
     const writer = new EntriesWriter();
     for (const one of entries) {
       const before = writer.bytes;
@@ -59,14 +59,14 @@ describe("a file of entries", () => {
     assert.equal(writer.finish().totalBytes, writer.bytes);
   });
 
-  it("refuses entries with a hole, and an end without a moment", () => {
+  it("rejects a gap between entries and a missing final recovery point", () => {
     assert.throws(() => fileOf([entry(1, 1), entry(3, 1)]), /expected entry 2, got entry 3/);
     assert.throws(() => fileOf([entry(1, 1), moment(2)]), /index 2 does not match the last entry, 1/);
     assert.throws(() => fileOf([entry(1, 1), moment(1), entry(2, 1)]), /its recovery point/);
     assert.throws(() => fileOf([]), /its recovery point/);
   });
 
-  it("is refused with any bit changed, or shortened", () => {
+  it("is rejected after any bit flip or truncation", () => {
     const bytes = whole(fileOf([entry(1, 3), entry(2, 2), moment(2)]));
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       const damaged = Uint8Array.from(bytes);

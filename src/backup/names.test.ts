@@ -12,7 +12,7 @@ describe("names of a backup's files", () => {
     assert.equal(timeline, "20261223T190506Z-00000abc");
   });
 
-  it("are read as they are written", () => {
+  it("round-trip", () => {
     const names: readonly [BackupFileName, string][] = [
       [{ kind: "metadata", timeline }, "branch.json"],
       [
@@ -30,7 +30,7 @@ describe("names of a backup's files", () => {
     }
   });
 
-  it("are not taken for others", () => {
+  it("do not match other files", () => {
     const number = "0000000000000001";
     for (const name of [
       "branch.json",

@@ -60,7 +60,7 @@ function emptyStore(subject: ContractSubject): void {
 }
 
 function fields(subject: ContractSubject): void {
-  it("keeps every field as it was", () =>
+  it("round-trips every field", () =>
     withStore(subject, async (backend) => {
       const maker = new HistoryMaker();
       const model = new NaiveModel();
@@ -122,7 +122,7 @@ function fields(subject: ContractSubject): void {
       assert.equal(backend.position.appliedIndex, 2 ** 46 + 40);
     }));
 
-  it("does not depend on what happens to a generation's bytes later", () =>
+  it("copies a generation's bytes", () =>
     withStore(subject, async (backend) => {
       const chunk = new Uint8Array(65536).fill(65);
       await write(backend, new HistoryMaker().put("k", chunk.subarray(100, 104)));
@@ -132,7 +132,7 @@ function fields(subject: ContractSubject): void {
 }
 
 function past(subject: ContractSubject): void {
-  it("answers for every revision of a key with a long history", () =>
+  it("reads a key with a long history at every revision", () =>
     withStore(subject, async (backend) => {
       const maker = new HistoryMaker();
       const model = new NaiveModel();
@@ -148,7 +148,7 @@ function past(subject: ContractSubject): void {
       }
     }));
 
-  it("tells apart the versions of one transaction", () =>
+  it("distinguishes the versions of one transaction", () =>
     withStore(subject, async (backend) => {
       const maker = new HistoryMaker();
       const model = new NaiveModel();
@@ -176,7 +176,7 @@ function scans(subject: ContractSubject): void {
     });
     after(() => backend.close());
 
-    it("gives the live rows of a span, at any revision, in both directions", () => {
+    it("returns the live rows of a span, at any revision, in both directions", () => {
       for (const span of spans) {
         for (const at of [1, 2, 100, 500, newest - 1, newest, newest + 10]) {
           const expected = model.scan(span, at);
@@ -194,7 +194,7 @@ function scans(subject: ContractSubject): void {
       }
     });
 
-    it("gives the same in bounded parts", () => {
+    it("returns the same rows in bounded parts", () => {
       for (const span of spans) {
         for (const at of [2, 500, newest]) {
           for (const bounds of [
@@ -248,7 +248,7 @@ function counts(subject: ContractSubject): void {
 }
 
 function histories(subject: ContractSubject): void {
-  it("gives all versions after any place, in order and in bounded parts", () =>
+  it("returns all versions after any position, in order and in bounded parts", () =>
     withStore(subject, async (backend) => {
       const { model, maker } = await fill(backend);
       for (const revision of [0, 1, 2, 3, 77, 500, maker.revision - 1, maker.revision, maker.revision + 1]) {
@@ -275,7 +275,7 @@ function histories(subject: ContractSubject): void {
 }
 
 function leases(subject: ContractSubject): void {
-  it("knows the keys of a lease as they come and go", () =>
+  it("tracks keys as they are attached to and detached from a lease", () =>
     withStore(subject, async (backend) => {
       const maker = new HistoryMaker();
       const model = new NaiveModel();
@@ -301,7 +301,7 @@ function leases(subject: ContractSubject): void {
 }
 
 function metaRows(subject: ContractSubject): void {
-  it("keeps the rows of other modules", () =>
+  it("stores metadata rows", () =>
     withStore(subject, async (backend) => {
       const maker = new HistoryMaker();
       const model = new NaiveModel();

@@ -57,7 +57,7 @@ function compaction(subject: ContractSubject): void {
       }
     }));
 
-  it("can be broken off and called again", () =>
+  it("resumes an aborted compaction", () =>
     withStore(subject, async (backend) => {
       const { model, maker } = await fill(backend);
       maker.compactTo(maker.revision);
@@ -69,7 +69,7 @@ function compaction(subject: ContractSubject): void {
       sameRows(backend.history({ revision: rev(0), sub: 0 }, 10_000, allBytes), model.versions);
     }));
 
-  it("rests between batches", () =>
+  it("pauses between compaction batches", () =>
     withStore(subject, async (backend) => {
       const { model, maker } = await fill(backend);
       maker.compactTo(maker.revision);
@@ -88,7 +88,7 @@ function compaction(subject: ContractSubject): void {
       sameRows(backend.history({ revision: rev(0), sub: 0 }, 10_000, allBytes), model.versions);
     }));
 
-  it("never disturbs reads and writes that go on beside it", () =>
+  it("compacts without affecting concurrent reads and writes", () =>
     withStore(subject, async (backend) => {
       const { model, maker } = await fill(backend);
       const compactRevision = maker.revision - 50;
@@ -126,7 +126,7 @@ function compaction(subject: ContractSubject): void {
       sameRows(backend.history({ revision: rev(0), sub: 0 }, 100_000, allBytes), model.versions);
     }));
 
-  it("gives space back", () =>
+  it("reclaims space", () =>
     withStore(subject, async (backend) => {
       const maker = new HistoryMaker();
       const value = new Uint8Array(1000).fill(1);
@@ -150,7 +150,7 @@ function compaction(subject: ContractSubject): void {
 }
 
 function writing(subject: ContractSubject): void {
-  it("takes generations that are handed over without waiting", () =>
+  it("accepts pipelined writes", () =>
     withStore(subject, async (backend) => {
       const maker = new HistoryMaker();
       const model = new NaiveModel();
@@ -166,7 +166,7 @@ function writing(subject: ContractSubject): void {
       sameRows(backend.history({ revision: rev(0), sub: 0 }, 1000, allBytes), model.versions);
     }));
 
-  it("does not show versions in its history before it says that they are written", () =>
+  it("hides versions from history until their write resolves", () =>
     withStore(subject, async (backend) => {
       const maker = new HistoryMaker();
       await write(backend, maker.put("a"));
@@ -186,7 +186,7 @@ function writing(subject: ContractSubject): void {
       assert.equal(backend.history({ revision: rev(1), sub: 0 }, 10_000, allBytes).length, 2001);
     }));
 
-  it("says what is durable", () =>
+  it("reports the durable position", () =>
     withStore(subject, async (backend) => {
       const maker = new HistoryMaker();
       await write(backend, maker.put("a"));
@@ -199,7 +199,7 @@ function writing(subject: ContractSubject): void {
       assert.equal(backend.durable.appliedIndex, 2);
     }));
 
-  it("refuses a generation that is not newer, and everything after it", () =>
+  it("rejects an out-of-order generation and all later writes", () =>
     withStore(subject, async (backend) => {
       const maker = new HistoryMaker();
       await write(backend, maker.put("a"));
@@ -209,7 +209,7 @@ function writing(subject: ContractSubject): void {
       assert.equal(backend.newestHead("a")!.modRevision, 2);
     }));
 
-  it("refuses everything once it is closed", async () => {
+  it("rejects all calls after close", async () => {
     const backend = await subject.open();
     const last = backend.write(new HistoryMaker().put("a").generation());
     await backend.close();
@@ -225,7 +225,7 @@ function writing(subject: ContractSubject): void {
 }
 
 function survival(subject: ContractSubject, reopen: (backend: Backend) => Promise<Backend>): void {
-  it("finds everything again after it was closed", async () => {
+  it("retains all data after reopening", async () => {
     let backend = await subject.open();
     try {
       const { maker, model } = await fill(backend);

@@ -81,7 +81,7 @@ function compare(backend: Backend, model: NaiveModel, maker: HistoryMaker, what:
 export function importSuite(subject: ContractSubject): void {
   describe(`backend with imported versions: ${subject.name}`, () => {
     for (const seed of seeds) {
-      it(`goes on from there (seed ${seed})`, async () => {
+      it(`accepts writes and compaction after an import (seed ${seed})`, async () => {
         const random = new Prng(seed);
         const { maker, model } = compactedHistory(random);
         const backend = await subject.open();
@@ -110,7 +110,7 @@ export function importSuite(subject: ContractSubject): void {
       });
     }
 
-    it("does not take versions out of nowhere from anybody else", async () => {
+    it("rejects a version without a predecessor outside an import", async () => {
       const { maker, model } = compactedHistory(new Prng(1));
       const orphan = model.versions.find(({ version }) => version > 1)!;
       const backend = await subject.open();

@@ -227,7 +227,7 @@ export class BackupWriter {
       points: this.#points,
       restoredFrom: found?.restoredFrom ?? this.#checkpoint.restoredFrom,
       saveCheckpoint: (checkpoint: Checkpoint) => this.#saveCheckpoint(checkpoint),
-      onSilence: (error: Error) => this.#failures.failed(error),
+      onStall: (error: Error) => this.#failures.failed(error),
     };
     const timeline = await TimelineWriter.start(context, found);
     this.#mustStartHistory = false;
