@@ -12,7 +12,7 @@ const entry = (index: number, dataBytes: number): Entry => ({
   index: index as RaftIndex,
   data: new Uint8Array(dataBytes).fill(index),
 });
-const moment = (index: number): RecoveryPoint => ({
+const point = (index: number): RecoveryPoint => ({
   index: index as RaftIndex,
   revision: (index * 2) as Revision,
   atMs: 1_798_052_400_000 + index,
@@ -27,7 +27,7 @@ function fileOf(records: readonly (Entry | RecoveryPoint)[]): EntriesFile {
   return writer.finish();
 }
 
-const whole = (file: EntriesFile): Uint8Array => joined(file.chunks);
+const bytesOf = (file: EntriesFile): Uint8Array => joined(file.chunks);
 const read = (bytes: Uint8Array): (Entry | RecoveryPoint)[] =>
   [...readEntriesFile("a.log", bytes)].map((record) =>
     "entry" in record ? record.entry : record.recoveryPoint,
@@ -37,14 +37,14 @@ describe("an entries file", () => {
   // Includes entries that fill a chunk, exceed a chunk, and are empty.
   const sizes = [10, 0, 300_000, 5, 262_100, 17, 1_000_000, 1];
   const entries = sizes.map((bytes, at) => entry(100 + at, bytes));
-  const records = [...entries.slice(0, 3), moment(102), ...entries.slice(3), moment(107)];
+  const records = [...entries.slice(0, 3), point(102), ...entries.slice(3), point(107)];
 
   it("round-trips", () => {
     const file = fileOf(records);
     assert.equal(file.firstIndex, 100);
-    assert.deepEqual([file.index, file.revision, file.atMs], [107, 214, moment(107).atMs]);
-    assert.equal(whole(file).length, file.totalBytes);
-    assert.deepEqual(read(whole(file)), records);
+    assert.deepEqual([file.index, file.revision, file.atMs], [107, 214, point(107).atMs]);
+    assert.equal(bytesOf(file).length, file.totalBytes);
+    assert.deepEqual(read(bytesOf(file)), records);
   });
 
   it("reports its size after each entry", () => {
@@ -55,23 +55,23 @@ describe("an entries file", () => {
       assert.ok(writer.bytes >= before + one.data.length);
       assert.equal(writer.lastIndex, one.index);
     }
-    writer.addRecoveryPoint(moment(107));
+    writer.addRecoveryPoint(point(107));
     assert.equal(writer.finish().totalBytes, writer.bytes);
   });
 
   it("rejects a gap between entries and a missing final recovery point", () => {
     assert.throws(() => fileOf([entry(1, 1), entry(3, 1)]), /expected entry 2, got entry 3/);
-    assert.throws(() => fileOf([entry(1, 1), moment(2)]), /index 2 does not match the last entry, 1/);
-    assert.throws(() => fileOf([entry(1, 1), moment(1), entry(2, 1)]), /its recovery point/);
+    assert.throws(() => fileOf([entry(1, 1), point(2)]), /index 2 does not match the last entry, 1/);
+    assert.throws(() => fileOf([entry(1, 1), point(1), entry(2, 1)]), /its recovery point/);
     assert.throws(() => fileOf([]), /its recovery point/);
   });
 
   it("is rejected after any bit flip or truncation", () => {
-    const bytes = whole(fileOf([entry(1, 3), entry(2, 2), moment(2)]));
+    const bytes = bytesOf(fileOf([entry(1, 3), entry(2, 2), point(2)]));
     for (let bit = 0; bit < bytes.length * 8; bit++) {
-      const damaged = Uint8Array.from(bytes);
-      damaged[bit >>> 3]! ^= 1 << (bit & 7);
-      assert.throws(() => read(damaged), EntriesFileError, `bit ${bit}`);
+      const corrupted = Uint8Array.from(bytes);
+      corrupted[bit >>> 3]! ^= 1 << (bit & 7);
+      assert.throws(() => read(corrupted), EntriesFileError, `bit ${bit}`);
     }
     for (let length = 0; length < bytes.length; length++) {
       assert.throws(() => read(bytes.subarray(0, length)), EntriesFileError, `${length} bytes`);

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import type { RaftIndex, Revision } from "../lib/ids.ts";
 import { type BackupFileName, formatName, parseName, timelineId } from "./names.ts";
 
-const moment = { index: 1_234 as RaftIndex, revision: 99 as Revision, atMs: 1_798_052_400_123 };
+const point = { index: 1_234 as RaftIndex, revision: 99 as Revision, atMs: 1_798_052_400_123 };
 
 describe("names of a backup's files", () => {
   const timeline = timelineId(Date.UTC(2026, 11, 23, 19, 5, 6, 789), 0xabc);
@@ -16,11 +16,11 @@ describe("names of a backup's files", () => {
     const names: readonly [BackupFileName, string][] = [
       [{ kind: "metadata", timeline }, "branch.json"],
       [
-        { kind: "snapshot", timeline, ...moment },
+        { kind: "snapshot", timeline, ...point },
         "snapshot-0000000000001234-0000000000000099-0001798052400123.db",
       ],
       [
-        { kind: "entries", timeline, firstIndex: 1_000 as RaftIndex, ...moment },
+        { kind: "entries", timeline, firstIndex: 1_000 as RaftIndex, ...point },
         "entries-0000000000001000-0000000000001234-0000000000000099-0001798052400123.log",
       ],
     ];

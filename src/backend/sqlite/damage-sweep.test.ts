@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { Prng } from "../../lib/prng.ts";
-import { objectionTo, type SweptStore, someChange, storeToSweep, tryByte } from "../testing/damage-sweep.ts";
+import { type SweptStore, someChange, storeToSweep, tryByte, violationIn } from "../testing/damage-sweep.ts";
 import { ByteUse } from "../testing/used-bytes.ts";
 
 const seed = Number(process.env["ETCLITE_TEST_SEED"] ?? 1);
@@ -27,7 +27,7 @@ describe("a corrupt byte in a store", () => {
   const sweep = async (offsets: readonly number[], changes: Prng) => {
     const objections: string[] = [];
     for (const offset of offsets) {
-      const objection = objectionTo(await tryByte(join(tempDir, "copy"), store, offset, someChange(changes)));
+      const objection = violationIn(await tryByte(join(tempDir, "copy"), store, offset, someChange(changes)));
       if (objection) objections.push(objection);
     }
     assert.deepEqual(objections, [], `seed ${seed}`);
@@ -53,7 +53,7 @@ describe("a corrupt byte in a store", () => {
     const names = store.bytes.indexOf("statestate");
     const toUpperCase = 32;
     for (const offset of [names, names + 9]) {
-      const objection = objectionTo(await tryByte(join(tempDir, "copy"), store, offset, toUpperCase));
+      const objection = violationIn(await tryByte(join(tempDir, "copy"), store, offset, toUpperCase));
       assert.equal(objection, undefined);
     }
   });

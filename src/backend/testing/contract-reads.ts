@@ -114,9 +114,9 @@ function fields(subject: ContractSubject): void {
       await write(backend, maker, model);
       for (const at of [2, 2 ** 33, 2 ** 45, 2 ** 45 + 7, 2 ** 45 + 40]) {
         sameRows(backend.scan(everything, { atRevision: rev(at), limit: 9 }), model.scan(everything, at));
-        const place = { revision: rev(at), sub: 0 };
-        sameRows(backend.history(place, 100, allBytes), model.history(place));
-        assert.deepEqual(backend.historySizes(place, 100), model.history(place).map(sizeOfVersion));
+        const position = { revision: rev(at), sub: 0 };
+        sameRows(backend.history(position, 100, allBytes), model.history(position));
+        assert.deepEqual(backend.historySizes(position, 100), model.history(position).map(sizeOfVersion));
       }
       assert.equal(backend.position.revision, 2 ** 45 + 40);
       assert.equal(backend.position.appliedIndex, 2 ** 46 + 40);
@@ -253,22 +253,22 @@ function histories(subject: ContractSubject): void {
       const { model, maker } = await fill(backend);
       for (const revision of [0, 1, 2, 3, 77, 500, maker.revision - 1, maker.revision, maker.revision + 1]) {
         for (const sub of [-1, 0, 1, 5]) {
-          const place = { revision: rev(revision), sub };
-          const expected = model.history(place);
-          sameRows(backend.history(place, 10_000, allBytes), expected);
-          sameRows(backend.history(place, 5, allBytes), expected.slice(0, 5));
-          assert.deepEqual(backend.historySizes(place, 5), expected.slice(0, 5).map(sizeOfVersion));
-          sameRows(backend.history(place, 10_000, 1), expected.slice(0, 1));
+          const position = { revision: rev(revision), sub };
+          const expected = model.history(position);
+          sameRows(backend.history(position, 10_000, allBytes), expected);
+          sameRows(backend.history(position, 5, allBytes), expected.slice(0, 5));
+          assert.deepEqual(backend.historySizes(position, 5), expected.slice(0, 5).map(sizeOfVersion));
+          sameRows(backend.history(position, 10_000, 1), expected.slice(0, 1));
         }
       }
       const met: Version[] = [];
-      let place = { revision: rev(0), sub: 0 };
+      let position = { revision: rev(0), sub: 0 };
       for (;;) {
-        const part = backend.history(place, 100, 300);
+        const part = backend.history(position, 100, 300);
         const last = part.at(-1);
         if (!last) break;
         met.push(...part);
-        place = { revision: last.modRevision, sub: last.sub };
+        position = { revision: last.modRevision, sub: last.sub };
       }
       sameRows(met, model.versions);
     }));

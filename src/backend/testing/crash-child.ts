@@ -9,7 +9,7 @@ import { KnownHistory } from "./known-history.ts";
 
 const [dir, seedText] = process.argv.slice(2);
 const seed = Number(seedText);
-const say = (what: string, index: number) => process.stdout.write(`${what} ${index}\n`);
+const report = (what: string, index: number) => process.stdout.write(`${what} ${index}\n`);
 
 // A small WAL limit, so that kills also interrupt checkpoints.
 const store = await openSqliteBackend({ dir: dir!, walBytesMax: 200_000 });
@@ -18,7 +18,7 @@ const { appliedIndex } = store.position;
 while (history.appliedIndex < appliedIndex) history.next();
 if (history.appliedIndex !== appliedIndex)
   throw new Error(`a store between two generations: ${appliedIndex}`);
-say("open", appliedIndex);
+report("open", appliedIndex);
 
 const random = new Prng(seed, appliedIndex);
 const failed = (error: unknown) => {
@@ -31,12 +31,13 @@ if (store.position.compactRevision > store.position.compactedRevision) {
 for (;;) {
   const generation = history.next();
   const before = store.position.compactRevision;
-  const written = store.write(generation).then(() => say("written", generation.appliedIndex));
+  const written = store.write(generation).then(() => report("written", generation.appliedIndex));
   if (random.chance(0.7)) await written.catch(failed);
   else written.catch(failed);
   if (generation.compactRevision > before) {
     written.then(() => store.compact(generation.compactRevision)).catch(failed);
   }
   if (random.chance(0.05)) store.defragment().catch(failed);
-  if (random.chance(0.1)) await store.sync().then(() => say("durable", store.durable.appliedIndex), failed);
+  if (random.chance(0.1))
+    await store.sync().then(() => report("durable", store.durable.appliedIndex), failed);
 }

@@ -148,7 +148,7 @@ function matters(store: SweptStore, offset: number, change: number): boolean {
 }
 
 /** Describes the violation in a trial, or returns undefined if there is none. */
-export function objectionTo(trial: Trial): string | undefined {
+export function violationIn(trial: Trial): string | undefined {
   const { offset, change, used, isStructure, reported, read, counted } = trial;
   const wrong = [read, counted].find((outcome) => typeof outcome === "object");
   const name = `byte ${offset}, changed by ${change}`;
@@ -163,9 +163,9 @@ export function someChange(random: Prng): number {
   return random.chance(0.5) ? 1 << random.below(8) : 1 + random.below(255);
 }
 
-function outcomeOf(dir: string, look: () => void): Trial["read"] {
+function outcomeOf(dir: string, read: () => void): Trial["read"] {
   try {
-    look();
+    read();
     return "right";
   } catch (error) {
     const isNamed = (error as Error).message.includes(join(dir, fileName));

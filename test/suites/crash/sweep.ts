@@ -1,7 +1,7 @@
 /** Corrupts the bytes of a store one at a time. See DESIGN.md for the expected behaviour. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { objectionTo, someChange, storeToSweep, tryByte } from "../../../src/backend/testing/damage-sweep.ts";
+import { someChange, storeToSweep, tryByte, violationIn } from "../../../src/backend/testing/damage-sweep.ts";
 import { Prng } from "../../../src/lib/prng.ts";
 import { printTable } from "../../support/table.ts";
 
@@ -17,7 +17,7 @@ export async function sweepStore(
   const counts = new Map<string, number>();
   for (let offset = random.below(step); offset < store.bytes.length; offset += step) {
     const trial = await tryByte(join(dir, "copy"), store, offset, someChange(random));
-    const violation = objectionTo(trial);
+    const violation = violationIn(trial);
     if (violation) violations.push(violation);
     const outcome = typeof trial.read === "object" ? "wrong" : trial.read;
     const use = trial.isStructure ? "structure" : trial.used ? "yes" : "no";
