@@ -1,15 +1,15 @@
 /**
- * Puts a new item into a sorted list, at the place where etcd has it afterwards.
+ * Inserts an item into a sorted list at the position where etcd puts it.
  *
- * etcd appends a new permission and sorts all with Go's `sort.Sort`, which may let those change places that begin with the same
- * key. Their order has meaning: only the first of them is replaced when it is granted anew. So members of both kinds have to come
- * to the same one, and these are the steps that Go's sort (pattern-defeating quicksort: Peters, arXiv 2106.05123) takes for a
- * sorted list with one item behind it.
+ * etcd appends a new permission and calls Go's unstable `sort.Sort`, which may reorder permissions with the
+ * same start key. Their order matters, because a repeated grant replaces only the first. etcd and etclite
+ * members must agree, so this reproduces Go's sort (pattern-defeating quicksort: Peters, arXiv 2106.05123)
+ * for a sorted list with one appended item.
  */
 
-/** Up to so many items are sorted by insertion. */
+/** Maximum length that is sorted by insertion sort. */
 const insertionMax = 12;
-/** From so many on a single item that is out of place is moved, which comes to the same. */
+/** From this length on, Go shifts a single misplaced item into position, which is equivalent to insertion. */
 const movingMin = 50;
 
 export type IsBefore<Item> = (a: Item, b: Item) => boolean;
@@ -22,7 +22,7 @@ export function addSorted<Item>(sorted: readonly Item[], item: Item, isBefore: I
   return items;
 }
 
-/** For fewer than `movingMin` items. These are too few to come to the number of bad rounds after which Go sorts by a heap. */
+/** Sorts fewer than `movingMin` items, which is too few to trigger Go's heapsort fallback. */
 class Sorter<Item> {
   readonly #items: Item[];
   readonly #isBefore: IsBefore<Item>;
@@ -32,7 +32,7 @@ class Sorter<Item> {
     this.#isBefore = isBefore;
   }
 
-  /** The items from `from` up to, but without, `to`, as everywhere here. */
+  /** Sorts the half-open range [from, to). All ranges in this class are half-open. */
   sort(from: number, to: number): void {
     let wasEven = true;
     let wasParted = true;
@@ -49,7 +49,7 @@ class Sorter<Item> {
       const { middle } = parted;
       wasParted = parted.wasParted;
       wasEven = Math.min(middle - from, to - middle) >= Math.floor(length / 8);
-      // The shorter part first, as Go does; the loop goes on with the other.
+      // Recurse into the shorter partition, as Go does, and loop on the other.
       if (middle - from < to - middle) {
         this.sort(from, middle);
         from = middle + 1;
@@ -81,7 +81,7 @@ class Sorter<Item> {
     return true;
   }
 
-  /** The middle one of three. They are rising if none had to change places with another. */
+  /** Median of three. `isRising` is true if the three were already in order. */
   #choosePivot(from: number, length: number): { pivot: number; isRising: boolean } {
     const quarter = length >> 2;
     let [a, b, c] = [from + quarter, from + 2 * quarter, from + 3 * quarter];
@@ -92,7 +92,7 @@ class Sorter<Item> {
     return { pivot: b, isRising };
   }
 
-  /** Those before the pivot, the pivot, all others. `wasParted` if they stood so already. */
+  /** Partitions around the pivot. `wasPartitioned` is true if no swap was needed. */
   #part(from: number, to: number, pivot: number): { middle: number; wasParted: boolean } {
     this.#swap(from, pivot);
     let [low, high] = [from + 1, to - 1];
@@ -107,7 +107,10 @@ class Sorter<Item> {
     }
   }
 
-  /** None is before the pivot: those that are equal to it come first. Gives where the others begin. */
+  /**
+   * Moves the items equal to the pivot to the front, given that none is smaller. Returns the index of the
+   * first larger item.
+   */
   #partEqual(from: number, to: number, pivot: number): number {
     this.#swap(from, pivot);
     let [low, high] = [from + 1, to - 1];
@@ -119,7 +122,7 @@ class Sorter<Item> {
     }
   }
 
-  /** Moves the three in the middle to places that only look like chance: the numbers follow from the length (xorshift64). */
+  /** Swaps the three middle items to pseudorandom positions (xorshift64, seeded with the length). */
   #scatter(from: number, length: number): void {
     let random = BigInt(length);
     const bits = 32 - Math.clz32(length);

@@ -1,6 +1,7 @@
 /**
- * Users, roles and whether they count: changed only by apply, the same on every member, kept in etcd's buckets "auth",
- * "authUsers" and "authRoles". Every change but that of turning authentication on gives the state a new revision.
+ * Replicated users, roles and the enabled flag. Only apply changes them, and they are stored in etcd's
+ * buckets "auth", "authUsers" and "authRoles". Every change except enabling authentication increments the
+ * auth revision.
  */
 import type { BinaryKey, MetaChange } from "../backend/backend.ts";
 import {
@@ -19,17 +20,17 @@ export const authBuckets = { auth: "auth", users: "authUsers", roles: "authRoles
 
 const enabledKey = "authEnabled";
 export const authRevisionKey = "authRevision";
-/** What a cluster begins with. */
+/** The auth revision of a new cluster. */
 export const firstAuthRevision = 1;
 
 export class AuthState {
   #enabled = false;
   #revision = firstAuthRevision;
-  /** By name, as are the roles. */
+  /** Users and roles, keyed by name. */
   readonly #users = new Map<string, UserRow>();
   readonly #roles = new Map<string, RoleRow>();
 
-  /** Takes over what is in a store. What was here is gone. */
+  /** Replaces the state with the rows of a store. */
   load(
     auth: ReadonlyMap<BinaryKey, Uint8Array>,
     users: ReadonlyMap<BinaryKey, Uint8Array>,
@@ -70,7 +71,7 @@ export class AuthState {
     return this.#users.values();
   }
 
-  /** In order of their bytes. */
+  /** Returns the names in byte order. */
   userNames(): string[] {
     return sortedByBytes([...this.#users.keys()]);
   }
@@ -79,7 +80,7 @@ export class AuthState {
     return sortedByBytes([...this.#roles.keys()]);
   }
 
-  // Changes, each with the row for the store. `commit` ends those that belong together.
+  // Each mutator returns the row to store. `commit` completes a group of related changes.
 
   setEnabled(enabled: boolean): MetaChange {
     this.#enabled = enabled;
@@ -106,21 +107,21 @@ export class AuthState {
     return { bucket: authBuckets.roles, key: rowKey(name), value: undefined };
   }
 
-  /** A new revision: what was found out about callers before counts no more. */
+  /** Increments the auth revision, which makes previously identified callers stale. */
   commit(...changes: MetaChange[]): MetaChange[] {
     this.#revision++;
     return [...changes, authRevisionRow(this.#revision)];
   }
 }
 
-/** The row that etcd always has, and ours only since the first change. */
+/** Encodes the auth revision row. etcd always has it; etclite writes it with the first change. */
 export function authRevisionRow(revision: number): MetaChange {
   const value = new Uint8Array(8);
   new DataView(value.buffer).setBigUint64(0, BigInt(revision));
   return { bucket: authBuckets.auth, key: authRevisionKey, value };
 }
 
-/** Whether a row says no more than that nothing was changed. */
+/** Whether a row is the auth revision row with its initial value. */
 export function isFirstRevision({ bucket, key, value }: MetaChange): boolean {
   if (bucket !== authBuckets.auth || key !== authRevisionKey || value === undefined) return false;
   return readRevision(value) === firstAuthRevision;
@@ -128,7 +129,7 @@ export function isFirstRevision({ bucket, key, value }: MetaChange): boolean {
 
 function readRevision(row: Uint8Array): number {
   assert(row.length === 8, `an auth revision of ${row.length} bytes`);
-  // etcd never writes 0; a file that has it means the same as one that has none.
+  // etcd never writes 0; treat it like a missing row.
   return Number(new DataView(row.buffer, row.byteOffset, 8).getBigUint64(0)) || firstAuthRevision;
 }
 
@@ -136,7 +137,9 @@ function rowKey(name: string): BinaryKey {
   return toBinaryKey(encodeUtf8(name));
 }
 
-/** JavaScript compares UTF-16 units, etcd bytes; they differ beyond the basic plane. */
+/**
+ * Sorts by UTF-8 bytes, as etcd does. JavaScript's UTF-16 order differs outside the Basic Multilingual Plane.
+ */
 export function sortedByBytes(names: readonly string[]): string[] {
   return names
     .map((name) => ({ name, key: rowKey(name) }))

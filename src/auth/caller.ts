@@ -1,9 +1,9 @@
-/** Who asks for something, as it stands in a log entry's header. */
+/** The identity of a caller, as stored in an entry's header. */
 export interface Caller {
   readonly username: string;
-  /** The revision of the auth store that the name was found at. 0 if there is no name. */
+  /** The auth revision at which the user was identified; 0 if there is no user. */
   readonly authRevision: number;
 }
 
-/** The user, and the role, that may do everything. */
+/** Name of the superuser and of its role. */
 export const rootName = "root";

@@ -1,23 +1,23 @@
 /**
- * The ranges of keys that a user may read, or write: a tree of intervals that says what etcd's says.
+ * Interval tree of the key ranges that a user may read or write, with the same results as etcd's.
  *
- * Of a range that goes forward every search says the same. Clients may also ask for one whose end is not behind its beginning,
- * and old versions of etcd have stored such permissions. What etcd answers then depends on the nodes that its walk meets, and
- * so on the shape of its tree. All members have to decide alike at apply. So here is the same tree (red-black, balanced as
- * Cormen et al. have it, chapter 13, by insertion in the order of roles and their permissions), and the same two walks.
+ * Any search gives the same result for a well-formed range. But clients can send ranges whose end is not
+ * after their start, and old etcd versions stored such permissions. etcd's result then depends on the shape
+ * of its tree, and all members must agree at apply time. So this is the same red-black tree (Cormen et al.,
+ * chapter 13), built in the order of roles and their permissions, with the same two traversals.
  */
 import { type KeyPermission, PermissionType } from "../codec/auth-row.ts";
 import { toBinaryKey } from "../lib/binary-key.ts";
 
 export type Access = "read" | "write";
 
-/** From `from` up to, but without, `to`. */
+/** The half-open interval [from, to). */
 interface Interval {
   readonly from: string;
   readonly to: string;
 }
 
-/** Behind all keys. No byte is as large. */
+/** Sorts after every key, because no byte is this large. */
 const end = "\u0100";
 const pointOf = (key: string): Interval => ({ from: key || end, to: `${key}\0` });
 const rangeOf = (key: string, rangeEnd: string): Interval => ({
@@ -25,7 +25,10 @@ const rangeOf = (key: string, rangeEnd: string): Interval => ({
   to: rangeEnd === "\0" ? end : rangeEnd,
 });
 
-/** An empty end makes it one key, a zero byte all keys from the first on. An empty first key is behind all others. */
+/**
+ * An empty `rangeEnd` means a single key; a zero byte means all keys from `key` on. An empty `key` sorts
+ * after all others.
+ */
 function intervalOf(key: Uint8Array, rangeEnd: Uint8Array): Interval {
   const from = toBinaryKey(key);
   return rangeEnd.length === 0 ? pointOf(from) : rangeOf(from, toBinaryKey(rangeEnd));
@@ -41,7 +44,7 @@ class Node implements Interval {
   readonly children: [Node | undefined, Node | undefined] = [undefined, undefined];
   parent: Node | undefined;
   isRed = true;
-  /** The largest `to` of this node and of those below it. */
+  /** The largest `to` in this node's subtree. */
   lastTo: string;
 
   constructor({ from, to }: Interval) {
@@ -53,7 +56,7 @@ class Node implements Interval {
 export class PermissionTree {
   #root: Node | undefined;
 
-  /** Of those `permissions` that allow `access`. */
+  /** Builds the tree from those `permissions` that allow `access`. */
   constructor(permissions: Iterable<KeyPermission>, access: Access) {
     for (const { type, key, rangeEnd } of permissions) {
       if (allows(type, access)) this.#insert(new Node(intervalOf(key, rangeEnd)));
@@ -61,7 +64,9 @@ export class PermissionTree {
     if (this.#root !== undefined) findLast(this.#root);
   }
 
-  /** Whether all keys of a range are allowed, to etcd's mind. The ends are read as those of permissions. */
+  /**
+   * Whether etcd would permit every key of the range. The bounds are interpreted like those of a permission.
+   */
   covers(key: Uint8Array, rangeEnd: Uint8Array): boolean {
     const asked = intervalOf(key, rangeEnd);
     return rangeEnd.length === 0 ? this.#meets(asked) : this.#contains(asked);
@@ -78,7 +83,7 @@ export class PermissionTree {
     this.#balance(node);
   }
 
-  /** No red node may have a red parent. */
+  /** Restores the invariant that no red node has a red parent. */
   #balance(node: Node): void {
     let { parent } = node;
     while (parent?.isRed === true) {
@@ -104,7 +109,7 @@ export class PermissionTree {
     this.#root!.isRed = false;
   }
 
-  /** `node` goes down on `side`, and its child on the other side takes its place. */
+  /** Rotates `node` down to `side`; its child on the other side replaces it. */
   #rotate(node: Node, side: Side): void {
     const risen = node.children[opposite(side)]!;
     const moved = risen.children[side];
@@ -118,7 +123,7 @@ export class PermissionTree {
     node.parent = risen;
   }
 
-  /** Whether an interval is met on the one way down that leads to it, if any does. */
+  /** Searches a single root-to-leaf path for an interval that overlaps `query`. */
   #meets(asked: Interval): boolean {
     let node = this.#root;
     while (node !== undefined && compare(asked, node) !== 0) {
@@ -128,7 +133,7 @@ export class PermissionTree {
     return node !== undefined;
   }
 
-  /** Whether the intervals that are met leave no gap, begin early enough and end late enough. */
+  /** Whether the overlapping intervals cover `query` without a gap. */
   #contains(asked: Interval): boolean {
     let from: string | undefined;
     let to = "";
@@ -163,20 +168,25 @@ function findLast(node: Node): string {
   return node.lastTo;
 }
 
-/** -1 if `a` is before `b`, 1 if it is behind it, 0 if they meet. One that goes backward may be both; the first counts. */
+/**
+ * Returns -1 if `a` is before `b`, 1 if it is after, and 0 if they overlap. A reversed interval can be both;
+ * -1 then wins.
+ */
 function compare(a: Interval, b: Interval): -1 | 0 | 1 {
   if (a.from < b.from && a.to <= b.from) return -1;
   return a.from >= b.to ? 1 : 0;
 }
 
-/** Goes through the intervals that meet `asked`, in their order, until `onMet` says no. False if it did. */
+/**
+ * Visits the intervals that overlap `query` in order. Stops and returns false when `onOverlap` returns false.
+ */
 function visit(node: Node | undefined, asked: Interval, onMet: (met: Interval) => boolean): boolean {
   if (node === undefined) return true;
   const [before, after] = node.children;
   const side = compare(asked, node);
   if (side < 0) return visit(before, asked, onMet);
   if (side > 0) {
-    // There may be longer ones below.
+    // The subtree may contain longer intervals.
     if (compare({ from: node.from, to: node.lastTo }, asked) !== 0) return true;
     return visit(before, asked, onMet) && visit(after, asked, onMet);
   }

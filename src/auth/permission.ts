@@ -1,4 +1,4 @@
-/** Who may do what. Each check throws etcd's error; without authentication all is allowed. */
+/** Permission checks. Each throws etcd's error on denial, and passes while authentication is disabled. */
 import type { UserRow } from "../codec/auth-row.ts";
 import type { DeleteRangeRequest, PutRequest, RequestOp, TxnRequest } from "../codec/kv.ts";
 import { errors } from "../errors/table.ts";
@@ -13,12 +13,14 @@ export function hasRole(state: AuthState, username: string, role: string): boole
   return state.user(username)?.roles.includes(role) ?? false;
 }
 
-/** Whether everything is allowed to a caller. Not asked of old revisions: roles are looked up as they are now. */
+/**
+ * Whether the caller has unrestricted access. Uses the current roles and ignores the caller's auth revision.
+ */
 export function isAdmin(state: AuthState, caller: Caller | undefined): boolean {
   return !state.enabled || (caller !== undefined && hasRole(state, caller.username, rootName));
 }
 
-/** What only the root role may do. */
+/** Requires the root role. */
 export function checkAdmin(state: AuthState, caller: Caller | undefined): void {
   if (!state.enabled) return;
   if (caller === undefined || caller.username === "") throw errors.userEmpty();
@@ -26,7 +28,7 @@ export function checkAdmin(state: AuthState, caller: Caller | undefined): void {
   if (!isAdmin(state, caller)) throw errors.permissionDenied();
 }
 
-/** What any user may do. */
+/** Requires an authenticated user. */
 export function checkUser(state: AuthState, caller: Caller | undefined): void {
   if (state.enabled && caller === undefined) throw errors.userEmpty();
 }
@@ -49,7 +51,7 @@ export function checkWrite(state: AuthState, caller: Caller | undefined, key: Ui
   checkAccess(state, caller, "write", key, oneKey);
 }
 
-/** The lease that a put attaches its key to is not looked at: see `leasesOfPuts`. */
+/** Does not check the lease that the put attaches its key to; see `leasesOfPuts`. */
 export function checkPut(state: AuthState, caller: Caller | undefined, request: PutRequest): void {
   checkWrite(state, caller, request.key);
   if (request.prevKv) checkRange(state, caller, request.key, oneKey);
@@ -65,7 +67,7 @@ export function checkDeleteRange(
   if (request.prevKv) checkRange(state, caller, key, rangeEnd);
 }
 
-/** All that it compares and all operations of both branches, nested ones too, whichever will run. */
+/** Checks all compares and the operations of both branches, including nested transactions. */
 export function checkTxn(state: AuthState, caller: Caller | undefined, request: TxnRequest): void {
   for (const { key, rangeEnd } of request.compare) checkRange(state, caller, key, rangeEnd);
   for (const op of request.success) checkOp(state, caller, op);
@@ -88,7 +90,10 @@ function checkOp(state: AuthState, caller: Caller | undefined, op: RequestOp): v
   }
 }
 
-/** The leases that puts of a transaction attach keys to. Who may not write all the keys of a lease may not attach to it. */
+/**
+ * Collects the leases that a transaction's puts use. Attaching a key requires write permission on all keys of
+ * the lease.
+ */
 export function leasesOfPuts(request: TxnRequest, into = new Set<LeaseId>()): Set<LeaseId> {
   for (const op of [...request.success, ...request.failure]) {
     if (op.kind === "put" && op.put.lease !== noLease) into.add(op.put.lease);
@@ -112,16 +117,19 @@ function checkAccess(
 }
 
 interface Allowed {
-  /** Of users and roles, when it was looked up. */
+  /** The auth revision at which the trees were built. */
   readonly revision: number;
   readonly read: PermissionTree;
   readonly write: PermissionTree;
 }
 
-/** Of users who have asked for something. Whoever is changed has a new row. */
+/** Permission trees, built on first use. A changed user has a new row and so a new entry. */
 const known = new WeakMap<UserRow, Allowed>();
 
-/** What a user may read and write by its roles; the root role is none of them. Undefined for a user that is not there. */
+/**
+ * Returns the read and write permissions from a user's roles, with no special case for root. Undefined if the
+ * user does not exist.
+ */
 function allowedTo(state: AuthState, username: string): Allowed | undefined {
   const user = state.user(username);
   if (user === undefined) return undefined;

@@ -1,4 +1,4 @@
-/** What can be done with roles. Each gives the rows for the store, or throws etcd's error and has changed nothing. */
+/** Role operations. Each returns the rows to store, or throws etcd's error without changing anything. */
 import type { MetaChange } from "../backend/backend.ts";
 import { type KeyPermission, PermissionType, type RoleRow } from "../codec/auth-row.ts";
 import { errors } from "../errors/table.ts";
@@ -7,7 +7,7 @@ import { addSorted } from "./add-sorted.ts";
 import type { AuthState } from "./auth-state.ts";
 import { rootName } from "./caller.ts";
 
-/** What the root role may do, whatever its row says. */
+/** The permission of the root role, regardless of its stored row. */
 const rootPermission: KeyPermission = {
   type: PermissionType.readWrite,
   key: new Uint8Array(0),
@@ -20,7 +20,7 @@ export function addRole(state: AuthState, name: string): MetaChange[] {
   return state.commit(state.putRole({ name, permissions: [] }));
 }
 
-/** Takes it from all users that have it, too. */
+/** Deletes a role and revokes it from all users. */
 export function deleteRole(state: AuthState, name: string): MetaChange[] {
   if (state.enabled && name === rootName) throw errors.invalidAuthMgmt();
   roleOf(state, name);
@@ -33,8 +33,8 @@ export function deleteRole(state: AuthState, name: string): MetaChange[] {
 }
 
 /**
- * Replaces the type of a permission for the same range, if that is the first of those that begin with the same key; else
- * adds one, although there may be one for the range then. That is what etcd does, and members of both kinds have to agree.
+ * Replaces the first permission with the same start key if it has the same range. Otherwise adds a
+ * permission, even if that duplicates a range. This matches etcd, as mixed clusters require.
  */
 export function grantPermission(
   state: AuthState,
@@ -45,7 +45,7 @@ export function grantPermission(
   const { type, key, rangeEnd } = permission;
   if (!isValidRange(permission)) throw errors.invalidAuthMgmt();
   const role = roleOf(state, name);
-  // Copies: these may be views into a request.
+  // Copy the keys, which may be views into a request buffer.
   const granted = { type, key: key.slice(), rangeEnd: rangeEnd.slice() };
   const first = role.permissions.findIndex((other) => byKey(other, granted) >= 0);
   const permissions =
@@ -66,7 +66,7 @@ export function revokePermission(
   return state.commit(state.putRole({ name, permissions }));
 }
 
-/** What a role allows, as it is told to clients. */
+/** Returns a role's permissions as reported to clients. */
 export function permissionsOf(state: AuthState, name: string): readonly KeyPermission[] {
   const role = roleOf(state, name);
   return name === rootName ? [rootPermission] : role.permissions;
@@ -78,7 +78,7 @@ function roleOf(state: AuthState, name: string): RoleRow {
   return role;
 }
 
-/** Whether a permission for this range makes sense: etcd refuses others. */
+/** Whether etcd accepts a permission for this range. */
 export function isValidRange({ key, rangeEnd }: KeyRange): boolean {
   if (key.length === 0) return false;
   const end = toBinaryKey(rangeEnd);

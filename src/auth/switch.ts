@@ -1,10 +1,13 @@
-/** Turning authentication on and off. */
+/** Enables and disables authentication. */
 import type { MetaChange } from "../backend/backend.ts";
 import { errors } from "../errors/table.ts";
 import type { AuthState } from "./auth-state.ts";
 import { rootName } from "./caller.ts";
 
-/** No changes if it is on already. Throws if there is nobody who could turn it off again. */
+/**
+ * Returns no changes if authentication is already enabled.
+ * @throws EtcdError unless the root user exists and has the root role.
+ */
 export function enableAuth(state: AuthState): MetaChange[] {
   if (state.enabled) return [];
   const root = state.user(rootName);
@@ -13,7 +16,7 @@ export function enableAuth(state: AuthState): MetaChange[] {
   return [state.setEnabled(true)];
 }
 
-/** No changes if it is off already. */
+/** Returns no changes if authentication is already disabled. */
 export function disableAuth(state: AuthState): MetaChange[] {
   return state.enabled ? state.commit(state.setEnabled(false)) : [];
 }

@@ -1,4 +1,4 @@
-/** What can be done with users. Each gives the rows for the store, or throws etcd's error and has changed nothing. */
+/** User operations. Each returns the rows to store, or throws etcd's error without changing anything. */
 import type { MetaChange } from "../backend/backend.ts";
 import type { UserRow } from "../codec/auth-row.ts";
 import { errors } from "../errors/table.ts";
@@ -12,7 +12,7 @@ export interface NewUser {
   readonly name: string;
   /** The bcrypt hash in base64. */
   readonly hashedPassword: string;
-  /** True for a user that only a client certificate can speak for. */
+  /** True for a user that can authenticate only with a client certificate. */
   readonly noPassword: boolean;
 }
 
@@ -36,7 +36,7 @@ export function changePassword(state: AuthState, name: string, hashedPassword: s
   return state.commit(state.putUser({ ...user, password }));
 }
 
-/** No changes if the user has the role already. */
+/** Returns no changes if the user already has the role. */
 export function grantRole(state: AuthState, name: string, role: string): MetaChange[] {
   const user = userOf(state, name);
   if (role !== rootName && !state.role(role)) throw errors.roleNotFound();
