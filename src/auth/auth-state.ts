@@ -128,7 +128,7 @@ export function isFirstRevision({ bucket, key, value }: MetaChange): boolean {
 }
 
 function readRevision(row: Uint8Array): number {
-  assert(row.length === 8, `an auth revision of ${row.length} bytes`);
+  assert(row.length === 8, `auth revision has ${row.length} bytes, expected 8`);
   // etcd never writes 0; treat it like a missing row.
   return Number(new DataView(row.buffer, row.byteOffset, 8).getBigUint64(0)) || firstAuthRevision;
 }
