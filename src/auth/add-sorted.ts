@@ -34,21 +34,21 @@ class Sorter<Item> {
 
   /** Sorts the half-open range [from, to). All ranges in this class are half-open. */
   sort(from: number, to: number): void {
-    let wasEven = true;
-    let wasParted = true;
+    let wasBalanced = true;
+    let wasPartitioned = true;
     while (to - from > insertionMax) {
       const length = to - from;
-      if (!wasEven) this.#scatter(from, length);
+      if (!wasBalanced) this.#scatter(from, length);
       const { pivot, isRising } = this.#choosePivot(from, length);
-      if (wasEven && wasParted && isRising && this.#isSorted(from, to)) return;
+      if (wasBalanced && wasPartitioned && isRising && this.#isSorted(from, to)) return;
       if (from > 0 && !this.#less(from - 1, pivot)) {
-        from = this.#partEqual(from, to, pivot);
+        from = this.#partitionEqual(from, to, pivot);
         continue;
       }
-      const parted = this.#part(from, to, pivot);
-      const { middle } = parted;
-      wasParted = parted.wasParted;
-      wasEven = Math.min(middle - from, to - middle) >= Math.floor(length / 8);
+      const partition = this.#partition(from, to, pivot);
+      const { middle } = partition;
+      wasPartitioned = partition.wasPartitioned;
+      wasBalanced = Math.min(middle - from, to - middle) >= Math.floor(length / 8);
       // Recurse into the shorter partition, as Go does, and loop on the other.
       if (middle - from < to - middle) {
         this.sort(from, middle);
@@ -93,7 +93,7 @@ class Sorter<Item> {
   }
 
   /** Partitions around the pivot. `wasPartitioned` is true if no swap was needed. */
-  #part(from: number, to: number, pivot: number): { middle: number; wasParted: boolean } {
+  #partition(from: number, to: number, pivot: number): { middle: number; wasPartitioned: boolean } {
     this.#swap(from, pivot);
     let [low, high] = [from + 1, to - 1];
     for (let swaps = 0; ; swaps++) {
@@ -101,7 +101,7 @@ class Sorter<Item> {
       while (low <= high && !this.#less(high, from)) high--;
       if (low > high) {
         this.#swap(high, from);
-        return { middle: high, wasParted: swaps === 0 };
+        return { middle: high, wasPartitioned: swaps === 0 };
       }
       this.#swap(low++, high--);
     }
@@ -111,7 +111,7 @@ class Sorter<Item> {
    * Moves the items equal to the pivot to the front, given that none is smaller. Returns the index of the
    * first larger item.
    */
-  #partEqual(from: number, to: number, pivot: number): number {
+  #partitionEqual(from: number, to: number, pivot: number): number {
     this.#swap(from, pivot);
     let [low, high] = [from + 1, to - 1];
     for (;;) {

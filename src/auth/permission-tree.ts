@@ -68,8 +68,8 @@ export class PermissionTree {
    * Whether etcd would permit every key of the range. The bounds are interpreted like those of a permission.
    */
   covers(key: Uint8Array, rangeEnd: Uint8Array): boolean {
-    const asked = intervalOf(key, rangeEnd);
-    return rangeEnd.length === 0 ? this.#meets(asked) : this.#contains(asked);
+    const query = intervalOf(key, rangeEnd);
+    return rangeEnd.length === 0 ? this.#intersects(query) : this.#contains(query);
   }
 
   #insert(node: Node): void {
@@ -124,26 +124,26 @@ export class PermissionTree {
   }
 
   /** Searches a single root-to-leaf path for an interval that overlaps `query`. */
-  #meets(asked: Interval): boolean {
+  #intersects(query: Interval): boolean {
     let node = this.#root;
-    while (node !== undefined && compare(asked, node) !== 0) {
+    while (node !== undefined && compare(query, node) !== 0) {
       const [before, after] = node.children;
-      node = before !== undefined && before.lastTo > asked.from ? before : after;
+      node = before !== undefined && before.lastTo > query.from ? before : after;
     }
     return node !== undefined;
   }
 
   /** Whether the overlapping intervals cover `query` without a gap. */
-  #contains(asked: Interval): boolean {
+  #contains(query: Interval): boolean {
     let from: string | undefined;
     let to = "";
-    const isWhole = visit(this.#root, asked, (met) => {
-      if (from === undefined) [from, to] = [met.from, met.to];
-      else if (to < met.from) return false;
-      else if (met.to > to) to = met.to;
+    const isContiguous = visit(this.#root, query, (interval) => {
+      if (from === undefined) [from, to] = [interval.from, interval.to];
+      else if (to < interval.from) return false;
+      else if (interval.to > to) to = interval.to;
       return true;
     });
-    return isWhole && from !== undefined && from <= asked.from && to >= asked.to;
+    return isContiguous && from !== undefined && from <= query.from && to >= query.to;
   }
 }
 
@@ -180,15 +180,15 @@ function compare(a: Interval, b: Interval): -1 | 0 | 1 {
 /**
  * Visits the intervals that overlap `query` in order. Stops and returns false when `onOverlap` returns false.
  */
-function visit(node: Node | undefined, asked: Interval, onMet: (met: Interval) => boolean): boolean {
+function visit(node: Node | undefined, query: Interval, onOverlap: (interval: Interval) => boolean): boolean {
   if (node === undefined) return true;
   const [before, after] = node.children;
-  const side = compare(asked, node);
-  if (side < 0) return visit(before, asked, onMet);
+  const side = compare(query, node);
+  if (side < 0) return visit(before, query, onOverlap);
   if (side > 0) {
     // The subtree may contain longer intervals.
-    if (compare({ from: node.from, to: node.lastTo }, asked) !== 0) return true;
-    return visit(before, asked, onMet) && visit(after, asked, onMet);
+    if (compare({ from: node.from, to: node.lastTo }, query) !== 0) return true;
+    return visit(before, query, onOverlap) && visit(after, query, onOverlap);
   }
-  return visit(before, asked, onMet) && onMet(node) && visit(after, asked, onMet);
+  return visit(before, query, onOverlap) && onOverlap(node) && visit(after, query, onOverlap);
 }

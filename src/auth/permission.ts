@@ -124,7 +124,7 @@ interface Allowed {
 }
 
 /** Permission trees, built on first use. A changed user has a new row and so a new entry. */
-const known = new WeakMap<UserRow, Allowed>();
+const treeCache = new WeakMap<UserRow, Allowed>();
 
 /**
  * Returns the read and write permissions from a user's roles, with no special case for root. Undefined if the
@@ -133,7 +133,7 @@ const known = new WeakMap<UserRow, Allowed>();
 function allowedTo(state: AuthState, username: string): Allowed | undefined {
   const user = state.user(username);
   if (user === undefined) return undefined;
-  const found = known.get(user);
+  const found = treeCache.get(user);
   if (found?.revision === state.revision) return found;
   const permissions = user.roles.flatMap((role) => state.role(role)?.permissions ?? []);
   const allowed = {
@@ -141,6 +141,6 @@ function allowedTo(state: AuthState, username: string): Allowed | undefined {
     read: new PermissionTree(permissions, "read"),
     write: new PermissionTree(permissions, "write"),
   };
-  known.set(user, allowed);
+  treeCache.set(user, allowed);
   return allowed;
 }
