@@ -15,13 +15,13 @@ function setUp(more: Partial<typeof limits> = {}) {
   return { clock, memory, turns };
 }
 
-/** Stands still if it has to, and says so in `log`. */
+/** Logs `name` as soon as the read may proceed. */
 function goOn(reading: Reading, log: string[], name: string): void {
   if (reading.mayGoOn()) log.push(name);
   else reading.wait(() => log.push(reading.isOver ? `${name} over` : name));
 }
 
-/** A large answer of `bytes` on its way. */
+/** Queues a large response of `bytes`. */
 function large(room: AnswerRoom, bytes: number) {
   const answer = {
     pendingBytes: bytes,
@@ -181,7 +181,7 @@ describe("the room of all", () => {
     assert.ok(!other.mayGoOn());
   });
 
-  /** Those whose answers were given up are told in `shed`. */
+  /** Returns a factory for connections that append their name to `shed` when their responses are dropped. */
   function readers(memory: AnswerMemory, shed: string[]) {
     return (name: string, bytes: number) => {
       const room = memory.open();

@@ -1,7 +1,7 @@
 /**
- * What all answers together take up until they are read. Clients that read never notice it. Past the limit a connection
- * that keeps less than its share goes on, one large answer at a time is made, and of what is not being read the oldest is
- * given up. Up to the limit a client may stand still for as long as it likes.
+ * Server-wide budget for response bytes that clients have not read yet. It does not affect clients that keep
+ * reading. Below the limit, a client may stall indefinitely. Above it, connections under their fair share
+ * continue, only one large response is built at a time, and the oldest unread responses are dropped.
  */
 import { AnswerRoom, type Reading, type RoomOwner } from "./answer-room.ts";
 import type { Clock } from "./clock.ts";
@@ -10,13 +10,16 @@ import { forEachYielding, type YieldClock } from "./yielding-queue.ts";
 const MiB = 1024 * 1024;
 
 export interface AnswerLimits {
-  /** The most bytes that the answers of one connection may take up, its largest answer not counted. */
+  /** Maximum bytes buffered per connection, not counting its largest response. */
   readonly connectionBytes: number;
-  /** The most bytes that the answers of all connections may take up. */
+  /** Maximum bytes buffered across all connections. */
   readonly serverBytes: number;
-  /** An answer of more bytes is a large one. */
+  /** Responses above this size count as large. */
   readonly largeBytes: number;
-  /** While the server's limit is passed, each client has to read an eighth of its waiting answers in this time. */
+  /**
+   * While the server limit is exceeded, each client must read an eighth of its pending bytes within this
+   * time.
+   */
   readonly patienceMs: number;
 }
 
@@ -27,7 +30,7 @@ export const defaultAnswerLimits: AnswerLimits = {
   patienceMs: 10_000,
 };
 
-/** The part of its waiting answers that a client has to read in `patienceMs`. */
+/** Fraction of its pending bytes that a client must read within `stallTimeoutMs`. */
 const leastTaken = 1 / 8;
 
 type AnswerClock = YieldClock & Pick<Clock, "after">;
@@ -36,16 +39,18 @@ export class AnswerMemory implements RoomOwner {
   readonly limits: AnswerLimits;
   usedBytes = 0;
   readonly #clock: AnswerClock;
-  /** The rooms that keep answers, with their `goneBytes`. The room whose client has read nothing for longest is first. */
+  /**
+   * Connections that hold responses, mapped to their `drainedBytes`. The longest-stalled connection is first.
+   */
   readonly #rooms = new Map<AnswerRoom, number>();
-  /** The rooms in which somebody waits. The first is served first. */
+  /** Connections with waiting calls, in the order in which they are served. */
   readonly #waiting = new Set<AnswerRoom>();
-  /** The waiting rooms in which there may be space again. */
+  /** Waiting connections that may have capacity again. */
   #ready = new Set<AnswerRoom>();
-  /** The most recently added key of `#rooms`. */
+  /** The most recently added key of `#connections`. */
   #lastRoom: AnswerRoom | undefined;
   #isScheduled = false;
-  /** The one read that goes on although too much is kept. */
+  /** The one read that may continue while the server limit is exceeded. */
   #exempt: Reading | undefined;
   #isLooking = false;
 
@@ -54,7 +59,7 @@ export class AnswerMemory implements RoomOwner {
     this.limits = { ...defaultAnswerLimits, ...limits };
   }
 
-  /** Those who wait for room. */
+  /** Number of calls waiting for capacity. */
   get waitingCalls(): number {
     let count = 0;
     for (const room of this.#waiting) count += room.waitingCalls;
@@ -98,12 +103,12 @@ export class AnswerMemory implements RoomOwner {
 
   waits(room: AnswerRoom): void {
     this.#waiting.add(room);
-    // Room may be there again when all that is to be said in this turn was said.
+    // Capacity may be available once this event-loop iteration's output has been written.
     this.#serveLater([room]);
     this.#lookLater();
   }
 
-  /** What a connection may keep when all together keep too much. */
+  /** Bytes that each connection may hold while the server limit is exceeded. */
   get #share(): number {
     return this.limits.serverBytes / Math.max(1, this.#rooms.size);
   }
@@ -150,7 +155,7 @@ export class AnswerMemory implements RoomOwner {
     }
   }
 
-  // ---- those who do not read ----
+  // ---- stalled clients ----
 
   #lookLater(): void {
     if (this.#isLooking) return;
@@ -172,7 +177,7 @@ export class AnswerMemory implements RoomOwner {
       const { pendingBytes, goneBytes, goneBytesSeen } = room;
       if (pendingBytes <= share || goneBytes - goneBytesSeen >= pendingBytes * leastTaken) continue;
       unread.push(room);
-      // Some of it may only be free in a moment.
+      // Some of these bytes may not be released immediately.
       excessBytes -= pendingBytes;
       if (excessBytes <= 0) break;
     }
@@ -180,7 +185,10 @@ export class AnswerMemory implements RoomOwner {
     this.#serveLater(this.#waiting);
   }
 
-  /** While nobody waits, one connection may keep what it wants besides: a range may be of any size. */
+  /**
+   * While no call is waiting, the largest connection is exempt from the limit, because a range response can
+   * be of any size.
+   */
   #mostBytes(): number {
     const { serverBytes } = this.limits;
     if (this.#waiting.size > 0) return serverBytes;

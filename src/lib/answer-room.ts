@@ -1,65 +1,71 @@
 /**
- * What the answers of one connection take up until its client has read them: those that are on their way to the socket, and
- * those that are being read from the store. When that is too much, whoever would add to it waits here.
+ * Per-connection budget for response bytes that the client has not read yet, whether queued for the socket or
+ * still being read from the store. When the budget is exhausted, anything that would add to it waits here.
  *
- * One large answer at a time is not counted against the connection: a range may be as large as it wants. Small answers go
- * past large ones: whoever may add much gets a part of the room only, and the rest is there for those who add little.
+ * One large response at a time is exempt, because a range response can be of any size. Small responses
+ * overtake large ones: operations that may add many bytes can use only part of the budget, and the rest is
+ * reserved for those that add few.
  *
- * Streams that the client leaves unread wait individually, so their bytes count only against the server's limit.
+ * Streams that the client leaves unread wait individually, so their bytes count only against the server
+ * limit.
  */
 
-/** Something that waits to be sent. */
+/** A response that is queued for sending. */
 export interface PendingAnswer {
-  /** Bytes of the answer that still have to be sent; 0 once the answer was sent or given up. */
+  /** Bytes still to be sent; 0 once the response has been sent or dropped. */
   readonly pendingBytes: number;
 }
 
 /**
- * How full the room may be when a read begins, when another call begins, and when an open stream has an answer. Reads leave
- * space for calls that read little or nothing. Calls leave space for streams, since a late event or lease does harm.
+ * Fraction of the budget up to which a read may start, another call may start, and an open stream may
+ * respond. Reads leave capacity for calls that read little or nothing. Calls leave capacity for streams,
+ * because a late watch event or lease renewal is harmful.
  */
 const shares = { read: 1 / 2, call: 3 / 4, stream: 1 };
 
-/** Who waits to begin, or to say something on a stream. */
+/** A call waiting to start, or a stream waiting to send. */
 interface Waiter {
   readonly run: () => void;
 }
 
-/** What a room needs of the memory that it is a part of. */
+/** The server-wide budget, as seen by a connection's budget. */
 export interface RoomOwner {
   readonly limits: {
     readonly connectionBytes: number;
     readonly serverBytes: number;
     readonly largeBytes: number;
   };
-  /** Whether a room that keeps `heldBytes` may keep more. `reading` is the read that asks, if a read does. */
+  /**
+   * Whether a connection that holds `heldBytes` may buffer more. `reservation` is set if the caller is a
+   * read.
+   */
   hasRoom(heldBytes: number, reading: Reading | undefined): boolean;
   changed(room: AnswerRoom, bytes: number): void;
-  /** Somebody in `room` waits. */
+  /** Reports that a call or stream on `budget` is waiting. */
   waits(room: AnswerRoom): void;
 }
 
 export class AnswerRoom {
-  /** Waits to be sent, large answers included. */
+  /** Bytes queued for sending, including large responses. */
   pendingBytes = 0;
   /** The part of `pendingBytes` that belongs to streaming responses and waits for the reader of its own stream. */
   unreadBytes = 0;
-  /** Was read, and is not on its way yet. */
+  /** Bytes read from the store but not yet queued for sending. */
   gatheredBytes = 0;
-  /** Bytes of all answers that were sent or given up so far. */
+  /** Total bytes sent or dropped so far. */
   goneBytes = 0;
-  /** As `goneBytes` was when its owner last looked. */
+  /** Value of `drainedBytes` at the start of the current stall check interval. */
   goneBytesSeen = 0;
   /** Resets the streams that the client does not read. Set by the connection. */
   shed: () => void = () => {};
   readonly #owner: RoomOwner;
-  /** Reads under way, the oldest first. */
+  /** Reads in progress, oldest first. */
   readonly #readings = new Set<Reading>();
-  /** How many of the reads have paused until there is room. */
+  /** Number of reads paused until there is capacity. */
   #parked = 0;
-  /** Calls that wait to begin, in order. */
+  /** Calls waiting to start, in arrival order. */
   readonly #entrance = new Set<Waiter>();
-  /** Streams that have something to say, in order. */
+  /** Streams waiting to send, in arrival order. */
   readonly #streams = new Set<Waiter>();
   #large: PendingAnswer[] = [];
 
@@ -71,22 +77,25 @@ export class AnswerRoom {
     return this.pendingBytes + this.gatheredBytes;
   }
 
-  /** Those who wait: to begin, or to go on. */
+  /** Number of calls, streams and reads waiting to start or resume. */
   get waitingCalls(): number {
     return this.#streams.size + this.#entrance.size + this.#parked;
   }
 
-  /** Whether a call that comes now has to wait: there is no room, or others wait already. */
+  /** Whether a new call must wait, because there is no capacity or other calls are already queued. */
   get isCrowded(): boolean {
     return this.#entrance.size > 0 || !this.#fits(shares.call);
   }
 
-  /** The same for a read. */
+  /** Like `isSaturated`, for a new read. */
   get isCrowdedForReads(): boolean {
     return this.#parked > 0 || !this.#fits(shares.read);
   }
 
-  /** Whether an answer on an open stream has to wait. It needs the least space, and so goes before calls and reads. */
+  /**
+   * Whether a response on an open stream must wait. Streams have the highest threshold, so they take priority
+   * over calls and reads.
+   */
   get isFull(): boolean {
     return !this.#fits(shares.stream);
   }
@@ -101,7 +110,7 @@ export class AnswerRoom {
     return this.heldBytes > bytes && this.#countedBytes > bytes;
   }
 
-  /** `bytes` more wait to be sent, or less if negative. */
+  /** Adds `bytes` to the pending total. A negative value records bytes that were sent or dropped. */
   changePending(bytes: number): void {
     this.pendingBytes += bytes;
     if (bytes < 0) this.goneBytes -= bytes;
@@ -113,12 +122,12 @@ export class AnswerRoom {
     this.#owner.changed(this, bytes);
   }
 
-  /** An answer on its way that need not be counted, if it is the largest. */
+  /** Registers a large pending response. The largest one is exempt from the connection limit. */
   addLarge(answer: PendingAnswer): void {
     this.#large.push(answer);
   }
 
-  /** A read begins, for a request of `requestBytes`. The caller has to call `end` of the result. */
+  /** Starts a read for a request of `requestBytes`. The caller must call `end` on the result. */
   begin(requestBytes: number): Reading {
     const reading = new Reading(this, requestBytes);
     this.#readings.add(reading);
@@ -134,7 +143,7 @@ export class AnswerRoom {
     return () => this.#entrance.delete(waiter);
   }
 
-  /** Runs `run` when a stream may answer again. The function returned takes the stream out of the line. */
+  /** Runs `run` once a stream may send again. The returned function cancels the wait. */
   waitForStream(run: () => void): () => void {
     const waiter = { run };
     this.#streams.add(waiter);
@@ -142,7 +151,10 @@ export class AnswerRoom {
     return () => this.#streams.delete(waiter);
   }
 
-  /** Lets waiting streams, calls and reads go on while there is room, until `isLate` says that the turn is used up. */
+  /**
+   * Resumes waiting streams, calls and reads while there is capacity, until `isLate` reports that the time
+   * budget is used up.
+   */
   serve(isLate: () => boolean): void {
     for (const waiter of this.#streams) {
       if (this.isFull) break;
@@ -159,7 +171,7 @@ export class AnswerRoom {
     this.#resumeOne();
   }
 
-  /** Lets one read go on in each turn of the event loop, since nobody knows how much it will add. */
+  /** Resumes one read per event-loop iteration, because the size of its result is unknown. */
   #resumeOne(): void {
     if (this.#parked === 0) return;
     for (const reading of this.#readings) {
@@ -189,7 +201,7 @@ export class AnswerRoom {
     this.changeGathered(-reading.bytes);
   }
 
-  /** Whether the connection would let the oldest read that waits here go on. */
+  /** The oldest paused read, if the connection limit would allow it to resume. */
   get firstParked(): Reading | undefined {
     for (const reading of this.#readings) {
       if (reading.isParked) return this.#connectionFits(shares.read, reading) ? reading : undefined;
@@ -210,7 +222,7 @@ export class AnswerRoom {
     const { connectionBytes } = this.#owner.limits;
     const limit = connectionBytes * share;
     if (!this.exceeds(limit)) return true;
-    // Without a large one on its way the oldest that is being read takes its place.
+    // If no large response is pending, the oldest active read gets the exemption.
     return (
       reading !== undefined &&
       reading === this.#exemptReading &&
@@ -218,12 +230,12 @@ export class AnswerRoom {
     );
   }
 
-  /** Without unread streams and the one large response. */
+  /** Held bytes, excluding unread streams and the one exempt response. */
   get #countedBytes(): number {
     return this.heldBytes - this.unreadBytes - (this.#exemptReading?.bytes ?? this.#largestPending());
   }
 
-  /** The read that takes the place of a large answer. */
+  /** The read that is exempt while no large response is pending. */
   get #exemptReading(): Reading | undefined {
     return this.#largestPending() > 0 ? undefined : this.#oldest;
   }
@@ -240,13 +252,15 @@ export class AnswerRoom {
   }
 }
 
-/** One read under way, whose answer grows. */
+/** Accounts for the growing response of one read in progress. */
 export class Reading {
   readonly room: AnswerRoom;
-  /** What it keeps: its request, and what it has read. */
+  /** Size of the request plus the data read so far. */
   bytes: number;
   isOver = false;
-  /** Set while a streaming read waits for its client. It must not keep the exemption from reads that could use it. */
+  /**
+   * Set while a streaming read waits for its client, so that the exemption passes to a read that can use it.
+   */
   isIdle = false;
   #resume: (() => void) | undefined;
 
@@ -269,7 +283,7 @@ export class Reading {
     return this.isOver || this.room.mayGoOn(this);
   }
 
-  /** Calls `resume` once there is room, or this is over. */
+  /** Calls `resume` once there is capacity or the reservation has ended. */
   wait(resume: () => void): void {
     this.#resume = resume;
     this.room.parked();
@@ -283,7 +297,7 @@ export class Reading {
     resume();
   }
 
-  /** It is on its way to the socket, or nobody wants it. */
+  /** Releases the reservation, because the response has been queued for sending or the call was cancelled. */
   end(): void {
     if (this.isOver) return;
     this.isOver = true;

@@ -1,8 +1,12 @@
 /**
- * Assertions that stay on in production: a broken invariant must stop the member before it answers anybody.
+ * Assertions that stay enabled in production: a broken invariant must stop the member before it sends any
+ * response.
  */
 
-/** A broken invariant: a bug, or a disk that lost what it had promised to keep. Never caught and carried on from. */
+/**
+ * A broken invariant, caused by a bug or by a disk that lost synced data. Callers must not catch it and
+ * continue.
+ */
 export class AssertionError extends Error {
   constructor(message: string) {
     super(message);
@@ -10,10 +14,16 @@ export class AssertionError extends Error {
   }
 }
 
-/** A leader says that this member has acknowledged entries that its log does not have: its disk has lost them. */
+/**
+ * The leader reports that this member acknowledged entries that are missing from its log, so its disk has
+ * lost them.
+ */
 export class LostEntriesError extends AssertionError {}
 
-/** Throws. On hot paths test the condition first, so that the message is only built when it is needed. */
+/**
+ * Throws an `AssertionError`. On hot paths, test the condition first so that the message is built only on
+ * failure.
+ */
 export function fail(message: string): never {
   throw new AssertionError(message);
 }

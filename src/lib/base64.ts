@@ -1,8 +1,11 @@
-/** Base64 without a runtime's help, for folders that have none. */
+/** Base64 decoding for modules that cannot use runtime APIs. */
 
 const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-/** The bytes, or undefined for what Go's StdEncoding does not read: padding is needed, line ends are skipped. */
+/**
+ * Decodes like Go's `base64.StdEncoding`: padding is required and line breaks are ignored. Returns undefined
+ * for invalid input.
+ */
 export function decodeBase64(text: string): Uint8Array | undefined {
   const body = text.replace(/[\r\n]/g, "");
   if (!/^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(body)) return undefined;

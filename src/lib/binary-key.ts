@@ -1,29 +1,28 @@
 /**
- * Keys are bytes, but a JavaScript Map wants a string and comparing strings is what engines are best at. A "binary
- * string" holds one byte in each UTF-16 unit, so it compares as the bytes do.
+ * Conversions between byte keys and "binary strings", which hold one byte per UTF-16 code unit and therefore
+ * sort like the bytes. Strings work as Map keys, and JavaScript engines compare them very quickly.
  */
 
 const chunk = 4096;
 
-/** What Node's Buffer adds to Uint8Array, on every runtime that has it. */
+/** A method of Node's Buffer that also works on a plain Uint8Array. */
 type Latin1Slice = (this: Uint8Array, from: number, to: number) => string;
 
 /**
- * Latin-1 is exactly "one byte in each unit", and Buffer decodes it three times as fast as String.fromCharCode does
- * (50 ns against 145 ns for 30 bytes on Bun): every get and put pays this once. Found by name so that this file
- * compiles without any runtime's types.
+ * Latin-1 maps one byte to one code unit, and Buffer decodes it three times as fast as String.fromCharCode
+ * (50 ns versus 145 ns for 30 bytes on Bun). Every get and put decodes once. Looked up dynamically so that
+ * this file compiles without runtime types.
  */
 const latin1Slice: Latin1Slice | undefined = (
   globalThis as { Buffer?: { prototype: { latin1Slice?: Latin1Slice } } }
 ).Buffer?.prototype.latin1Slice;
 
-/** Bytes to binary string. */
 export function toBinaryKey(bytes: Uint8Array): string {
   if (latin1Slice !== undefined) return latin1Slice.call(bytes, 0, bytes.length);
   return decodeByCharCode(bytes);
 }
 
-/** The same without Buffer. */
+/** Fallback for `toBinaryKey` that does not need Buffer. */
 export function decodeByCharCode(bytes: Uint8Array): string {
   const { length } = bytes;
   if (length <= chunk) return String.fromCharCode.apply(null, bytes as unknown as number[]);
@@ -40,7 +39,6 @@ const latin1Write: Latin1Write | undefined = (
   globalThis as { Buffer?: { prototype: { latin1Write?: Latin1Write } } }
 ).Buffer?.prototype.latin1Write;
 
-/** Binary string to bytes. */
 export function fromBinaryKey(key: string): Uint8Array {
   const bytes = new Uint8Array(key.length);
   if (key.length > chunk && latin1Write !== undefined) latin1Write.call(bytes, key, 0, key.length);

@@ -1,2 +1,5 @@
-/** What is on disk, or what others say, does not fit together, or not to the flags. The message says what and what to do. */
+/**
+ * The data directory, the peers' responses and the flags are inconsistent. The message describes the problem
+ * and the remedy.
+ */
 export class BootstrapError extends Error {}

@@ -1,27 +1,27 @@
 /**
- * Time and turns of the event loop, as something that is handed in. The server runs on the machine's clock, the
- * simulation on its own.
+ * Injectable time and event-loop scheduling. The server uses the system clock, and the simulation uses a
+ * virtual one.
  */
 
 import type { TurnBudget } from "./turn-budget.ts";
 
-/** What a timer gives back; `cancel` may be called at any time, also after it has run. */
+/** A timer handle. `cancel` is safe to call at any time, even after the timer has fired. */
 export interface Timer {
   cancel(): void;
 }
 
 export interface Clock {
-  /** Milliseconds from some fixed moment; never goes back. For durations and deadlines. */
+  /** Monotonic milliseconds since an arbitrary origin. Use it for durations and deadlines. */
   monotonicMs(): number;
-  /** Milliseconds since 1970. Only for what people read. */
+  /** Unix time in milliseconds. Use it only for human-readable timestamps. */
   wallMs(): number;
   /**
-   * Runs `callback` once, not before `delayMs` milliseconds have passed and what had come by then was read. Does not
-   * keep the process alive.
+   * Runs `callback` once, after at least `delayMs` and after pending input has been read. Does not keep the
+   * process alive.
    */
   after(delayMs: number, callback: () => void): Timer;
-  /** Runs `callback` in the next turn of the event loop, after the input that is waiting now. */
+  /** Runs `callback` in the next event-loop iteration, after pending input. */
   nextTurn(callback: () => void): void;
-  /** What is left of this turn for long work. */
+  /** Time left for long-running work in the current event-loop iteration. */
   readonly turnBudget: TurnBudget;
 }

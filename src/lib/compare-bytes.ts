@@ -1,8 +1,14 @@
-/** `Buffer.compare`, found by name so that this file compiles without any runtime's types. It pays off for long arrays. */
+/**
+ * `Buffer.compare`, which is faster for long arrays. Looked up dynamically so that this file compiles without
+ * runtime types.
+ */
 const nativeCompare = (globalThis as { Buffer?: { compare(a: Uint8Array, b: Uint8Array): number } }).Buffer
   ?.compare;
 
-/** Negative, zero or positive, as `a` stands before, is equal to or stands behind `b`. */
+/**
+ * Compares lexicographically. The result is negative if `a` sorts before `b`, zero if they are equal, and
+ * positive otherwise.
+ */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);
   if (length > 256 && nativeCompare !== undefined) return nativeCompare(a, b);

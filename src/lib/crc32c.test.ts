@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { crc32c, crc32cOfView } from "./crc32c.ts";
 import { createFold } from "./crc32c-fold.ts";
 
-/** The definition, a bit at a time: what the tables have to agree with. */
+/** Bit-by-bit reference implementation. */
 function bitwise(bytes: Uint8Array): number {
   let crc = 0xffffffff;
   for (const byte of bytes) {
@@ -15,7 +15,7 @@ function bitwise(bytes: Uint8Array): number {
 
 const ascii = (text: string) => new TextEncoder().encode(text);
 
-/** Bytes that look random and are the same in every run. */
+/** Deterministic pseudorandom bytes. */
 function pattern(length: number): Uint8Array {
   return Uint8Array.from({ length }, (_, i) => (Math.imul(i + 1, 0x9e3779b1) >>> 11) & 255);
 }

@@ -1,16 +1,19 @@
 /**
  * CRC-32C (Castagnoli), the checksum of the write-ahead log.
  *
- * Sixteen bytes a step with sixteen tables ("slicing by 16"). Reading words through a DataView is as quick as
- * anything else on JavaScriptCore and half as quick again as bytes on V8, so the kernel takes a view; measured at
- * 1.9 GB/s on Bun, Node and Deno alike (bytewise: 0.4 GB/s, slicing by 8: 1.45 GB/s). Long inputs are first shortened by
- * crc32c-fold.ts.
+ * Uses slicing-by-16: sixteen bytes per step with sixteen tables. The kernel reads words through a DataView,
+ * which is as fast as any alternative on JavaScriptCore and 50% faster than byte access on V8. Measured at
+ * 1.9 GB/s on Bun, Node and Deno (bytewise: 0.4 GB/s, slicing-by-8: 1.45 GB/s). Long inputs are first
+ * shortened by crc32c-fold.ts.
  */
 import { createFold, type Fold } from "./crc32c-fold.ts";
 
 /** Shorter inputs are faster with the tables alone. */
 const foldBytesMin = 6 * 1024;
-/** Bytes of long inputs before the folding kernel is compiled, so that a lightly used process never pays for it. */
+/**
+ * Bytes of long input to process before compiling the folding kernel, so that a lightly used process never
+ * pays for it.
+ */
 let bytesUntilFold = 16 * 1024 * 1024;
 let fold: Fold | undefined;
 
@@ -18,7 +21,10 @@ let fold: Fold | undefined;
 const polynomial = 0x82f63b78;
 const slices = 16;
 
-/** Table k, at offset 256 * k, moves a byte over k further zero bytes. One array, so that 16 KiB stay in one place. */
+/**
+ * Table k, at offset 256 * k, advances a byte over k further zero bytes. A single array keeps all 16 KiB
+ * contiguous.
+ */
 const tables = makeTables();
 
 function makeTables(): Int32Array {
@@ -36,8 +42,8 @@ function makeTables(): Int32Array {
 }
 
 /**
- * The checksum of the bytes `start` to `end` (left out) of a view, as an unsigned 32-bit number. `previous` is the
- * checksum of what came before them: `crc32cOfView(v, 4, 8, crc32cOfView(v, 0, 4)) === crc32cOfView(v, 0, 8)`.
+ * Returns the checksum of bytes [start, end) as an unsigned 32-bit integer. `previous` is the checksum of the
+ * preceding data: `crc32cOfView(v, 4, 8, crc32cOfView(v, 0, 4)) === crc32cOfView(v, 0, 8)`.
  */
 export function crc32cOfView(view: DataView, start: number, end: number, previous = 0): number {
   const length = end - start;
@@ -85,7 +91,7 @@ function withTables(view: DataView, start: number, end: number, register: number
   return ~crc >>> 0;
 }
 
-/** The checksum of all of `bytes`, as an unsigned 32-bit number; `previous` as in `crc32cOfView`. */
+/** Returns the checksum of `bytes` as an unsigned 32-bit integer. See `crc32cOfView` for `previous`. */
 export function crc32c(bytes: Uint8Array, previous = 0): number {
   return crc32cOfView(
     new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength),

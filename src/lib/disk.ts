@@ -1,36 +1,47 @@
 /**
- * Files as something that is handed in. The server runs on the machine's disk (`runtime/disk.ts`), tests and the
- * simulation on one in memory that loses, tears and refuses what a real one may (`lib/testing/fault-disk.ts`).
+ * An injectable file system. The server uses the real one (`runtime/disk.ts`). Tests and the simulation use
+ * an in-memory one that can lose, tear and fail writes (`lib/testing/fault-disk.ts`).
  *
- * Only what a durable log needs is here. Everything is a promise: nothing of it may happen on the event loop.
- * Errors are those of `node:fs`, with a `code` such as `ENOSPC`.
+ * It covers only what a durable log needs. Every operation is asynchronous, because none may block the event
+ * loop. Errors are those of `node:fs`, with a `code` such as `ENOSPC`.
  */
 export interface Disk {
-  /** The names in a folder, in no order. Rejects with ENOENT when there is no such folder. */
+  /** Lists a directory in unspecified order. Rejects with ENOENT if it does not exist. */
   list(dir: string): Promise<string[]>;
-  /** Makes a folder and its parents, durably; nothing happens if it exists. */
+  /** Durably creates a directory and its parents. Does nothing if it exists. */
   makeDir(dir: string): Promise<void>;
   open(path: string, mode: OpenMode): Promise<DiskFile>;
-  /** Replaces `to`. Durable only after `syncDir`. Neither name may be open (Windows refuses that). */
+  /**
+   * Replaces `to`. Durable only after `syncDir`. Neither file may be open, because Windows does not allow
+   * that.
+   */
   rename(from: string, to: string): Promise<void>;
   /** Durable only after `syncDir`. */
   remove(path: string): Promise<void>;
-  /** Makes the names in a folder durable: what was created, renamed or removed in it. */
+  /** Makes file creations, renames and removals in a directory durable. */
   syncDir(dir: string): Promise<void>;
 }
 
-/** "read": it exists and is not written. "write": it exists; read and write. "create": new and empty; read and write. */
+/**
+ * "read" opens an existing file read-only, "write" opens an existing file read-write, and "create" opens a
+ * new, empty file read-write.
+ */
 export type OpenMode = "read" | "write" | "create";
 
 export interface DiskFile {
   size(): Promise<number>;
-  /** Fills `into` from `position` on. Gives the bytes read: fewer than asked for only at the end of the file. */
+  /**
+   * Reads into `into` from `position`. Returns the number of bytes read, which is short only at end of file.
+   */
   read(into: Uint8Array, position: number): Promise<number>;
-  /** Writes all of `bytes`, which must not change meanwhile. After a rejection any part of them may be there. */
+  /**
+   * Writes all of `bytes`, which must not be modified until the promise settles. After a failure, any part
+   * may have been written.
+   */
   write(bytes: Uint8Array, position: number): Promise<void>;
-  /** The same, and resolves only when the bytes, and a size that includes them, would survive a loss of power. */
+  /** Like `write`, but resolves only once the data and the new file size would survive a power failure. */
   writeDurably(bytes: Uint8Array, position: number): Promise<void>;
-  /** Makes what was written, and the size, durable (fdatasync). */
+  /** Makes the written data and the file size durable (fdatasync). */
   sync(): Promise<void>;
   truncate(sizeBytes: number): Promise<void>;
   close(): Promise<void>;

@@ -41,7 +41,7 @@ describe("parseEtcdUrl", () => {
     }
   });
 
-  // What etcd 3.7.4 answers to these.
+  // Error messages from etcd 3.7.4.
   const refused: [string, string][] = [
     ["ftp://x:1", "URL scheme must be http, https, unix, or unixs: ftp://x:1"],
     ["localhost:2379", "URL scheme must be http, https, unix, or unixs: localhost:2379"],

@@ -1,7 +1,7 @@
 /**
- * The URLs of etcd's flags: `http://host:port`, `https://host:port`, `unix://path`, `unixs://path`. Read as Go's
- * `net/url` reads them and not as the WHATWG does, because `unix://localhost:20001` must stay a file name, ports must
- * not be dropped for being the scheme's own, and what is refused is refused in Go's words.
+ * Parses the URLs in etcd's flags: `http://host:port`, `https://host:port`, `unix://path` and `unixs://path`.
+ * Follows Go's `net/url` rather than the WHATWG standard, because `unix://localhost:20001` must remain a file
+ * name, default ports must be preserved, and error messages must match Go's.
  */
 import { goQuote } from "./go-quote.ts";
 
@@ -10,17 +10,20 @@ export type EtcdUrlScheme = (typeof etcdUrlSchemes)[number];
 
 export interface EtcdUrl {
   readonly scheme: EtcdUrlScheme;
-  /** The whole URL as Go prints it: what etcd compares, logs and stores. */
+  /** The full URL as Go formats it. etcd compares, logs and stores this form. */
   readonly href: string;
-  /** `http` and `https`: host name or address, without an IPv6 address's brackets; may be empty. Else empty. */
+  /** Host name or IP address, without IPv6 brackets. May be empty, and always is for Unix sockets. */
   readonly hostname: string;
-  /** `http` and `https`: 0 to 65535; 0 also for an empty port: the system chooses. Else 0. */
+  /** 0 to 65535. An empty port gives 0, which lets the OS choose. Always 0 for Unix sockets. */
   readonly port: number;
-  /** `unix` and `unixs`: the socket's file, relative to the working directory unless it begins with "/". Else empty. */
+  /**
+   * Path of the Unix socket, relative to the working directory unless it starts with "/". Empty for `http`
+   * and `https`.
+   */
   readonly socketPath: string;
 }
 
-/** One URL. Throws an `Error` with etcd's text. */
+/** @throws Error with etcd's message if the URL is invalid. */
 export function parseEtcdUrl(text: string): EtcdUrl {
   const trimmed = text.trim();
   const { scheme, authority, path, rest } = split(trimmed);
@@ -42,12 +45,12 @@ export function parseEtcdUrl(text: string): EtcdUrl {
   return { scheme, href, hostname, port, socketPath: "" };
 }
 
-/** A comma-separated list, in order of their text and each once, as etcd keeps it. */
+/** Parses a comma-separated list, then sorts and deduplicates it as etcd does. */
 export function parseEtcdUrls(list: string): EtcdUrl[] {
   return normalizeEtcdUrls(list.split(",").map(parseEtcdUrl));
 }
 
-/** In order of their text, and each once. */
+/** Sorts by `href` and removes duplicates. */
 export function normalizeEtcdUrls(urls: readonly EtcdUrl[]): EtcdUrl[] {
   const byHref = new Map(urls.map((url) => [url.href, url]));
   return [...byHref.keys()].sort().map((href) => byHref.get(href) as EtcdUrl);
@@ -56,10 +59,10 @@ export function normalizeEtcdUrls(urls: readonly EtcdUrl[]): EtcdUrl[] {
 interface Parts {
   /** Lower case; empty if there is none. */
   readonly scheme: string;
-  /** Without user and password. */
+  /** Host and port, without userinfo. */
   readonly authority: string;
   readonly path: string;
-  /** All after the scheme's colon. */
+  /** Everything after the scheme's colon. */
   readonly rest: string;
 }
 
@@ -74,7 +77,8 @@ function split(text: string): Parts {
   const [hierarchy] = cut(beforeFragment, "?");
   checkEscapes(fragment ?? "", fail);
   if (!hierarchy.startsWith("/")) {
-    // With a scheme this is opaque ("localhost:2379" has the scheme "localhost"): neither host nor path.
+    // With a scheme, the URL is opaque and has neither host nor path ("localhost:2379" has the scheme
+    // "localhost").
     if (scheme === "" && /^[^/]*:/.test(hierarchy))
       throw fail("first path segment in URL cannot contain colon");
     return { scheme, authority: "", path: "", rest };
@@ -90,7 +94,7 @@ function split(text: string): Parts {
   return { scheme, authority, path: decode(path), rest };
 }
 
-/** The host and port of an authority, checked. */
+/** Validates an authority and returns its host and port. */
 function host(authority: string, fail: (why: string) => Error): string {
   const at = authority.lastIndexOf("@");
   if (!/^[\w.~!$&'()*+,;=:@%-]*$/.test(authority.slice(0, Math.max(at, 0)))) {
@@ -113,7 +117,7 @@ function host(authority: string, fail: (why: string) => Error): string {
   return decode(hostPort);
 }
 
-/** What stands in brackets: an IPv6 address, perhaps with a zone after "%25". */
+/** Validates a bracketed host: an IPv6 address with an optional zone after "%25". */
 function checkAddress(address: string, fail: (why: string) => Error): void {
   const [bare, zone] = cut(address, "%25");
   const escaped = /%.{0,2}/.exec(bare);
@@ -138,6 +142,6 @@ function decode(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    return text; // escapes that are no UTF-8: Go keeps the bytes, a file name of ours keeps the escapes
+    return text; // not valid UTF-8: Go keeps the raw bytes, etclite keeps the escapes
   }
 }

@@ -1,6 +1,7 @@
 /**
- * A queue in which everybody has a turn: items carry a path of names (who asks, about what), and `take` goes round the
- * names of each level. Whoever puts in a thousand items waits for them; somebody with one item waits for one turn.
+ * A hierarchical round-robin queue. Each item has a path of names (for example caller, then subject), and
+ * `take` rotates through the names at each level. A caller that enqueues a thousand items delays a caller
+ * with one item by only one round.
  */
 export class FairQueue<Item> {
   readonly #root: Node<Item> = makeNode();
@@ -9,12 +10,12 @@ export class FairQueue<Item> {
     return this.#root.size;
   }
 
-  /** How many items wait under the first names of a path, or all of them. */
+  /** Number of items queued under a path or path prefix. */
   sizeUnder(path: readonly string[]): number {
     return this.#nodes(path).at(-1)?.size ?? 0;
   }
 
-  /** An item is in the queue once at most. */
+  /** An item must not be queued more than once. */
   put(path: readonly string[], item: Item): void {
     let node = this.#root;
     node.size++;
@@ -30,12 +31,12 @@ export class FairQueue<Item> {
     node.items.add(item);
   }
 
-  /** The next item, or undefined if there is none. */
+  /** Removes and returns the next item, or undefined if the queue is empty. */
   take(): Item | undefined {
     return this.#root.size === 0 ? undefined : takeFrom(this.#root);
   }
 
-  /** Takes one item out of turn. False if it is not there. */
+  /** Removes a specific item. Returns false if it is not queued. */
   remove(path: readonly string[], item: Item): boolean {
     const nodes = this.#nodes(path);
     if (!nodes.at(-1)?.items.delete(item)) return false;
@@ -43,7 +44,7 @@ export class FairQueue<Item> {
     return true;
   }
 
-  /** Takes all items of a path out of turn, in their order. */
+  /** Removes and returns all items at `path`, in insertion order. */
   removeAll(path: readonly string[]): Item[] {
     const nodes = this.#nodes(path);
     const items = nodes.at(-1)?.items;
@@ -54,7 +55,7 @@ export class FairQueue<Item> {
     return all;
   }
 
-  /** From the root to the end of the path; none if nothing waits there. */
+  /** Returns the nodes from the root to the end of `path`, or an empty array if nothing is queued there. */
   #nodes(path: readonly string[]): Node<Item>[] {
     const nodes = [this.#root];
     for (const name of path) {
@@ -67,16 +68,16 @@ export class FairQueue<Item> {
 }
 
 interface Node<Item> {
-  /** Of this node and all under it. */
+  /** Number of items in this subtree. */
   size: number;
   readonly items: Set<Item>;
-  /** In the order of their turns: a map keeps the order in which names came. */
+  /** In round-robin order, which relies on Map's insertion order. */
   readonly children: Map<string, Node<Item>>;
 }
 
 const makeNode = <Item>(): Node<Item> => ({ size: 0, items: new Set(), children: new Map() });
 
-/** So many items of the last node are gone. */
+/** Accounts for `count` items removed from the last node, and prunes empty nodes. */
 function shrink<Item>(nodes: readonly Node<Item>[], path: readonly string[], count: number): void {
   for (const node of nodes) node.size -= count;
   path.forEach((name, depth) => {
@@ -84,7 +85,7 @@ function shrink<Item>(nodes: readonly Node<Item>[], path: readonly string[], cou
   });
 }
 
-/** `node` is not empty. */
+/** `node` must not be empty. */
 function takeFrom<Item>(node: Node<Item>): Item {
   node.size--;
   for (const item of node.items) {

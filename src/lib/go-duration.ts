@@ -1,6 +1,6 @@
 /**
- * Durations as Go writes them ("1h30m", "100ms", "-1.5s"), because that is what etcd's flags take and its logs show.
- * Ours are milliseconds: whole ones are exact, and nanoseconds are a fraction.
+ * Go's duration syntax ("1h30m", "100ms", "-1.5s"), used by etcd's flags and logs. etclite represents
+ * durations in milliseconds: whole milliseconds are exact, and nanoseconds are the fractional part.
  */
 import { goQuote } from "./go-quote.ts";
 
@@ -16,7 +16,10 @@ const nanosPer: Readonly<Record<string, bigint>> = {
 };
 const nanosMax = 2n ** 63n - 1n;
 
-/** Go's `time.ParseDuration`, in milliseconds. Throws an `Error` with Go's text. */
+/**
+ * Like Go's `time.ParseDuration`, but returns milliseconds.
+ * @throws Error with Go's message if `text` is invalid.
+ */
 export function parseGoDuration(text: string): number {
   const negative = text.startsWith("-");
   let rest = /^[-+]/.test(text) ? text.slice(1) : text;
@@ -36,7 +39,7 @@ export function parseGoDuration(text: string): number {
     }
     rest = rest.slice(unit.length);
     nanos += BigInt(whole === "" ? "0" : whole) * scale;
-    // In floating point as in Go, so that a third written with enough digits is a third.
+    // Uses floating point as Go does, so that "0.3333333333333333333h" is exactly 20 minutes.
     const part = fraction === "" ? 0 : Number(fraction) * (Number(scale) / 10 ** fraction.length);
     nanos += BigInt(Math.trunc(part));
     if (nanos > nanosMax + (negative ? 1n : 0n)) throw invalid(text);
@@ -44,9 +47,9 @@ export function parseGoDuration(text: string): number {
   return nanosToMs(negative ? -nanos : nanos);
 }
 
-/** Nanoseconds, as etcd's YAML and protobuf have them, in milliseconds. */
+/** Converts nanoseconds, the unit in etcd's YAML and protobuf messages, to milliseconds. */
 export function nanosToMs(nanos: bigint): number {
-  // Divided in two parts, so that a whole number of milliseconds never picks up a rounding error.
+  // Convert quotient and remainder separately, so that whole milliseconds have no rounding error.
   return Number(nanos / 1_000_000n) + Number(nanos % 1_000_000n) / 1e6;
 }
 

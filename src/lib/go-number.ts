@@ -1,6 +1,6 @@
 /**
- * Numbers and booleans as Go's `strconv` reads them with base 0, which is how the `flag` package does: 0x1f, 0o17, 017,
- * 0b11, 1_000. Failures are Go's two: bad syntax, and a good number that does not fit.
+ * Parses integers and booleans like Go's `strconv`. Integers use base 0, as in the `flag` package: 0x1f,
+ * 0o17, 017, 0b11, 1_000. As in Go, parsing fails with either a syntax error or a range error.
  */
 
 export type GoNumberFault = "syntax" | "range";
@@ -22,7 +22,7 @@ const grammars: readonly (readonly [RegExp, string, number])[] = [
   [/^(?:0|[1-9](?:_?[0-9])*)$/, "", 0],
 ];
 
-/** `text` as an integer within `range`, or what is wrong with it. */
+/** Parses an integer within `range`, or returns the kind of error. */
 export function parseGoInteger(text: string, range: GoIntegerRange): bigint | GoNumberFault {
   const signed = range.min < 0n;
   const negative = signed && text.startsWith("-");
@@ -36,7 +36,7 @@ export function parseGoInteger(text: string, range: GoIntegerRange): bigint | Go
   return "syntax";
 }
 
-/** Go's `strconv.ParseBool`; undefined for anything else. */
+/** Like Go's `strconv.ParseBool`. Returns undefined for invalid input. */
 export function parseGoBool(text: string): boolean | undefined {
   if (["1", "t", "T", "true", "TRUE", "True"].includes(text)) return true;
   if (["0", "f", "F", "false", "FALSE", "False"].includes(text)) return false;

@@ -1,4 +1,4 @@
-/** Go's `%q`: a string in double quotes. etcd's error texts quote what they complain about in this way. */
+/** Quotes strings like Go's `%q`, which etcd's error messages use for offending values. */
 
 const short: Readonly<Record<string, string>> = {
   '"': '\\"',
@@ -32,7 +32,8 @@ const isPrintable = (character: string): boolean => character === " " || /[^\p{C
 function escaped(code: number): string {
   const hex = (digits: number) => code.toString(16).padStart(digits, "0");
   if (code < 0x80) return `\\x${hex(2)}`;
-  // A lone surrogate cannot come from bytes; it prints as the replacement character, like any broken text.
+  // Decoded bytes never contain a lone surrogate. Print it as the replacement character, like other invalid
+  // text.
   if (code >= 0xd800 && code <= 0xdfff) return "\ufffd";
   return code <= 0xffff ? `\\u${hex(4)}` : `\\U${hex(8)}`;
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { halfSipHash } from "./half-siphash.ts";
 
-/** The hash as the authors print it. */
+/** Returns the hash in the format of the reference test vectors. */
 function hashOf(bytes: Uint8Array, key: readonly [number, number]): string {
   const words = new Uint32Array(2);
   halfSipHash(bytes, key, words);

@@ -1,6 +1,6 @@
 /**
- * HalfSipHash-2-4 with 64 bits of result (Aumasson, Bernstein): a hash with a key, in arithmetic of 32 bits, which
- * JavaScript is quick at. Who does not know the key cannot find two inputs with one hash.
+ * HalfSipHash-2-4 with 64-bit output (Aumasson, Bernstein). This keyed hash uses only 32-bit arithmetic,
+ * which is fast in JavaScript. An attacker cannot construct collisions without the key.
  */
 
 /** The four words of the state. */
@@ -30,7 +30,7 @@ function absorb(word: number): void {
   v0 ^= word;
 }
 
-/** Puts the two halves of the hash, unsigned, into `into`. */
+/** Writes the two unsigned 32-bit halves of the hash to `into`. */
 export function halfSipHash(bytes: Uint8Array, key: readonly [number, number], into: Uint32Array): void {
   const [k0, k1] = key;
   v0 = k0 | 0;

@@ -4,7 +4,7 @@ import { parseEtcdUrls } from "./etcd-url.ts";
 import { HostNames } from "./host-names.ts";
 import { recordingLogger } from "./testing/recording-logger.ts";
 
-/** A DNS that knows some names from a second on, and is asked at once: no time passes but what is slept. */
+/** Sets up a fake DNS in which each name resolves from `fromMs` on. Time advances only through `sleep`. */
 function world(known: Readonly<Record<string, { readonly fromMs?: number; readonly addresses: string[] }>>) {
   let nowMs = 0;
   const asked: string[] = [];

@@ -1,7 +1,8 @@
 /**
- * Whether URLs lead to the same places though their texts differ. What is the same as text needs no DNS: in a container
- * platform the name of a member is known some seconds after the member runs, and perhaps never again that of a dead one.
- * Other names are asked for until they are known, as in etcd (`pkg/netutil`).
+ * Checks whether URLs with different text refer to the same endpoints. Textually equal URLs need no DNS
+ * lookup. That matters on container platforms, where a member's name resolves only seconds after it starts,
+ * and a dead member's name may never resolve again. Other names are retried until they resolve, as in etcd's
+ * `pkg/netutil`.
  */
 import { isIP } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -10,7 +11,7 @@ import { goQuote, goQuoteList } from "./go-quote.ts";
 import type { Logger } from "./logger.ts";
 
 export interface HostNamesOptions {
-  /** The addresses of a name. Rejects, in Go's words, while there are none. */
+  /** Resolves a name to its addresses. Rejects with Go's error message if there are none. */
   readonly lookup: (hostname: string) => Promise<readonly { readonly address: string }[]>;
   readonly logger: Logger;
   readonly time?: {
@@ -19,12 +20,12 @@ export interface HostNamesOptions {
   };
 }
 
-/** etcd's: from the first question on, for all names together. */
+/** etcd's timeout. It starts at the first lookup and is shared by all names. */
 const patienceMs = 30_000;
 const retryMs = 1_000;
 const realTime = { monotonicMs: () => performance.now(), sleep: (ms: number) => sleep(ms) };
 
-/** Each name is asked for once, however often it is compared: so it is made for one start of a program. */
+/** Caches each name's resolution indefinitely, so an instance should be used for a single startup only. */
 export class HostNames {
   readonly #options: HostNamesOptions;
   readonly #time: NonNullable<HostNamesOptions["time"]>;
@@ -36,7 +37,9 @@ export class HostNames {
     this.#time = options.time ?? realTime;
   }
 
-  /** Undefined if the two lists mean the same places; else why not, in etcd's words. */
+  /**
+   * Returns undefined if both lists refer to the same endpoints, otherwise etcd's message for the mismatch.
+   */
   async difference(a: readonly EtcdUrl[], b: readonly EtcdUrl[]): Promise<string | undefined> {
     if (a.length !== b.length) {
       const quoted = [a, b].map((urls) => goQuoteList(urls.map((url) => url.href)));
@@ -67,7 +70,7 @@ export class HostNames {
 
   async #place(url: EtcdUrl): Promise<Place> {
     const { hostname } = url;
-    // As in etcd, the name localhost means itself.
+    // As in etcd, localhost is not resolved.
     if (hostname === "" || hostname === "localhost" || isIP(hostname) !== 0) return [plainText(url)];
     const name = hostname.toLowerCase();
     const known = this.#addresses.get(name) ?? this.#ask(url);
@@ -97,22 +100,22 @@ export class HostNames {
   }
 }
 
-/** One URL with each of its host's addresses. */
+/** The variants of one URL, one for each address of its host. */
 type Place = readonly string[];
 
-/** Whether two lists are the same without a look at DNS. */
+/** Whether two lists are equal after normalization, without DNS lookups. */
 export function sameTexts(a: readonly EtcdUrl[], b: readonly EtcdUrl[]): boolean {
   const [left, right] = [a, b].map((urls) => urls.map(plainText).sort().join());
   return left === right;
 }
 
-/** A URL in the one way to write it: letters of a name in lower case, an address in its shortest form. */
+/** Normalizes a URL: host names in lower case, IP addresses in their shortest form. */
 function plainText({ scheme, href, hostname, port }: EtcdUrl): string {
   if (hostname === "") return href;
   const [address = "", zone] = hostname.split("%");
   if (isIP(address) !== 6) return `${scheme}://${hostname.toLowerCase()}:${port}`;
   const short = new URL(`http://[${address}]`).hostname;
-  // Go writes an IPv4 address within an IPv6 address as the IPv4 address.
+  // Go formats an IPv4-mapped IPv6 address as plain IPv4.
   const [, high, low] = /^\[::ffff:([\da-f]+):([\da-f]+)\]$/.exec(short) ?? [];
   if (high !== undefined) {
     const bytes = [high, low!].flatMap((half) => [Number(`0x${half}`) >> 8, Number(`0x${half}`) & 255]);

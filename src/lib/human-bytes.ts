@@ -1,4 +1,6 @@
-/** Sizes for people, as etcd's log has them: thousands, and one digit behind the point below ten ("2.1 GB", "10 MB"). */
+/**
+ * Human-readable sizes as in etcd's log: SI units, with one decimal for values below ten ("2.1 GB", "10 MB").
+ */
 
 const units = ["B", "kB", "MB", "GB", "TB", "PB", "EB"] as const;
 

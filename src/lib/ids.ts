@@ -1,6 +1,6 @@
 /**
- * The kinds of number that must never be mixed up. A brand costs nothing at run time; it makes passing a term
- * where an index is wanted a type error.
+ * Branded numeric types. A brand has no runtime cost and turns mistakes such as passing a term for an index
+ * into type errors.
  */
 
 declare const brand: unique symbol;
@@ -21,5 +21,5 @@ export type LeaseId = Branded<bigint, "LeaseId">;
 
 /** No lease. */
 export const noLease = 0n as LeaseId;
-/** No member: what Raft calls `None`. */
+/** No member; `None` in etcd's raft library. */
 export const noMember = 0n as MemberId;

@@ -1,10 +1,10 @@
 /**
- * Spans of strings, each with a value, and the question which of them contain a point. An AVL tree ordered by where the
- * spans begin, in which every node knows how far the spans under it reach at most: finding k of n spans costs
+ * Maps string intervals to values and finds the intervals that contain a point. This is an AVL tree ordered
+ * by interval start, in which each node stores the maximum end in its subtree. Finding k of n intervals costs
  * O(log n + k).
  *
- * A span holds `from` and goes up to, but without, `to`; without a `to` it has no end. Spans that hold nothing are
- * allowed in and never found.
+ * An interval is [from, to), and is unbounded if `to` is undefined. Empty intervals may be stored but never
+ * match.
  */
 
 class Node<V> {
@@ -14,7 +14,7 @@ class Node<V> {
   left: Node<V> | undefined = undefined;
   right: Node<V> | undefined = undefined;
   height = 1;
-  /** The farthest `to` under this node; undefined is no end. */
+  /** The maximum `to` in this subtree; undefined means unbounded. */
   reach: string | undefined;
 
   constructor(from: string, to: string | undefined, value: V) {
@@ -29,7 +29,7 @@ function isBefore(a: string | undefined, b: string | undefined): boolean {
   return a !== undefined && (b === undefined || a < b);
 }
 
-/** Negative when the span (from, to) comes before the node's, 0 when it is the node's. */
+/** Negative if the interval (from, to) sorts before the node's, 0 if they are equal. */
 function order<V>(from: string, to: string | undefined, node: Node<V>): number {
   if (from !== node.from) return from < node.from ? -1 : 1;
   if (to === node.to) return 0;
@@ -67,7 +67,10 @@ function rotateLeft<V>(node: Node<V>): Node<V> {
   return top;
 }
 
-/** Brings a node right whose children are balanced and differ in height by 2 at most. Returns the new top. */
+/**
+ * Rebalances a node whose subtrees are balanced and differ in height by at most 2. Returns the new subtree
+ * root.
+ */
 function balance<V>(node: Node<V>): Node<V> {
   const lean = heightOf(node.left) - heightOf(node.right);
   if (lean > 1) {
@@ -102,29 +105,32 @@ export class IntervalTree<V> {
     return undefined;
   }
 
-  /** Replaces the value of the same span. */
+  /** Inserts an interval, or replaces its value if it exists. */
   set(from: string, to: string | undefined, value: V): void {
     this.#root = this.#insert(this.#root, from, to, value);
   }
 
-  /** Whether the span was there. */
+  /** Returns whether the interval existed. */
   delete(from: string, to: string | undefined): boolean {
     const before = this.#size;
     this.#root = this.#remove(this.#root, from, to);
     return this.#size < before;
   }
 
-  /** Calls `visit` with the value of each span that contains `point`, in the order of where the spans begin. The tree
-   * must not be changed meanwhile. */
+  /**
+   * Calls `visit` with the value of each interval that contains `point`, ordered by interval start. `visit`
+   * must not modify the tree.
+   */
   stab(point: string, visit: (value: V) => void): void {
     if (this.#root !== undefined) visitContaining(this.#root, point, visit);
   }
 
-  /** Whether some span contains `point`. */
+  /** Whether any interval contains `point`. */
   contains(point: string): boolean {
     let node = this.#root;
-    // Spans to the left begin earliest: if one of them reaches far enough, either it contains the point, or all to the
-    // right begin after the point (Cormen et al., Introduction to Algorithms, interval trees).
+    // Intervals in the left subtree start earliest. If one of them ends after the point, then either it
+    // contains the point or every interval on the right starts after it (Cormen et al., Introduction to
+    // Algorithms, interval trees).
     while (node !== undefined && !(node.from <= point && isBefore(point, node.to))) {
       const { left } = node;
       node = left !== undefined && isBefore(point, left.reach) ? left : node.right;
@@ -132,7 +138,7 @@ export class IntervalTree<V> {
     return node !== undefined;
   }
 
-  /** The values in the order of where their spans begin. The tree must not be changed meanwhile. */
+  /** Iterates over the values, ordered by interval start. The tree must not be modified during iteration. */
   *values(): Generator<V, void, undefined> {
     const above: Node<V>[] = [];
     let node = this.#root;
@@ -144,7 +150,7 @@ export class IntervalTree<V> {
     }
   }
 
-  /** Throws if the tree breaks one of its rules. For tests. */
+  /** Throws if a tree invariant is violated. For tests. */
   check(): void {
     let count = 0;
     let before: Node<V> | undefined;

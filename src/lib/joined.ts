@@ -1,4 +1,4 @@
-/** One array of all of `parts`, which may be the only one of them. */
+/** Concatenates byte arrays. A single array is returned without copying. */
 export function joined(parts: readonly Uint8Array[]): Uint8Array {
   if (parts.length === 1) return parts[0]!;
   const bytes = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));

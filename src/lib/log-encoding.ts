@@ -1,4 +1,4 @@
-/** One log line as bytes-to-be: zap's JSON and console encodings, with etcd's settings for them. */
+/** Formats log lines in zap's JSON and console encodings, using etcd's encoder settings. */
 
 export type LogValue =
   | string
@@ -11,23 +11,23 @@ export type LogValue =
   | readonly LogValue[]
   | { readonly [key: string]: LogValue };
 
-/** Fields of a line, in order. `undefined` is left out; an `Error` becomes its message. */
+/** Log fields, in output order. `undefined` is omitted, and an `Error` is logged as its message. */
 export interface LogFields {
   readonly [key: string]: LogValue;
 }
 
 export interface LogRecord {
   readonly level: string;
-  /** Empty: left out. */
+  /** Omitted if empty. */
   readonly logger: string;
-  /** Empty: left out. */
+  /** Omitted if empty. */
   readonly caller: string;
   readonly message: string;
-  /** Written one after the other. */
+  /** Field sets, written in order. */
   readonly fields: readonly LogFields[];
 }
 
-/** Minutes east of Greenwich at that moment (milliseconds since 1970). */
+/** Returns the UTC offset in minutes (positive to the east) at a Unix time in milliseconds. */
 export type LogZone = (atMs: number) => number;
 
 type Encode = (record: LogRecord, atMs: number) => string;
@@ -106,7 +106,10 @@ function zapFloat(value: number): string {
   return value > 0 ? '"+Inf"' : '"-Inf"';
 }
 
-/** zap adds a stack from "error" upward. Ours is the stack of the error that is reported, if one is. */
+/**
+ * zap adds a stack trace at level "error" and above. etclite uses the stack of the logged error, if there is
+ * one.
+ */
 function stackOf(record: LogRecord): string | undefined {
   if (record.level !== "error" && record.level !== "fatal") return undefined;
   for (const fields of record.fields) {
@@ -119,8 +122,8 @@ function stackOf(record: LogRecord): string | undefined {
 }
 
 /**
- * Go's layout 2006-01-02T15:04:05.000000Z0700: microseconds, then "Z" or an offset without a colon. All but the
- * fraction is kept for the second, because most lines come many to a second.
+ * Formats Go's layout 2006-01-02T15:04:05.000000Z0700: microseconds, then "Z" or an offset without a colon.
+ * Everything except the fraction is cached per second, because lines usually come in bursts.
  */
 function timeFormatter(zone: LogZone): (atMs: number) => string {
   let second = Number.NaN;

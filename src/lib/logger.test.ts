@@ -18,7 +18,7 @@ function capture(options: Partial<LoggerOptions> = {}) {
 
 describe("JSON lines", () => {
   it("have zap's fields in zap's order", () => {
-    // A line of etcd 3.7.4, but for the file and line of its caller.
+    // A log line from etcd 3.7.4, except for the caller's file and line.
     const { lines, logger } = capture({ caller: "etcdmain/etcd.go:65" });
     logger.warn("failed to verify flags", { error: new Error('unknown auto-compaction-mode "x"') });
     assert.equal(

@@ -1,16 +1,17 @@
 /**
- * Structured logs in the shape that etcd's have (zap's), so that whatever reads etcd's log reads ours: the same field
- * names in the same order, the same levels, the same two formats. This file knows neither files nor clocks: a line
- * goes to a `LogSink`, and the time comes from the options.
+ * Structured logging compatible with etcd's (zap), so that existing log tooling works: the same field names
+ * and order, levels and formats. Output (`LogSink`) and time are injected.
  *
- * Differences from zap, on purpose: no sampling (a line is never left out because others look alike), and `caller`
- * is a name given to a logger (`raft/progress.ts`) instead of a file and line found by walking the stack.
+ * There are two deliberate differences from zap. Lines are never sampled, and `caller` is a name assigned to
+ * the logger (`raft/progress.ts`) rather than a file and line from the stack.
  */
 import { type LogFields, type LogRecord, type LogZone, lineEncoder } from "./log-encoding.ts";
 
 export type { LogFields, LogValue } from "./log-encoding.ts";
 
-/** zap's levels, least important first. `dpanic` and `panic` exist for `--log-level`; no line of ours has them. */
+/**
+ * zap's levels, by increasing severity. `dpanic` and `panic` are accepted by `--log-level` but never emitted.
+ */
 export const logLevels = ["debug", "info", "warn", "error", "dpanic", "panic", "fatal"] as const;
 export type LogLevel = (typeof logLevels)[number];
 
@@ -19,40 +20,42 @@ export const logFormats = ["json", "console"] as const;
 export type LogFormat = (typeof logFormats)[number];
 
 export interface Logger {
-  /** Whether a line of this level is written: ask before making fields that cost something. */
+  /** Whether this level is logged. Check it before computing expensive fields. */
   enabled(level: LogLevel): boolean;
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
-  /** The last line before the process ends; on disk (or wherever it goes) when this returns. Does not end the process. */
+  /**
+   * Logs the last line before the process exits, and flushes it before returning. Does not exit the process.
+   */
   fatal(message: string, fields?: LogFields): void;
   /** A logger that adds `fields` to each of its lines. */
   with(fields: LogFields): Logger;
-  /** A logger whose lines have `caller`, by custom `folder/file.ts`. */
+  /** Returns a logger that sets the `caller` field, by convention `directory/file.ts`. */
   at(caller: string): Logger;
-  /** A logger whose lines have `logger`: the name of a part of the program, such as "raft". */
+  /** Returns a logger that sets the `logger` field to a component name, such as "raft". */
   named(name: string): Logger;
 }
 
-/** Where lines go. */
+/** A destination for log lines. */
 export interface LogSink {
-  /** Takes a line with its line feed. With `urgent` it is written when this returns. Never throws. */
+  /** Writes a line that includes its newline. If `urgent`, flushes it before returning. Never throws. */
   write(line: string, urgent: boolean): void;
 }
 
 export interface LoggerOptions {
   readonly sink: LogSink;
-  /** Milliseconds since 1970; a fraction gives the microseconds. */
+  /** Unix time in milliseconds; the fractional part provides microseconds. */
   readonly wallMs: () => number;
   readonly level?: LogLevel;
   readonly format?: LogFormat;
   readonly caller?: string;
-  /** The local zone; UTC if not given. */
+  /** The local time zone. Defaults to UTC. */
   readonly zone?: LogZone;
 }
 
-/** `text` as a level, as zap reads it: in any case, "warning" for "warn", and the empty word for "info". */
+/** Parses a level as zap does: case-insensitively, with "warning" meaning "warn" and "" meaning "info". */
 export function parseLogLevel(text: string): LogLevel | undefined {
   const word = text.toLowerCase();
   if (word === "") return "info";
@@ -128,7 +131,7 @@ class LeveledLogger implements Logger {
   }
 }
 
-/** Writes nothing. */
+/** A logger that discards all output. */
 export const silentLogger: Logger = {
   enabled: () => false,
   debug: () => {},

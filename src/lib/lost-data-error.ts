@@ -1,4 +1,4 @@
 import { BootstrapError } from "./bootstrap-error.ts";
 
-/** This member's data cannot be used, or must not be: it is damaged, incomplete, or of a member that was removed. */
+/** This member's data must not be used: it is corrupt or incomplete, or belongs to a removed member. */
 export class LostDataError extends BootstrapError {}

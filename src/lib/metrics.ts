@@ -1,13 +1,13 @@
 /**
- * Counters, gauges and histograms, and their text for Prometheus.
+ * Counters, gauges and histograms, with Prometheus text exposition.
  *
- * By hand because counting happens for each request and event: a counter here is a number in an object, and labels are
- * resolved once, when a series is made, never when it is counted. The exposition format is the small part.
+ * Written by hand because metrics are updated for every request and event. A counter is a plain numeric
+ * field, and labels are resolved once when the series is created, never on update.
  */
 
 export type Labels = Readonly<Record<string, string>>;
 
-/** One number that only grows. */
+/** A monotonically increasing value. */
 export class Counter {
   value = 0;
   inc(by = 1): void {
@@ -15,7 +15,7 @@ export class Counter {
   }
 }
 
-/** One number that goes up and down. */
+/** A value that can increase and decrease. */
 export class Gauge {
   value = 0;
   set(value: number): void {
@@ -26,7 +26,7 @@ export class Gauge {
   }
 }
 
-/** How often values fell under each of its bounds. `bounds` are upper limits, ascending, without infinity. */
+/** Counts observations per bucket. `bounds` are ascending upper bounds, excluding +Inf. */
 export class Histogram {
   readonly bounds: readonly number[];
   readonly counts: Float64Array;
@@ -40,7 +40,7 @@ export class Histogram {
 
   observe(value: number): void {
     let low = 0;
-    // Most of what is timed is quicker than the first bound.
+    // Fast path: most observed durations fall into the first bucket.
     let high = value <= this.bounds[0]! ? 0 : this.bounds.length;
     while (low < high) {
       const middle = (low + high) >> 1;
@@ -53,7 +53,7 @@ export class Histogram {
   }
 }
 
-/** `count` bounds from `start`, each `factor` times the one before. */
+/** Returns `count` bucket bounds that start at `start` and grow by `factor`. */
 export function exponentialBounds(start: number, factor: number, count: number): number[] {
   return Array.from({ length: count }, (_, i) => start * factor ** i);
 }
@@ -61,22 +61,22 @@ export function exponentialBounds(start: number, factor: number, count: number):
 type Metric = Counter | Gauge | Histogram | (() => number);
 type Series = { readonly labels: Labels; metric: Metric };
 type Kind = "counter" | "gauge" | "histogram";
-/** What a family that is only known when somebody scrapes has then. */
+/** Produces a family's series at scrape time. */
 type Collect = () => Iterable<readonly [Labels, number]>;
 interface Family {
   readonly name: string;
   readonly help: string;
   readonly kind: Kind;
-  /** By the text of their labels. */
+  /** Keyed by formatted labels. */
   readonly series: Map<string, Series>;
   collect?: Collect;
 }
 
-/** All metrics of one server. Several servers in one process each have their own. */
+/** The metrics registry of one server. Servers that share a process have separate registries. */
 export class Metrics {
   readonly #families = new Map<string, Family>();
 
-  /** Asked for twice with the same labels, this and the next two give the same series. */
+  /** Returns the existing series if name and labels match, as do `gauge` and `histogram`. */
   counter(name: string, help: string, labels: Labels = {}): Counter {
     return this.#add(name, help, "counter", labels, () => new Counter());
   }
@@ -89,7 +89,7 @@ export class Metrics {
     return this.#add(name, help, "histogram", labels, () => new Histogram(bounds));
   }
 
-  /** A series whose value is asked for when somebody scrapes. */
+  /** Registers a series whose value is read at scrape time. */
   observed(
     kind: "counter" | "gauge",
     name: string,
@@ -100,7 +100,7 @@ export class Metrics {
     this.#add(name, help, kind, labels, () => read);
   }
 
-  /** A family whose series are asked for when somebody scrapes. One without series is not shown. */
+  /** Registers a family whose series are collected at scrape time. An empty family is omitted. */
   collected(kind: "counter" | "gauge", name: string, help: string, collect: Collect): void {
     this.#family(name, help, kind).collect = collect;
   }
@@ -126,8 +126,8 @@ export class Metrics {
   }
 
   /**
-   * The text that Prometheus scrapes (exposition format 0.0.4), families in order of name. Of all of them, or of those that are
-   * `wanted`.
+   * Renders Prometheus exposition format 0.0.4, with families sorted by name. `filter` selects families by
+   * name.
    */
   expose(wanted?: (name: string) => boolean): string {
     const lines: string[] = [];
@@ -161,7 +161,7 @@ function exposeSeries(lines: string[], name: string, labels: Labels, metric: Met
   lines.push(`${name}${formatLabels(labels)} ${goFloat(value)}`);
 }
 
-/** Sorted by name as Go's client library does it; a bucket's bound comes last. */
+/** Sorts labels by name, as Go's client library does. A bucket's `le` label comes last. */
 function formatLabels(labels: Labels, bound?: string): string {
   const quoted = Object.keys(labels)
     .sort()
@@ -174,8 +174,8 @@ function formatLabels(labels: Labels, bound?: string): string {
 }
 
 /**
- * A number as Go's strconv prints it (format 'g', shortest). Bounds are labels, and a label is compared as text: what
- * selects le="1.048576e+06" of etcd has to find ours.
+ * Formats a number like Go's strconv (format 'g', shortest). Bucket bounds are labels and are compared as
+ * text, so a query written for etcd's le="1.048576e+06" must also match etclite's.
  */
 function goFloat(value: number): string {
   if (value === Number.POSITIVE_INFINITY) return "+Inf";

@@ -1,11 +1,11 @@
-/** Versions as far as members compare them: major and minor. */
+/** The major and minor version, which is all that members compare. */
 
 export interface MinorVersion {
   readonly major: number;
   readonly minor: number;
 }
 
-/** Of a whole version ("3.7.4", "3.8.0-alpha"); undefined if it is none. */
+/** Parses a full version such as "3.7.4" or "3.8.0-alpha". Returns undefined if it is invalid. */
 export function parseVersion(text: string): MinorVersion | undefined {
   const match = /^(\d{1,9})\.(\d{1,9})\.\d{1,9}(?:-[0-9A-Za-z.-]+)?(?:\+[0-9A-Za-z.-]+)?$/.exec(text);
   return match ? { major: Number(match[1]), minor: Number(match[2]) } : undefined;
@@ -17,5 +17,5 @@ export const isBefore = (a: MinorVersion, b: MinorVersion): boolean =>
 export const isSame = (a: MinorVersion, b: MinorVersion): boolean =>
   a.major === b.major && a.minor === b.minor;
 
-/** "3.7" */
+/** Formats a version as in "3.7". */
 export const formatMinor = ({ major, minor }: MinorVersion): string => `${major}.${minor}`;

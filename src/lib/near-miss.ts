@@ -1,10 +1,10 @@
-/** Finds the word that somebody probably meant. */
+/** Spelling suggestions. */
 
-/** The one of `words` that is nearest to `word`, if it is near enough to be a slip of the hand. */
+/** Returns the entry of `words` closest to `word`, if it is close enough for `word` to be a typo. */
 export function nearMiss(word: string, words: readonly string[]): string | undefined {
   const wanted = word.toLowerCase();
   let best: string | undefined;
-  // A third of the letters wrong is another word.
+  // If more than a third of the letters differ, it is not a typo.
   let bestDistance = Math.floor(wanted.length / 3) + 1;
   for (const candidate of words) {
     const distance = editDistance(wanted, candidate.toLowerCase(), bestDistance);
@@ -16,7 +16,9 @@ export function nearMiss(word: string, words: readonly string[]): string | undef
   return best;
 }
 
-/** Letters to insert, remove, replace or swap with their neighbour; `limit` or more is answered with `limit`. */
+/**
+ * Counts insertions, deletions, substitutions and adjacent transpositions. The result is capped at `limit`.
+ */
 export function editDistance(a: string, b: string, limit = Number.POSITIVE_INFINITY): number {
   if (Math.abs(a.length - b.length) >= limit) return limit;
   let beforePrevious: number[] = [];

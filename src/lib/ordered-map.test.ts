@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { OrderedMap } from "./ordered-map.ts";
 
-/** A small seeded generator (xorshift), so that a failure can be run again. */
+/** A small seeded generator (xorshift), so that failures are reproducible. */
 function random(seed: number): (below: number) => number {
   let state = seed | 1;
   return (below) => {
@@ -71,7 +71,7 @@ describe("ordered map", () => {
       const map = new OrderedMap<number>();
       const model = new Map<string, number>();
       for (let step = 0; step < 30_000; step++) {
-        // The balance between growth and shrinking turns over, so that merges at every level happen.
+        // Alternate between growing and shrinking, so that merges occur at every level.
         const growing = Math.floor(step / 6000) % 2 === 0;
         const key = `k${next(4000)}`;
         if (next(10) < (growing ? 7 : 3)) {
@@ -108,7 +108,7 @@ describe("ordered map", () => {
       const next = random(seed * 104729);
       for (const descending of [false, true]) {
         const map = new OrderedMap<number>();
-        // Even keys stay; odd ones come and go.
+        // Even keys are permanent; odd keys are inserted and deleted.
         const name = (i: number) => `k${String(i).padStart(5, "0")}`;
         for (let i = 0; i < 2000; i += 2) map.set(name(i), i);
         const met: string[] = [];

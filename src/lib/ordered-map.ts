@@ -1,18 +1,20 @@
 /**
- * A map from strings to values that keeps its keys in order: a B+ tree whose leaves are linked both ways. Strings
- * compare by UTF-16 unit, which for binary keys (binary-key.ts) is the order of the bytes.
+ * A sorted map with string keys, implemented as a B+ tree with doubly linked leaves. Strings compare by
+ * UTF-16 code unit, which is byte order for binary keys (binary-key.ts).
  *
- * Why not a sorted array or a balanced binary tree: an insert into an array of a million keys moves megabytes, and a
- * binary tree pays a cache miss for each of its twenty levels; this has three levels at a million keys.
+ * At a million keys, an insert into a sorted array moves megabytes, and a balanced binary tree incurs a cache
+ * miss on each of its twenty levels. This tree has three levels at that size.
  *
- * Cursors may be held while the map changes: a move first finds its place again if keys came or went meanwhile. A key
- * that is there during the whole of an iteration is met exactly once.
+ * Cursors remain valid while the map changes: after an insertion or deletion, the next move seeks again
+ * first. A key that is present throughout an iteration is visited exactly once.
  */
 
-/** Keys in a leaf, and children of an inner node, before it splits. */
+/** Maximum number of keys in a leaf, or children of an inner node. */
 const maxWidth = 64;
-/** Below this a node is filled up from, or merged with, a neighbour. Well under half of maxWidth, so that a
- * deletion and an insertion at the same place do not merge and split by turns. */
+/**
+ * A narrower node borrows from or merges with a sibling. Well below half of `maxWidth`, so that alternating
+ * deletions and insertions do not merge and split repeatedly.
+ */
 const minWidth = 20;
 
 class Leaf<V> {
@@ -23,14 +25,17 @@ class Leaf<V> {
 }
 
 class Inner<V> {
-  /** separators[i] is above every key of children[i] and at or below every key of children[i + 1]. */
+  /**
+   * separators[i] is greater than every key in children[i], and less than or equal to every key in children[i
+   * + 1].
+   */
   separators: string[] = [];
   children: Node<V>[] = [];
 }
 
 type Node<V> = Leaf<V> | Inner<V>;
 
-/** The first position whose key is not below `key`. */
+/** Returns the first index whose key is >= `key`. */
 function lowerBound(keys: readonly string[], key: string): number {
   let low = 0;
   let high = keys.length;
@@ -42,7 +47,7 @@ function lowerBound(keys: readonly string[], key: string): number {
   return low;
 }
 
-/** The first position whose key is above `key`: the child to descend into. */
+/** Returns the first index whose key is > `key`, which is the child to descend into. */
 function upperBound(keys: readonly string[], key: string): number {
   let low = 0;
   let high = keys.length;
@@ -73,12 +78,14 @@ export class OrderedMap<V> {
   #first: Leaf<V> = this.#root as Leaf<V>;
   #last: Leaf<V> = this.#root as Leaf<V>;
   #size = 0;
-  /** Counts insertions and deletions, so that cursors know when to find their place again. */
+  /** Counts insertions and deletions, so that cursors know when to seek again. */
   #changes = 0;
-  /** The separator that goes with the node that #insert just returned. */
+  /** The separator for the node that #insert just returned. */
   #splitKey = "";
-  /** The key just inserted is the last of all: nodes then split at their end and not in the middle, so that keys
-   * that come in order leave full nodes behind. */
+  /**
+   * Whether the inserted key is the largest in the map. Nodes then split at the end instead of the middle, so
+   * that sequential inserts produce full nodes.
+   */
   #appended = false;
   #replaced: V | undefined = undefined;
 
@@ -86,7 +93,7 @@ export class OrderedMap<V> {
     return this.#size;
   }
 
-  /** How often a key was inserted or deleted; replacing a value does not count. */
+  /** Number of insertions and deletions so far. Replacing a value does not count. */
   get changes(): number {
     return this.#changes;
   }
@@ -102,7 +109,7 @@ export class OrderedMap<V> {
     return leaf.keys[lowerBound(leaf.keys, key)] === key;
   }
 
-  /** Returns the value that `value` replaced, if the key was there. */
+  /** Returns the previous value, if any. */
   set(key: string, value: V): V | undefined {
     this.#replaced = undefined;
     const right = this.#insert(this.#root, key, value);
@@ -117,7 +124,7 @@ export class OrderedMap<V> {
     return replaced;
   }
 
-  /** Returns the value that was removed, if the key was there. */
+  /** Returns the removed value, if any. */
   delete(key: string): V | undefined {
     this.#replaced = undefined;
     this.#remove(this.#root, key);
@@ -136,12 +143,12 @@ export class OrderedMap<V> {
     this.#changes++;
   }
 
-  /** A cursor that stands nowhere: seek first. */
+  /** Returns an unpositioned cursor. Call a seek method first. */
   cursor(): Cursor<V> {
     return new Cursor(this);
   }
 
-  /** Keys from `from` (included) to `to` (left out; undefined: the end), in order or in reverse order. */
+  /** Iterates over the keys in [from, to). An undefined `to` means unbounded. */
   *entries(from = "", to?: string, descending = false): Generator<[string, V], void, undefined> {
     const cursor = this.cursor();
     if (descending) {
@@ -161,19 +168,19 @@ export class OrderedMap<V> {
     }
   }
 
-  /** For Cursor: the leaf where `key` is, or would be. */
+  /** Returns the leaf that contains or would contain `key`. Used by Cursor. */
   leafOf(key: string): Leaf<V> {
     let node = this.#root;
     while (node instanceof Inner) node = node.children[upperBound(node.separators, key)]!;
     return node;
   }
 
-  /** For Cursor. */
+  /** Used by Cursor. */
   get lastLeaf(): Leaf<V> {
     return this.#last;
   }
 
-  /** Throws if the tree breaks one of its rules. For tests. */
+  /** Throws if a tree invariant is violated. For tests. */
   check(): void {
     let count = 0;
     let before: Leaf<V> | undefined;
@@ -206,14 +213,14 @@ export class OrderedMap<V> {
     if (count !== this.#size) throw new Error(`${count} keys, but size says ${this.#size}`);
   }
 
-  /** Nodes at the right edge may be narrow: keys that come in order split at the very end. */
+  /** Nodes on the right edge may be underfull, because sequential inserts split at the end. */
   #isEdge(wanted: Node<V>): boolean {
     let node = this.#root;
     while (node !== wanted && node instanceof Inner) node = node.children[node.children.length - 1]!;
     return node === wanted;
   }
 
-  /** Returns the new right neighbour if `node` had to split. */
+  /** Returns the new right sibling if `node` was split. */
   #insert(node: Node<V>, key: string, value: V): Node<V> | undefined {
     if (!(node instanceof Inner)) return this.#insertIntoLeaf(node, key, value);
     const at = upperBound(node.separators, key);
@@ -274,8 +281,10 @@ export class OrderedMap<V> {
     this.#changes++;
   }
 
-  /** Merges the child at `at` with a neighbour, or shares the neighbour's items evenly if both together are too
-   * wide. */
+  /**
+   * Merges the child at `at` with a sibling, or redistributes their items evenly if they do not fit in one
+   * node.
+   */
   #widen(parent: Inner<V>, at: number): void {
     if (parent.children.length < 2) return;
     const leftAt = at > 0 ? at - 1 : at;
@@ -310,7 +319,7 @@ export class OrderedMap<V> {
   }
 }
 
-/** A place in the map. `key` is only meaningful after a seek or a move that returned true. */
+/** A position in the map. `key` is valid only after a seek or move that returned true. */
 export class Cursor<V> {
   readonly #map: OrderedMap<V>;
   #leaf: Leaf<V> | undefined = undefined;
@@ -322,31 +331,31 @@ export class Cursor<V> {
     this.#map = map;
   }
 
-  /** The value of the key under the cursor as it is now. The key must not have been deleted meanwhile. */
+  /** The current value of the cursor's key, which must not have been deleted. */
   get value(): V {
     if (this.#changes === this.#map.changes && this.#leaf !== undefined) return this.#leaf.values[this.#at]!;
     return this.#map.get(this.key) as V;
   }
 
-  /** To the first key that is not below `key`. */
+  /** Moves to the first key >= `key`. */
   seek(key: string): boolean {
     const leaf = this.#map.leafOf(key);
     return this.#settleForward(leaf, lowerBound(leaf.keys, key));
   }
 
-  /** To the first key above `key`. */
+  /** Moves to the first key > `key`. */
   seekAbove(key: string): boolean {
     const leaf = this.#map.leafOf(key);
     return this.#settleForward(leaf, upperBound(leaf.keys, key));
   }
 
-  /** To the last key below `key`. */
+  /** Moves to the last key < `key`. */
   seekBelow(key: string): boolean {
     const leaf = this.#map.leafOf(key);
     return this.#settleBackward(leaf, lowerBound(leaf.keys, key) - 1);
   }
 
-  /** To the last key that is not above `key`. */
+  /** Moves to the last key <= `key`. */
   seekAtOrBelow(key: string): boolean {
     const leaf = this.#map.leafOf(key);
     return this.#settleBackward(leaf, upperBound(leaf.keys, key) - 1);

@@ -19,7 +19,7 @@ after(async () => {
   await new Promise((resolve) => server.close(resolve));
 });
 
-/** Holds this process for that long. */
+/** Blocks the process for `ms` milliseconds. */
 function pause(ms: number): void {
   for (const end = performance.now() + ms; performance.now() < end; );
 }

@@ -1,17 +1,17 @@
 /**
- * A timer for what waits for others. After a pause of the whole process (a busy machine, a virtual machine that was
- * taken away, a long collection of garbage) runtimes run the timers that are due before they read what came meanwhile:
- * whoever gave up at that instant would blame the other end for the own pause.
+ * A timer for timeouts on remote peers. After the process has been paused (an overloaded host, a suspended
+ * VM, a long garbage collection), runtimes run due timers before they read pending input. A timeout at that
+ * point would blame the peer for a local pause.
  *
- * So a timer that is late lets the runtime rest for a moment first, in which it reads; and each one lets two turns of
- * the event loop pass, which costs next to nothing. (On Node one turn is enough; on Bun it can take two; Deno looks at
- * sockets only when it rests, or every 61st turn.)
+ * A late timer therefore first sleeps briefly, which lets the runtime poll for I/O. Every timer also waits
+ * two event-loop iterations, at negligible cost. Node needs one iteration and Bun up to two; Deno polls
+ * sockets only when idle or on every 61st iteration.
  */
 
-/** What is no later than that, in milliseconds, is not taken for a pause: runtimes round. */
+/** Lateness up to this value is attributed to timer rounding, not to a pause. */
 const lateMsMax = 3;
 const restMs = 1;
-/** A process that is late again and again is busy, and has read meanwhile. */
+/** A process that is late repeatedly is busy rather than paused, and has polled for I/O in the meantime. */
 const restsMax = 2;
 
 export class PatientTimer {
@@ -21,14 +21,14 @@ export class PatientTimer {
   #timeout: ReturnType<typeof setTimeout> | undefined;
   #turn: ReturnType<typeof setImmediate> | undefined;
 
-  /** Runs `callback` once, not before `delayMs` milliseconds and not before the input that waits then was read. */
+  /** Runs `callback` once, after at least `delayMs` and after pending input has been read. */
   constructor(delayMs: number, callback: () => void) {
     this.#callback = callback;
     this.#sleep(delayMs);
   }
 
   #sleep(wantedMs: number): void {
-    // What is due already may be asked for by a negative number, of which runtimes warn.
+    // An overdue deadline gives a negative delay, which makes runtimes print a warning.
     const delayMs = Math.max(0, wantedMs);
     this.#dueMs = performance.now() + delayMs;
     this.#timeout = setTimeout(() => this.#wake(), delayMs);
@@ -49,13 +49,13 @@ export class PatientTimer {
     });
   }
 
-  /** It does not keep the process alive. */
+  /** Prevents the timer from keeping the process alive. */
   unref(): this {
     this.#timeout?.unref?.();
     return this;
   }
 
-  /** May be called at any time, also after it has run. */
+  /** Safe to call at any time, even after the timer has fired. */
   cancel(): void {
     clearTimeout(this.#timeout);
     clearImmediate(this.#turn);

@@ -1,9 +1,9 @@
 /**
- * A small seeded generator of random numbers (PCG32: O'Neill, 2014), so that whatever chance decides can be replayed
- * from one number. Not for secrets.
+ * A small seeded pseudorandom number generator (PCG32; O'Neill, 2014), so that random decisions can be
+ * replayed from a seed. Not cryptographically secure.
  */
 export class Prng {
-  /** 64 bits in two halves: numbers of that size would take five times as long. */
+  /** The 64-bit state as two halves, because bigint arithmetic would be five times slower. */
   #high = 0;
   #low = 0;
   readonly #incrementHigh: number;
@@ -63,7 +63,7 @@ const halvesOf = (value: bigint): [number, number] => [
   Number(BigInt.asUintN(32, value)),
 ];
 
-/** The upper 32 bits of the product of two numbers of 32 bits. */
+/** Returns the upper 32 bits of the product of two 32-bit integers. */
 function productHigh(a: number, b: number): number {
   const [aHigh, aLow, bHigh, bLow] = [a >>> 16, a & 0xffff, b >>> 16, b & 0xffff];
   const middle = aHigh * bLow + ((aLow * bLow) >>> 16);

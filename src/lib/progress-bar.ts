@@ -1,7 +1,7 @@
-/** How far long work is: a line on standard error that is written again and again, if somebody is there to see it. */
+/** A single-line progress bar on standard error, shown only on a terminal. */
 
 interface Screen {
-  /** Somebody looks at what `err` writes. */
+  /** Whether `err` writes to a terminal. */
   readonly isTerminal: boolean;
   err(text: string): void;
 }
@@ -10,9 +10,9 @@ const width = 30;
 const everyMs = 100;
 
 export interface ProgressBar {
-  /** `total` may be learnt on the way, and is 0 until then. `part` is what of the work is being done. */
+  /** Updates the bar. `total` is 0 while it is unknown. `part` names the current phase. */
   at(done: number, total: number, part?: string): void;
-  /** Takes the line away. */
+  /** Erases the bar. */
   end(): void;
 }
 

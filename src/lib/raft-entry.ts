@@ -1,6 +1,6 @@
 /**
- * The durable shapes of Raft (raftpb.Entry, HardState, ConfState, SnapshotMetadata) as plain objects. They live
- * here, below both `raft` and `wal`, because those two do not import each other.
+ * Raft's persistent types (raftpb.Entry, HardState, ConfState, SnapshotMetadata) as plain objects. They are
+ * defined here because `raft` and `wal` do not import each other.
  */
 import type { MemberId, RaftIndex, Term } from "./ids.ts";
 
@@ -8,21 +8,26 @@ import type { MemberId, RaftIndex, Term } from "./ids.ts";
 export const EntryType = { normal: 0, confChange: 1, confChangeV2: 2 } as const;
 export type EntryType = (typeof EntryType)[keyof typeof EntryType];
 
-/** One entry of the Raft log. `data` is never changed after the entry is made. */
+/** A Raft log entry. `data` is immutable. */
 export interface Entry {
   readonly type: EntryType;
-  /** The core fills these two in when a leader appends; they do not change afterwards. */
+  /**
+   * The Raft core sets `term` and `index` when the leader appends the entry. They never change afterwards.
+   */
   term: Term;
   index: RaftIndex;
   readonly data: Uint8Array;
   /**
-   * What `data` decodes to, when the proposer still has it: saves the member that proposed an entry from decoding
-   * its own bytes. Never written, never sent; must mean exactly what `data` says.
+   * The decoded form of `data`, if the proposer still has it, so that the proposing member need not decode
+   * its own entry. Never persisted or sent. Must be exactly equivalent to `data`.
    */
   decoded?: unknown;
 }
 
-/** What a member must have on disk before it answers anybody (Raft paper, figure 2, "persistent state"). */
+/**
+ * State that a member must persist before it responds to any message (Raft paper, figure 2, "persistent
+ * state").
+ */
 export interface HardState {
   readonly term: Term;
   /** The candidate voted for in `term`, 0n for none. */
@@ -39,7 +44,7 @@ export interface ConfState {
   readonly autoLeave: boolean;
 }
 
-/** Where a snapshot stands in the log. */
+/** A snapshot's position in the log and the configuration at that index (raftpb.SnapshotMetadata). */
 export interface SnapshotMark {
   readonly index: RaftIndex;
   readonly term: Term;

@@ -1,16 +1,16 @@
 /**
- * The shape of what members of a cluster say to each other (raftpb.Message), as plain objects. It lives here, below
- * `raft`, `transport` and `codec`, because those do not import each other. What each message means is in
- * src/raft/DESIGN.md; numbers and fields are raftpb's, since members talk to real etcd.
+ * Raft messages (raftpb.Message) as plain objects. They are defined here because `raft`, `transport` and
+ * `codec` do not import each other. Type numbers and fields match raftpb, because members interoperate with
+ * etcd. See src/raft/DESIGN.md for the meaning of each message.
  */
 import { type MemberId, noMember, type RaftIndex, type Term } from "./ids.ts";
 import type { Entry, SnapshotMark } from "./raft-entry.ts";
 
-/** raftpb.MessageType. Those marked "local" never travel between members. */
+/** raftpb.MessageType. Types marked "Local" are never sent between members. */
 export const MessageType = {
   /** Local: start an election. */
   hup: 0,
-  /** Local: time for a heartbeat. */
+  /** Local: send heartbeats. */
   beat: 1,
   prop: 2,
   app: 3,
@@ -22,9 +22,9 @@ export const MessageType = {
   heartbeatResp: 9,
   /** Local: a message to `from` could not be delivered. */
   unreachable: 10,
-  /** Local: how sending a snapshot to `from` ended. */
+  /** Local: the result of sending a snapshot to `from`. */
   snapStatus: 11,
-  /** Local: time to see whether a quorum is still heard from. */
+  /** Local: check that a quorum is still active. */
   checkQuorum: 12,
   transferLeader: 13,
   timeoutNow: 14,
@@ -32,7 +32,7 @@ export const MessageType = {
   readIndexResp: 16,
   preVote: 17,
   preVoteResp: 18,
-  /** Local in etcd's library; unused here, where `Ready` and `persisted` do their work. */
+  /** Local messages of etcd's raft library. Unused here, where `Ready` and `persisted` replace them. */
   storageAppend: 19,
   storageAppendResp: 20,
   storageApply: 21,
@@ -41,15 +41,18 @@ export const MessageType = {
 } as const;
 export type MessageType = (typeof MessageType)[keyof typeof MessageType];
 
-/** raftpb.Snapshot. Between members `data` is empty or small: the state itself travels as a file beside it. */
+/**
+ * raftpb.Snapshot. Between members, `data` is empty or small, because the state is transferred as a separate
+ * file.
+ */
 export interface Snapshot {
   readonly metadata: SnapshotMark;
   readonly data: Uint8Array;
 }
 
 /**
- * raftpb.Message. Every field is always there (zero when raftpb would leave it out), so that all messages have one
- * hidden class. A message is never changed after it is made.
+ * raftpb.Message. Every field is always present (zero where raftpb would omit it), so that all messages share
+ * one hidden class. Messages are immutable.
  */
 export interface Message {
   readonly type: MessageType;
@@ -59,7 +62,7 @@ export interface Message {
   readonly term: Term;
   /** app: the term of the entry at `index`. vote: the term of the candidate's last entry. */
   readonly logTerm: Term;
-  /** app: the entry before `entries`. appResp: the last matching entry, or the one that was refused. */
+  /** app: the index preceding `entries`. appResp: the last matching index, or the rejected one. */
   readonly index: RaftIndex;
   readonly entries: readonly Entry[];
   readonly commit: RaftIndex;
@@ -67,7 +70,10 @@ export interface Message {
   readonly vote: MemberId;
   readonly snapshot: Snapshot | undefined;
   readonly reject: boolean;
-  /** appResp with `reject`: where the follower's log may still match; `logTerm` is its term there. */
+  /**
+   * appResp with `reject`: the index at which the follower's log may still match. `logTerm` is the follower's
+   * term at that index.
+   */
   readonly rejectHint: RaftIndex;
   readonly context: Uint8Array;
 }
@@ -75,7 +81,7 @@ export interface Message {
 export const noEntries: readonly Entry[] = [];
 export const noBytes: Uint8Array = new Uint8Array(0);
 
-/** A message with all its fields. */
+/** Creates a message, filling omitted fields with zero values. */
 export function makeMessage(fields: Partial<Message> & { readonly type: MessageType }): Message {
   return {
     type: fields.type,

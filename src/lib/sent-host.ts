@@ -1,6 +1,6 @@
 /**
- * A host as the other end knows it, for its certificate and for the Host field: without the dot at its end, which is part of
- * the question to DNS, and without an address's zone, which names an interface of this machine (RFC 6874, section 4).
+ * Returns a host in the form used for certificate checks and the Host header. Strips a trailing dot, which
+ * matters only to DNS, and an IPv6 zone, which names a local interface (RFC 6874, section 4).
  */
 export const sentHost = (host: string): string =>
   host.includes(":") ? host.replace(/%.*$/, "") : host.replace(/\.$/, "");

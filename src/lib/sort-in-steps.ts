@@ -1,15 +1,16 @@
-/** A sort that can be paused: sorting a million rows at once would hold the event loop for most of a second. */
+/** An incremental sort. Sorting a million rows at once would block the event loop for most of a second. */
 import type { Steps } from "./steps.ts";
 
-/** Items that one step sorts or merges, unless comparing them is expensive. */
+/** Default number of items sorted or merged per step. Use fewer if comparisons are expensive. */
 export const itemsPerStepMax = 2048;
 
 /** Negative if `a` comes first, 0 if their order does not matter. */
 export type Compare<T> = (a: T, b: T) => number;
 
 /**
- * A stable merge sort. The built-in sort makes short runs, which are then merged two by two. Sorts few items in place, and gives
- * a new array for many. Without `compare` the items are strings, which engines sort fastest by themselves.
+ * A stable merge sort that sorts short runs with the built-in sort and merges them pairwise. Small inputs are
+ * sorted in place; large ones yield a new array. Without `compare`, the items must be strings, which engines
+ * sort fastest natively.
  */
 export function sortInSteps(items: string[]): Steps<string[]>;
 export function sortInSteps<T>(items: T[], compare: Compare<T>, itemsPerStep?: number): Steps<T[]>;

@@ -1,23 +1,26 @@
 /**
- * Long work in small pieces, without a clock or a promise.
+ * Long-running work split into steps, without clocks or promises.
  *
- * Pure code that may have to touch many keys is written as a generator that yields every few hundred rows. Who
- * drives it decides when to give the event loop back: the server by looking at a clock, the simulation by its seed.
- * A caller that knows the work is small runs it to its end with `finish`.
+ * Pure code that may touch many keys is written as a generator that yields every few hundred rows. The caller
+ * decides when to yield to the event loop: the server by elapsed time, the simulation by its seed. A caller
+ * that knows the work is small runs it to completion with `finish`.
  */
 export type Steps<T> = Generator<undefined, T, undefined>;
 
-/** A promise that never rejects is for when it is better to go on: before, the whole thread may have to wait for a disk. */
+/**
+ * A yielded promise never rejects and resolves when the work should resume. Resuming earlier may block the
+ * thread on disk I/O.
+ */
 export type Pause = Promise<void> | undefined;
 
 export function isPause(yielded: unknown): yielded is Pause {
   return yielded === undefined || yielded instanceof Promise;
 }
 
-/** Steps that go over much of what is on a disk. */
+/** Steps that scan large amounts of on-disk data. */
 export type DiskSteps<T> = Generator<Pause, T, undefined>;
 
-/** Runs `steps` to the end at once. For tests and for work known to be short. */
+/** Runs `steps` to completion synchronously. For tests and for work known to be short. */
 export function finish<T>(steps: DiskSteps<T>): T {
   for (;;) {
     const next = steps.next();

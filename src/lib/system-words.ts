@@ -1,4 +1,4 @@
-/** Go's words for what an operating system refuses: what etcd's users search a log for. */
+/** Go's messages for OS error codes, which etcd operators search logs for. */
 const words: Readonly<Record<string, string>> = {
   EACCES: "permission denied",
   EADDRINUSE: "address already in use",
@@ -16,7 +16,7 @@ const words: Readonly<Record<string, string>> = {
   EROFS: "read-only file system",
 };
 
-/** Of an error that has a `code`; for others its own message. */
+/** Returns Go's message for the error's `code`, or the error's own message if the code is unknown. */
 export function systemWords(cause: unknown): string {
   const { code, message } = cause as NodeJS.ErrnoException;
   return (code !== undefined && words[code]) || message;

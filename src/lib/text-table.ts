@@ -1,7 +1,7 @@
-/** A table of text in lines and corners, as etcdctl and etcdutl draw it (`-w table`): heads in capitals and centred. */
+/** Renders a box-drawing table as etcdctl and etcdutl do for `-w table`, with centred upper-case headers. */
 
 export interface TableOptions {
-  /** Of the rows. Default "left". */
+  /** Alignment of the body rows. Defaults to "left". */
   readonly align?: "left" | "right";
 }
 

@@ -28,7 +28,7 @@ describe("the budget of a turn", () => {
     const items = new Array<number>(200).fill(0.1);
     const startMs = clock.monotonicMs();
     for (const portions of all) portions.add(items);
-    // The first takes the turn; the others stop after their first piece of 32.
+    // The first queue uses up the budget. The others yield after their first batch of 32.
     assert.ok(done[0]! > 50 && done[0]! < 100, `${done}`);
     assert.deepEqual(done.slice(1), [32, 32]);
     assert.ok(clock.monotonicMs() - startMs < 16);

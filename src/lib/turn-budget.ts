@@ -1,16 +1,19 @@
 /**
- * What is left of a turn of the event loop for work that can be cut into pieces. All such work of a process asks the same
- * budget, whatever it is: requests that are decoded, entries that are applied, reads, answers that leave. So work of one kind
- * stops earlier when work of another kind has taken much of the turn.
+ * The time budget of one event-loop iteration (a "turn") for work that can be split into batches. Decoding
+ * requests, applying entries, reading and sending responses all share one budget per process, so each yields
+ * earlier when the others have used most of it.
  */
 import type { Clock } from "./clock.ts";
 
-/** Between two looks at the sockets there may be two turns of this length: one of their events, and one of `nextTurn`. */
+/**
+ * Up to two such budgets can elapse between socket polls: one for I/O callbacks and one for `nextTurn`
+ * callbacks.
+ */
 const turnMs = 5;
 
 export class TurnBudget {
   readonly #clock: Pick<Clock, "monotonicMs" | "nextTurn">;
-  /** Undefined as long as nobody has asked in this turn. */
+  /** Undefined until the budget is first checked in this iteration. */
   #endMs: number | undefined;
   readonly #end = (): void => {
     this.#endMs = undefined;
@@ -21,14 +24,13 @@ export class TurnBudget {
   }
 
   /**
-   * Whether work has to stop, and go on in the next turn. To be asked between two pieces of work, and not before the first:
-   * then work that comes late in every turn still gets on, and work of one piece costs nothing here.
+   * Whether work must yield until the next iteration. Call it between batches, not before the first, so that
+   * work scheduled late in an iteration still makes progress and single-batch work has no overhead.
    */
   isOver(nowMs = this.#clock.monotonicMs()): boolean {
     return this.leftMs(nowMs) <= 0;
   }
 
-  /** Milliseconds that are left. */
   leftMs(nowMs = this.#clock.monotonicMs()): number {
     if (this.#endMs === undefined) {
       this.#endMs = nowMs + turnMs;

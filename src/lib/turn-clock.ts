@@ -1,8 +1,8 @@
 /**
- * A clock for measuring what happens hundreds of thousands of times a second. Reading the machine's clock costs as much as
- * a hundredth of a whole request, so within one callback of the event loop only the first few questions read it, and then
- * one in sixty-four: who does little gets exact times, who does much gets times that are some tens of microseconds old. (A
- * get asks five times, and takes two microseconds.)
+ * A cached clock for timing events that occur hundreds of thousands of times per second. Reading the system
+ * clock costs about 1% of a request, so within one event-loop callback only the first few calls read it, and
+ * then every 64th. Times are exact under light load and up to tens of microseconds stale under heavy load. (A
+ * get calls it five times and takes two microseconds.)
  */
 import type { Clock } from "./clock.ts";
 
@@ -21,7 +21,7 @@ export class TurnClock {
     this.#clock = clock;
   }
 
-  /** Milliseconds; never goes back. */
+  /** Monotonic time in milliseconds. */
   now(): number {
     const question = this.#questions++;
     if (question >= exactQuestions && question % questionsPerRead !== 0) return this.#nowMs;

@@ -1,36 +1,44 @@
-/** Which etcd this is to everybody who asks, and which release of ours. */
+/** Version numbers reported to clients and peers. */
 
-/** The etcd that clients see. */
+/** The etcd version reported to clients. */
 export const etcdVersion = "3.7.5";
-/** The version that a cluster of such members speaks. */
+/** The cluster version when all members run this version. */
 export const clusterVersion = "3.7.0";
-/** The oldest cluster that a member of this version can be in. */
+/** The oldest cluster version that this member can join. */
 export const minClusterVersion = "3.0.0";
-/** The oldest etcd that can be in one cluster with members of this version: older ones end when they find requests in the log
- * that they do not know, such as that by which a member tells its name. */
+/**
+ * The oldest etcd version that can be a peer. Older versions exit on log entries that they do not recognize,
+ * such as the request by which a member publishes its name.
+ */
 export const oldestPeer = "3.5.0";
-/** The layout of the data that a member of that version could read. */
+/** The storage version: an etcd member of this version can read the data layout. */
 export const storageVersion = "3.7.0";
-/** The one before it, which differs in nothing but the number: the data of a cluster that is being downgraded. */
+/** The storage version during a cluster downgrade. The layout is identical. */
 const storageVersionBefore = "3.6.0";
-/** The data of etcd 3.5 has no version. With one, etcd 3.6 would refuse the database that a 3.5 got from another member. */
+/**
+ * etcd 3.5 data has no storage version. If it had one, etcd 3.6 would reject a database that a 3.5 member
+ * received from a peer.
+ */
 const clusterWithout = "3.5.0";
 
-/** What a member says of itself. */
+/** The versions that a member reports. */
 export interface MemberVersions {
-  /** As "3.7.5". */
+  /** For example "3.7.5". */
   readonly server: string;
-  /** As "3.7.0", or "not_decided". */
+  /** For example "3.7.0", or "not_decided". */
   readonly cluster: string;
-  /** As "3.7.0", or "" where the data has no version. */
+  /** For example "3.7.0", or "" if the data has no storage version. */
   readonly storage: string;
 }
 
-/** The page `/version`, which clients and members read. */
+/** Returns the body of `/version`, which clients and peers read. */
 export const versionPage = ({ server, cluster, storage }: MemberVersions): string =>
   JSON.stringify({ etcdserver: server, etcdcluster: cluster, storage });
 
-/** The version of the data in a cluster of this version: a downgrade takes both down. Undefined if the data has none. */
+/**
+ * Returns the storage version for a cluster version; a downgrade lowers both. Undefined if the data has no
+ * storage version.
+ */
 export function storageVersionIn(cluster: string | undefined): string | undefined {
   if (cluster === clusterWithout) return undefined;
   return cluster === storageVersionBefore ? storageVersionBefore : storageVersion;

@@ -1,18 +1,21 @@
-/** Moments as people write them. */
+/** Parses user-supplied timestamps and relative times. */
 import { parseGoDuration } from "./go-duration.ts";
 
-/** For errors: what `timeFrom` takes. */
+/** Describes the formats that `parseTime` accepts, for error messages. */
 export const timeWords = "a time as 2026-01-31T12:00:00Z, or how long ago as 10m";
 
 const dateAndTime = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?)?$/;
 
-/** Milliseconds since 1970; undefined if the text is neither a time nor a duration. Without a zone it is local. */
+/**
+ * Parses a timestamp, or a duration before `nowMs`, into Unix milliseconds. A timestamp without a zone is
+ * local time. Returns undefined for invalid input.
+ */
 export function timeFrom(text: string, nowMs: number): number | undefined {
   if (!dateAndTime.test(text)) {
     const agoMs = durationMs(text);
     return agoMs === undefined ? undefined : Math.floor(nowMs - agoMs);
   }
-  // A date alone would be taken for one in UTC.
+  // Date would parse a bare date as UTC.
   const timeMs = new Date(/[T ]/.test(text) ? text.replace(" ", "T") : `${text}T00:00`).getTime();
   return Number.isNaN(timeMs) ? undefined : timeMs;
 }

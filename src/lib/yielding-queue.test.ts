@@ -5,7 +5,7 @@ import { forEachYielding, iterateYielding, YieldingQueue } from "./yielding-queu
 
 const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i);
 
-/** Each look at it costs a fifth of a millisecond, as if the work had. */
+/** Each clock read advances time by 0.2 ms to simulate work. */
 function slowClock(): FakeClock {
   const clock = new FakeClock();
   clock.costOfLookMs = 0.2;
@@ -79,7 +79,7 @@ describe("steps over turns", () => {
     let turns = 0;
     for (; !isOver; turns++) {
       const before = seen.length;
-      // What can be done without a turn is done before an immediate runs.
+      // All microtasks run before the immediate fires.
       await new Promise((resolve) => setImmediate(resolve));
       assert.ok(seen.length - before < 50, `${seen.length - before} in one turn`);
       clock.turn();

@@ -1,44 +1,44 @@
 /**
- * A tree of commands in the manner of Go's cobra, which etcdctl and etcdutl use: the same usage texts, the same errors, and
- * names that may be cut short.
+ * A command tree modelled on Go's cobra, which etcdctl and etcdutl use. It has the same usage texts and
+ * errors, and accepts abbreviated command names.
  */
 import { goQuote } from "../go-quote.ts";
 import { editDistance } from "../near-miss.ts";
 import { describeFlags, type Flag, FlagError, type FlagValues, parseWords } from "./flags.ts";
 
-/** Where a command writes. */
+/** A command's standard output and standard error. */
 export interface CommandOutput {
   out(text: string): void;
   err(text: string): void;
 }
 
 export interface Command {
-  /** The name, and what may follow it. */
+  /** The command name followed by its argument synopsis. */
   readonly use: string;
   readonly short: string;
-  /** Instead of `short` in the command's own help. */
+  /** Replaces `short` in the command's own help. */
   readonly long?: string;
-  /** Lines, indented. */
+  /** Example lines, already indented. */
   readonly example?: string;
-  /** The heading under which the command above lists it. */
+  /** The heading under which the parent command lists this one. */
   readonly group?: string;
-  /** Not listed. */
+  /** Omits the command from help output. */
   readonly isHidden?: boolean;
-  /** What is wrong with the arguments, if anything: told with the usage. */
+  /** Returns an error message if the arguments are invalid. It is printed with the usage. */
   readonly checkArgs?: (args: readonly string[], name: string) => string | undefined;
   readonly flags?: readonly Flag[];
-  /** Flags that all commands below have too. */
+  /** Flags that all subcommands inherit. */
   readonly persistentFlags?: readonly Flag[];
   readonly commands?: readonly Command[];
-  /** Gives the status to end with. */
+  /** Resolves to the exit code. */
   readonly run?: (call: CommandCall) => Promise<number>;
 }
 
-/** How the programs differ. */
+/** Output differences between the command-line tools. */
 export interface Manners {
-  /** The last lines of a help text. With them a help text begins with what the command does. */
+  /** Footer of the help text. If set, the help text also starts with the command's description. */
   readonly helpEnd?: string;
-  /** What is wrong with a command line is said once. */
+  /** Prints usage errors once instead of twice. */
   readonly isBrief?: boolean;
 }
 
@@ -46,9 +46,9 @@ export interface CommandCall {
   readonly flags: FlagValues;
   readonly args: readonly string[];
   readonly output: CommandOutput;
-  /** The whole command line. */
+  /** The complete command line. */
   readonly words: readonly string[];
-  /** The flags that the commands above hand down. */
+  /** Flags inherited from parent commands. */
   readonly inherited: readonly Flag[];
 }
 
@@ -60,10 +60,10 @@ const helpFlag = (name: string): Flag => ({
   usage: `help for ${name}`,
 });
 
-/** A program's name and its commands, from the root to the one that was meant. */
+/** The commands from the root to the selected subcommand. */
 type Path = readonly [Command, ...Command[]];
 
-/** Finds the command that `words` name and runs it. Gives the status to end with: 1 for a refused command line. */
+/** Runs the command selected by `argv`. Resolves to the exit code, which is 1 for an invalid command line. */
 export async function runCommand(
   root: Command,
   words: readonly string[],
@@ -103,7 +103,7 @@ export async function runCommand(
   return command.run({ flags: values, args, output, words, inherited: inheritedFlags(path) });
 }
 
-/** The command `help`, with the words of the command it is asked about. */
+/** Implements `help`. `argv` names the command to describe. */
 function showHelp(
   root: Command,
   words: readonly string[],
@@ -132,7 +132,7 @@ function refuse(message: string, path: Path, output: CommandOutput, { isBrief = 
   return 1;
 }
 
-/** The words that are neither flags nor values of flags. */
+/** Returns the arguments that are neither flags nor flag values. */
 function positional(words: readonly string[], flags: readonly Flag[]): string[] {
   const found: string[] = [];
   for (let i = 0; i < words.length; i++) {
@@ -159,7 +159,10 @@ function refuseUnknown(
   return 1;
 }
 
-/** The names that `word` is the beginning of, and those that differ from it by two letters at most, but not in all. */
+/**
+ * Suggests commands that start with `arg` or are within edit distance 2 of it. The distance must be less than
+ * the name's length.
+ */
 function nearCommands(word: string, root: Command): string[] {
   return (root.commands ?? [])
     .filter(({ isHidden }) => !isHidden)
@@ -171,7 +174,7 @@ function nearCommands(word: string, root: Command): string[] {
     );
 }
 
-/** Follows the words that are names of commands, past flags and their values. */
+/** Resolves the subcommand path, skipping flags and their values. */
 function find(root: Command, words: readonly string[]): { path: Path; rest: string[] } {
   let path: Path = [root];
   const rest: string[] = [];
@@ -190,7 +193,7 @@ function find(root: Command, words: readonly string[]): { path: Path; rest: stri
   return { path, rest };
 }
 
-/** Whether the word after a flag is the flag's value. It is taken for one if no command so far knows the flag. */
+/** Whether the flag consumes the next argument as its value. Unknown flags are assumed to. */
 function takesNext(word: string, flags: readonly Flag[]): boolean {
   if (word.includes("=") || word === "-h" || word === "--help") return false;
   const isLong = word.startsWith("--");
@@ -201,7 +204,7 @@ function takesNext(word: string, flags: readonly Flag[]): boolean {
   return flag === undefined || flag.kind !== "bool";
 }
 
-/** The command that `word` names, in full or by a beginning that no other name has. */
+/** Returns the subcommand that `arg` names, either in full or by a unique prefix. */
 function childOf(command: Command, word: string): Command | undefined {
   const commands = command.commands ?? [];
   const named = commands.find((child) => nameOf(child) === word);
@@ -214,7 +217,7 @@ export function nameOf(command: Command): string {
   return command.use.split(" ", 1)[0]!;
 }
 
-/** The flags that a command takes: its own, and those that the ones above hand down. */
+/** Returns a command's own and inherited flags. */
 function flagsOf(path: Path): Flag[] {
   return [...ownFlags(path), ...inheritedFlags(path)];
 }
@@ -252,7 +255,7 @@ export function usageOf(path: Path): string {
   return lines.join("");
 }
 
-/** A program whose flags are all hidden hides the one for help too. */
+/** If all of the root command's flags are hidden, the help flag is hidden too. */
 function rootFlags(path: Path): readonly Flag[] {
   const own = ownFlags(path);
   return own.every(({ isHidden }) => isHidden) ? [] : [...own, helpFlag(nameOf(path[0]))];

@@ -1,4 +1,7 @@
-/** Scripts that let a shell ask a program what may come next (complete.ts). NAME stands for the program's name. */
+/**
+ * Shell completion scripts that query the binary for candidates (see complete.ts). NAME is a placeholder for
+ * the binary's name.
+ */
 import type { shells } from "./complete.ts";
 
 const bash = `# bash completion for NAME
@@ -72,7 +75,7 @@ export function completionScript(shell: (typeof shells)[number], name: string): 
   return scripts[shell].replaceAll("NAME", name);
 }
 
-/** What is wrong with the arguments of `completion`, in cobra's words. */
+/** Validates the arguments of `completion`. Returns cobra's error message if they are invalid. */
 export function checkShell(args: readonly string[], command: string): string | undefined {
   if (args.length !== 1) return `accepts 1 arg(s), received ${args.length}`;
   return Object.hasOwn(scripts, args[0]!) ? undefined : `invalid argument "${args[0]}" for "${command}"`;

@@ -1,7 +1,7 @@
 /**
- * The flags of a command in the manner of Go's pflag, which etcdctl and etcdutl use: `--name=value`, `--name value`,
- * `-n value`, `-nvalue`, several letters in one word, flags and arguments mixed, `--` ends the flags. What is refused is
- * refused in pflag's words.
+ * Flag parsing modelled on Go's pflag, which etcdctl and etcdutl use. Supports `--name=value`, `--name
+ * value`, `-n value`, `-nvalue`, combined shorthands, flags interspersed with arguments, and `--` as a
+ * terminator. Error messages match pflag's.
  */
 import { formatGoDuration, parseGoDuration } from "../go-duration.ts";
 import { goInt64, goUint64, parseGoBool, parseGoInteger } from "../go-number.ts";
@@ -9,16 +9,16 @@ import { goQuote } from "../go-quote.ts";
 
 interface FlagBase {
   readonly name: string;
-  /** One letter. */
+  /** One-letter shorthand. */
   readonly short?: string;
   readonly usage: string;
-  /** Help texts leave the flag out. */
+  /** Omits the flag from help output. */
   readonly isHidden?: boolean;
-  /** The command is refused without the flag. */
+  /** The command fails if the flag is missing. */
   readonly isRequired?: boolean;
   /** The value is a credential, and diagnostic output omits it. */
   readonly isSecret?: boolean;
-  /** What a shell offers for its value. */
+  /** Values offered by shell completion. */
   readonly choices?: readonly string[];
 }
 
@@ -28,18 +28,18 @@ export type Flag = FlagBase &
     | { readonly kind: "bool"; readonly default: boolean }
     | { readonly kind: "uint"; readonly default: bigint }
     | { readonly kind: "int"; readonly default: bigint }
-    /** Separated by commas, in one word or in several. */
+    /** Comma-separated; the flag may also be repeated. */
     | { readonly kind: "strings"; readonly default: readonly string[] }
     /** In milliseconds. */
     | { readonly kind: "duration"; readonly default: number }
   );
 
-/** A refused command line. The message is what pflag says. */
+/** An invalid command line. The message matches pflag's. */
 export class FlagError extends Error {}
 
 type FlagValue = string | boolean | bigint | number | readonly string[];
 
-/** The values of flags: those that were given, and the defaults of the others. */
+/** Parsed flag values, with defaults for flags that were not set. */
 export class FlagValues {
   readonly #values = new Map<string, FlagValue>();
   readonly #given = new Set<string>();
@@ -55,12 +55,12 @@ export class FlagValues {
     this.#given.add(flag.name);
   }
 
-  /** It was on the command line (or set afterwards), even if with the value of its default. */
+  /** Whether the flag was set explicitly, on the command line or by `set`, even if to its default value. */
   isGiven(name: string): boolean {
     return this.#given.has(name);
   }
 
-  /** As Go prints it with %v. */
+  /** Formats the value like Go's %v. */
   text(name: string): string {
     const value = this.#values.get(name);
     if (Array.isArray(value)) return `[${value.join(",")}]`;
@@ -100,11 +100,11 @@ export class FlagValues {
 
 export interface ParsedWords {
   readonly values: FlagValues;
-  /** What is neither a flag nor a flag's value. */
+  /** Positional arguments. */
   readonly args: readonly string[];
 }
 
-/** Throws a FlagError. */
+/** @throws FlagError if a flag is unknown, lacks a value or has an invalid value. */
 export function parseWords(words: readonly string[], flags: readonly Flag[]): ParsedWords {
   const values = new FlagValues(flags);
   const args: string[] = [];
@@ -157,7 +157,7 @@ function parseShort(word: string, rest: string[], flags: readonly Flag[], values
   }
 }
 
-/** A switch needs no value, and takes none from the next word. */
+/** Consumes the flag's value. A boolean flag never consumes the next argument. */
 function nextValue(flag: Flag, rest: string[], missing: string): string {
   if (flag.kind === "bool") return "true";
   const value = rest.shift();
@@ -201,7 +201,7 @@ function refuse(flag: Flag, text: string, why: string): never {
   throw new FlagError(`invalid argument ${goQuote(text)} for ${goQuote(name)} flag: ${why}`);
 }
 
-/** The lines that describe flags in a command's usage, in order of their names. */
+/** Formats the flag section of a usage text, sorted by name. */
 export function describeFlags(flags: readonly Flag[]): string {
   const lines = flags
     .filter(({ isHidden }) => !isHidden)
@@ -215,7 +215,7 @@ export function describeFlags(flags: readonly Flag[]): string {
   return lines.map(({ left, right }) => `${left.padEnd(width)}   ${right}\n`).join("");
 }
 
-/** Nothing for a default that is empty, zero or false. */
+/** Returns "" if the default is empty, zero or false. */
 function defaultOf(flag: Flag): string {
   if (flag.default === "" || flag.default === false || flag.default === 0n || flag.default === 0) return "";
   if (flag.kind === "duration") return ` (default ${formatGoDuration(flag.default)})`;

@@ -1,4 +1,4 @@
-/** A clock that stands still until a test moves it. Turns of the event loop are run by the test as well. */
+/** A manual clock. The test advances time and runs event-loop iterations explicitly. */
 import type { Clock, Timer } from "../clock.ts";
 import { TurnBudget } from "../turn-budget.ts";
 
@@ -6,10 +6,10 @@ export class FakeClock implements Clock {
   #nowMs = 0;
   #turns: (() => void)[] = [];
   #timers: { atMs: number; callback: () => void }[] = [];
-  /** Added to the time at each look, to make work take time. */
+  /** Added to the time on each read, to simulate work that takes time. */
   costOfLookMs = 0;
   #endTurn = (): void => {};
-  /** The end of its turn does not count as work that waits. */
+  /** The budget's reset callback is not counted in `pendingTurns`. */
   readonly turnBudget = new TurnBudget({
     monotonicMs: () => this.monotonicMs(),
     nextTurn: (end) => {
@@ -48,7 +48,7 @@ export class FakeClock implements Clock {
     return this.#timers.length;
   }
 
-  /** Runs what waits for the next turn, once. */
+  /** Runs one event-loop iteration. */
   turn(): void {
     const turns = this.#turns;
     this.#turns = [];
@@ -56,12 +56,12 @@ export class FakeClock implements Clock {
     for (const callback of turns) callback();
   }
 
-  /** The process does nothing for a while: what comes due in that time runs with the next `advance`. */
+  /** Simulates a process pause. Timers that become due fire on the next `advance`. */
   pause(ms: number): void {
     this.#nowMs += ms;
   }
 
-  /** Moves the time on and runs the timers that come due, in order, letting promises settle after each. */
+  /** Advances the time and fires due timers in order, letting promises settle after each. */
   async advance(ms: number): Promise<void> {
     const endMs = this.#nowMs + ms;
     for (;;) {
@@ -77,7 +77,7 @@ export class FakeClock implements Clock {
   }
 }
 
-/** Lets promise callbacks that are ready run, and those that they make ready. */
+/** Runs pending promise callbacks, including those that they schedule. */
 export async function settle(): Promise<void> {
   for (let i = 0; i < 20; i++) await Promise.resolve();
 }

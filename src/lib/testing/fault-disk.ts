@@ -1,11 +1,11 @@
 /**
- * A disk in memory that does what a real one may do and no more: it loses what was not synced, sector by sector and in
- * any order, and it refuses operations when told to. For tests of the log and for the simulation.
+ * An in-memory disk with realistic failures, for WAL tests and the simulation. It loses unsynced data sector
+ * by sector in any order, and fails operations on demand.
  */
 import type { Disk, DiskFile, OpenMode } from "../disk.ts";
 import type { Prng } from "../prng.ts";
 
-/** A disk writes a sector as a whole or not at all. */
+/** Sector writes are atomic. */
 const sectorBytes = 512;
 
 export type DiskOperationKind =
@@ -19,7 +19,7 @@ export type DiskOperationKind =
   | "read"
   | "write"
   | "writeDurably"
-  /** The second half of `writeDurably`: the bytes are in the file, and nothing of them is durable yet. */
+  /** The second phase of `writeDurably`: the data is written but not yet durable. */
   | "persist"
   | "sync"
   | "truncate"
@@ -28,44 +28,47 @@ export type DiskOperationKind =
 export interface DiskOperation {
   readonly kind: DiskOperationKind;
   readonly path: string;
-  /** Of reads and writes. */
+  /** `position` and `length` apply to reads and writes. */
   readonly position: number;
   readonly length: number;
 }
 
-/** What goes wrong with one operation. */
+/** A fault to inject into one operation. */
 export interface DiskFault {
   /** The error's code, such as "ENOSPC". */
   readonly code: string;
-  /** So many bytes of a write get into the file before it fails. Default 0. */
+  /** Number of bytes written before the write fails. Defaults to 0. */
   readonly writtenBytes?: number;
 }
 
-/** Called before each operation. May wait (a slow disk), and may return a fault. */
+/** Called before each operation. It may delay to simulate a slow disk, and may return a fault to inject. */
 export type DiskHook = (operation: DiskOperation) => DiskFault | undefined | Promise<DiskFault | undefined>;
 
 interface Node {
-  /** What a process sees. `bytes` beyond `size` are zeros. */
+  /** The content visible to a process. Bytes beyond `size` are zero. */
   bytes: Uint8Array;
   size: number;
-  /** What is surely on the disk. */
+  /** The content known to be durable. */
   durable: Uint8Array;
-  /** Sectors that differ from it in an unknown way. */
+  /** Sectors whose on-disk state is unknown. */
   readonly dirty: Set<number>;
 }
 
 type Names = Map<string, Node>;
 
 export class FaultDisk implements Disk {
-  /** What processes see, and what a loss of power leaves at least, by full path. */
+  /** The visible and the durable directory entries, keyed by full path. */
   #names: Names = new Map();
   #durableNames: Names = new Map();
-  /** The visible names after each change that was not synced, oldest first: a file system keeps their order. */
+  /**
+   * The directory entries after each unsynced change, oldest first. File systems preserve the order of these
+   * changes.
+   */
   #unsynced: Names[] = [];
   readonly #dirs = new Set<string>();
   hook: DiskHook | undefined;
 
-  // The disk itself.
+  // The `Disk` interface.
 
   async list(dir: string): Promise<string[]> {
     await this.#begin("list", dir);
@@ -117,9 +120,12 @@ export class FaultDisk implements Disk {
     this.#unsynced = [];
   }
 
-  // What tests do with it.
+  // Test controls.
 
-  /** The disk after a loss of power: of what was not synced, any sectors and a prefix of the changed names are there. */
+  /**
+   * Returns the disk after a power failure. A random subset of unsynced sectors and a random prefix of
+   * unsynced directory changes survive.
+   */
   afterPowerLoss(random: Prng): FaultDisk {
     const after = new FaultDisk();
     for (const dir of this.#dirs) after.#dirs.add(dir);
@@ -128,7 +134,7 @@ export class FaultDisk implements Disk {
     return after;
   }
 
-  /** The disk as the next process finds it when this one was killed: nothing is lost, but nothing more durable. */
+  /** Returns the disk after the process is killed. Nothing is lost, but unsynced data remains unsynced. */
   afterKill(): FaultDisk {
     const after = new FaultDisk();
     for (const dir of this.#dirs) after.#dirs.add(dir);
@@ -158,14 +164,14 @@ export class FaultDisk implements Disk {
     return [...this.#names.keys()].sort();
   }
 
-  /** A copy of what a file holds. */
+  /** Returns a copy of a file's content. */
   contentOf(path: string): Uint8Array {
     const node = this.#names.get(path);
     if (node === undefined) throw diskError("ENOENT", path);
     return node.bytes.slice(0, node.size);
   }
 
-  /** Puts a file there, durably. */
+  /** Creates a file whose content is already durable. */
   put(path: string, content: Uint8Array): void {
     this.#dirs.add(path.slice(0, path.lastIndexOf("/")));
     this.#place(path, content);
@@ -259,7 +265,7 @@ class FaultFile implements DiskFile {
     if (this.#readOnly) throw diskError("EBADF", this.#path);
     const taken = bytes.slice();
     const fault = await this.#start(kind, position, bytes.length);
-    // The caller promised not to touch them.
+    // The caller must not modify the buffer during the write.
     for (let i = 0; i < taken.length; i++) {
       if (taken[i] !== bytes[i]) throw new Error(`${this.#path}: bytes changed while they were written`);
     }
@@ -288,7 +294,7 @@ class FaultFile implements DiskFile {
     this.#node.bytes = larger;
   }
 
-  /** What lies between is on the disk from now on. */
+  /** Makes the range [start, end) durable. */
   #settle(start: number, end: number): void {
     const node = this.#node;
     if (node.durable.length < end) {
@@ -305,7 +311,10 @@ class FaultFile implements DiskFile {
   }
 }
 
-/** What a loss of power makes of a file: each sector old or new, the size one that it had or one between. */
+/**
+ * Returns a file's content after a power failure. Each sector is either old or new, and the size is the old
+ * one, the new one or in between.
+ */
 function contentAfterLoss(node: Node, random: Prng): Uint8Array {
   const { durable } = node;
   const sizes = [durable.length, node.size];

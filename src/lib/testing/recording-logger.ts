@@ -1,4 +1,4 @@
-/** A logger that keeps its lines. */
+/** A logger that records its lines for assertions. */
 import type { LogFields, Logger, LogLevel } from "../logger.ts";
 
 export interface RecordedLine {
@@ -7,7 +7,7 @@ export interface RecordedLine {
   readonly fields: LogFields;
 }
 
-/** Adds to `lines`, if they are given. */
+/** Appends to `lines` if provided. */
 export function recordingLogger(
   lines: RecordedLine[] = [],
 ): Logger & { readonly lines: readonly RecordedLine[] } {
