@@ -35,8 +35,8 @@ function large(room: AnswerRoom, bytes: number) {
   return answer;
 }
 
-describe("the room of a connection", () => {
-  it("lets calls begin in order, and keeps those out that have left", () => {
+describe("ConnectionSendBudget", () => {
+  it("starts calls in order and skips cancelled ones", () => {
     const { memory, turns } = setUp();
     const room = memory.open();
     room.changePending(101);
@@ -50,16 +50,16 @@ describe("the room of a connection", () => {
     assert.deepEqual(log, []);
     leave();
     room.changePending(-50);
-    assert.ok(room.isCrowded, "who comes now comes after those who wait");
+    assert.ok(room.isCrowded, "a new call queues after waiting calls");
     turns();
-    assert.deepEqual(log, ["a"], "the third has filled it again");
+    assert.deepEqual(log, ["a"], "the third call exhausted the budget again");
     room.changePending(-101);
     turns();
     assert.deepEqual(log, ["a", "c"]);
     assert.equal(memory.waitingCalls, 0);
   });
 
-  it("has place for one large answer besides, read or on its way", () => {
+  it("exempts one large response, whether being read or being sent", () => {
     const { memory, turns } = setUp({ serverBytes: 10_000 });
     const room = memory.open();
     const log: string[] = [];
@@ -69,7 +69,7 @@ describe("the room of a connection", () => {
     goOn(first, log, "first");
     goOn(second, log, "second");
     assert.deepEqual(log, ["first"]);
-    assert.ok(!room.isCrowded, "small ones pass");
+    assert.ok(!room.isCrowded, "small calls are admitted");
     const sent = large(room, 5000);
     first.end();
     turns();
@@ -82,7 +82,7 @@ describe("the room of a connection", () => {
     assert.equal(memory.usedBytes, 0);
   });
 
-  it("keeps some for who adds little", () => {
+  it("reserves capacity for calls and streams", () => {
     const room = setUp().memory.open();
     const whoWaits = () => [room.isCrowdedForReads, room.isCrowded, room.isFull];
     room.changePending(50);
@@ -95,7 +95,7 @@ describe("the room of a connection", () => {
     assert.deepEqual(whoWaits(), [true, true, true]);
   });
 
-  it("has streams go on before calls, whoever came first", () => {
+  it("resumes streams before calls, regardless of arrival order", () => {
     const { memory, turns } = setUp();
     const room = memory.open();
     room.changePending(101);
@@ -112,7 +112,7 @@ describe("the room of a connection", () => {
     assert.deepEqual(log, ["stream", "call"]);
   });
 
-  it("has reads go on one by one, the oldest first", () => {
+  it("resumes reads one at a time, oldest first", () => {
     const { clock, memory, turns } = setUp();
     const room = memory.open();
     const log: string[] = [];
@@ -120,7 +120,7 @@ describe("the room of a connection", () => {
     for (const name of ["first", "second", "third"]) goOn(room.begin(1), log, name);
     room.changePending(-1);
     turns();
-    assert.deepEqual(log, ["first"], "it takes the place of a large answer");
+    assert.deepEqual(log, ["first"], "the oldest read gets the large-response exemption");
     room.changePending(-60);
     clock.turn();
     assert.deepEqual(log, ["first", "second"]);
@@ -128,7 +128,7 @@ describe("the room of a connection", () => {
     assert.deepEqual(log, ["first", "second", "third"]);
   });
 
-  it("wakes a read that is over", () => {
+  it("wakes a paused read when it ends", () => {
     const room = setUp().memory.open();
     room.changePending(200);
     const log: string[] = [];
@@ -141,8 +141,8 @@ describe("the room of a connection", () => {
   });
 });
 
-describe("the room of all", () => {
-  it("is left to those who keep little, and to one large read at a time", () => {
+describe("ServerSendBudget", () => {
+  it("admits small connections and one large read at a time when over the limit", () => {
     const { memory, turns } = setUp();
     const idle = [memory.open(), memory.open()];
     for (const room of idle) large(room, 600);
@@ -163,7 +163,7 @@ describe("the room of all", () => {
     assert.deepEqual(log, ["a", "b"]);
   });
 
-  it("lets small ones pass a large one on the same connection", () => {
+  it("lets small responses overtake a large one on the same connection", () => {
     const { memory, turns } = setUp();
     const room = memory.open();
     const log: string[] = [];
@@ -194,7 +194,7 @@ describe("the room of all", () => {
     };
   }
 
-  it("is taken back from those who do not read, when others wait, the longest idle first", async () => {
+  it("drops the responses of stalled clients when calls are waiting, longest stalled first", async () => {
     const { clock, memory, turns } = setUp({ serverBytes: 2000 });
     const shed: string[] = [];
     const open = readers(memory, shed);
@@ -203,7 +203,7 @@ describe("the room of all", () => {
     const slow = open("slow", 2000);
     idle.send(1);
     await clock.advance(5000);
-    assert.deepEqual(shed, [], "nobody waits");
+    assert.deepEqual(shed, [], "no call is waiting");
     const log: string[] = [];
     const [first, second] = [memory.open().begin(0), memory.open().begin(0)];
     for (const reading of [first, second]) {
@@ -224,7 +224,7 @@ describe("the room of all", () => {
     assert.equal(memory.usedBytes, 0);
   });
 
-  it("may be kept for ever up to the limit, and past it by one", async () => {
+  it("allows indefinite stalls up to the limit, plus one connection beyond it", async () => {
     const { clock, memory } = setUp();
     const shed: string[] = [];
     const open = readers(memory, shed);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeByCharCode, fromBinaryKey, toBinaryKey } from "./binary-key.ts";
 
-test("every byte survives the way to a string and back, with Buffer and without", () => {
+test("round-trips every byte value, with and without Buffer", () => {
   const all = Uint8Array.from({ length: 256 }, (_, i) => i);
   for (const decode of [toBinaryKey, decodeByCharCode]) {
     const key = decode(all);
@@ -13,7 +13,7 @@ test("every byte survives the way to a string and back, with Buffer and without"
   }
 });
 
-test("long keys and views into larger buffers are decoded like any other", () => {
+test("decodes long keys and views into larger buffers", () => {
   const large = Uint8Array.from({ length: 10_000 }, (_, i) => (i * 7) & 255);
   const view = large.subarray(100, 9_000);
   assert.equal(toBinaryKey(view), decodeByCharCode(view));

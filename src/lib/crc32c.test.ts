@@ -21,7 +21,7 @@ function pattern(length: number): Uint8Array {
 }
 
 describe("crc32c", () => {
-  it("gives the published values", () => {
+  it("matches the published test vectors", () => {
     assert.equal(crc32c(ascii("")), 0);
     assert.equal(crc32c(ascii("123456789")), 0xe3069283); // the usual check value
     // RFC 3720, appendix B.4
@@ -32,7 +32,7 @@ describe("crc32c", () => {
     assert.equal(crc32c(ascii("The quick brown fox jumps over the lazy dog")), 0x22620404);
   });
 
-  it("agrees with the definition at every length and alignment around a step", () => {
+  it("matches the reference at every length and alignment around a step", () => {
     const bytes = pattern(200);
     for (let start = 0; start < 20; start++) {
       for (let end = start; end < 120; end++) {
@@ -42,7 +42,7 @@ describe("crc32c", () => {
     }
   });
 
-  it("can be taken in pieces", () => {
+  it("can be computed incrementally", () => {
     const bytes = pattern(100);
     const view = new DataView(bytes.buffer);
     const whole = crc32c(bytes);
@@ -52,7 +52,7 @@ describe("crc32c", () => {
     }
   });
 
-  it("agrees with the definition on long inputs, which are folded first", () => {
+  it("matches the reference on long inputs, which are folded first", () => {
     assert.notEqual(createFold(), undefined);
     // Enough input for the folding kernel to be compiled.
     crc32c(new Uint8Array(16 * 1024 * 1024));
@@ -70,7 +70,7 @@ describe("crc32c", () => {
     }
   });
 
-  it("notices every single flipped bit", () => {
+  it("detects every single-bit flip", () => {
     const bytes = pattern(64);
     const whole = crc32c(bytes);
     for (let bit = 0; bit < bytes.length * 8; bit++) {

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { parseEtcdUrl, parseEtcdUrls } from "./etcd-url.ts";
 
 describe("parseEtcdUrl", () => {
-  it("takes addresses apart", () => {
+  it("splits URLs into host and port", () => {
     const cases: [string, string, string, number][] = [
       ["http://localhost:2379", "http://localhost:2379", "localhost", 2379],
       ["https://[::1]:2380", "https://[::1]:2380", "::1", 2380],
@@ -21,12 +21,12 @@ describe("parseEtcdUrl", () => {
     }
   });
 
-  it("keeps the scheme's own port", () => {
+  it("preserves default ports", () => {
     assert.equal(parseEtcdUrl("http://a:80").href, "http://a:80");
     assert.equal(parseEtcdUrl("https://a:443").port, 443);
   });
 
-  it("reads the files of sockets as etcd does", () => {
+  it("parses Unix socket paths as etcd does", () => {
     const cases: [string, string][] = [
       ["unix://localhost:20001", "localhost:20001"],
       ["unix:///run/etcd.sock", "/run/etcd.sock"],
@@ -77,19 +77,19 @@ describe("parseEtcdUrl", () => {
     ["http://a\x01:1", 'parse "http://a\\x01:1": net/url: invalid control character in URL'],
   ];
   for (const [text, message] of refused) {
-    it(`refuses ${JSON.stringify(text)} in etcd's words`, () => {
+    it(`rejects ${JSON.stringify(text)} with etcd's message`, () => {
       assert.throws(() => parseEtcdUrl(text), { message });
     });
   }
 
-  it("refuses a long address as soon as a short one", () => {
+  it("rejects a very long address quickly", () => {
     const start = process.cpuUsage();
     assert.throws(() => parseEtcdUrl(`http://[${":".repeat(100_000)}x]:1`), /unable to parse IP/);
     const { user } = process.cpuUsage(start);
     assert.ok(user < 1_000_000, `it took ${user} us`);
   });
 
-  it("refuses a port that no machine has", () => {
+  it("rejects a port above 65535", () => {
     assert.throws(() => parseEtcdUrl("http://a:65536"), {
       message: "URL has a port above 65535: http://a:65536",
     });
@@ -97,7 +97,7 @@ describe("parseEtcdUrl", () => {
 });
 
 describe("parseEtcdUrls", () => {
-  it("sorts, and keeps each once", () => {
+  it("sorts and deduplicates", () => {
     const urls = parseEtcdUrls("http://b:1, http://a:2,http://b:1,http://a:1");
     assert.deepEqual(
       urls.map((url) => url.href),
@@ -105,7 +105,7 @@ describe("parseEtcdUrls", () => {
     );
   });
 
-  it("refuses an empty piece", () => {
+  it("rejects an empty element", () => {
     assert.throws(() => parseEtcdUrls("http://a:1,"), {
       message: "URL scheme must be http, https, unix, or unixs: ",
     });

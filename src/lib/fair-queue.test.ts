@@ -9,7 +9,7 @@ function drain<T>(queue: FairQueue<T>): T[] {
 }
 
 describe("FairQueue", () => {
-  it("goes round the names of each level", () => {
+  it("rotates through the names at each level", () => {
     const queue = new FairQueue<string>();
     for (const n of [1, 2, 3]) queue.put(["a", "x"], `ax${n}`);
     queue.put(["a", "y"], "ay1");
@@ -23,14 +23,14 @@ describe("FairQueue", () => {
     assert.equal(queue.sizeUnder(["a"]), 0);
   });
 
-  it("lets a newcomer wait for one turn of each other name", () => {
+  it("serves a new name within one round", () => {
     const queue = new FairQueue<number>();
     for (let n = 0; n < 1000; n++) queue.put(["flood"], n);
     queue.put(["quiet"], -1);
     assert.deepEqual([queue.take(), queue.take()], [0, -1]);
   });
 
-  it("gives up an item that is no longer wanted", () => {
+  it("removes a single item", () => {
     const queue = new FairQueue<string>();
     queue.put(["a", "x"], "1");
     queue.put(["a", "x"], "2");
@@ -43,7 +43,7 @@ describe("FairQueue", () => {
     assert.deepEqual(drain(queue), ["2"]);
   });
 
-  it("gives up all items of a path", () => {
+  it("removes all items at a path", () => {
     const queue = new FairQueue<string>();
     for (const n of [1, 2, 3]) queue.put(["a", "x"], `ax${n}`);
     queue.put(["a", "y"], "ay1");

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { formatGoDuration, nanosToMs, parseGoDuration } from "./go-duration.ts";
 
 describe("parseGoDuration", () => {
-  it("reads what Go reads", () => {
+  it("accepts Go's syntax", () => {
     const cases: [string, number][] = [
       ["0", 0],
       ["-0", 0],
@@ -33,7 +33,7 @@ describe("parseGoDuration", () => {
     for (const [text, ms] of cases) assert.equal(parseGoDuration(text) + 0, ms, text);
   });
 
-  it("refuses the rest in Go's words", () => {
+  it("rejects invalid input with Go's messages", () => {
     const cases: [string, string][] = [
       ["", 'time: invalid duration ""'],
       ["x", 'time: invalid duration "x"'],
@@ -55,7 +55,7 @@ describe("parseGoDuration", () => {
 });
 
 describe("formatGoDuration", () => {
-  it("writes what Go writes", () => {
+  it("matches Go's output", () => {
     const cases: [number, string][] = [
       [0, "0s"],
       [0.000001, "1ns"],
@@ -74,7 +74,7 @@ describe("formatGoDuration", () => {
     for (const [ms, text] of cases) assert.equal(formatGoDuration(ms), text);
   });
 
-  it("is read back as the same", () => {
+  it("round-trips through parseGoDuration", () => {
     for (const ms of [0, 1, 99.5, 5_400_000, 123_456_789.123456, -42.000001]) {
       assert.equal(parseGoDuration(formatGoDuration(ms)) + 0, ms);
     }

@@ -12,7 +12,7 @@ function hashOf(bytes: Uint8Array, key: readonly [number, number]): string {
 }
 
 describe("HalfSipHash", () => {
-  it("gives the authors' test vectors", () => {
+  it("matches the reference test vectors", () => {
     // The key is 00 01 .. 07, the input 00 01 .. of each length.
     const key = [0x03020100, 0x07060504] as const;
     const expected = ["218d1f59b9b83cc8", "be552412f8387315"];

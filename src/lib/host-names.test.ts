@@ -28,7 +28,7 @@ function world(known: Readonly<Record<string, { readonly fromMs?: number; readon
   return { difference, asked, logger, nowMs: () => nowMs };
 }
 
-describe("two lists of URLs", () => {
+describe("URL list comparison", () => {
   const same: [string, string][] = [
     ["http://gone:1", "http://gone:1"],
     ["http://gone:1,http://gone:2", "http://gone:2,http://gone:1"],
@@ -39,14 +39,14 @@ describe("two lists of URLs", () => {
     ["unix://a.sock", "unix://a.sock"],
   ];
   for (const [a, b] of same) {
-    it(`mean the same without a question to DNS: ${a} and ${b}`, async () => {
+    it(`matches ${a} and ${b} without a DNS lookup`, async () => {
       const { difference, asked } = world({});
       assert.equal(await difference(a, b), undefined);
       assert.deepEqual(asked, []);
     });
   }
 
-  it("mean the same if their names share an address, in whatever order DNS tells them", async () => {
+  it("matches names that share an address, in any order", async () => {
     const { difference } = world({
       a: { addresses: ["10.0.0.1", "10.0.0.2"] },
       b: { addresses: ["10.0.0.3", "10.0.0.2"] },
@@ -57,7 +57,7 @@ describe("two lists of URLs", () => {
     assert.equal(await difference("http://[fd00:0::1]:1,http://a:2", "http://b:2,http://six:1"), undefined);
   });
 
-  it("differ in etcd's words", async () => {
+  it("reports mismatches with etcd's messages", async () => {
     const { difference } = world({ a: { addresses: ["10.0.0.1"] } });
     const resolved = (a: string, b: string) => `resolved urls: "${a}" != "${b}"`;
     assert.equal(
@@ -83,8 +83,8 @@ describe("two lists of URLs", () => {
   });
 });
 
-describe("a name", () => {
-  it("is asked for once a second until DNS knows it, and then never again", async () => {
+describe("name resolution", () => {
+  it("retries every second until the name resolves, then caches the result", async () => {
     const { difference, asked, logger, nowMs } = world({ later: { fromMs: 3_000, addresses: ["10.0.0.1"] } });
     for (const port of [1, 2]) {
       assert.equal(await difference(`http://later:${port}`, `http://10.0.0.1:${port}`), undefined);
@@ -97,7 +97,7 @@ describe("a name", () => {
     );
   });
 
-  it("is given up after 30 seconds, together with all others", async () => {
+  it("times out after 30 seconds in total for all names", async () => {
     const { difference, nowMs } = world({});
     const why = 'failed to resolve "http://gone:1" (lookup gone: no such host)';
     assert.equal(await difference("http://gone:1", "http://10.0.0.1:1"), why);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { humanBytes } from "./human-bytes.ts";
 
-it("writes sizes as etcd's log does", () => {
+it("formats sizes as etcd's log does", () => {
   const cases: [number, string][] = [
     [0, "0 B"],
     [9, "9 B"],

@@ -9,8 +9,8 @@ function found(tree: IntervalTree<string>, point: string): string[] {
   return values;
 }
 
-describe("the interval tree", () => {
-  it("finds the spans that contain a point", () => {
+describe("IntervalTree", () => {
+  it("finds the intervals that contain a point", () => {
     const tree = new IntervalTree<string>();
     tree.set("a", "c", "a-c");
     tree.set("b", "d", "b-d");
@@ -25,7 +25,7 @@ describe("the interval tree", () => {
     assert.equal(tree.contains("zzz"), true);
   });
 
-  it("replaces, deletes, and knows its size", () => {
+  it("replaces and deletes intervals and tracks its size", () => {
     const tree = new IntervalTree<string>();
     tree.set("a", "c", "1");
     tree.set("a", "c", "2");
@@ -38,7 +38,7 @@ describe("the interval tree", () => {
     assert.deepEqual(found(tree, "a"), []);
   });
 
-  it("agrees with a list, whatever is done to it", () => {
+  it("matches a list model under random operations", () => {
     for (let seed = 1; seed <= 20; seed++) {
       const random = new Random(seed);
       const tree = new IntervalTree<string>();
@@ -67,7 +67,7 @@ describe("the interval tree", () => {
     }
   });
 
-  it("stays shallow when spans come in order", () => {
+  it("stays balanced under sequential inserts", () => {
     const tree = new IntervalTree<number>();
     for (let i = 0; i < 10_000; i++) tree.set(String(i).padStart(6, "0"), undefined, i);
     tree.check();

@@ -157,17 +157,19 @@ export class IntervalTree<V> {
     const walk = (node: Node<V> | undefined): void => {
       if (node === undefined) return;
       walk(node.left);
-      if (before !== undefined && order(before.from, before.to, node) >= 0) throw new Error("out of order");
+      if (before !== undefined && order(before.from, before.to, node) >= 0)
+        throw new Error("intervals out of order");
       before = node;
       count++;
       walk(node.right);
       const { height, reach } = node;
       update(node);
-      if (node.height !== height || node.reach !== reach) throw new Error("wrong sums in a node");
-      if (Math.abs(heightOf(node.left) - heightOf(node.right)) > 1) throw new Error("out of balance");
+      if (node.height !== height || node.reach !== reach)
+        throw new Error("node has a stale height or maxEnd");
+      if (Math.abs(heightOf(node.left) - heightOf(node.right)) > 1) throw new Error("node is unbalanced");
     };
     walk(this.#root);
-    if (count !== this.#size) throw new Error(`${count} spans, but size says ${this.#size}`);
+    if (count !== this.#size) throw new Error(`found ${count} intervals, expected ${this.#size}`);
   }
 
   #insert(node: Node<V> | undefined, from: string, to: string | undefined, value: V): Node<V> {

@@ -62,7 +62,7 @@ describe("JSON lines", () => {
     JSON.parse(lines[0] as string);
   });
 
-  it("carry the stack of an error from level error upward only", () => {
+  it("include an error's stack trace only at level error and above", () => {
     const { lines, urgent, logger } = capture();
     const error = new Error("broken");
     logger.warn("m", { error });
@@ -74,7 +74,7 @@ describe("JSON lines", () => {
     assert.deepEqual(urgent, [false, false, false, true]);
   });
 
-  it("give microseconds and the local offset as Go does", () => {
+  it("format microseconds and the UTC offset as Go does", () => {
     const times = (zoneMinutes: number, ms: number) => {
       const { lines, logger } = capture({ zone: () => zoneMinutes, wallMs: () => ms });
       logger.info("m");
@@ -85,7 +85,7 @@ describe("JSON lines", () => {
     assert.equal(times(0, Date.UTC(2026, 0, 1) + 999.9996), "2026-01-01T00:00:00.999999Z");
   });
 
-  it("notice that the second changed", () => {
+  it("refresh the cached timestamp when the second changes", () => {
     let now = atMs;
     const { lines, logger } = capture({ wallMs: () => now });
     logger.info("m");
@@ -117,7 +117,7 @@ describe("console lines", () => {
 });
 
 describe("loggers", () => {
-  it("leave out what is below their level", () => {
+  it("omit lines below their level", () => {
     const { lines, logger } = capture({ level: "warn" });
     assert.deepEqual(
       [logger.enabled("info"), logger.enabled("warn"), logger.enabled("fatal")],
@@ -129,14 +129,14 @@ describe("loggers", () => {
     assert.equal(lines.length, 1);
   });
 
-  it("can be asked for fatal lines alone", () => {
+  it("support logging only fatal lines", () => {
     const { lines, logger } = capture({ level: "fatal" });
     logger.error("m");
     logger.fatal("m");
     assert.equal(lines.length, 1);
   });
 
-  it("hand their fields, caller and name to their children", () => {
+  it("pass their fields, caller and name to child loggers", () => {
     const { lines, logger } = capture({ caller: "a/b.ts" });
     logger.with({ x: 1 }).at("c/d.ts").named("e").named("f").with({ y: 2 }).info("m", { z: 3 });
     assert.equal(
@@ -152,7 +152,7 @@ describe("loggers", () => {
 });
 
 describe("parseLogLevel", () => {
-  it("takes zap's words", () => {
+  it("accepts zap's level names", () => {
     assert.deepEqual(["debug", "INFO", "", "dpanic", "fatal", "Warn", "warning", "x"].map(parseLogLevel), [
       "debug",
       "info",

@@ -39,14 +39,14 @@ describe("metrics", () => {
     ]);
   });
 
-  it("gives the same series to all who ask for it", () => {
+  it("returns the same series for the same name and labels", () => {
     const metrics = new Metrics();
     metrics.counter("x", "", { b: "1", a: "2" }).inc();
     metrics.counter("x", "", { a: "2", b: "1" }).inc();
     assert.deepEqual(metrics.expose().trim().split("\n").slice(2), ['x{a="2",b="1"} 2']);
   });
 
-  it("asks for the series of a family when somebody scrapes, and shows none without", () => {
+  it("collects series at scrape time and omits empty families", () => {
     const metrics = new Metrics();
     let version: string | undefined;
     metrics.collected("gauge", "v", "", () => (version ? [[{ version }, 1]] : []));
@@ -55,7 +55,7 @@ describe("metrics", () => {
     assert.deepEqual(metrics.expose().trim().split("\n").slice(2), ['v{version="3.7"} 1']);
   });
 
-  it("writes numbers as Go does", () => {
+  it("formats numbers as Go does", () => {
     const metrics = new Metrics();
     const shown = (value: number) => {
       metrics.gauge("g", "").set(value);
@@ -76,7 +76,7 @@ describe("metrics", () => {
     for (const [value, text] of cases) assert.equal(shown(value), text);
   });
 
-  it("refuses one name for two kinds", () => {
+  it("rejects one name with two metric types", () => {
     const metrics = new Metrics();
     metrics.counter("x", "");
     assert.throws(() => metrics.gauge("x", ""), /metric x is a counter, not a gauge/);

@@ -4,7 +4,7 @@ import { nearMiss } from "./near-miss.ts";
 
 const words = ["name", "data-dir", "listen-client-urls", "listen-peer-urls", "heartbeat-interval"];
 
-it("finds a slip of the hand", () => {
+it("suggests a correction for a typo", () => {
   assert.equal(nearMiss("nmae", words), "name");
   assert.equal(nearMiss("data_dir", words), "data-dir");
   assert.equal(nearMiss("Data-Dir", words), "data-dir");
@@ -13,7 +13,7 @@ it("finds a slip of the hand", () => {
   assert.equal(nearMiss("heartbeat-intervall", words), "heartbeat-interval");
 });
 
-it("finds nothing for another word", () => {
+it("suggests nothing for an unrelated word", () => {
   assert.equal(nearMiss("port", words), undefined);
   assert.equal(nearMiss("", words), undefined);
   assert.equal(nearMiss("completely-different", words), undefined);

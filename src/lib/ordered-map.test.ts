@@ -25,7 +25,7 @@ describe("ordered map", () => {
     map.check();
   });
 
-  it("tells what set replaced and delete removed", () => {
+  it("returns the previous value from set and delete", () => {
     const map = new OrderedMap<number>();
     assert.equal(map.set("k", 1), undefined);
     assert.equal(map.set("k", 2), 1);
@@ -45,7 +45,7 @@ describe("ordered map", () => {
     );
   });
 
-  it("stays whole when keys come in order, in reverse order, and go in either", () => {
+  it("keeps its invariants under ascending and descending inserts and deletes", () => {
     const name = (i: number) => `key-${String(i).padStart(6, "0")}`;
     for (const insertUp of [true, false]) {
       for (const deleteUp of [true, false]) {
@@ -66,7 +66,7 @@ describe("ordered map", () => {
   });
 
   for (const seed of [1, 2, 3, 4, 5]) {
-    it(`does what a Map and a sort do (seed ${seed})`, () => {
+    it(`matches a sorted Map model (seed ${seed})`, () => {
       const next = random(seed * 7919);
       const map = new OrderedMap<number>();
       const model = new Map<string, number>();
@@ -104,7 +104,7 @@ describe("ordered map", () => {
       }
     });
 
-    it(`iterates while keys come and go (seed ${seed})`, () => {
+    it(`iterates during inserts and deletes (seed ${seed})`, () => {
       const next = random(seed * 104729);
       for (const descending of [false, true]) {
         const map = new OrderedMap<number>();

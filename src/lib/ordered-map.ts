@@ -188,11 +188,11 @@ export class OrderedMap<V> {
       const keys = node instanceof Inner ? node.separators : node.keys;
       const width = node instanceof Inner ? node.children.length : node.keys.length;
       const fits = node === this.#root || width >= minWidth || this.#isEdge(node);
-      if (width > maxWidth || !fits) throw new Error(`a node ${width} wide`);
+      if (width > maxWidth || !fits) throw new Error(`invalid node width ${width}`);
       keys.forEach((key, i) => {
         if (i > 0 && keys[i - 1]! >= key) throw new Error("keys out of order");
         if ((low !== undefined && key < low) || (high !== undefined && key >= high))
-          throw new Error("astray");
+          throw new Error("key outside its node's range");
       });
       if (node instanceof Inner) {
         if (node.separators.length !== width - 1) throw new Error("separators and children do not match");
@@ -201,16 +201,16 @@ export class OrderedMap<V> {
         return depths[0]! + 1;
       }
       if (node.previous !== before || (before ?? node).next !== (before ? node : node.next)) {
-        throw new Error("leaves linked wrongly");
+        throw new Error("inconsistent leaf links");
       }
-      if (before === undefined && node !== this.#first) throw new Error("another leaf is first");
+      if (before === undefined && node !== this.#first) throw new Error("wrong first leaf");
       before = node;
       count += width;
       return 0;
     };
     visit(this.#root, undefined, undefined);
-    if (before !== this.#last || this.#last.next !== undefined) throw new Error("another leaf is last");
-    if (count !== this.#size) throw new Error(`${count} keys, but size says ${this.#size}`);
+    if (before !== this.#last || this.#last.next !== undefined) throw new Error("wrong last leaf");
+    if (count !== this.#size) throw new Error(`found ${count} keys, expected ${this.#size}`);
   }
 
   /** Nodes on the right edge may be underfull, because sequential inserts split at the end. */

@@ -24,8 +24,8 @@ function pause(ms: number): void {
   for (const end = performance.now() + ms; performance.now() < end; );
 }
 
-describe("a patient timer", () => {
-  it("runs after what came while the whole process stood still", async () => {
+describe("IoAwareTimer", () => {
+  it("fires after input that arrived while the process was blocked", async () => {
     const [near, far] = ends;
     let received = 0;
     far.on("data", (chunk: Buffer) => {
@@ -42,7 +42,7 @@ describe("a patient timer", () => {
     }
   });
 
-  it("does not run before its time, and once", async () => {
+  it("fires once and not early", async () => {
     const startMs = performance.now();
     let runs = 0;
     await new Promise<void>((resolve) => {
@@ -51,12 +51,12 @@ describe("a patient timer", () => {
         resolve();
       });
     });
-    assert.ok(performance.now() - startMs >= 19, "runtimes round a millisecond");
+    assert.ok(performance.now() - startMs >= 19, "runtimes may round by a millisecond");
     await new Promise<void>((resolve) => new PatientTimer(20, resolve));
     assert.equal(runs, 1);
   });
 
-  it("can be cancelled in each of its turns", async () => {
+  it("can be cancelled in every phase", async () => {
     let runs = 0;
     for (let turns = 0; turns < 3; turns++) {
       const timer = new PatientTimer(0, () => runs++);
@@ -67,6 +67,6 @@ describe("a patient timer", () => {
     const last = new PatientTimer(0, () => {});
     await new Promise<void>((resolve) => new PatientTimer(5, resolve));
     last.cancel();
-    assert.ok(runs <= 2, "the one that was cancelled at once did not run");
+    assert.ok(runs <= 2, "the timer that was cancelled immediately must not fire");
   });
 });

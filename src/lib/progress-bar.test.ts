@@ -7,8 +7,8 @@ function screen(isTerminal: boolean) {
   return { written, isTerminal, err: (text: string) => void written.push(text) };
 }
 
-describe("a progress bar", () => {
-  it("is written for somebody who sees it, and taken away", () => {
+describe("progressBar", () => {
+  it("is drawn and erased only on a terminal", () => {
     const seen = screen(true);
     const bar = progressBar(seen, "checking");
     bar.at(1, 2, "keys");
@@ -24,7 +24,7 @@ describe("a progress bar", () => {
     assert.deepEqual(unseen.written, []);
   });
 
-  it("names the part whose length is not known", () => {
+  it("shows only the phase name if the total is unknown", () => {
     const seen = screen(true);
     progressBar(seen, "checking").at(0, 0, "structure");
     progressBar(seen, "reading").at(0, 0);

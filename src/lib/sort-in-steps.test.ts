@@ -4,8 +4,8 @@ import { Prng } from "./prng.ts";
 import { sortInSteps } from "./sort-in-steps.ts";
 import { finish } from "./steps.ts";
 
-describe("a sort in steps", () => {
-  it("sorts as the built-in sort does, and keeps the order of equal items", () => {
+describe("sortInSteps", () => {
+  it("matches the built-in sort and is stable", () => {
     const seed = 7;
     const random = new Prng(seed);
     for (const length of [0, 1, 2048, 2049, 3 * 2048, 10_000]) {
@@ -18,7 +18,7 @@ describe("a sort in steps", () => {
     }
   });
 
-  it("does no more than a short run in one step", () => {
+  it("bounds the number of comparisons per step", () => {
     let compared = 0;
     let most = 0;
     const items = Array.from({ length: 50_000 }, (_, at) => (at * 7919) % 50_000);

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { textTable } from "./text-table.ts";
 
-describe("a table of text", () => {
-  it("is as wide as its longest cells, with heads in the middle", () => {
+describe("textTable", () => {
+  it("sizes columns to their longest cell and centres the headers", () => {
     const rows = [["b51e1c1d", "8", "57 kB"]];
     assert.equal(
       textTable(["hash", "revision", "total size"], rows, { align: "right" }),
@@ -18,7 +18,7 @@ describe("a table of text", () => {
     );
   });
 
-  it("puts rows to the left unless told otherwise", () => {
+  it("left-aligns rows by default", () => {
     assert.match(textTable(["name"], [["a"], ["bcdef"]]), /│ a {5}│\n│ bcdef │/);
   });
 });

@@ -3,8 +3,8 @@ import { describe, it } from "node:test";
 import { FakeClock } from "./testing/fake-clock.ts";
 import { YieldingQueue } from "./yielding-queue.ts";
 
-describe("the budget of a turn", () => {
-  it("begins with the first question, and anew in the next turn", () => {
+describe("TurnBudget", () => {
+  it("starts at the first check and resets in the next iteration", () => {
     const clock = new FakeClock();
     clock.pause(100);
     assert.equal(clock.turnBudget.isOver(), false);
@@ -16,7 +16,7 @@ describe("the budget of a turn", () => {
     assert.equal(clock.turnBudget.isOver(), false);
   });
 
-  it("is one for all that is done in a turn, and each gets on a little", () => {
+  it("is shared by all work in an iteration, and every queue makes progress", () => {
     const clock = new FakeClock();
     const done = [0, 0, 0];
     const all = done.map((_, index) => {

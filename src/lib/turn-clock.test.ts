@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { TurnClock } from "./turn-clock.ts";
 
-it("reads the clock for the first questions of a turn, and then now and then", async () => {
+it("reads the clock on the first calls of an iteration, then on every 64th", async () => {
   let reads = 0;
   const clock = new TurnClock({ monotonicMs: () => ++reads });
   const times = Array.from({ length: 129 }, () => clock.now());

@@ -2,7 +2,7 @@
 import { parseGoDuration } from "./go-duration.ts";
 
 /** Describes the formats that `parseTime` accepts, for error messages. */
-export const timeWords = "a time as 2026-01-31T12:00:00Z, or how long ago as 10m";
+export const timeWords = "a timestamp such as 2026-01-31T12:00:00Z, or an age such as 10m";
 
 const dateAndTime = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?)?$/;
 

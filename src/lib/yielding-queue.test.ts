@@ -12,8 +12,8 @@ function slowClock(): FakeClock {
   return clock;
 }
 
-describe("portions", () => {
-  it("are one when there is little to do", () => {
+describe("YieldingQueue", () => {
+  it("processes a small input in one batch", () => {
     const clock = slowClock();
     const done: number[] = [];
     forEachYielding(numbers(0, 32), clock, (n) => done.push(n));
@@ -21,7 +21,7 @@ describe("portions", () => {
     assert.equal(clock.pendingTurns, 0);
   });
 
-  it("give the loop back, keep the order, and do nothing twice", () => {
+  it("yields to the event loop and processes each item once, in order", () => {
     const clock = slowClock();
     const done: number[] = [];
     const portions = new YieldingQueue<number>(clock, (n) => done.push(n));
@@ -40,7 +40,7 @@ describe("portions", () => {
     assert.ok(portions.isEmpty);
   });
 
-  it("can be taken back", () => {
+  it("returns unprocessed items from takeRemaining", () => {
     const clock = slowClock();
     const done: number[] = [];
     const portions = new YieldingQueue<number>(clock, (n) => done.push(n));
@@ -52,7 +52,7 @@ describe("portions", () => {
     assert.equal(done.at(-1), 7);
   });
 
-  it("go on after one that throws, and what is done in one may add to them", () => {
+  it("continues after an exception and accepts items added by the callback", () => {
     const clock = slowClock();
     const done: number[] = [];
     const portions: YieldingQueue<number> = new YieldingQueue<number>(clock, (n) => {
@@ -66,8 +66,8 @@ describe("portions", () => {
   });
 });
 
-describe("steps over turns", () => {
-  it("give the loop back although nobody who takes them has to wait", async () => {
+describe("iterateYielding", () => {
+  it("yields to the event loop even if the consumer never waits", async () => {
     const clock = slowClock();
     const steps = numbers(0, 300).map((n) => (n % 100 === 0 ? undefined : { n }));
     const seen: number[] = [];

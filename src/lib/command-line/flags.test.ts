@@ -25,7 +25,7 @@ const nothing = { args: [], format: "simple", debug: false, limit: 0n, timeoutMs
 describe("flags", () => {
   it("have defaults", () => assert.deepEqual(parsed(), nothing));
 
-  it("are written in several ways", () => {
+  it("accept long and short forms", () => {
     for (const words of [
       ["-w", "json"],
       ["-wjson"],
@@ -39,7 +39,7 @@ describe("flags", () => {
     assert.deepEqual(parsed("--write-out="), { ...nothing, format: "" });
   });
 
-  it("may stand between arguments, until two dashes end them", () => {
+  it("may be interspersed with arguments until --", () => {
     const words = ["a", "--debug", "b", "-w", "json", "--", "--limit", "-x"];
     assert.deepEqual(parsed(...words), {
       ...nothing,
@@ -50,18 +50,18 @@ describe("flags", () => {
     assert.deepEqual(parsed("-", "x").args, ["-", "x"]);
   });
 
-  it("that are switches do not take the next word", () => {
+  it("do not consume the next argument if boolean", () => {
     assert.deepEqual(parsed("--debug", "false"), { ...nothing, debug: true, args: ["false"] });
     assert.deepEqual(parsed("--debug=false"), nothing);
   });
 
-  it("have numbers and durations as Go writes them", () => {
+  it("parse numbers and durations in Go syntax", () => {
     assert.equal(parsed("--limit", "18446744073709551615").limit, 2n ** 64n - 1n);
     assert.equal(parsed("--limit=0x10").limit, 16n);
     assert.equal(parsed("--timeout", "1m30s").timeoutMs, 90_000);
   });
 
-  it("are refused in pflag's words", () => {
+  it("are rejected with pflag's messages", () => {
     const refusals: [string[], string][] = [
       [["--nope"], "unknown flag: --nope"],
       [["--nope=1"], "unknown flag: --nope"],
@@ -90,7 +90,7 @@ describe("flags", () => {
     }
   });
 
-  it("are described in order, with the defaults that say something", () => {
+  it("are listed by name with their non-zero defaults", () => {
     assert.equal(
       describeFlags(flags),
       [

@@ -267,7 +267,7 @@ class FaultFile implements DiskFile {
     const fault = await this.#start(kind, position, bytes.length);
     // The caller must not modify the buffer during the write.
     for (let i = 0; i < taken.length; i++) {
-      if (taken[i] !== bytes[i]) throw new Error(`${this.#path}: bytes changed while they were written`);
+      if (taken[i] !== bytes[i]) throw new Error(`${this.#path}: buffer was modified during the write`);
     }
     const count = fault === undefined ? taken.length : Math.min(fault.writtenBytes ?? 0, taken.length);
     this.#grow(position + count);
