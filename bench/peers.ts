@@ -8,7 +8,7 @@ import { parseArgs } from "node:util";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../src/lib/ids.ts";
 import { Metrics } from "../src/lib/metrics.ts";
 import type { Entry } from "../src/lib/raft-entry.ts";
-import { type Message, MessageType, makeMessage } from "../src/lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../src/lib/raft-message.ts";
 import { FaultDisk } from "../src/lib/testing/fault-disk.ts";
 import { silentLogger } from "../src/lib/testing/silent-logger.ts";
 import { PeerServer } from "../src/peers/peer-server.ts";
@@ -68,7 +68,7 @@ async function receive(senderUrl: string): Promise<void> {
       isScheduled = false;
       const counts = { index: entries as RaftIndex, commit: messages as RaftIndex };
       transport.send([
-        makeMessage({ type: MessageType.appResp, from: receiver, to: sender, term, ...counts }),
+        createMessage({ type: MessageType.appResp, from: receiver, to: sender, term, ...counts }),
       ]);
     });
   });
@@ -91,14 +91,14 @@ function appends(count: number, bytes: number): (index: number) => Message {
     const entries: Entry[] = [];
     for (let i = 1; i <= count; i++) entries.push({ type: 0, term, index: (index + i) as RaftIndex, data });
     const at = { index: index as RaftIndex, logTerm: term, commit: index as RaftIndex, entries };
-    return makeMessage({ type: MessageType.app, from: sender, to: receiver, term, ...at });
+    return createMessage({ type: MessageType.app, from: sender, to: receiver, term, ...at });
   };
 }
 
 const loads: readonly Load[] = [
   {
     name: "heartbeats",
-    make: () => makeMessage({ type: MessageType.heartbeat, from: sender, to: receiver, term }),
+    make: () => createMessage({ type: MessageType.heartbeat, from: sender, to: receiver, term }),
     messageBytes: 0,
     window: 2_000,
   },

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { concatBytes } from "../lib/concat-bytes.ts";
 import type { RaftIndex, Revision, Term } from "../lib/ids.ts";
-import { joined } from "../lib/joined.ts";
 import { type Entry, EntryType } from "../lib/raft-entry.ts";
 import { type EntriesFile, EntriesFileError, EntriesWriter, readEntriesFile } from "./entries-file.ts";
 import type { RecoveryPoint } from "./names.ts";
@@ -27,7 +27,7 @@ function fileOf(records: readonly (Entry | RecoveryPoint)[]): EntriesFile {
   return writer.finish();
 }
 
-const bytesOf = (file: EntriesFile): Uint8Array => joined(file.chunks);
+const bytesOf = (file: EntriesFile): Uint8Array => concatBytes(file.chunks);
 const read = (bytes: Uint8Array): (Entry | RecoveryPoint)[] =>
   [...readEntriesFile("a.log", bytes)].map((record) =>
     "entry" in record ? record.entry : record.recoveryPoint,

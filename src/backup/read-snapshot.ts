@@ -1,6 +1,6 @@
 /** Reads a snapshot and verifies its trailing SHA-256. */
 import { createHash } from "node:crypto";
-import { joined } from "../lib/joined.ts";
+import { concatBytes } from "../lib/concat-bytes.ts";
 import type { BackupTarget } from "./target.ts";
 
 const hashBytes = 32;
@@ -25,7 +25,7 @@ export async function* readSnapshot(
   /** The last bytes read, held back because they may be the hash itself. */
   let tail: Uint8Array = new Uint8Array(0);
   for await (const chunk of target.read(name)) {
-    const end = chunk.length >= hashBytes ? chunk : joined([tail, chunk]);
+    const end = chunk.length >= hashBytes ? chunk : concatBytes([tail, chunk]);
     if (end === chunk) hash.update(tail);
     const from = Math.max(0, end.length - hashBytes);
     hash.update(end.subarray(0, from));

@@ -1,5 +1,5 @@
 /** Stores the immutable, named files of a backup. Implemented by a directory (directory-target.ts) and by S3. */
-import { joined } from "../lib/joined.ts";
+import { concatBytes } from "../lib/concat-bytes.ts";
 
 /** Every method rejects with `BackupTargetError` if the target fails. A directory that does not exist yet is empty. */
 export interface BackupTarget {
@@ -98,5 +98,5 @@ export async function* checkedContent(
 export async function readAll(target: BackupTarget, name: string): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   for await (const chunk of target.read(name)) chunks.push(chunk);
-  return joined(chunks);
+  return concatBytes(chunks);
 }

@@ -6,7 +6,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { ConnectionOptions } from "node:tls";
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
-import { PatientTimer } from "../lib/patient-timer.ts";
+import { IoAwareTimer } from "../lib/io-aware-timer.ts";
 import type { Field } from "../transport/hpack/encoder.ts";
 import { type Endpoint, parseEndpoint } from "./endpoint.ts";
 import { ClientConnection, type KeepAlive } from "./http2/connection.ts";
@@ -228,7 +228,7 @@ export class Channel {
     if (signal?.aborted) throw new EtcdError(GrpcCode.canceled, "context canceled");
     const leftMs = deadlineMs === undefined ? undefined : deadlineMs - performance.now();
     if (leftMs !== undefined && leftMs <= 0) throw this.#late();
-    const settled = { timer: undefined as PatientTimer | undefined };
+    const settled = { timer: undefined as IoAwareTimer | undefined };
     const settle = (): void => {
       settled.timer?.cancel();
       signal?.removeEventListener("abort", onAbort);
@@ -249,7 +249,7 @@ export class Channel {
     const onAbort = (): void => giveUp(new EtcdError(GrpcCode.canceled, "context canceled"));
     if (leftMs !== undefined && leftMs < 0x7fffffff) {
       const late = new EtcdError(GrpcCode.deadlineExceeded, "context deadline exceeded");
-      settled.timer = new PatientTimer(leftMs, () => giveUp(late));
+      settled.timer = new IoAwareTimer(leftMs, () => giveUp(late));
     }
     signal?.addEventListener("abort", onAbort, { once: true });
     return {
@@ -312,7 +312,7 @@ export class Channel {
   #change(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       // Nothing else keeps a program alive that waits for its server to come back.
-      const timer = new PatientTimer(timeoutMs, () => done());
+      const timer = new IoAwareTimer(timeoutMs, () => done());
       const done = (): void => {
         timer.cancel();
         this.#waiters.delete(done);
@@ -339,7 +339,7 @@ export class Channel {
 
 /** Waits for the server's greeting, but not for ever: something else may listen there. */
 async function inTime(connection: ClientConnection): Promise<void> {
-  const timer = new PatientTimer(connectTimeoutMs, () => connection.close());
+  const timer = new IoAwareTimer(connectTimeoutMs, () => connection.close());
   try {
     await connection.ready;
   } finally {

@@ -1,5 +1,5 @@
 /** Where a member listens, as clientv3 reads it: `host:port`, `http://…`, `https://…`, `unix://…`, `unixs://…`. */
-import { sentHost } from "../lib/sent-host.ts";
+import { hostForRequest } from "../lib/request-host.ts";
 
 export interface Endpoint {
   /** As it was given. */
@@ -41,7 +41,7 @@ export function parseEndpoint(text: string): Endpoint {
     text,
     address: { host, port },
     place: `tcp ${url?.[2] ?? text}`,
-    serverName: sentHost(host),
+    serverName: hostForRequest(host),
     authority,
     target: text.replace(/^[^/]*?:\/\//, ""),
     tls: scheme === "https" ? "always" : scheme === "http" ? "never" : "if-configured",
@@ -53,6 +53,6 @@ function splitHostPort(text: string): { host: string; port: number; authority: s
   const [, address, name = "", colonPort = ""] = /^(?:\[([^\]]*)\]|([^:]*))(:\d*)?$/.exec(text) ?? [];
   const host = address?.replace("%25", "%") ?? name;
   if (host === "" && colonPort === "") return { host: text || "localhost", port: 443, authority: text };
-  const sent = address === undefined ? sentHost(host) : `[${sentHost(host)}]`;
+  const sent = address === undefined ? hostForRequest(host) : `[${hostForRequest(host)}]`;
   return { host: host || "localhost", port: Number(colonPort.slice(1)) || 443, authority: sent + colonPort };
 }

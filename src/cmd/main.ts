@@ -29,7 +29,7 @@ async function start(argList: readonly string[]): Promise<number> {
   if (name === "gateway") {
     const { gatewayCommands } = await import("../proxy/tcp/gateway.ts");
     const { runCommand } = await import("../lib/command-line/command.ts");
-    return runCommand(gatewayCommands, ["gateway", ...args], output, { helpEnd: "" });
+    return runCommand(gatewayCommands, ["gateway", ...args], output, { helpFooter: "" });
   }
   if (name === "ctl") {
     const { runCtl } = await import("../ctl/main.ts");

@@ -5,7 +5,7 @@ import type { DescEnum, DescMessage, DescService } from "@bufbuild/protobuf";
 import * as generated from "@bufbuild/protobuf";
 import { tableFiles } from "../../.ci/make/message-tables.ts";
 import { LeaseTimeToLiveResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts";
-import { joined } from "../lib/joined.ts";
+import { concatBytes } from "../lib/concat-bytes.ts";
 import { Prng } from "../lib/prng.ts";
 import { finish } from "../lib/steps.ts";
 import { type EnumTable, layoutOf, type MessageTable, type ServiceTable } from "./message-table.ts";
@@ -112,7 +112,7 @@ describe("messages by tables", () => {
         const message = randomMessage(random, desc, { wide: true, depth: 3 });
         const bytes = generated.toBinary(desc, message);
         assert.deepEqual(toBinary(table, message), bytes, desc.typeName);
-        assert.deepEqual(joined(finish(toBinaryParts(table, message))), bytes, desc.typeName);
+        assert.deepEqual(concatBytes(finish(toBinaryParts(table, message))), bytes, desc.typeName);
         const back = generated.fromBinary(desc, bytes);
         assert.deepEqual(fromBinary(table, bytes), { ...back }, desc.typeName);
         assert.deepEqual(create(table, message), { ...back }, desc.typeName);
@@ -125,9 +125,9 @@ describe("messages by tables", () => {
     const init = { ID: 7n, keys: Array.from({ length: 3_000 }, (_, i) => Uint8Array.of(i)) };
     const parts = finish(toBinaryParts(table, init));
     assert.ok(parts.length > 3, `${parts.length} parts`);
-    assert.deepEqual(joined(parts), toBinary(table, create(table, init)));
-    assert.equal(fromBinary(table, joined(parts), 3_000).keys.length, 3_000);
-    assert.throws(() => fromBinary(table, joined(parts), 2_999), /keys has more than 2999 elements/);
+    assert.deepEqual(concatBytes(parts), toBinary(table, create(table, init)));
+    assert.equal(fromBinary(table, concatBytes(parts), 3_000).keys.length, 3_000);
+    assert.throws(() => fromBinary(table, concatBytes(parts), 2_999), /keys has more than 2999 elements/);
   });
 
   it("are plain objects with the names of the .proto files, for clients", () => {

@@ -9,7 +9,7 @@ import {
   type Entry,
   EntryType,
   type HardState,
-  type SnapshotMark,
+  type SnapshotMetadata,
 } from "../lib/raft-entry.ts";
 import type { Snapshot } from "../lib/raft-message.ts";
 import { DecodeError, noBytes, Reader } from "./protowire-read.ts";
@@ -149,27 +149,27 @@ function readConfState(reader: Reader): ConfState {
   return { voters, learners, votersOutgoing, learnersNext, autoLeave };
 }
 
-export function encodeSnapshotMark(mark: SnapshotMark): Uint8Array {
+export function encodeSnapshotMark(mark: SnapshotMetadata): Uint8Array {
   const buffer = new Uint8Array(snapshotMarkSize(mark));
   return sealed(buffer, writeSnapshotMark(buffer, 0, mark));
 }
 
-export function decodeSnapshotMark(bytes: Uint8Array): SnapshotMark {
+export function decodeSnapshotMark(bytes: Uint8Array): SnapshotMetadata {
   return readSnapshotMark(new Reader(bytes));
 }
 
-function snapshotMarkSize(mark: SnapshotMark): number {
+function snapshotMarkSize(mark: SnapshotMetadata): number {
   return lengthFieldSize(confStateSize(mark.confState)) + 2 + varintSize(mark.index) + varintSize(mark.term);
 }
 
-function writeSnapshotMark(buffer: Uint8Array, at: number, mark: SnapshotMark): number {
+function writeSnapshotMark(buffer: Uint8Array, at: number, mark: SnapshotMetadata): number {
   at = writeLength(buffer, at, 0x0a, confStateSize(mark.confState));
   at = writeConfState(buffer, at, mark.confState);
   at = writeScalar(buffer, at, 0x10, mark.index);
   return writeScalar(buffer, at, 0x18, mark.term);
 }
 
-export function readSnapshotMark(reader: Reader): SnapshotMark {
+export function readSnapshotMark(reader: Reader): SnapshotMetadata {
   let confState: ConfState | undefined;
   let index = 0;
   let term = 0;
@@ -208,7 +208,7 @@ export function writeSnapshot(buffer: Uint8Array, at: number, snapshot: Snapshot
 
 export function readSnapshot(reader: Reader): Snapshot {
   let data = noBytes;
-  let metadata: SnapshotMark | undefined;
+  let metadata: SnapshotMetadata | undefined;
   while (reader.more()) {
     const tag = reader.tag();
     if (tag === 0x0a) {

@@ -4,8 +4,8 @@ import { describe, it } from "node:test";
 import { create, fromBinary, isFieldSet, toBinary } from "@bufbuild/protobuf";
 import * as raftpb from "../gen/raftpb/raft_pb.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import { type ConfState, type Entry, EntryType, type SnapshotMark } from "../lib/raft-entry.ts";
-import { type Message, MessageType, makeMessage } from "../lib/raft-message.ts";
+import { type ConfState, type Entry, EntryType, type SnapshotMetadata } from "../lib/raft-entry.ts";
+import { createMessage, type Message, MessageType } from "../lib/raft-message.ts";
 import { DecodeError } from "./protowire-read.ts";
 import {
   decodeConfState,
@@ -43,7 +43,7 @@ function plainConfState(conf: raftpb.ConfState | undefined): ConfState {
   };
 }
 
-function plainMark(metadata: raftpb.SnapshotMetadata | undefined): SnapshotMark {
+function plainMark(metadata: raftpb.SnapshotMetadata | undefined): SnapshotMetadata {
   return {
     index: Number(metadata?.index ?? 0n) as RaftIndex,
     term: Number(metadata?.term ?? 0n) as Term,
@@ -123,7 +123,7 @@ describe("raftpb", () => {
     const { field } = raftpb.MessageSchema;
     const heartbeat = fromBinary(
       raftpb.MessageSchema,
-      encodeMessage(makeMessage({ type: MessageType.heartbeat })),
+      encodeMessage(createMessage({ type: MessageType.heartbeat })),
     );
     for (const name of ["type", "to", "from", "term", "logTerm", "index", "commit", "reject", "rejectHint"]) {
       assert.ok(isFieldSet(heartbeat, field[name as "type"]), name);

@@ -3,7 +3,7 @@
  * both. Nothing here reads a clock or prints: what is to be said comes back as notices.
  */
 
-import { systemWords } from "../lib/system-words.ts";
+import { errnoMessage } from "../lib/errno-message.ts";
 import { assembleConfig } from "./assemble.ts";
 import { unsetAdvertiseClientUrls } from "./check.ts";
 import { adviceOn, type CommandLine, put, readCommandLine } from "./command-line.ts";
@@ -137,7 +137,7 @@ function readConfigFile({ readFile }: ConfigSources, path: string): string {
   try {
     return readFile(path);
   } catch (cause) {
-    throw new ConfigError(`open ${path}: ${systemWords(cause)}`);
+    throw new ConfigError(`open ${path}: ${errnoMessage(cause)}`);
   }
 }
 

@@ -5,7 +5,7 @@ import { pipeline } from "node:stream";
 import { createGunzip } from "node:zlib";
 import type { Client } from "../client/client.ts";
 import { auditLines } from "../client/methods/explore.ts";
-import { systemWords } from "../lib/system-words.ts";
+import { errnoMessage } from "../lib/errno-message.ts";
 import { gzipped, withOlder } from "../runtime/rotated-files.ts";
 import { currentRecords, parseRecord, type TimelineRecord } from "../server/audit/timelines.ts";
 import type { CtlCall } from "./call.ts";
@@ -80,7 +80,7 @@ async function* linesIn(file: string): AsyncGenerator<string> {
   try {
     yield* createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY });
   } catch (cause) {
-    throw new Error(`read ${file}: ${systemWords(cause)}`, { cause });
+    throw new Error(`read ${file}: ${errnoMessage(cause)}`, { cause });
   }
 }
 

@@ -18,10 +18,10 @@ export class CtlCall {
   readonly #hints: ConnectionHints;
   #isPrepared = false;
 
-  constructor({ flags, args, words, inherited }: CommandCall, io: CtlIo, connectionHints: ConnectionHints) {
+  constructor({ flags, args, argv, inherited }: CommandCall, io: CtlIo, connectionHints: ConnectionHints) {
     this.flags = flags;
     this.args = args;
-    this.words = words;
+    this.words = argv;
     this.io = io;
     this.#hints = connectionHints;
     this.#inherited = inherited;

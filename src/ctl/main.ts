@@ -54,7 +54,7 @@ export async function runCtl(words: readonly string[], io: CtlIo, options: CtlOp
       io.out(complete(commands, words.slice(1)));
       return 0;
     }
-    const status = await runCommand(commands, words, io, { helpEnd, isBrief: true });
+    const status = await runCommand(commands, words, io, { helpFooter: helpEnd, isBrief: true });
     if (status !== 0) await explain(io, connectionHints, undefined);
     return status;
   } catch (error) {

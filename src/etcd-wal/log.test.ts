@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { encodeEntry, encodeHardState } from "../codec/raft-log.ts";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import { type Entry, EntryType, emptyConfState, type SnapshotMark } from "../lib/raft-entry.ts";
+import { type Entry, EntryType, emptyConfState, type SnapshotMetadata } from "../lib/raft-entry.ts";
 import { FaultDisk } from "../lib/testing/fault-disk.ts";
 import { encodeMark } from "./mark.ts";
 import { readEtcdLog, type WantedPast } from "./read-log.ts";
@@ -19,7 +19,7 @@ const entry = (at: number, ofTerm = 1, bytes = 4): Entry => ({
   index: index(at),
   data: new Uint8Array(bytes).fill(7),
 });
-const mark = (at: number): SnapshotMark => ({
+const mark = (at: number): SnapshotMetadata => ({
   index: index(at),
   term: term(1),
   confState: { ...emptyConfState, voters: [5n as MemberId] },

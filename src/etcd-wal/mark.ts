@@ -4,10 +4,10 @@ import { Reader } from "../codec/protowire-read.ts";
 import { bytesFieldSize, varintSize, writeBytesField, writeVarint } from "../codec/protowire-write.ts";
 import { decodeConfState, encodeConfState } from "../codec/raft-log.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import { emptyConfState, type SnapshotMark } from "../lib/raft-entry.ts";
+import { emptyConfState, type SnapshotMetadata } from "../lib/raft-entry.ts";
 
 /** Throws a DecodeError. */
-export function decodeMark(bytes: Uint8Array): SnapshotMark {
+export function decodeMark(bytes: Uint8Array): SnapshotMetadata {
   const reader = new Reader(bytes);
   let [index, term] = [0, 0];
   let confState = emptyConfState;
@@ -22,7 +22,7 @@ export function decodeMark(bytes: Uint8Array): SnapshotMark {
 }
 
 /** Without a configuration if it is empty, as in the mark that every log begins with. */
-export function encodeMark({ index, term, confState }: SnapshotMark): Uint8Array {
+export function encodeMark({ index, term, confState }: SnapshotMetadata): Uint8Array {
   const conf = confState.voters.length === 0 ? new Uint8Array(0) : encodeConfState(confState);
   const buffer = new Uint8Array(2 + varintSize(index) + varintSize(term) + bytesFieldSize(conf));
   buffer[0] = 0x08;

@@ -3,7 +3,7 @@ import { DecodeError } from "../codec/protowire-read.ts";
 import { decodeEntry, decodeHardState } from "../codec/raft-log.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { Entry, HardState, SnapshotMark } from "../lib/raft-entry.ts";
+import type { Entry, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { EtcdWalError } from "./errors.ts";
 import { decodeMark } from "./mark.ts";
 import { type Frame, readFrames } from "./read-frames.ts";
@@ -17,7 +17,7 @@ export interface EtcdLog {
   /** The entries after the index that was asked for, without holes; the last ones may not be committed. */
   readonly entries: readonly Entry[];
   /** Marks of snapshots, in the order in which they were written. */
-  readonly snapshots: readonly SnapshotMark[];
+  readonly snapshots: readonly SnapshotMetadata[];
   /** What was asked for of the entries up to the index. */
   readonly past: readonly Entry[];
   /** Of the entry at the index; undefined if the log was not read from before it. */
@@ -86,7 +86,7 @@ class LogReader {
   metadata: Uint8Array | undefined;
   hardState: HardState | undefined;
   readonly entries: Entry[] = [];
-  readonly snapshots: SnapshotMark[] = [];
+  readonly snapshots: SnapshotMetadata[] = [];
   readonly past: Entry[] = [];
   term: Term | undefined;
   /** The index of the log's last entry, read or covered by a leader's snapshot. */
@@ -149,7 +149,7 @@ class LogReader {
   }
 
   /** What a leader's snapshot covers is not in the log, which goes on after it. */
-  #addSnapshot(mark: SnapshotMark, path: string, offset: number): void {
+  #addSnapshot(mark: SnapshotMetadata, path: string, offset: number): void {
     this.snapshots.push(mark);
     this.end = Math.max(this.end, mark.index);
     if (mark.index <= this.#last) return;

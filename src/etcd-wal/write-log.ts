@@ -2,7 +2,7 @@
 import { encodeEntry, encodeHardState } from "../codec/raft-log.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import { type Entry, emptyConfState, type HardState, type SnapshotMark } from "../lib/raft-entry.ts";
+import { type Entry, emptyConfState, type HardState, type SnapshotMetadata } from "../lib/raft-entry.ts";
 import { encodeMark } from "./mark.ts";
 import { encodeFrame, nextCrc, RecordType } from "./record.ts";
 import { segmentName } from "./segment-names.ts";
@@ -12,7 +12,7 @@ export interface NewEtcdLog {
   readonly metadata: Uint8Array;
   readonly hardState: HardState;
   /** Not beyond what the hard state says is committed: etcd goes by committed ones only. */
-  readonly snapshot: SnapshotMark;
+  readonly snapshot: SnapshotMetadata;
   /** The first follows the snapshot. */
   readonly entries: readonly Entry[];
 }
@@ -20,7 +20,7 @@ export interface NewEtcdLog {
 /** Durable when it resolves. `dir` is made. */
 export async function writeEtcdLog(disk: Disk, dir: string, log: NewEtcdLog): Promise<void> {
   await disk.makeDir(dir);
-  const beginning: SnapshotMark = { index: 0 as RaftIndex, term: 0 as Term, confState: emptyConfState };
+  const beginning: SnapshotMetadata = { index: 0 as RaftIndex, term: 0 as Term, confState: emptyConfState };
   let crc = 0;
   const contents: (readonly [Parameters<typeof encodeFrame>[0], Uint8Array])[] = [
     [RecordType.checksum, new Uint8Array(0)],

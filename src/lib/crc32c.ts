@@ -25,9 +25,9 @@ const slices = 16;
  * Table k, at offset 256 * k, advances a byte over k further zero bytes. A single array keeps all 16 KiB
  * contiguous.
  */
-const tables = makeTables();
+const tables = createTables();
 
-function makeTables(): Int32Array {
+function createTables(): Int32Array {
   const all = new Int32Array(slices * 256);
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;

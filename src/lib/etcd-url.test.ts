@@ -42,7 +42,7 @@ describe("parseEtcdUrl", () => {
   });
 
   // Error messages from etcd 3.7.4.
-  const refused: [string, string][] = [
+  const invalidUrls: [string, string][] = [
     ["ftp://x:1", "URL scheme must be http, https, unix, or unixs: ftp://x:1"],
     ["localhost:2379", "URL scheme must be http, https, unix, or unixs: localhost:2379"],
     ["//a:1", "URL scheme must be http, https, unix, or unixs: //a:1"],
@@ -76,7 +76,7 @@ describe("parseEtcdUrl", () => {
     ["http://u^@a:1", 'parse "http://u^@a:1": net/url: invalid userinfo'],
     ["http://a\x01:1", 'parse "http://a\\x01:1": net/url: invalid control character in URL'],
   ];
-  for (const [text, message] of refused) {
+  for (const [text, message] of invalidUrls) {
     it(`rejects ${JSON.stringify(text)} with etcd's message`, () => {
       assert.throws(() => parseEtcdUrl(text), { message });
     });

@@ -56,7 +56,7 @@ export function normalizeEtcdUrls(urls: readonly EtcdUrl[]): EtcdUrl[] {
   return [...byHref.keys()].sort().map((href) => byHref.get(href) as EtcdUrl);
 }
 
-interface Parts {
+interface UrlComponents {
   /** Lower case; empty if there is none. */
   readonly scheme: string;
   /** Host and port, without userinfo. */
@@ -66,8 +66,8 @@ interface Parts {
   readonly rest: string;
 }
 
-function split(text: string): Parts {
-  const fail = (why: string): Error => new Error(`parse ${goQuote(text)}: ${why}`);
+function split(text: string): UrlComponents {
+  const fail = (reason: string): Error => new Error(`parse ${goQuote(text)}: ${reason}`);
   if ([...text].some((c) => c < " " || c === "\x7f")) throw fail("net/url: invalid control character in URL");
   if (text.startsWith(":")) throw fail("missing protocol scheme");
   const named = /^([a-zA-Z][a-zA-Z0-9+.-]*):/.exec(text);
@@ -95,7 +95,7 @@ function split(text: string): Parts {
 }
 
 /** Validates an authority and returns its host and port. */
-function host(authority: string, fail: (why: string) => Error): string {
+function host(authority: string, fail: (reason: string) => Error): string {
   const at = authority.lastIndexOf("@");
   if (!/^[\w.~!$&'()*+,;=:@%-]*$/.test(authority.slice(0, Math.max(at, 0)))) {
     throw fail("net/url: invalid userinfo");
@@ -118,7 +118,7 @@ function host(authority: string, fail: (why: string) => Error): string {
 }
 
 /** Validates a bracketed host: an IPv6 address with an optional zone after "%25". */
-function checkAddress(address: string, fail: (why: string) => Error): void {
+function checkAddress(address: string, fail: (reason: string) => Error): void {
   const [bare, zone] = cut(address, "%25");
   const escaped = /%.{0,2}/.exec(bare);
   if (escaped) throw fail(`invalid URL escape ${goQuote(escaped[0])}`);
@@ -128,7 +128,7 @@ function checkAddress(address: string, fail: (why: string) => Error): void {
   }
 }
 
-function checkEscapes(text: string, fail: (why: string) => Error): void {
+function checkEscapes(text: string, fail: (reason: string) => Error): void {
   const bad = /%(?![0-9a-fA-F]{2}).{0,2}/.exec(text);
   if (bad) throw fail(`invalid URL escape ${goQuote(bad[0])}`);
 }

@@ -4,7 +4,7 @@
  * with one item by only one round.
  */
 export class FairQueue<Item> {
-  readonly #root: Node<Item> = makeNode();
+  readonly #root: Node<Item> = createNode();
 
   get size(): number {
     return this.#root.size;
@@ -22,7 +22,7 @@ export class FairQueue<Item> {
     for (const name of path) {
       let child = node.children.get(name);
       if (!child) {
-        child = makeNode();
+        child = createNode();
         node.children.set(name, child);
       }
       child.size++;
@@ -75,7 +75,7 @@ interface Node<Item> {
   readonly children: Map<string, Node<Item>>;
 }
 
-const makeNode = <Item>(): Node<Item> => ({ size: 0, items: new Set(), children: new Map() });
+const createNode = <Item>(): Node<Item> => ({ size: 0, items: new Set(), children: new Map() });
 
 /** Accounts for `count` items removed from the last node, and prunes empty nodes. */
 function shrink<Item>(nodes: readonly Node<Item>[], path: readonly string[], count: number): void {

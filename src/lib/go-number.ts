@@ -3,7 +3,7 @@
  * 0o17, 017, 0b11, 1_000. As in Go, parsing fails with either a syntax error or a range error.
  */
 
-export type GoNumberFault = "syntax" | "range";
+export type GoNumberError = "syntax" | "range";
 
 export interface GoIntegerRange {
   readonly min: bigint;
@@ -23,7 +23,7 @@ const grammars: readonly (readonly [RegExp, string, number])[] = [
 ];
 
 /** Parses an integer within `range`, or returns the kind of error. */
-export function parseGoInteger(text: string, range: GoIntegerRange): bigint | GoNumberFault {
+export function parseGoInteger(text: string, range: GoIntegerRange): bigint | GoNumberError {
   const signed = range.min < 0n;
   const negative = signed && text.startsWith("-");
   const digits = signed && /^[-+]/.test(text) ? text.slice(1) : text;

@@ -38,12 +38,12 @@ export function halfSipHash(bytes: Uint8Array, key: readonly [number, number], i
   v2 = 0x6c796765 ^ k0;
   v3 = 0x74656462 ^ k1;
   const { length } = bytes;
-  const whole = length & ~3;
-  for (let at = 0; at < whole; at += 4) {
+  const alignedLength = length & ~3;
+  for (let at = 0; at < alignedLength; at += 4) {
     absorb(bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24));
   }
   let last = length << 24;
-  for (let at = whole; at < length; at++) last |= bytes[at]! << (8 * (at - whole));
+  for (let at = alignedLength; at < length; at++) last |= bytes[at]! << (8 * (at - alignedLength));
   absorb(last);
   v2 ^= 0xee;
   rounds(4);

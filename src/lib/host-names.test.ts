@@ -5,13 +5,13 @@ import { HostNames } from "./host-names.ts";
 import { recordingLogger } from "./testing/recording-logger.ts";
 
 /** Sets up a fake DNS in which each name resolves from `fromMs` on. Time advances only through `sleep`. */
-function world(known: Readonly<Record<string, { readonly fromMs?: number; readonly addresses: string[] }>>) {
+function setUp(known: Readonly<Record<string, { readonly fromMs?: number; readonly addresses: string[] }>>) {
   let nowMs = 0;
-  const asked: string[] = [];
+  const lookups: string[] = [];
   const logger = recordingLogger();
   const names = new HostNames({
     lookup: async (hostname) => {
-      asked.push(hostname);
+      lookups.push(hostname);
       const found = known[hostname.toLowerCase()];
       if (!found || nowMs < (found.fromMs ?? 0)) throw new Error(`lookup ${hostname}: no such host`);
       return found.addresses.map((address) => ({ address }));
@@ -25,7 +25,7 @@ function world(known: Readonly<Record<string, { readonly fromMs?: number; readon
     },
   });
   const difference = (a: string, b: string) => names.difference(parseEtcdUrls(a), parseEtcdUrls(b));
-  return { difference, asked, logger, nowMs: () => nowMs };
+  return { difference, lookups, logger, nowMs: () => nowMs };
 }
 
 describe("URL list comparison", () => {
@@ -40,14 +40,14 @@ describe("URL list comparison", () => {
   ];
   for (const [a, b] of same) {
     it(`matches ${a} and ${b} without a DNS lookup`, async () => {
-      const { difference, asked } = world({});
+      const { difference, lookups } = setUp({});
       assert.equal(await difference(a, b), undefined);
-      assert.deepEqual(asked, []);
+      assert.deepEqual(lookups, []);
     });
   }
 
   it("matches names that share an address, in any order", async () => {
-    const { difference } = world({
+    const { difference } = setUp({
       a: { addresses: ["10.0.0.1", "10.0.0.2"] },
       b: { addresses: ["10.0.0.3", "10.0.0.2"] },
       six: { addresses: ["fd00::1"] },
@@ -58,7 +58,7 @@ describe("URL list comparison", () => {
   });
 
   it("reports mismatches with etcd's messages", async () => {
-    const { difference } = world({ a: { addresses: ["10.0.0.1"] } });
+    const { difference } = setUp({ a: { addresses: ["10.0.0.1"] } });
     const resolved = (a: string, b: string) => `resolved urls: "${a}" != "${b}"`;
     assert.equal(
       await difference("http://a:1", "http://10.0.0.9:1"),
@@ -85,12 +85,14 @@ describe("URL list comparison", () => {
 
 describe("name resolution", () => {
   it("retries every second until the name resolves, then caches the result", async () => {
-    const { difference, asked, logger, nowMs } = world({ later: { fromMs: 3_000, addresses: ["10.0.0.1"] } });
+    const { difference, lookups, logger, nowMs } = setUp({
+      later: { fromMs: 3_000, addresses: ["10.0.0.1"] },
+    });
     for (const port of [1, 2]) {
       assert.equal(await difference(`http://later:${port}`, `http://10.0.0.1:${port}`), undefined);
     }
     assert.equal(nowMs(), 3_000);
-    assert.equal(asked.length, 4);
+    assert.equal(lookups.length, 4);
     assert.deepEqual(
       logger.lines.map(({ message }) => message),
       [...Array(3).fill("failed to resolve URL Host"), "resolved URL Host"],
@@ -98,9 +100,9 @@ describe("name resolution", () => {
   });
 
   it("times out after 30 seconds in total for all names", async () => {
-    const { difference, nowMs } = world({});
-    const why = 'failed to resolve "http://gone:1" (lookup gone: no such host)';
-    assert.equal(await difference("http://gone:1", "http://10.0.0.1:1"), why);
+    const { difference, nowMs } = setUp({});
+    const expected = 'failed to resolve "http://gone:1" (lookup gone: no such host)';
+    assert.equal(await difference("http://gone:1", "http://10.0.0.1:1"), expected);
     assert.equal(nowMs(), 30_000);
     await difference("http://other:1", "http://10.0.0.1:1");
     assert.equal(nowMs(), 30_000);

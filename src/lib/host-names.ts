@@ -21,7 +21,7 @@ export interface HostNamesOptions {
 }
 
 /** etcd's timeout. It starts at the first lookup and is shared by all names. */
-const patienceMs = 30_000;
+const resolveTimeoutMs = 30_000;
 const retryMs = 1_000;
 const realTime = { monotonicMs: () => performance.now(), sleep: (ms: number) => sleep(ms) };
 
@@ -45,43 +45,46 @@ export class HostNames {
       const quoted = [a, b].map((urls) => goQuoteList(urls.map((url) => url.href)));
       return `len(${quoted[0]}) != len(${quoted[1]})`;
     }
-    if (sameTexts(a, b)) return undefined;
-    let left: Place[];
-    let right: Place[];
+    if (urlsEqual(a, b)) return undefined;
+    let left: ResolvedUrl[];
+    let right: ResolvedUrl[];
     try {
-      [left, right] = (await Promise.all([this.#places(a), this.#places(b)])) as [Place[], Place[]];
+      [left, right] = (await Promise.all([this.#resolveAll(a), this.#resolveAll(b)])) as [
+        ResolvedUrl[],
+        ResolvedUrl[],
+      ];
     } catch (cause) {
       return (cause as Error).message;
     }
     const rest = [...right];
-    const alone = left.filter((place) => {
-      const at = rest.findIndex((other) => other.some((text) => place.includes(text)));
+    const unmatched = left.filter((variants) => {
+      const at = rest.findIndex((other) => other.some((text) => variants.includes(text)));
       if (at >= 0) rest.splice(at, 1);
       return at < 0;
     });
-    if (alone.length === 0) return undefined;
-    return `resolved urls: ${goQuote(alone[0]![0]!)} != ${goQuote(rest[0]![0]!)}`;
+    if (unmatched.length === 0) return undefined;
+    return `resolved urls: ${goQuote(unmatched[0]![0]!)} != ${goQuote(rest[0]![0]!)}`;
   }
 
-  async #places(urls: readonly EtcdUrl[]): Promise<Place[]> {
-    const places = await Promise.all(urls.map((url) => this.#place(url)));
-    return places.sort(([a = ""], [b = ""]) => (a < b ? -1 : a > b ? 1 : 0));
+  async #resolveAll(urls: readonly EtcdUrl[]): Promise<ResolvedUrl[]> {
+    const resolved = await Promise.all(urls.map((url) => this.#resolve(url)));
+    return resolved.sort(([a = ""], [b = ""]) => (a < b ? -1 : a > b ? 1 : 0));
   }
 
-  async #place(url: EtcdUrl): Promise<Place> {
+  async #resolve(url: EtcdUrl): Promise<ResolvedUrl> {
     const { hostname } = url;
     // As in etcd, localhost is not resolved.
-    if (hostname === "" || hostname === "localhost" || isIP(hostname) !== 0) return [plainText(url)];
+    if (hostname === "" || hostname === "localhost" || isIP(hostname) !== 0) return [normalizeUrl(url)];
     const name = hostname.toLowerCase();
-    const known = this.#addresses.get(name) ?? this.#ask(url);
+    const known = this.#addresses.get(name) ?? this.#lookupWithRetry(url);
     this.#addresses.set(name, known);
-    return (await known).map((address) => plainText({ ...url, hostname: address }));
+    return (await known).map((address) => normalizeUrl({ ...url, hostname: address }));
   }
 
-  async #ask({ href, hostname }: EtcdUrl): Promise<readonly string[]> {
+  async #lookupWithRetry({ href, hostname }: EtcdUrl): Promise<readonly string[]> {
     const { lookup, logger } = this.#options;
     const { monotonicMs } = this.#time;
-    this.#deadlineMs ??= monotonicMs() + patienceMs;
+    this.#deadlineMs ??= monotonicMs() + resolveTimeoutMs;
     for (;;) {
       try {
         const found = (await lookup(hostname)).map(({ address }) => address);
@@ -101,16 +104,16 @@ export class HostNames {
 }
 
 /** The variants of one URL, one for each address of its host. */
-type Place = readonly string[];
+type ResolvedUrl = readonly string[];
 
 /** Whether two lists are equal after normalization, without DNS lookups. */
-export function sameTexts(a: readonly EtcdUrl[], b: readonly EtcdUrl[]): boolean {
-  const [left, right] = [a, b].map((urls) => urls.map(plainText).sort().join());
+export function urlsEqual(a: readonly EtcdUrl[], b: readonly EtcdUrl[]): boolean {
+  const [left, right] = [a, b].map((urls) => urls.map(normalizeUrl).sort().join());
   return left === right;
 }
 
 /** Normalizes a URL: host names in lower case, IP addresses in their shortest form. */
-function plainText({ scheme, href, hostname, port }: EtcdUrl): string {
+function normalizeUrl({ scheme, href, hostname, port }: EtcdUrl): string {
   if (hostname === "") return href;
   const [address = "", zone] = hostname.split("%");
   if (isIP(address) !== 6) return `${scheme}://${hostname.toLowerCase()}:${port}`;

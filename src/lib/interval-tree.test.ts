@@ -58,7 +58,9 @@ describe("IntervalTree", () => {
         if (i % 100 === 0) assert.deepEqual([...tree.values()].sort(), [...list.keys()].sort());
         const point = word();
         const expected = [...list]
-          .filter(([, span]) => span.from <= point && (span.to === undefined || point < span.to))
+          .filter(
+            ([, interval]) => interval.from <= point && (interval.to === undefined || point < interval.to),
+          )
           .map(([key]) => key);
         assert.deepEqual(found(tree, point).sort(), expected.sort(), `seed ${seed}, point ${point}`);
         assert.equal(tree.contains(point), expected.length > 0, `seed ${seed}, point ${point}`);

@@ -15,13 +15,13 @@ class Node<V> {
   right: Node<V> | undefined = undefined;
   height = 1;
   /** The maximum `to` in this subtree; undefined means unbounded. */
-  reach: string | undefined;
+  maxEnd: string | undefined;
 
   constructor(from: string, to: string | undefined, value: V) {
     this.from = from;
     this.to = to;
     this.value = value;
-    this.reach = to;
+    this.maxEnd = to;
   }
 }
 
@@ -43,10 +43,10 @@ function heightOf<V>(node: Node<V> | undefined): number {
 function update<V>(node: Node<V>): void {
   const { left, right } = node;
   node.height = 1 + Math.max(heightOf(left), heightOf(right));
-  let reach = node.to;
-  if (left !== undefined && isBefore(reach, left.reach)) reach = left.reach;
-  if (right !== undefined && isBefore(reach, right.reach)) reach = right.reach;
-  node.reach = reach;
+  let maxEnd = node.to;
+  if (left !== undefined && isBefore(maxEnd, left.maxEnd)) maxEnd = left.maxEnd;
+  if (right !== undefined && isBefore(maxEnd, right.maxEnd)) maxEnd = right.maxEnd;
+  node.maxEnd = maxEnd;
 }
 
 function rotateRight<V>(node: Node<V>): Node<V> {
@@ -72,13 +72,13 @@ function rotateLeft<V>(node: Node<V>): Node<V> {
  * root.
  */
 function balance<V>(node: Node<V>): Node<V> {
-  const lean = heightOf(node.left) - heightOf(node.right);
-  if (lean > 1) {
+  const balanceFactor = heightOf(node.left) - heightOf(node.right);
+  if (balanceFactor > 1) {
     const left = node.left!;
     if (heightOf(left.left) < heightOf(left.right)) node.left = rotateLeft(left);
     return rotateRight(node);
   }
-  if (lean < -1) {
+  if (balanceFactor < -1) {
     const right = node.right!;
     if (heightOf(right.right) < heightOf(right.left)) node.right = rotateRight(right);
     return rotateLeft(node);
@@ -133,18 +133,18 @@ export class IntervalTree<V> {
     // Algorithms, interval trees).
     while (node !== undefined && !(node.from <= point && isBefore(point, node.to))) {
       const { left } = node;
-      node = left !== undefined && isBefore(point, left.reach) ? left : node.right;
+      node = left !== undefined && isBefore(point, left.maxEnd) ? left : node.right;
     }
     return node !== undefined;
   }
 
   /** Iterates over the values, ordered by interval start. The tree must not be modified during iteration. */
   *values(): Generator<V, void, undefined> {
-    const above: Node<V>[] = [];
+    const stack: Node<V>[] = [];
     let node = this.#root;
-    while (node !== undefined || above.length > 0) {
-      for (; node !== undefined; node = node.left) above.push(node);
-      const next = above.pop()!;
+    while (node !== undefined || stack.length > 0) {
+      for (; node !== undefined; node = node.left) stack.push(node);
+      const next = stack.pop()!;
       yield next.value;
       node = next.right;
     }
@@ -162,9 +162,9 @@ export class IntervalTree<V> {
       before = node;
       count++;
       walk(node.right);
-      const { height, reach } = node;
+      const { height, maxEnd } = node;
       update(node);
-      if (node.height !== height || node.reach !== reach)
+      if (node.height !== height || node.maxEnd !== maxEnd)
         throw new Error("node has a stale height or maxEnd");
       if (Math.abs(heightOf(node.left) - heightOf(node.right)) > 1) throw new Error("node is unbalanced");
     };
@@ -214,8 +214,8 @@ function takeFirst<V>(node: Node<V>): { first: Node<V>; rest: Node<V> | undefine
 
 function visitContaining<V>(node: Node<V>, point: string, visit: (value: V) => void): void {
   const { left, right } = node;
-  if (left !== undefined && isBefore(point, left.reach)) visitContaining(left, point, visit);
+  if (left !== undefined && isBefore(point, left.maxEnd)) visitContaining(left, point, visit);
   if (point < node.from) return;
   if (isBefore(point, node.to)) visit(node.value);
-  if (right !== undefined && isBefore(point, right.reach)) visitContaining(right, point, visit);
+  if (right !== undefined && isBefore(point, right.maxEnd)) visitContaining(right, point, visit);
 }

@@ -115,12 +115,12 @@ export class Metrics {
     return family;
   }
 
-  #add<M extends Metric>(name: string, help: string, kind: Kind, labels: Labels, make: () => M): M {
+  #add<M extends Metric>(name: string, help: string, kind: Kind, labels: Labels, create: () => M): M {
     const { series } = this.#family(name, help, kind);
     const key = formatLabels(labels);
     const known = series.get(key);
     if (known) return known.metric as M;
-    const metric = make();
+    const metric = create();
     series.set(key, { labels, metric });
     return metric;
   }
@@ -129,10 +129,10 @@ export class Metrics {
    * Renders Prometheus exposition format 0.0.4, with families sorted by name. `filter` selects families by
    * name.
    */
-  expose(wanted?: (name: string) => boolean): string {
+  expose(filter?: (name: string) => boolean): string {
     const lines: string[] = [];
     const names = [...this.#families.keys()];
-    for (const name of (wanted ? names.filter(wanted) : names).sort()) {
+    for (const name of (filter ? names.filter(filter) : names).sort()) {
       const { help, kind, series, collect } = this.#families.get(name)!;
       const collected = collect ? [...collect()] : [];
       if (series.size + collected.length === 0) continue;

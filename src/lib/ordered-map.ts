@@ -214,10 +214,10 @@ export class OrderedMap<V> {
   }
 
   /** Nodes on the right edge may be underfull, because sequential inserts split at the end. */
-  #isEdge(wanted: Node<V>): boolean {
+  #isEdge(target: Node<V>): boolean {
     let node = this.#root;
-    while (node !== wanted && node instanceof Inner) node = node.children[node.children.length - 1]!;
-    return node === wanted;
+    while (node !== target && node instanceof Inner) node = node.children[node.children.length - 1]!;
+    return node === target;
   }
 
   /** Returns the new right sibling if `node` was split. */
@@ -269,7 +269,7 @@ export class OrderedMap<V> {
       const child = node.children[at]!;
       this.#remove(child, key);
       const width = child instanceof Inner ? child.children.length : child.keys.length;
-      if (width < minWidth) this.#widen(node, at);
+      if (width < minWidth) this.#rebalance(node, at);
       return;
     }
     const at = lowerBound(node.keys, key);
@@ -285,7 +285,7 @@ export class OrderedMap<V> {
    * Merges the child at `at` with a sibling, or redistributes their items evenly if they do not fit in one
    * node.
    */
-  #widen(parent: Inner<V>, at: number): void {
+  #rebalance(parent: Inner<V>, at: number): void {
     if (parent.children.length < 2) return;
     const leftAt = at > 0 ? at - 1 : at;
     const left = parent.children[leftAt]!;
@@ -340,61 +340,61 @@ export class Cursor<V> {
   /** Moves to the first key >= `key`. */
   seek(key: string): boolean {
     const leaf = this.#map.leafOf(key);
-    return this.#settleForward(leaf, lowerBound(leaf.keys, key));
+    return this.#moveForward(leaf, lowerBound(leaf.keys, key));
   }
 
   /** Moves to the first key > `key`. */
   seekAbove(key: string): boolean {
     const leaf = this.#map.leafOf(key);
-    return this.#settleForward(leaf, upperBound(leaf.keys, key));
+    return this.#moveForward(leaf, upperBound(leaf.keys, key));
   }
 
   /** Moves to the last key < `key`. */
   seekBelow(key: string): boolean {
     const leaf = this.#map.leafOf(key);
-    return this.#settleBackward(leaf, lowerBound(leaf.keys, key) - 1);
+    return this.#moveBackward(leaf, lowerBound(leaf.keys, key) - 1);
   }
 
   /** Moves to the last key <= `key`. */
   seekAtOrBelow(key: string): boolean {
     const leaf = this.#map.leafOf(key);
-    return this.#settleBackward(leaf, upperBound(leaf.keys, key) - 1);
+    return this.#moveBackward(leaf, upperBound(leaf.keys, key) - 1);
   }
 
   seekLast(): boolean {
     const leaf = this.#map.lastLeaf;
-    return this.#settleBackward(leaf, leaf.keys.length - 1);
+    return this.#moveBackward(leaf, leaf.keys.length - 1);
   }
 
   next(): boolean {
     if (this.#leaf === undefined) return false;
     if (this.#changes !== this.#map.changes) return this.seekAbove(this.key);
-    return this.#settleForward(this.#leaf, this.#at + 1);
+    return this.#moveForward(this.#leaf, this.#at + 1);
   }
 
   previous(): boolean {
     if (this.#leaf === undefined) return false;
     if (this.#changes !== this.#map.changes) return this.seekBelow(this.key);
-    return this.#settleBackward(this.#leaf, this.#at - 1);
+    return this.#moveBackward(this.#leaf, this.#at - 1);
   }
 
-  #settleForward(leaf: Leaf<V> | undefined, at: number): boolean {
+  #moveForward(leaf: Leaf<V> | undefined, at: number): boolean {
     while (leaf !== undefined && at >= leaf.keys.length) {
       leaf = leaf.next;
       at = 0;
     }
-    return this.#settle(leaf, at);
+    return this.#moveTo(leaf, at);
   }
 
-  #settleBackward(leaf: Leaf<V> | undefined, at: number): boolean {
+  #moveBackward(leaf: Leaf<V> | undefined, at: number): boolean {
     while (leaf !== undefined && at < 0) {
       leaf = leaf.previous;
       if (leaf !== undefined) at = leaf.keys.length - 1;
     }
-    return this.#settle(leaf, at);
+    return this.#moveTo(leaf, at);
   }
 
-  #settle(leaf: Leaf<V> | undefined, at: number): boolean {
+  #moveTo(leaf: Leaf<V> | undefined, at: number): boolean {
     this.#leaf = leaf;
     this.#at = at;
     this.#changes = this.#map.changes;

@@ -7,7 +7,7 @@ interface Screen {
 }
 
 const width = 30;
-const everyMs = 100;
+const redrawIntervalMs = 100;
 
 export interface ProgressBar {
   /** Updates the bar. `total` is 0 while it is unknown. `part` names the current phase. */
@@ -16,24 +16,24 @@ export interface ProgressBar {
   end(): void;
 }
 
-export function progressBar(screen: Screen, what: string): ProgressBar {
+export function progressBar(screen: Screen, label: string): ProgressBar {
   if (!screen.isTerminal) return { at() {}, end() {} };
   let shownAt = Number.NEGATIVE_INFINITY;
   let isShown = false;
   return {
     at(done, total, part) {
       const now = performance.now();
-      if (now - shownAt < everyMs || (total <= 0 && part === undefined)) return;
+      if (now - shownAt < redrawIntervalMs || (total <= 0 && part === undefined)) return;
       shownAt = now;
       isShown = true;
-      const name = part === undefined ? what : `${what} ${part}`;
+      const name = part === undefined ? label : `${label} ${part}`;
       if (total <= 0) {
         screen.err(`\r${name}\x1b[K`);
         return;
       }
-      const share = Math.min(1, done / total);
-      const bar = "━".repeat(Math.round(share * width)).padEnd(width, "·");
-      screen.err(`\r${name} ${bar} ${Math.floor(share * 100)}%\x1b[K`);
+      const fraction = Math.min(1, done / total);
+      const bar = "━".repeat(Math.round(fraction * width)).padEnd(width, "·");
+      screen.err(`\r${name} ${bar} ${Math.floor(fraction * 100)}%\x1b[K`);
     },
     end() {
       if (isShown) screen.err("\r\x1b[K");

@@ -45,7 +45,7 @@ export interface ConfState {
 }
 
 /** A snapshot's position in the log and the configuration at that index (raftpb.SnapshotMetadata). */
-export interface SnapshotMark {
+export interface SnapshotMetadata {
   readonly index: RaftIndex;
   readonly term: Term;
   readonly confState: ConfState;

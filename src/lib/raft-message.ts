@@ -4,7 +4,7 @@
  * etcd. See src/raft/DESIGN.md for the meaning of each message.
  */
 import { type MemberId, noMember, type RaftIndex, type Term } from "./ids.ts";
-import type { Entry, SnapshotMark } from "./raft-entry.ts";
+import type { Entry, SnapshotMetadata } from "./raft-entry.ts";
 
 /** raftpb.MessageType. Types marked "Local" are never sent between members. */
 export const MessageType = {
@@ -46,7 +46,7 @@ export type MessageType = (typeof MessageType)[keyof typeof MessageType];
  * file.
  */
 export interface Snapshot {
-  readonly metadata: SnapshotMark;
+  readonly metadata: SnapshotMetadata;
   readonly data: Uint8Array;
 }
 
@@ -82,7 +82,7 @@ export const noEntries: readonly Entry[] = [];
 export const noBytes: Uint8Array = new Uint8Array(0);
 
 /** Creates a message, filling omitted fields with zero values. */
-export function makeMessage(fields: Partial<Message> & { readonly type: MessageType }): Message {
+export function createMessage(fields: Partial<Message> & { readonly type: MessageType }): Message {
   return {
     type: fields.type,
     to: fields.to ?? noMember,

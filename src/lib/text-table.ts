@@ -6,23 +6,23 @@ export interface TableOptions {
 }
 
 export function textTable(
-  heads: readonly string[],
+  headers: readonly string[],
   rows: readonly (readonly string[])[],
   { align = "left" }: TableOptions = {},
 ): string {
-  const widths = heads.map((head, column) =>
-    Math.max(head.length, ...rows.map((row) => (row[column] ?? "").length)),
+  const widths = headers.map((header, column) =>
+    Math.max(header.length, ...rows.map((row) => (row[column] ?? "").length)),
   );
   const line = (left: string, middle: string, right: string) =>
     `${left}${widths.map((width) => "─".repeat(width + 2)).join(middle)}${right}\n`;
-  const cells = (texts: readonly string[], place: (text: string, width: number) => string) =>
-    `│${widths.map((width, column) => ` ${place(texts[column] ?? "", width)} `).join("│")}│\n`;
+  const cells = (texts: readonly string[], pad: (text: string, width: number) => string) =>
+    `│${widths.map((width, column) => ` ${pad(texts[column] ?? "", width)} `).join("│")}│\n`;
   const aligned = (text: string, width: number) =>
     align === "right" ? text.padStart(width) : text.padEnd(width);
   return [
     line("┌", "┬", "┐"),
     cells(
-      heads.map((head) => head.toUpperCase()),
+      headers.map((header) => header.toUpperCase()),
       centred,
     ),
     line("├", "┼", "┤"),

@@ -27,7 +27,7 @@ describe("TurnBudget", () => {
     });
     const items = new Array<number>(200).fill(0.1);
     const startMs = clock.monotonicMs();
-    for (const portions of all) portions.add(items);
+    for (const queue of all) queue.add(items);
     // The first queue uses up the budget. The others yield after their first batch of 32.
     assert.ok(done[0]! > 50 && done[0]! < 100, `${done}`);
     assert.deepEqual(done.slice(1), [32, 32]);

@@ -6,15 +6,15 @@
  */
 import type { Clock } from "./clock.ts";
 
-const exactQuestions = 4;
-const questionsPerRead = 64;
+const exactCalls = 4;
+const callsPerRead = 64;
 
 export class TurnClock {
   readonly #clock: Pick<Clock, "monotonicMs">;
   #nowMs = 0;
-  #questions = 0;
+  #calls = 0;
   readonly #endTurn = () => {
-    this.#questions = 0;
+    this.#calls = 0;
   };
 
   constructor(clock: Pick<Clock, "monotonicMs">) {
@@ -23,9 +23,9 @@ export class TurnClock {
 
   /** Monotonic time in milliseconds. */
   now(): number {
-    const question = this.#questions++;
-    if (question >= exactQuestions && question % questionsPerRead !== 0) return this.#nowMs;
-    if (question === 0) queueMicrotask(this.#endTurn);
+    const call = this.#calls++;
+    if (call >= exactCalls && call % callsPerRead !== 0) return this.#nowMs;
+    if (call === 0) queueMicrotask(this.#endTurn);
     this.#nowMs = this.#clock.monotonicMs();
     return this.#nowMs;
   }

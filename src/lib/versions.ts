@@ -14,12 +14,12 @@ export const oldestPeer = "3.5.0";
 /** The storage version: an etcd member of this version can read the data layout. */
 export const storageVersion = "3.7.0";
 /** The storage version during a cluster downgrade. The layout is identical. */
-const storageVersionBefore = "3.6.0";
+const previousStorageVersion = "3.6.0";
 /**
  * etcd 3.5 data has no storage version. If it had one, etcd 3.6 would reject a database that a 3.5 member
  * received from a peer.
  */
-const clusterWithout = "3.5.0";
+const unversionedStorageCluster = "3.5.0";
 
 /** The versions that a member reports. */
 export interface MemberVersions {
@@ -40,6 +40,6 @@ export const versionPage = ({ server, cluster, storage }: MemberVersions): strin
  * storage version.
  */
 export function storageVersionIn(cluster: string | undefined): string | undefined {
-  if (cluster === clusterWithout) return undefined;
-  return cluster === storageVersionBefore ? storageVersionBefore : storageVersion;
+  if (cluster === unversionedStorageCluster) return undefined;
+  return cluster === previousStorageVersion ? previousStorageVersion : storageVersion;
 }

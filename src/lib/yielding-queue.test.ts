@@ -8,7 +8,7 @@ const numbers = (from: number, to: number) => Array.from({ length: to - from }, 
 /** Each clock read advances time by 0.2 ms to simulate work. */
 function slowClock(): FakeClock {
   const clock = new FakeClock();
-  clock.costOfLookMs = 0.2;
+  clock.readCostMs = 0.2;
   return clock;
 }
 
@@ -24,10 +24,10 @@ describe("YieldingQueue", () => {
   it("yields to the event loop and processes each item once, in order", () => {
     const clock = slowClock();
     const done: number[] = [];
-    const portions = new YieldingQueue<number>(clock, (n) => done.push(n));
-    portions.add(numbers(0, 5000));
+    const queue = new YieldingQueue<number>(clock, (n) => done.push(n));
+    queue.add(numbers(0, 5000));
     assert.ok(done.length > 0 && done.length < 2000, `${done.length} at once`);
-    portions.add(numbers(5000, 6000));
+    queue.add(numbers(5000, 6000));
     let turns = 0;
     while (clock.pendingTurns > 0) {
       const before = done.length;
@@ -37,30 +37,30 @@ describe("YieldingQueue", () => {
     }
     assert.deepEqual(done, numbers(0, 6000));
     assert.ok(turns >= 4, `${turns} turns`);
-    assert.ok(portions.isEmpty);
+    assert.ok(queue.isEmpty);
   });
 
   it("returns unprocessed items from takeRemaining", () => {
     const clock = slowClock();
     const done: number[] = [];
-    const portions = new YieldingQueue<number>(clock, (n) => done.push(n));
-    portions.add(numbers(0, 5000));
-    const rest = portions.takeRemaining();
+    const queue = new YieldingQueue<number>(clock, (n) => done.push(n));
+    queue.add(numbers(0, 5000));
+    const rest = queue.takeRemaining();
     while (clock.pendingTurns > 0) clock.turn();
     assert.deepEqual([...done, ...rest], numbers(0, 5000));
-    portions.add([7]);
+    queue.add([7]);
     assert.equal(done.at(-1), 7);
   });
 
   it("continues after an exception and accepts items added by the callback", () => {
     const clock = slowClock();
     const done: number[] = [];
-    const portions: YieldingQueue<number> = new YieldingQueue<number>(clock, (n) => {
+    const queue: YieldingQueue<number> = new YieldingQueue<number>(clock, (n) => {
       if (n === 1) throw new Error("one");
-      if (n === 2) portions.add([9]);
+      if (n === 2) queue.add([9]);
       done.push(n);
     });
-    assert.throws(() => portions.add([0, 1, 2, 3]), /one/);
+    assert.throws(() => queue.add([0, 1, 2, 3]), /one/);
     clock.turn();
     assert.deepEqual(done, [0, 2, 3, 9]);
   });
@@ -71,13 +71,13 @@ describe("iterateYielding", () => {
     const clock = slowClock();
     const steps = numbers(0, 300).map((n) => (n % 100 === 0 ? undefined : { n }));
     const seen: number[] = [];
-    let isOver = false;
+    let isDone = false;
     const all = (async () => {
       for await (const { n } of iterateYielding(steps, clock)) seen.push(n);
-      isOver = true;
+      isDone = true;
     })();
     let turns = 0;
-    for (; !isOver; turns++) {
+    for (; !isDone; turns++) {
       const before = seen.length;
       // All microtasks run before the immediate fires.
       await new Promise((resolve) => setImmediate(resolve));

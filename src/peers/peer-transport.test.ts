@@ -5,9 +5,9 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { concatBytes } from "../lib/concat-bytes.ts";
 import type { Disk, DiskFile } from "../lib/disk.ts";
 import type { MemberId } from "../lib/ids.ts";
-import { joined } from "../lib/joined.ts";
 import { MessageType } from "../lib/raft-message.ts";
 import { testCertificates as certificates } from "../transport/testing/certificates.ts";
 import {
@@ -340,7 +340,7 @@ describe("snapshots", () => {
     ];
     assert.equal(await a.sendSnapshot(snapshotMessage(a, b, 42), database), true);
     assert.deepEqual(b.received, [snapshotMessage(a, b, 42)]);
-    assert.equal(Buffer.compare(b.snapshots.get(42)!, joined(database)), 0);
+    assert.equal(Buffer.compare(b.snapshots.get(42)!, concatBytes(database)), 0);
     assert.deepEqual(b.disk.paths(), []);
     const nobody = { ...snapshotMessage(a, b, 43), to: 99n as MemberId };
     assert.equal(await a.sendSnapshot(nobody, database), false);

@@ -9,7 +9,7 @@ async function said(commands: Command, words: readonly string[]): Promise<string
   const write = (more: string): void => {
     text += more;
   };
-  await runCommand(commands, words, { out: write, err: write }, { helpEnd: "" });
+  await runCommand(commands, words, { out: write, err: write }, { helpFooter: "" });
   return text;
 }
 

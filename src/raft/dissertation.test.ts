@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import { MessageType, makeMessage } from "../lib/raft-message.ts";
+import { createMessage, MessageType } from "../lib/raft-message.ts";
 import { ConfChangeTransition, ConfChangeType } from "./confchange/types.ts";
 import { Cluster } from "./testing/cluster.ts";
 
@@ -148,7 +148,7 @@ describe("4.1 and 4.2 changes of one member at a time", () => {
     const ask = () => {
       const term = (cluster.node(2).term + 1) as Term;
       const request = { type: MessageType.vote, from: memberId(3), to: memberId(2), term };
-      cluster.node(2).step(makeMessage({ ...request, index: cluster.node(2).lastIndex, logTerm: term }));
+      cluster.node(2).step(createMessage({ ...request, index: cluster.node(2).lastIndex, logTerm: term }));
       cluster.work(2);
       return cluster.takeType(MessageType.voteResp).length;
     };
@@ -384,7 +384,7 @@ describe("10.2.1 writing to the leader's disk in parallel", () => {
         data: mark(`${logTerm}/${i + 1}`),
       }));
       const from = memberId(term % 2 === 0 ? 2 : 3);
-      node.step(makeMessage({ type: MessageType.app, from, to: memberId(1), term: term as Term, entries }));
+      node.step(createMessage({ type: MessageType.app, from, to: memberId(1), term: term as Term, entries }));
       return node.ready().token;
     };
     const first = append(1, [1, 1, 1]);

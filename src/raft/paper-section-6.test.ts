@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberId, Term } from "../lib/ids.ts";
 import { EntryType } from "../lib/raft-entry.ts";
-import { MessageType, makeMessage } from "../lib/raft-message.ts";
+import { createMessage, MessageType } from "../lib/raft-message.ts";
 import { ConfChangeTransition, ConfChangeType, type ConfChangeV2 } from "./confchange/types.ts";
 import { encodeConfChangeV2 } from "./confchange/wire.ts";
 import { Cluster } from "./testing/cluster.ts";
@@ -250,7 +250,7 @@ describe("6 cluster membership changes", () => {
     const cluster = new Cluster({ size: 3, learners: 1 });
     cluster
       .node(3)
-      .step(makeMessage({ type: MessageType.vote, from: memberId(1), to: memberId(3), term: 5 as Term }));
+      .step(createMessage({ type: MessageType.vote, from: memberId(1), to: memberId(3), term: 5 as Term }));
     cluster.work(3);
     assert.equal(cluster.takeType(MessageType.voteResp)[0]?.reject, false);
   });

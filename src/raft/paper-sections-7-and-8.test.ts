@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
-import { MessageType, makeMessage } from "../lib/raft-message.ts";
+import { createMessage, MessageType } from "../lib/raft-message.ts";
 import { Cluster } from "./testing/cluster.ts";
 
 const memberId = (id: number) => BigInt(id) as MemberId;
@@ -103,7 +103,7 @@ describe("7 log compaction", () => {
     const cluster = new Cluster({ size: 3, logs: { 2: [1, 1, 1] }, config: { preVote: false } });
     const metadata = { index: 2 as RaftIndex, term: 1 as Term, confState: cluster.confState };
     cluster.node(2).step(
-      makeMessage({
+      createMessage({
         type: MessageType.snap,
         from: memberId(1),
         to: memberId(2),
@@ -124,7 +124,7 @@ describe("7 log compaction", () => {
     const step = (index: number, voters: MemberId[]) => {
       const confState = { ...cluster.confState, voters };
       cluster.node(2).step(
-        makeMessage({
+        createMessage({
           type: MessageType.snap,
           from: memberId(1),
           to: memberId(2),

@@ -5,7 +5,7 @@
 import { assert, fail } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import type { ConfState } from "../lib/raft-entry.ts";
-import { type Message, MessageType, makeMessage } from "../lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../lib/raft-message.ts";
 import { checkConfig } from "./confchange/changer.ts";
 import type { ResolvedConfig } from "./config.ts";
 import { HeldProposals } from "./held-proposals.ts";
@@ -128,7 +128,7 @@ export class Raft {
    * anything else goes with the next Ready.
    */
   send(fields: Partial<Message> & { readonly type: MessageType; readonly to: MemberId }): void {
-    const message = makeMessage({ from: this.id, term: this.term, ...fields });
+    const message = createMessage({ from: this.id, term: this.term, ...fields });
     if (isPromise(message.type)) this.#promise(message);
     else {
       assert(message.to !== this.id, "raft: a message to oneself");

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
 import { type Entry, EntryType, emptyConfState } from "../lib/raft-entry.ts";
-import { MessageType, makeMessage } from "../lib/raft-message.ts";
+import { createMessage, MessageType } from "../lib/raft-message.ts";
 import type { RaftConfig } from "./config.ts";
 import { freshStart, type RaftStart } from "./log/start.ts";
 import { RawNode } from "./raw-node.ts";
@@ -189,10 +189,10 @@ describe("messages from the network", () => {
     const { term } = node;
     const from = 9n as MemberId;
     for (const type of [MessageType.hup, MessageType.checkQuorum, MessageType.storageAppendResp]) {
-      node.step(makeMessage({ type, from, term: (term + 5) as Term }));
+      node.step(createMessage({ type, from, term: (term + 5) as Term }));
     }
     for (const type of [MessageType.appResp, MessageType.heartbeatResp, MessageType.voteResp]) {
-      node.step(makeMessage({ type, from, term: (term + 5) as Term }));
+      node.step(createMessage({ type, from, term: (term + 5) as Term }));
     }
     assert.equal(node.role, "leader");
     assert.equal(node.term, term);
@@ -205,7 +205,7 @@ describe("messages from the network", () => {
     const addsNobody = Uint8Array.of(0x10, 9);
     for (const data of [cutShort, addsNobody]) {
       const entries = [{ ...entry(""), type: EntryType.confChange, data }];
-      node.step(makeMessage({ type: MessageType.prop, from: learner, to: id, entries }));
+      node.step(createMessage({ type: MessageType.prop, from: learner, to: id, entries }));
       assert.deepEqual(
         settle(node).map(({ type, data: kept }) => [type, kept.length]),
         [[EntryType.normal, 0]],
@@ -218,7 +218,7 @@ describe("messages from the network", () => {
     const { term } = node;
     for (const type of [MessageType.preVote, MessageType.vote, MessageType.heartbeat, MessageType.app]) {
       for (const other of [term - 1, term, term + 1]) {
-        node.step(makeMessage({ type, from: id, to: id, term: other as Term, index: 9 as RaftIndex }));
+        node.step(createMessage({ type, from: id, to: id, term: other as Term, index: 9 as RaftIndex }));
       }
     }
     assert.deepEqual([node.role, node.term, node.hasReady()], ["leader", term, false]);

@@ -4,8 +4,8 @@
  */
 import { assert } from "../lib/assert.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
-import { type ConfState, type Entry, EntryType, type SnapshotMark } from "../lib/raft-entry.ts";
-import { type Message, MessageType, makeMessage } from "../lib/raft-message.ts";
+import { type ConfState, type Entry, EntryType, type SnapshotMetadata } from "../lib/raft-entry.ts";
+import { createMessage, type Message, MessageType } from "../lib/raft-message.ts";
 import { acknowledgeSelf } from "./commit.ts";
 import type { ConfChange, ConfChangeV2 } from "./confchange/types.ts";
 import { encodeConfChange, encodeConfChangeV2 } from "./confchange/wire.ts";
@@ -99,7 +99,7 @@ export class RawNode {
     if (entries.length === 0) return undefined;
     if (raft.role === "leader") return appendProposals(raft, entries);
     if (raft.leader === noMember) return "no leader";
-    raft.forward(makeMessage({ type: MessageType.prop, entries }));
+    raft.forward(createMessage({ type: MessageType.prop, entries }));
     return undefined;
   }
 
@@ -148,7 +148,7 @@ export class RawNode {
     const { raft } = this;
     const zero = 0 as RaftIndex;
     const entry: Entry = { type: EntryType.normal, term: 0 as Term, index: zero, data: context };
-    const request = makeMessage({ type: MessageType.readIndex, entries: [entry] });
+    const request = createMessage({ type: MessageType.readIndex, entries: [entry] });
     if (raft.role === "leader") return requestRead(raft, request) ? undefined : "too many pending reads";
     if (raft.leader === noMember) return "no leader";
     raft.forward(request);
@@ -196,7 +196,7 @@ export class RawNode {
    * of it does depends on `keepEntries`, `maxLogBytes` and what followers still need. `confState` is the
    * configuration at that index. Gives the newest mark, which may be a later one.
    */
-  createSnapshot(index: RaftIndex, confState: ConfState): SnapshotMark {
+  createSnapshot(index: RaftIndex, confState: ConfState): SnapshotMetadata {
     const { log } = this.raft;
     assert(index <= log.applied, `raft: snapshot at ${index} is ahead of what is applied (${log.applied})`);
     if (log.mark === undefined || index > log.mark.index) {
@@ -225,7 +225,7 @@ export class RawNode {
 
   /** Hands leadership to `target`, at once if its log is complete, and gives up after an election timeout. */
   transferLeader(target: MemberId): void {
-    step(this.raft, makeMessage({ type: MessageType.transferLeader, from: target }));
+    step(this.raft, createMessage({ type: MessageType.transferLeader, from: target }));
   }
 
   /** A message to this member could not be delivered. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { AnswerMemory } from "../lib/answer-memory.ts";
+import { ServerSendBudget } from "../lib/server-send-budget.ts";
 import { FakeClock } from "../lib/testing/fake-clock.ts";
 import type { GrpcCall } from "../transport/grpc.ts";
 import { runRead, runUnaryRead } from "./response-gate.ts";
@@ -31,10 +31,10 @@ function* oneStep(): Generator<undefined, string, undefined> {
 }
 
 it("completes a small read while larger ones wait, even across event-loop iterations", () => {
-  const budget = new AnswerMemory(new FakeClock(), { connectionBytes: 100, serverBytes: 1000 }).open();
+  const budget = new ServerSendBudget(new FakeClock(), { connectionBytes: 100, serverBytes: 1000 }).open();
   budget.addLarge({ pendingBytes: 200 });
   budget.changePending(260);
-  assert.deepEqual([budget.isCrowdedForReads, budget.isCrowded], [true, false]);
+  assert.deepEqual([budget.isSaturatedForReads, budget.isSaturated], [true, false]);
   const call = { peer: { room: budget }, cancelled: false, onCancel: () => {} } as unknown as GrpcCall;
   const { server, runAll } = busyServer();
   const failed = assert.fail;

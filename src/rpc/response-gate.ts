@@ -3,7 +3,7 @@
  * the send budget, and releases its reservation however it terminates.
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
-import type { Reading } from "../lib/answer-room.ts";
+import type { ReadReservation } from "../lib/connection-send-budget.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
 import type { Gate } from "../server/reads/cooperative-scheduler.ts";
 import { deferCall, type GrpcCall } from "../transport/grpc.ts";
@@ -17,7 +17,7 @@ import { statusOf } from "./status-of.ts";
 export class ResponseGate implements Gate {
   readonly #call: GrpcCall;
   readonly #requestBytes: number;
-  #reservation: Reading | undefined;
+  #reservation: ReadReservation | undefined;
   #bytes = 0;
   #isEnded = false;
   #isIdle = false;
@@ -47,7 +47,7 @@ export class ResponseGate implements Gate {
     const { room } = this.#call.peer;
     if (this.#isEnded || this.#reservation !== undefined || room === undefined || this.#call.cancelled)
       return;
-    const reservation = room.begin(this.#requestBytes);
+    const reservation = room.reserve(this.#requestBytes);
     this.#reservation = reservation;
     reservation.isIdle = this.#isIdle;
     reservation.add(this.#bytes);
@@ -61,7 +61,7 @@ export class ResponseGate implements Gate {
   }
 
   isOpen(): boolean {
-    return this.#reservation === undefined || this.#reservation.mayGoOn();
+    return this.#reservation === undefined || this.#reservation.canProceed();
   }
 
   wait(resume: () => void): void {
@@ -128,11 +128,11 @@ export function runUnaryRead<T>(server: Pick<RpcServer, "runSteps">, read: Unary
   const { room } = call.peer;
   const run = () => {
     const gate = new ResponseGate(call, requestBytes);
-    if (room?.isCrowdedForReads === true) gate.reserve();
+    if (room?.isSaturatedForReads === true) gate.reserve();
     const done = (value: T) => read.done(value, gate);
     runRead(server, { call, gate, steps: read.steps(gate), done, failed });
   };
-  if (room?.isCrowdedForReads !== true || room.isCrowded) {
+  if (room?.isSaturatedForReads !== true || room.isSaturated) {
     run();
     return;
   }
@@ -204,7 +204,7 @@ export class StreamBudget {
   get hasCapacity(): boolean {
     const { room } = this.#call.peer;
     if (this.#cancelWait !== undefined || this.#call.waitIfUnread?.() === true) return false;
-    if (room?.isFull !== true || (this.#hasSmallResponses && !room.isCrowded)) return true;
+    if (room?.isFull !== true || (this.#hasSmallResponses && !room.isSaturated)) return true;
     this.#cancelWait = room.waitForStream(() => {
       this.#cancelWait = undefined;
       this.#onCapacity();

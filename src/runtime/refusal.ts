@@ -1,7 +1,7 @@
 /** Why the system refuses a file or a folder. */
 import { accessSync, constants, mkdtempSync, rmdirSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { systemWords } from "../lib/system-words.ts";
+import { errnoMessage } from "../lib/errno-message.ts";
 
 export interface Refusal {
   readonly path: string;
@@ -12,7 +12,7 @@ export interface Refusal {
 /** In a container it is a riddle who was denied, and whom the file has to belong to. */
 export function refusalWords(cause: unknown): string {
   const userId = (cause as NodeJS.ErrnoException).code === "EACCES" ? process.geteuid?.() : undefined;
-  return systemWords(cause) + (userId === undefined ? "" : ` for user ${userId}`);
+  return errnoMessage(cause) + (userId === undefined ? "" : ` for user ${userId}`);
 }
 
 /**

@@ -11,7 +11,7 @@ import {
   TraceIdRatioBasedSampler,
 } from "@opentelemetry/sdk-trace-base";
 import { GrpcCode } from "../errors/etcd-error.ts";
-import { PatientTimer } from "../lib/patient-timer.ts";
+import { IoAwareTimer } from "../lib/io-aware-timer.ts";
 
 export interface SpanExporterOptions {
   /** `host:port`. */
@@ -71,7 +71,7 @@ export class SpanExporter {
   /** Sends what is left, if the collector takes it soon. */
   async stop(): Promise<void> {
     const late = Promise.withResolvers<void>();
-    const timer = new PatientTimer(shutdownMsMax, late.resolve).unref();
+    const timer = new IoAwareTimer(shutdownMsMax, late.resolve).unref();
     await Promise.race([this.#provider.shutdown().catch(() => {}), late.promise]);
     timer.cancel();
   }

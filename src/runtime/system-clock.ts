@@ -1,6 +1,6 @@
 /** The machine's own clock, and the event loop of this process. */
 import type { Clock } from "../lib/clock.ts";
-import { PatientTimer } from "../lib/patient-timer.ts";
+import { IoAwareTimer } from "../lib/io-aware-timer.ts";
 import { TurnBudget } from "../lib/turn-budget.ts";
 
 const loop: Pick<Clock, "monotonicMs" | "nextTurn"> = {
@@ -14,5 +14,5 @@ export const systemClock: Clock = {
   ...loop,
   turnBudget: new TurnBudget(loop),
   wallMs: () => Date.now(),
-  after: (delayMs, callback) => new PatientTimer(delayMs, callback).unref(),
+  after: (delayMs, callback) => new IoAwareTimer(delayMs, callback).unref(),
 };

@@ -353,7 +353,7 @@ describe("server shutdown", () => {
     }
     await test.pass(200);
     // From here on, only one step of the deletion fits into an event-loop iteration.
-    test.clock.costOfLookMs = 10;
+    test.clock.readCostMs = 10;
     test.server.propose(
       { kind: requestKinds.deleteRange, bytes: new Uint8Array(0), request: deleteAll },
       () => {},

@@ -7,7 +7,7 @@ import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
 import type { Lessor } from "../lease/lessor.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../lib/ids.ts";
-import type { SnapshotMark } from "../lib/raft-entry.ts";
+import type { SnapshotMetadata } from "../lib/raft-entry.ts";
 import { type Message, MessageType } from "../lib/raft-message.ts";
 import type { DiskSteps } from "../lib/steps.ts";
 import { TurnClock } from "../lib/turn-clock.ts";
@@ -535,7 +535,7 @@ export class ServerCore {
   }
 
   /** Replaces this member's store with the one built from a leader's snapshot. */
-  async #install(metadata: SnapshotMark): Promise<void> {
+  async #install(metadata: SnapshotMetadata): Promise<void> {
     const { logger } = this.deps;
     this.metrics.snapshotBeingApplied.set(1);
     logger.info("applying snapshot", { "incoming-leader-snapshot-index": metadata.index });

@@ -7,7 +7,7 @@
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
-import type { AnswerRoom } from "../lib/answer-room.ts";
+import type { ConnectionSendBudget } from "../lib/connection-send-budget.ts";
 import type { Histogram } from "../lib/metrics.ts";
 import type { RequestAccount } from "./request-budget.ts";
 
@@ -22,7 +22,7 @@ export interface Peer {
   /** The subject common name of a verified client certificate, if there was one; empty if that has none. */
   readonly certificateCommonName?: string | undefined;
   /** What answers on its connection take up until they are read. None for whoever is in this process. */
-  readonly room?: AnswerRoom | undefined;
+  readonly room?: ConnectionSendBudget | undefined;
   /** Its connection's use of the memory for requests. Absent for a caller in this process. */
   readonly requests?: RequestAccount | undefined;
 }

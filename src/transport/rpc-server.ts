@@ -1,7 +1,7 @@
 import type { Socket } from "node:net";
 import type { TlsOptions } from "node:tls";
 import { errors } from "../errors/table.ts";
-import { type AnswerLimits, AnswerMemory } from "../lib/answer-memory.ts";
+import { type SendLimits, ServerSendBudget } from "../lib/server-send-budget.ts";
 import { forEachYielding, type YieldClock } from "../lib/yielding-queue.ts";
 import { systemClock } from "../runtime/system-clock.ts";
 import { defaultFetchLimits, type FetchLimits } from "./fetch/fetch-limits.ts";
@@ -71,7 +71,7 @@ export interface RpcServerOptions {
   readonly connectionLimits?: Partial<ConnectionLimits>;
   readonly fetchLimits?: Partial<FetchLimits>;
   readonly requestMemoryBytes?: number;
-  readonly answerLimits?: Partial<AnswerLimits>;
+  readonly answerLimits?: Partial<SendLimits>;
   /** What is counted of calls; the routes' own if not given. */
   readonly records?: CallRecords | undefined;
   /** Shared with other servers of the process; without, there may be any number of connections. */
@@ -98,7 +98,7 @@ export class RpcServer implements AdmittingServer {
   readonly #secureEnvironment: Http2Environment;
   readonly #http1: Http1Server;
   /** What the answers of all connections take up. */
-  readonly answers: AnswerMemory;
+  readonly answers: ServerSendBudget;
   readonly #requests: RequestBudget;
   readonly #observer: TransportObserver;
   readonly #admission: Admission | undefined;
@@ -131,7 +131,7 @@ export class RpcServer implements AdmittingServer {
       ...(options.clock ?? systemClock),
       after: (delayMs: number, callback: () => void) => timers.arm(delayMs, { onTimer: callback }),
     };
-    this.answers = new AnswerMemory(clock, options.answerLimits);
+    this.answers = new ServerSendBudget(clock, options.answerLimits);
     this.#requests = new RequestBudget(options.requestMemoryBytes ?? defaultRequestMemoryBytes, clock);
     this.#environment = {
       limits: connectionLimits,

@@ -6,7 +6,7 @@
  * that is known to be committed: then one leader made both, and a leader never replaces its own (Raft paper, section 5.3).
  */
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { EntryType, HardState, SnapshotMark } from "../lib/raft-entry.ts";
+import type { EntryType, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { type RecordSink, readRecords } from "./records.ts";
 
 /** An entry that is committed. All before it in the log are, too. */
@@ -120,7 +120,7 @@ export class EntryRuns implements RecordSink {
   }
 
   /** A mark at an entry that the log has changes nothing. Any other one stands for entries that will not come. */
-  snapshot({ index, term }: SnapshotMark): void {
+  snapshot({ index, term }: SnapshotMetadata): void {
     if (index <= this.#given) {
       this.#last = Math.max(this.#last, index);
       return;

@@ -2,7 +2,7 @@
 import { fail } from "../lib/assert.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { RaftIndex } from "../lib/ids.ts";
-import type { Entry, HardState, SnapshotMark } from "../lib/raft-entry.ts";
+import type { Entry, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { EntryCursor } from "./entry-cursor.ts";
 import { frameTargetBytes } from "./format.ts";
 import { FrameBuffer } from "./frame-buffer.ts";
@@ -151,7 +151,7 @@ export class GroupCommit implements Wal {
     return next;
   }
 
-  #addSnapshot(frame: PendingFrame, snapshot: SnapshotMark): void {
+  #addSnapshot(frame: PendingFrame, snapshot: SnapshotMetadata): void {
     const { index, term } = snapshot;
     frame.buffer.addRecord(snapshotRecord(snapshot));
     frame.buffer.sum();

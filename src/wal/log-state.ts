@@ -1,6 +1,6 @@
 /** Where a log stands at one moment. The beginning of each segment repeats it, so that older segments can go. */
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { HardState, SnapshotMark } from "../lib/raft-entry.ts";
+import type { HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import type { TermRuns } from "./term-runs.ts";
 
 export interface LogState {
@@ -8,7 +8,7 @@ export interface LogState {
   readonly lastIndex: RaftIndex;
   readonly lastTerm: Term;
   readonly hardState: HardState | undefined;
-  readonly snapshot: SnapshotMark | undefined;
+  readonly snapshot: SnapshotMetadata | undefined;
 }
 
 export function emptyLogState(lastIndex: RaftIndex): LogState {
@@ -23,7 +23,7 @@ export function sameHardState(a: HardState | undefined, b: HardState): boolean {
  * Where the log ends after a snapshot mark. A mark at an entry that the log has (or may have) leaves it as it is; any
  * other one replaces the log, which then goes on behind the mark (Raft paper, section 7).
  */
-export function markReplacesLog(mark: SnapshotMark, lastIndex: number, terms: TermRuns): boolean {
+export function markReplacesLog(mark: SnapshotMetadata, lastIndex: number, terms: TermRuns): boolean {
   if (mark.index > lastIndex) return true;
   const term = terms.at(mark.index);
   return term !== undefined && term !== mark.term;

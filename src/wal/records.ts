@@ -6,7 +6,7 @@ import { DecodeError, Reader } from "../codec/protowire-read.ts";
 import { varintSize, writeBytes, writeVarint } from "../codec/protowire-write.ts";
 import { encodeHardState, encodeSnapshotMark, readHardState, readSnapshotMark } from "../codec/raft-log.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { Entry, HardState, SnapshotMark } from "../lib/raft-entry.ts";
+import type { Entry, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { EntryType } from "../lib/raft-entry.ts";
 
 export const RecordKind = {
@@ -57,7 +57,7 @@ export function hardStateRecord(state: HardState): Uint8Array {
   return record(RecordKind.hardState, encodeHardState(state));
 }
 
-export function snapshotRecord(mark: SnapshotMark): Uint8Array {
+export function snapshotRecord(mark: SnapshotMetadata): Uint8Array {
   return record(RecordKind.snapshot, encodeSnapshotMark(mark));
 }
 
@@ -92,7 +92,7 @@ export interface RecordSink {
     start: number,
   ): void;
   hardState(state: HardState): void;
-  snapshot(mark: SnapshotMark): void;
+  snapshot(mark: SnapshotMetadata): void;
   position(index: RaftIndex, term: Term): void;
 }
 

@@ -1,6 +1,6 @@
 /** Makes the contents of a log out of its records, in the order in which they were written. */
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { Entry, EntryType, HardState, SnapshotMark } from "../lib/raft-entry.ts";
+import type { Entry, EntryType, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { emptyLogState, type LogState, markReplacesLog } from "./log-state.ts";
 import { RecordError, type RecordSink, readRecords } from "./records.ts";
 import { TermRuns } from "./term-runs.ts";
@@ -75,7 +75,7 @@ export class Replay implements RecordSink {
     this.#state.hardState = hardState;
   }
 
-  snapshot(mark: SnapshotMark): void {
+  snapshot(mark: SnapshotMetadata): void {
     const replaces = markReplacesLog(mark, this.#state.lastIndex, this.terms);
     this.#state.snapshot = mark;
     if (!replaces) return;

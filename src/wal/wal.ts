@@ -4,7 +4,7 @@
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
-import type { Entry, HardState, SnapshotMark } from "../lib/raft-entry.ts";
+import type { Entry, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import type { EntryCursor } from "./entry-cursor.ts";
 import type { RecentEntries } from "./recent-entries.ts";
 
@@ -40,7 +40,7 @@ export interface WalContents {
   readonly hardState: HardState | undefined;
   /** The newest snapshot mark at or before the end of the log, if one was ever saved. When it is newer than what was
    * asked for, `entries` may begin only after it: the store needs that snapshot first. */
-  readonly snapshot: SnapshotMark | undefined;
+  readonly snapshot: SnapshotMetadata | undefined;
   /** All entries after `from`, in order and without holes; later terms have replaced earlier ones. */
   readonly entries: Entry[];
   /** Where the log ends: the last entry, or the snapshot mark if that is newer. */
@@ -58,7 +58,7 @@ export interface WalBatch {
   readonly hardState?: HardState | undefined;
   /** Comes before the entries: when it is beyond the end of the log, or in conflict with the entry at its index, the
    * log goes on after it. */
-  readonly snapshot?: SnapshotMark | undefined;
+  readonly snapshot?: SnapshotMetadata | undefined;
   /** False when nothing in it needs to be on disk before an answer (only `commit` moved). */
   readonly mustSync: boolean;
 }

@@ -11,7 +11,7 @@ import {
   type S3Client,
   UploadPartCommand,
 } from "@aws-sdk/client-s3";
-import { joined } from "../../lib/joined.ts";
+import { concatBytes } from "../../lib/concat-bytes.ts";
 import { download, head, type ObjectKey } from "./download.ts";
 import { digest } from "./payload-digests.ts";
 import { mayBeUnsupportedHeader } from "./s3-error.ts";
@@ -66,7 +66,7 @@ export class Upload {
     const chunks: Uint8Array[] = [];
     for await (const chunk of content) chunks.push(chunk);
     const input = { ...this.#key, Metadata: this.#metadata };
-    await this.#sendBody(1, joined(chunks), (body) =>
+    await this.#sendBody(1, concatBytes(chunks), (body) =>
       this.#commit((condition) =>
         this.#client.send(new PutObjectCommand({ ...input, ...body, ...condition }), this.#options),
       ),
@@ -185,10 +185,10 @@ async function* inParts(
       offset += taken.length;
       missingBytes -= taken.length;
       if (missingBytes > 0) continue;
-      yield joined(buffered);
+      yield concatBytes(buffered);
       buffered = [];
       missingBytes = partBytes;
     }
   }
-  if (buffered.length > 0) yield joined(buffered);
+  if (buffered.length > 0) yield concatBytes(buffered);
 }

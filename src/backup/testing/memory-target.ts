@@ -1,5 +1,5 @@
 /** Backups in this process, for tests. */
-import { joined } from "../../lib/joined.ts";
+import { concatBytes } from "../../lib/concat-bytes.ts";
 import {
   type BackupContent,
   type BackupTarget,
@@ -45,7 +45,7 @@ export class MemoryTarget implements BackupTarget {
     const pieces: Uint8Array[] = [];
     for await (const piece of checkedContent(content, totalBytes, signal)) pieces.push(piece);
     if (this.files.has(name)) throw new NameTakenError(this.location, name);
-    this.files.set(name, joined(pieces).slice());
+    this.files.set(name, concatBytes(pieces).slice());
   }
 
   async remove(name: string): Promise<void> {

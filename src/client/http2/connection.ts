@@ -5,7 +5,7 @@
  */
 import type { Socket } from "node:net";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { PatientTimer } from "../../lib/patient-timer.ts";
+import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { HpackDecoder } from "../../transport/hpack/decoder.ts";
 import { FrameReader } from "../../transport/http2/frame-reader.ts";
@@ -248,7 +248,7 @@ export class ClientConnection {
       if (now - pingedAt < this.#keepAlive.timeoutMs) return;
       const late = new EtcdError(GrpcCode.unavailable, "keepalive ping failed to receive ACK within timeout");
       // The answer may have come while this process stood still: it is read first.
-      new PatientTimer(0, () => {
+      new IoAwareTimer(0, () => {
         if (this.#pingedAt === pingedAt) this.#end(late);
       });
     } else if (

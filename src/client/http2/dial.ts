@@ -1,7 +1,7 @@
 /** Opens the socket of a connection. What fails is told in the words of Go's dialer. */
 import { connect, isIP, type LookupFunction, type Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
-import { PatientTimer } from "../../lib/patient-timer.ts";
+import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 import { certificateFaultOf } from "../../transport/tls/client-error.ts";
 import type { Endpoint } from "../endpoint.ts";
 
@@ -54,7 +54,7 @@ function opened<S extends Socket>(
   wording: (error: Error) => string,
 ): Promise<S> {
   return new Promise((resolve, reject) => {
-    const timer = new PatientTimer(timeoutMs, () => fail(new Error("i/o timeout")));
+    const timer = new IoAwareTimer(timeoutMs, () => fail(new Error("i/o timeout")));
     const settle = (): void => {
       timer.cancel();
       socket.removeListener("error", fail);

@@ -39,7 +39,7 @@ export function runLocal(
   output: CommandOutput,
 ): Promise<number> {
   const commandArgs = subcommand === "run" ? insertCommandSeparator(args) : args;
-  return runCommand(commands, [subcommand, ...commandArgs], output, { helpEnd: "", isBrief: true });
+  return runCommand(commands, [subcommand, ...commandArgs], output, { helpFooter: "", isBrief: true });
 }
 
 /**

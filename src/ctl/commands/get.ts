@@ -1,7 +1,7 @@
 /** `get`. */
 import { range, rangeStream } from "../../client/methods/kv.ts";
 import type { RangeResponse } from "../../gen/plain/etcdserverpb/rpc.ts";
-import { timeFrom, timeWords } from "../../lib/when.ts";
+import { parseTime, timeFormatHint } from "../../lib/parse-time.ts";
 import { revisionAt } from "../at-time.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, orExit } from "../exit.ts";
@@ -14,9 +14,9 @@ export async function get(call: CtlCall): Promise<undefined> {
   if (time !== "" && flags.isGiven("rev")) {
     badArguments("`--at-time` and `--rev` cannot be set at the same time, choose one");
   }
-  const timeMs = time === "" ? undefined : timeFrom(time, Date.now());
+  const timeMs = time === "" ? undefined : parseTime(time, Date.now());
   if (time !== "" && timeMs === undefined)
-    badArguments(`--at-time ${JSON.stringify(time)} is not ${timeWords}`);
+    badArguments(`--at-time ${JSON.stringify(time)} is not ${timeFormatHint}`);
   const client = await call.client();
   const revision =
     timeMs === undefined ? baseRequest.revision : await orExit(revisionAt(call, client, timeMs));

@@ -1,6 +1,6 @@
 /** `watch`: prints events or passes them to a command. With -i, reads watch requests from stdin. */
 import { isProgress, type Watch, type WatchEvent, Watcher } from "../../client/watcher.ts";
-import { FlagError, type FlagValues, parseWords } from "../../lib/command-line/flags.ts";
+import { FlagError, type FlagValues, parseArgv } from "../../lib/command-line/flags.ts";
 import { goQuote, goQuoteList } from "../../lib/go-quote.ts";
 import type { CtlCall } from "../call.ts";
 import { badArguments, Exit, ExitCode, QuietExit } from "../exit.ts";
@@ -68,7 +68,7 @@ function startWatch(watcher: Watcher, flags: FlagValues, keys: readonly string[]
 }
 
 function onlyPrefix(isPrefix: boolean): FlagValues {
-  return parseWords(isPrefix ? ["--prefix"] : [], [
+  return parseArgv(isPrefix ? ["--prefix"] : [], [
     { name: "prefix", kind: "bool", default: false, usage: "" },
     { name: "from-key", kind: "bool", default: false, usage: "" },
   ]).values;
@@ -134,7 +134,7 @@ async function interactive(call: CtlCall, fixed: readonly string[]): Promise<und
 
 function parseLine(words: readonly string[], fixed: readonly string[]): WatchArgs & { flags: FlagValues } {
   try {
-    const { values, args } = parseWords(words, watchFlags);
+    const { values, args } = parseArgv(words, watchFlags);
     return { flags: values, ...requestFrom(words, args, fixed) };
   } catch (error) {
     if (error instanceof FlagError) return badArguments(error.message);

@@ -3,7 +3,7 @@
  * message, so malformed input is a bug.
  */
 import { assert } from "../../lib/assert.ts";
-import { joined } from "../../lib/joined.ts";
+import { concatBytes } from "../../lib/concat-bytes.ts";
 
 /** protobuf's numbers. */
 const varintType = 0;
@@ -50,7 +50,7 @@ export class WireReader {
 
   /** The value of a length-delimited field in one array. */
   get bytes(): Uint8Array {
-    return joined(this.parts);
+    return concatBytes(this.parts);
   }
 
   /** Whether the value is 0, false, or empty. */

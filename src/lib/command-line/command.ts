@@ -4,7 +4,7 @@
  */
 import { goQuote } from "../go-quote.ts";
 import { editDistance } from "../near-miss.ts";
-import { describeFlags, type Flag, FlagError, type FlagValues, parseWords } from "./flags.ts";
+import { describeFlags, type Flag, FlagError, type FlagValues, parseArgv } from "./flags.ts";
 
 /** A command's standard output and standard error. */
 export interface CommandOutput {
@@ -35,9 +35,9 @@ export interface Command {
 }
 
 /** Output differences between the command-line tools. */
-export interface Manners {
+export interface CommandStyle {
   /** Footer of the help text. If set, the help text also starts with the command's description. */
-  readonly helpEnd?: string;
+  readonly helpFooter?: string;
   /** Prints usage errors once instead of twice. */
   readonly isBrief?: boolean;
 }
@@ -47,7 +47,7 @@ export interface CommandCall {
   readonly args: readonly string[];
   readonly output: CommandOutput;
   /** The complete command line. */
-  readonly words: readonly string[];
+  readonly argv: readonly string[];
   /** Flags inherited from parent commands. */
   readonly inherited: readonly Flag[];
 }
@@ -66,58 +66,58 @@ type Path = readonly [Command, ...Command[]];
 /** Runs the command selected by `argv`. Resolves to the exit code, which is 1 for an invalid command line. */
 export async function runCommand(
   root: Command,
-  words: readonly string[],
+  argv: readonly string[],
   output: CommandOutput,
-  manners: Manners = {},
+  style: CommandStyle = {},
 ): Promise<number> {
-  const { path, rest } = find(root, words);
+  const { path, rest } = find(root, argv);
   const command = path.at(-1)!;
   const known = [...flagsOf(path), helpFlag(nameOf(command))];
-  const asksForItself = rest.includes("-h") || rest.includes("--help");
-  if (path.length === 2 && nameOf(command) === "help" && !asksForItself) {
-    return showHelp(root, positional(rest, known), output, manners);
+  const hasHelpFlag = rest.includes("-h") || rest.includes("--help");
+  if (path.length === 2 && nameOf(command) === "help" && !hasHelpFlag) {
+    return showHelp(root, positional(rest, known), output, style);
   }
   if (path.length === 1) {
     const [first] = positional(rest, known);
-    if (first !== undefined) return refuseUnknown(root, first, output, manners);
+    if (first !== undefined) return rejectUnknown(root, first, output, style);
   }
-  let parsed: ReturnType<typeof parseWords>;
+  let parsed: ReturnType<typeof parseArgv>;
   try {
-    parsed = parseWords(rest, known);
+    parsed = parseArgv(rest, known);
   } catch (error) {
     if (!(error instanceof FlagError)) throw error;
-    return refuse(error.message, path, output, manners);
+    return reject(error.message, path, output, style);
   }
   const { values, args } = parsed;
   if (values.bool("help") || command.run === undefined) {
-    output.out(manners.helpEnd === undefined ? usageOf(path) : helpText(path, manners.helpEnd));
+    output.out(style.helpFooter === undefined ? usageOf(path) : helpText(path, style.helpFooter));
     return 0;
   }
   const problem = command.checkArgs?.(args, path.map(nameOf).join(" "));
-  if (problem !== undefined) return refuse(problem, path, output, manners);
+  if (problem !== undefined) return reject(problem, path, output, style);
   const missing = known.filter(({ isRequired, name }) => isRequired && !values.isGiven(name));
   if (missing.length > 0) {
     const names = missing.map(({ name }) => goQuote(name)).join(", ");
-    return refuse(`required flag(s) ${names} not set`, path, output, manners);
+    return reject(`required flag(s) ${names} not set`, path, output, style);
   }
-  return command.run({ flags: values, args, output, words, inherited: inheritedFlags(path) });
+  return command.run({ flags: values, args, output, argv, inherited: inheritedFlags(path) });
 }
 
 /** Implements `help`. `argv` names the command to describe. */
 function showHelp(
   root: Command,
-  words: readonly string[],
+  argv: readonly string[],
   output: CommandOutput,
-  { helpEnd }: Manners,
+  { helpFooter }: CommandStyle,
 ): number {
-  const { path, rest } = find(root, words);
-  if (path.length === 1 && rest.length > 0 && helpEnd !== undefined) {
-    const topics = rest.map((word) => ["`", word, "`"].join("")).join(" ");
+  const { path, rest } = find(root, argv);
+  if (path.length === 1 && rest.length > 0 && helpFooter !== undefined) {
+    const topics = rest.map((arg) => ["`", arg, "`"].join("")).join(" ");
     output.err(`Unknown help topic [${topics}]
 ${usageOf(path)}`);
     return 0;
   }
-  output.out(helpEnd === undefined ? usageOf(path) : helpText(path, helpEnd));
+  output.out(helpFooter === undefined ? usageOf(path) : helpText(path, helpFooter));
   return 0;
 }
 
@@ -126,35 +126,41 @@ function helpText(path: Path, end: string): string {
   return `${(long ?? short).replace(/\s+$/, "")}\n\n${usageOf(path)}${end}`;
 }
 
-function refuse(message: string, path: Path, output: CommandOutput, { isBrief = false }: Manners): number {
-  const again = isBrief ? "" : `Error: ${message}\n`;
-  output.err(`Error: ${message}\n${usageOf(path)}\n${again}`);
+function reject(
+  message: string,
+  path: Path,
+  output: CommandOutput,
+  { isBrief = false }: CommandStyle,
+): number {
+  const repeated = isBrief ? "" : `Error: ${message}\n`;
+  output.err(`Error: ${message}\n${usageOf(path)}\n${repeated}`);
   return 1;
 }
 
 /** Returns the arguments that are neither flags nor flag values. */
-function positional(words: readonly string[], flags: readonly Flag[]): string[] {
+function positional(argv: readonly string[], flags: readonly Flag[]): string[] {
   const found: string[] = [];
-  for (let i = 0; i < words.length; i++) {
-    const word = words[i]!;
-    if (word === "--") return found;
-    if (word.startsWith("-") && word.length > 1) {
-      if (takesNext(word, flags)) i++;
-    } else found.push(word);
+  for (let i = 0; i < argv.length; i++) {
+    const arg = argv[i]!;
+    if (arg === "--") return found;
+    if (arg.startsWith("-") && arg.length > 1) {
+      if (takesNext(arg, flags)) i++;
+    } else found.push(arg);
   }
   return found;
 }
 
-function refuseUnknown(
+function rejectUnknown(
   root: Command,
-  word: string,
+  arg: string,
   output: CommandOutput,
-  { isBrief = false }: Manners,
+  { isBrief = false }: CommandStyle,
 ): number {
   const name = nameOf(root);
-  const near = nearCommands(word, root);
-  const advice = near.length === 0 ? "" : `\n\nDid you mean this?\n${near.map((n) => `\t${n}\n`).join("")}`;
-  const message = `unknown command ${goQuote(word)} for ${goQuote(name)}${advice}`;
+  const near = suggestCommands(arg, root);
+  const suggestions =
+    near.length === 0 ? "" : `\n\nDid you mean this?\n${near.map((n) => `\t${n}\n`).join("")}`;
+  const message = `unknown command ${goQuote(arg)} for ${goQuote(name)}${suggestions}`;
   output.err(`Error: ${message}\nRun '${name} --help' for usage.\n${isBrief ? "" : `Error: ${message}\n`}`);
   return 1;
 }
@@ -163,54 +169,54 @@ function refuseUnknown(
  * Suggests commands that start with `arg` or are within edit distance 2 of it. The distance must be less than
  * the name's length.
  */
-function nearCommands(word: string, root: Command): string[] {
+function suggestCommands(arg: string, root: Command): string[] {
   return (root.commands ?? [])
     .filter(({ isHidden }) => !isHidden)
     .map(nameOf)
     .filter(
       (name) =>
-        name.startsWith(word.toLowerCase()) ||
-        editDistance(word.toLowerCase(), name) <= Math.min(2, name.length - 1),
+        name.startsWith(arg.toLowerCase()) ||
+        editDistance(arg.toLowerCase(), name) <= Math.min(2, name.length - 1),
     );
 }
 
 /** Resolves the subcommand path, skipping flags and their values. */
-function find(root: Command, words: readonly string[]): { path: Path; rest: string[] } {
+function find(root: Command, argv: readonly string[]): { path: Path; rest: string[] } {
   let path: Path = [root];
   const rest: string[] = [];
-  for (let i = 0; i < words.length; i++) {
-    const word = words[i]!;
-    if (word === "--") return { path, rest: [...rest, ...words.slice(i)] };
-    if (word.startsWith("-") && word.length > 1) {
-      rest.push(word);
-      if (takesNext(word, flagsOf(path)) && i + 1 < words.length) rest.push(words[++i]!);
+  for (let i = 0; i < argv.length; i++) {
+    const arg = argv[i]!;
+    if (arg === "--") return { path, rest: [...rest, ...argv.slice(i)] };
+    if (arg.startsWith("-") && arg.length > 1) {
+      rest.push(arg);
+      if (takesNext(arg, flagsOf(path)) && i + 1 < argv.length) rest.push(argv[++i]!);
       continue;
     }
-    const next = childOf(path.at(-1)!, word);
-    if (next === undefined) return { path, rest: [...rest, ...words.slice(i)] };
+    const next = childOf(path.at(-1)!, arg);
+    if (next === undefined) return { path, rest: [...rest, ...argv.slice(i)] };
     path = [...path, next];
   }
   return { path, rest };
 }
 
 /** Whether the flag consumes the next argument as its value. Unknown flags are assumed to. */
-function takesNext(word: string, flags: readonly Flag[]): boolean {
-  if (word.includes("=") || word === "-h" || word === "--help") return false;
-  const isLong = word.startsWith("--");
-  if (!isLong && word.length > 2) return false;
+function takesNext(arg: string, flags: readonly Flag[]): boolean {
+  if (arg.includes("=") || arg === "-h" || arg === "--help") return false;
+  const isLong = arg.startsWith("--");
+  if (!isLong && arg.length > 2) return false;
   const flag = flags.find(({ name, short }) =>
-    isLong ? name === word.slice(2) : short !== undefined && word === `-${short}`,
+    isLong ? name === arg.slice(2) : short !== undefined && arg === `-${short}`,
   );
   return flag === undefined || flag.kind !== "bool";
 }
 
 /** Returns the subcommand that `arg` names, either in full or by a unique prefix. */
-function childOf(command: Command, word: string): Command | undefined {
+function childOf(command: Command, arg: string): Command | undefined {
   const commands = command.commands ?? [];
-  const named = commands.find((child) => nameOf(child) === word);
+  const named = commands.find((child) => nameOf(child) === arg);
   if (named !== undefined) return named;
-  const begun = commands.filter((child) => !child.isHidden && nameOf(child).startsWith(word));
-  return begun.length === 1 ? begun[0] : undefined;
+  const matches = commands.filter((child) => !child.isHidden && nameOf(child).startsWith(arg));
+  return matches.length === 1 ? matches[0] : undefined;
 }
 
 export function nameOf(command: Command): string {
@@ -237,8 +243,8 @@ export function usageOf(path: Path): string {
   const lines: string[] = ["Usage:\n"];
   if (command.run !== undefined) {
     const tail = command.use.slice(nameOf(command).length);
-    const mark = tail.includes("[flags]") || command.checkArgs !== undefined ? "" : " [flags]";
-    lines.push(`  ${name}${tail}${mark}\n`);
+    const suffix = tail.includes("[flags]") || command.checkArgs !== undefined ? "" : " [flags]";
+    lines.push(`  ${name}${tail}${suffix}\n`);
   }
   const listed = (command.commands ?? []).filter(({ isHidden }) => !isHidden);
   if (listed.length > 0) lines.push(`  ${name} [command]\n`);

@@ -11,23 +11,23 @@ export const shells = ["bash", "zsh", "fish", "powershell"] as const;
 const noFiles = 4;
 const files = 0;
 
-export function complete(root: Command, words: readonly string[]): string {
-  const last = words.at(-1) ?? "";
-  const { command, flags, awaiting } = follow(root, words.slice(0, -1));
+export function complete(root: Command, argv: readonly string[]): string {
+  const last = argv.at(-1) ?? "";
+  const { command, flags, awaiting } = follow(root, argv.slice(0, -1));
   const equals = last.indexOf("=");
   const flag =
     awaiting ?? (last.startsWith("--") && equals > 0 ? named(flags, last.slice(2, equals)) : undefined);
   if (flag !== undefined) {
-    const begin = awaiting === undefined ? last.slice(equals + 1) : last;
-    return answer(
-      (flag.choices ?? []).filter((choice) => choice.startsWith(begin)),
+    const prefix = awaiting === undefined ? last.slice(equals + 1) : last;
+    return formatCompletions(
+      (flag.choices ?? []).filter((choice) => choice.startsWith(prefix)),
       files,
     );
   }
   if (last.startsWith("-")) {
-    const fitting = flags.filter(({ name }) => `--${name}`.startsWith(last));
-    return answer(
-      fitting.map(({ name, usage }) => `--${name}\t${usage}`),
+    const matching = flags.filter(({ name }) => `--${name}`.startsWith(last));
+    return formatCompletions(
+      matching.map(({ name, usage }) => `--${name}\t${usage}`),
       noFiles,
     );
   }
@@ -35,25 +35,25 @@ export function complete(root: Command, words: readonly string[]): string {
     (child) => nameOf(child).startsWith(last) && !child.isHidden,
   );
   if (children.length > 0)
-    return answer(
+    return formatCompletions(
       children.map((child) => `${nameOf(child)}\t${child.short}`),
       noFiles,
     );
   if (nameOf(command) === "completion")
-    return answer(
+    return formatCompletions(
       shells.filter((shell) => shell.startsWith(last)),
       noFiles,
     );
-  return answer([], files);
+  return formatCompletions([], files);
 }
 
-const answer = (lines: readonly string[], directive: number): string =>
+const formatCompletions = (lines: readonly string[], directive: number): string =>
   [...lines, `:${directive}`, ""].join("\n");
 
 const named = (flags: readonly Flag[], name: string): Flag | undefined =>
   flags.find((flag) => flag.name === name);
 
-interface Place {
+interface CompletionContext {
   readonly command: Command;
   readonly flags: readonly Flag[];
   /** The flag whose value comes next. */
@@ -61,28 +61,28 @@ interface Place {
 }
 
 /** Walks the command tree along the arguments. */
-function follow(root: Command, words: readonly string[]): Place {
+function follow(root: Command, argv: readonly string[]): CompletionContext {
   let command = root;
   let flags: readonly Flag[] = flagsOf(root);
   let awaiting: Flag | undefined;
-  for (const word of words) {
+  for (const arg of argv) {
     if (awaiting !== undefined) {
       awaiting = undefined;
       continue;
     }
-    if (word.startsWith("-")) {
-      const flag = word.startsWith("--")
-        ? named(flags, word.slice(2))
-        : flags.find(({ short }) => short !== undefined && word === `-${short}`);
+    if (arg.startsWith("-")) {
+      const flag = arg.startsWith("--")
+        ? named(flags, arg.slice(2))
+        : flags.find(({ short }) => short !== undefined && arg === `-${short}`);
       if (flag !== undefined && flag.kind !== "bool") awaiting = flag;
       continue;
     }
-    const child = command.commands?.find((one) => nameOf(one) === word);
+    const child = command.commands?.find((candidate) => nameOf(candidate) === arg);
     if (child === undefined) continue;
     command = child;
     flags = [
       ...flagsOf(child),
-      ...flags.filter(({ name }) => root.persistentFlags?.some((one) => one.name === name)),
+      ...flags.filter(({ name }) => root.persistentFlags?.some((candidate) => candidate.name === name)),
     ];
   }
   return { command, flags, awaiting };

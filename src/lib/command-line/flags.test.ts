@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { describeFlags, type Flag, FlagError, parseWords } from "./flags.ts";
+import { describeFlags, type Flag, FlagError, parseArgv } from "./flags.ts";
 
 const flags: readonly Flag[] = [
   { name: "write-out", short: "w", kind: "string", default: "simple", usage: "set the output format" },
@@ -9,8 +9,8 @@ const flags: readonly Flag[] = [
   { name: "timeout", kind: "duration", default: 5000, usage: "how long" },
 ];
 
-function parsed(...words: string[]) {
-  const { values, args } = parseWords(words, flags);
+function parsed(...argv: string[]) {
+  const { values, args } = parseArgv(argv, flags);
   return {
     args,
     format: values.string("write-out"),
@@ -20,29 +20,29 @@ function parsed(...words: string[]) {
   };
 }
 
-const nothing = { args: [], format: "simple", debug: false, limit: 0n, timeoutMs: 5000 };
+const defaults = { args: [], format: "simple", debug: false, limit: 0n, timeoutMs: 5000 };
 
 describe("flags", () => {
-  it("have defaults", () => assert.deepEqual(parsed(), nothing));
+  it("have defaults", () => assert.deepEqual(parsed(), defaults));
 
   it("accept long and short forms", () => {
-    for (const words of [
+    for (const argv of [
       ["-w", "json"],
       ["-wjson"],
       ["-w=json"],
       ["--write-out", "json"],
       ["--write-out=json"],
     ]) {
-      assert.deepEqual(parsed(...words), { ...nothing, format: "json" }, words.join(" "));
+      assert.deepEqual(parsed(...argv), { ...defaults, format: "json" }, argv.join(" "));
     }
-    assert.deepEqual(parsed("-dw", "json"), { ...nothing, debug: true, format: "json" });
-    assert.deepEqual(parsed("--write-out="), { ...nothing, format: "" });
+    assert.deepEqual(parsed("-dw", "json"), { ...defaults, debug: true, format: "json" });
+    assert.deepEqual(parsed("--write-out="), { ...defaults, format: "" });
   });
 
   it("may be interspersed with arguments until --", () => {
-    const words = ["a", "--debug", "b", "-w", "json", "--", "--limit", "-x"];
-    assert.deepEqual(parsed(...words), {
-      ...nothing,
+    const argv = ["a", "--debug", "b", "-w", "json", "--", "--limit", "-x"];
+    assert.deepEqual(parsed(...argv), {
+      ...defaults,
       args: ["a", "b", "--limit", "-x"],
       debug: true,
       format: "json",
@@ -51,8 +51,8 @@ describe("flags", () => {
   });
 
   it("do not consume the next argument if boolean", () => {
-    assert.deepEqual(parsed("--debug", "false"), { ...nothing, debug: true, args: ["false"] });
-    assert.deepEqual(parsed("--debug=false"), nothing);
+    assert.deepEqual(parsed("--debug", "false"), { ...defaults, debug: true, args: ["false"] });
+    assert.deepEqual(parsed("--debug=false"), defaults);
   });
 
   it("parse numbers and durations in Go syntax", () => {
@@ -62,7 +62,7 @@ describe("flags", () => {
   });
 
   it("are rejected with pflag's messages", () => {
-    const refusals: [string[], string][] = [
+    const cases: [string[], string][] = [
       [["--nope"], "unknown flag: --nope"],
       [["--nope=1"], "unknown flag: --nope"],
       [["-x"], "unknown shorthand flag: 'x' in -x"],
@@ -85,8 +85,8 @@ describe("flags", () => {
       ],
       [["--timeout", "5"], 'invalid argument "5" for "--timeout" flag: time: missing unit in duration "5"'],
     ];
-    for (const [words, message] of refusals) {
-      assert.throws(() => parsed(...words), new FlagError(message), words.join(" "));
+    for (const [argv, message] of cases) {
+      assert.throws(() => parsed(...argv), new FlagError(message), argv.join(" "));
     }
   });
 

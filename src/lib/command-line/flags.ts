@@ -98,44 +98,44 @@ export class FlagValues {
   }
 }
 
-export interface ParsedWords {
+export interface ParsedArgs {
   readonly values: FlagValues;
   /** Positional arguments. */
   readonly args: readonly string[];
 }
 
 /** @throws FlagError if a flag is unknown, lacks a value or has an invalid value. */
-export function parseWords(words: readonly string[], flags: readonly Flag[]): ParsedWords {
+export function parseArgv(argv: readonly string[], flags: readonly Flag[]): ParsedArgs {
   const values = new FlagValues(flags);
   const args: string[] = [];
-  const rest = [...words];
-  for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
-    if (word === "--") {
+  const rest = [...argv];
+  for (let arg = rest.shift(); arg !== undefined; arg = rest.shift()) {
+    if (arg === "--") {
       args.push(...rest);
       break;
     }
-    if (word.startsWith("--")) parseLong(word, rest, flags, values);
-    else if (word.startsWith("-") && word.length > 1) parseShort(word, rest, flags, values);
-    else args.push(word);
+    if (arg.startsWith("--")) parseLong(arg, rest, flags, values);
+    else if (arg.startsWith("-") && arg.length > 1) parseShort(arg, rest, flags, values);
+    else args.push(arg);
   }
   return { values, args };
 }
 
-function parseLong(word: string, rest: string[], flags: readonly Flag[], values: FlagValues): void {
-  const equals = word.indexOf("=");
-  const name = equals < 0 ? word.slice(2) : word.slice(2, equals);
+function parseLong(arg: string, rest: string[], flags: readonly Flag[], values: FlagValues): void {
+  const equals = arg.indexOf("=");
+  const name = equals < 0 ? arg.slice(2) : arg.slice(2, equals);
   if (name === "" || name.startsWith("-") || name.startsWith("="))
-    throw new FlagError(`bad flag syntax: ${word}`);
+    throw new FlagError(`bad flag syntax: ${arg}`);
   const flag = flags.find((known) => known.name === name);
   if (flag === undefined) throw new FlagError(`unknown flag: --${name}`);
   values.set(
     flag,
-    equals < 0 ? nextValue(flag, rest, `flag needs an argument: --${name}`) : word.slice(equals + 1),
+    equals < 0 ? nextValue(flag, rest, `flag needs an argument: --${name}`) : arg.slice(equals + 1),
   );
 }
 
-function parseShort(word: string, rest: string[], flags: readonly Flag[], values: FlagValues): void {
-  let letters = word.slice(1);
+function parseShort(arg: string, rest: string[], flags: readonly Flag[], values: FlagValues): void {
+  let letters = arg.slice(1);
   while (letters !== "") {
     const [letter = ""] = letters;
     const flag = flags.find((known) => known.short === letter);
@@ -177,28 +177,28 @@ function valueFrom(flag: Flag, text: string): FlagValue {
       return text === "" ? [] : text.split(",");
     case "bool":
       return (
-        parseGoBool(text) ?? refuse(flag, text, `strconv.ParseBool: parsing ${goQuote(text)}: invalid syntax`)
+        parseGoBool(text) ?? reject(flag, text, `strconv.ParseBool: parsing ${goQuote(text)}: invalid syntax`)
       );
     case "int":
     case "uint": {
       const value = parseGoInteger(text, flag.kind === "int" ? goInt64 : goUint64);
       if (typeof value === "bigint") return value;
-      const why = value === "syntax" ? "invalid syntax" : "value out of range";
+      const reason = value === "syntax" ? "invalid syntax" : "value out of range";
       const parser = flag.kind === "int" ? "ParseInt" : "ParseUint";
-      return refuse(flag, text, `strconv.${parser}: parsing ${goQuote(text)}: ${why}`);
+      return reject(flag, text, `strconv.${parser}: parsing ${goQuote(text)}: ${reason}`);
     }
     case "duration":
       try {
         return parseGoDuration(text);
       } catch (error) {
-        return refuse(flag, text, (error as Error).message);
+        return reject(flag, text, (error as Error).message);
       }
   }
 }
 
-function refuse(flag: Flag, text: string, why: string): never {
+function reject(flag: Flag, text: string, reason: string): never {
   const name = flag.short === undefined ? `--${flag.name}` : `-${flag.short}, --${flag.name}`;
-  throw new FlagError(`invalid argument ${goQuote(text)} for ${goQuote(name)} flag: ${why}`);
+  throw new FlagError(`invalid argument ${goQuote(text)} for ${goQuote(name)} flag: ${reason}`);
 }
 
 /** Formats the flag section of a usage text, sorted by name. */

@@ -7,7 +7,7 @@ export class FakeClock implements Clock {
   #turns: (() => void)[] = [];
   #timers: { atMs: number; callback: () => void }[] = [];
   /** Added to the time on each read, to simulate work that takes time. */
-  costOfLookMs = 0;
+  readCostMs = 0;
   #endTurn = (): void => {};
   /** The budget's reset callback is not counted in `pendingTurns`. */
   readonly turnBudget = new TurnBudget({
@@ -18,7 +18,7 @@ export class FakeClock implements Clock {
   });
 
   monotonicMs(): number {
-    this.#nowMs += this.costOfLookMs;
+    this.#nowMs += this.readCostMs;
     return this.#nowMs;
   }
 

@@ -71,7 +71,7 @@ export class FaultDisk implements Disk {
   // The `Disk` interface.
 
   async list(dir: string): Promise<string[]> {
-    await this.#begin("list", dir);
+    await this.#runHook("list", dir);
     if (!this.#dirs.has(dir)) throw diskError("ENOENT", dir);
     const prefix = `${dir}/`;
     return [...this.#names.keys()]
@@ -80,12 +80,12 @@ export class FaultDisk implements Disk {
   }
 
   async makeDir(dir: string): Promise<void> {
-    await this.#begin("makeDir", dir);
+    await this.#runHook("makeDir", dir);
     this.#dirs.add(dir);
   }
 
   async open(path: string, mode: OpenMode): Promise<DiskFile> {
-    await this.#begin("open", path);
+    await this.#runHook("open", path);
     let node = this.#names.get(path);
     if (mode === "create") {
       node = { bytes: new Uint8Array(0), size: 0, durable: new Uint8Array(0), dirty: new Set() };
@@ -94,12 +94,12 @@ export class FaultDisk implements Disk {
     }
     if (node === undefined) throw diskError("ENOENT", path);
     return new FaultFile(path, node, mode === "read", (kind, position, length) =>
-      this.#begin(kind, path, position, length),
+      this.#runHook(kind, path, position, length),
     );
   }
 
   async rename(from: string, to: string): Promise<void> {
-    await this.#begin("rename", from);
+    await this.#runHook("rename", from);
     const node = this.#names.get(from);
     if (node === undefined) throw diskError("ENOENT", from);
     this.#change((names) => {
@@ -109,13 +109,13 @@ export class FaultDisk implements Disk {
   }
 
   async remove(path: string): Promise<void> {
-    await this.#begin("remove", path);
+    await this.#runHook("remove", path);
     if (!this.#names.has(path)) throw diskError("ENOENT", path);
     this.#change((names) => names.delete(path));
   }
 
   async syncDir(dir: string): Promise<void> {
-    await this.#begin("syncDir", dir);
+    await this.#runHook("syncDir", dir);
     this.#durableNames = new Map(this.#names);
     this.#unsynced = [];
   }
@@ -130,7 +130,7 @@ export class FaultDisk implements Disk {
     const after = new FaultDisk();
     for (const dir of this.#dirs) after.#dirs.add(dir);
     const states = [this.#durableNames, ...this.#unsynced];
-    for (const [path, node] of random.pick(states)) after.#place(path, contentAfterLoss(node, random));
+    for (const [path, node] of random.pick(states)) after.#install(path, contentAfterLoss(node, random));
     return after;
   }
 
@@ -174,10 +174,10 @@ export class FaultDisk implements Disk {
   /** Creates a file whose content is already durable. */
   put(path: string, content: Uint8Array): void {
     this.#dirs.add(path.slice(0, path.lastIndexOf("/")));
-    this.#place(path, content);
+    this.#install(path, content);
   }
 
-  #place(path: string, content: Uint8Array): void {
+  #install(path: string, content: Uint8Array): void {
     const bytes = content.slice();
     const node = { bytes, size: bytes.length, durable: bytes.slice(), dirty: new Set<number>() };
     this.#names.set(path, node);
@@ -190,7 +190,7 @@ export class FaultDisk implements Disk {
     this.#unsynced.push(new Map(this.#names));
   }
 
-  async #begin(
+  async #runHook(
     kind: DiskOperationKind,
     path: string,
     position = 0,
@@ -202,20 +202,20 @@ export class FaultDisk implements Disk {
   }
 }
 
-type Begin = (kind: DiskOperationKind, position: number, length: number) => Promise<DiskFault | undefined>;
+type RunHook = (kind: DiskOperationKind, position: number, length: number) => Promise<DiskFault | undefined>;
 
 class FaultFile implements DiskFile {
   readonly #path: string;
   readonly #node: Node;
   readonly #readOnly: boolean;
-  readonly #begin: Begin;
+  readonly #runHook: RunHook;
   #closed = false;
 
-  constructor(path: string, node: Node, readOnly: boolean, begin: Begin) {
+  constructor(path: string, node: Node, readOnly: boolean, runHook: RunHook) {
     this.#path = path;
     this.#node = node;
     this.#readOnly = readOnly;
-    this.#begin = begin;
+    this.#runHook = runHook;
   }
 
   async size(): Promise<number> {
@@ -237,12 +237,12 @@ class FaultFile implements DiskFile {
   async writeDurably(bytes: Uint8Array, position: number): Promise<void> {
     await this.#write("writeDurably", bytes, position);
     await this.#start("persist", position, bytes.length);
-    this.#settle(position, position + bytes.length);
+    this.#persist(position, position + bytes.length);
   }
 
   async sync(): Promise<void> {
     await this.#start("sync");
-    this.#settle(0, this.#node.size);
+    this.#persist(0, this.#node.size);
     if (this.#node.durable.length > this.#node.size) {
       this.#node.durable = this.#node.durable.slice(0, this.#node.size);
     }
@@ -280,7 +280,7 @@ class FaultFile implements DiskFile {
 
   async #start(kind: DiskOperationKind, position = 0, length = 0): Promise<DiskFault | undefined> {
     if (this.#closed) throw diskError("EBADF", this.#path);
-    return await this.#begin(kind, position, length);
+    return await this.#runHook(kind, position, length);
   }
 
   #markDirty(at: number): void {
@@ -295,7 +295,7 @@ class FaultFile implements DiskFile {
   }
 
   /** Makes the range [start, end) durable. */
-  #settle(start: number, end: number): void {
+  #persist(start: number, end: number): void {
     const node = this.#node;
     if (node.durable.length < end) {
       const longer = new Uint8Array(end);

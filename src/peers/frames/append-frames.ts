@@ -13,7 +13,7 @@ import { decodeEntry, entrySize, writeEntry } from "../../codec/raft-log.ts";
 import { messageSize, writeMessage } from "../../codec/raft-message.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import type { Entry } from "../../lib/raft-entry.ts";
-import { type Message, MessageType, makeMessage } from "../../lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import {
   checkMessage,
@@ -166,7 +166,7 @@ export class AppendDecoder implements FrameDecoder {
 
   #finishEntries(commit: number): Message {
     if (commit === Number.POSITIVE_INFINITY) throw new FrameError("commit index above 2^53 - 1");
-    const message = makeMessage({
+    const message = createMessage({
       type: MessageType.app,
       from: this.#remote,
       to: this.#local,

@@ -1,7 +1,7 @@
 /** Types and checks shared by both stream formats. */
 import type { RaftIndex } from "../../lib/ids.ts";
 import type { ConfState } from "../../lib/raft-entry.ts";
-import { type Message, MessageType, makeMessage } from "../../lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { ConfChangeError, checkConfig } from "../../raft/confchange/changer.ts";
 
 /**
@@ -41,7 +41,7 @@ export interface FrameEncoder {
 }
 
 /** Keeps a stream alive. It cannot be confused with a Raft message, which always has a sender. */
-export const linkHeartbeat: Message = makeMessage({ type: MessageType.heartbeat });
+export const linkHeartbeat: Message = createMessage({ type: MessageType.heartbeat });
 
 export function isLinkHeartbeat(message: Message): boolean {
   return message.type === MessageType.heartbeat && message.from === 0n && message.to === 0n;

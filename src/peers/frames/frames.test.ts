@@ -7,7 +7,7 @@ import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
 import type { ConfState, Entry } from "../../lib/raft-entry.ts";
 import { emptyConfState } from "../../lib/raft-entry.ts";
-import { type Message, MessageType, makeMessage } from "../../lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { AppendDecoder, AppendEncoder } from "./append-frames.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import { type FrameDecoder, type FrameEncoder, FrameError, linkHeartbeat, writeUint64 } from "./frame.ts";
@@ -31,7 +31,7 @@ function append(
   entries: readonly Entry[],
   commit: number,
 ): Message {
-  return makeMessage({
+  return createMessage({
     type: MessageType.app,
     from: one,
     to: two,
@@ -189,7 +189,7 @@ describe("msgappv2 frames", () => {
     [
       "a message of another type",
       () => {
-        const bytes = encodeMessage(makeMessage({ type: MessageType.vote, from: one, to: two }));
+        const bytes = encodeMessage(createMessage({ type: MessageType.vote, from: one, to: two }));
         return joined(frame(2, bytes.length), bytes);
       },
       /expected MsgApp/,
@@ -230,8 +230,14 @@ describe("msgappv2 frames", () => {
 
 describe("message frames", () => {
   const messages = [
-    makeMessage({ type: MessageType.heartbeat, from: one, to: two, term: 3 as Term, commit: 9 as RaftIndex }),
-    makeMessage({ type: MessageType.preVote, from: two, to: one, context: new Uint8Array([1, 2, 3]) }),
+    createMessage({
+      type: MessageType.heartbeat,
+      from: one,
+      to: two,
+      term: 3 as Term,
+      commit: 9 as RaftIndex,
+    }),
+    createMessage({ type: MessageType.preVote, from: two, to: one, context: new Uint8Array([1, 2, 3]) }),
     append(3, 2, 4, [entry(5, 3), entry(6, 3)], 4),
   ];
 
@@ -248,7 +254,7 @@ describe("message frames", () => {
   });
 
   it("reject empty snapshots", () => {
-    const none = makeMessage({ type: MessageType.snap, from: one, to: two });
+    const none = createMessage({ type: MessageType.snap, from: one, to: two });
     const metadata = { index: 0 as RaftIndex, term: 1 as Term, confState: emptyConfState };
     const empty = { ...none, snapshot: { metadata, data: new Uint8Array(0) } };
     for (const message of [none, empty]) {
@@ -265,7 +271,7 @@ describe("message frames", () => {
         data: new Uint8Array(0),
       };
       return encode(new MessageEncoder(), [
-        makeMessage({ type: MessageType.snap, from: one, to: two, snapshot }),
+        createMessage({ type: MessageType.snap, from: one, to: two, snapshot }),
       ]);
     };
     assert.equal(decode(new MessageDecoder(limits), bytesOf({ voters: [one], learners: [two] })).length, 1);

@@ -7,7 +7,7 @@ import { encodeMessage } from "../../codec/raft-message.ts";
 import { errors } from "../../errors/table.ts";
 import { LeaseKeepAliveRequestSchema, LeaseKeepAliveResponseSchema } from "../../gen/etcdserverpb/rpc_pb.ts";
 import type { LeaseId, MemberId } from "../../lib/ids.ts";
-import { type Message, MessageType, makeMessage } from "../../lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import type { Member } from "../../membership/member.ts";
 import { fetchLeaseTimes, promote, renewLeases } from "../requests/leader.ts";
 import {
@@ -326,7 +326,7 @@ describe("the peer port", () => {
       body.set(bytes, 8);
       return body;
     };
-    const vote = makeMessage({ type: MessageType.vote, from: other.id, to: member.id });
+    const vote = createMessage({ type: MessageType.vote, from: other.id, to: member.id });
     const wrong = await request("/raft/snapshot", { method: "POST", body: framed(vote) });
     assert.deepEqual([wrong.status, wrong.text], [400, "wrong raft message type\n"]);
     const huge = await request("/raft/snapshot", { method: "POST", body: new Uint8Array(8).fill(0x7f) });

@@ -3,8 +3,8 @@
  */
 import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../../lib/clock.ts";
+import { concatBytes } from "../../lib/concat-bytes.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
-import { joined } from "../../lib/joined.ts";
 import { ClientConnection } from "./client-connection.ts";
 import { aborted, dial, hostPort, type TlsSource } from "./dial.ts";
 import { HttpError, type HttpHeaders, writeHead } from "./head.ts";
@@ -141,7 +141,7 @@ export class HttpClient {
           if (bytes > options.maxBodyBytes) connection.destroy(new HttpError("response body too large"));
           else parts.push(part);
         },
-        end: () => resolve({ status, headers, body: joined(parts) }),
+        end: () => resolve({ status, headers, body: concatBytes(parts) }),
         fail: reject,
       });
     });

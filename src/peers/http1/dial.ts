@@ -3,7 +3,7 @@ import { connect, isIP, type Socket } from "node:net";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import type { Clock } from "../../lib/clock.ts";
 import type { EtcdUrl } from "../../lib/etcd-url.ts";
-import { sentHost } from "../../lib/sent-host.ts";
+import { hostForRequest } from "../../lib/request-host.ts";
 import { LookupError, lookupForSocket } from "../../runtime/lookup-host.ts";
 import { certificateFaultOf } from "../../transport/tls/client-error.ts";
 import { connectVerified, verified } from "../../transport/tls/connect-verified.ts";
@@ -91,7 +91,8 @@ function openSocket(
       ? { host: url.hostname || "localhost", port: url.port, lookup: lookupForSocket, ...from }
       : { path: url.socketPath };
   if (isPlain(url)) return { socket: connect(target), ready: "connect" };
-  const named = isIP(url.hostname) === 0 && url.hostname !== "" ? { servername: sentHost(url.hostname) } : {};
+  const named =
+    isIP(url.hostname) === 0 && url.hostname !== "" ? { servername: hostForRequest(url.hostname) } : {};
   const socket = connectVerified({ ...target, ...named, ALPNProtocols: ["http/1.1"], ...tlsOptions });
   return { socket, ready: verified };
 }
@@ -104,7 +105,7 @@ function describeAddress(url: EtcdUrl): string {
 /** Formats `host:port` for a Host header. */
 export function hostPort(url: EtcdUrl): string {
   if (url.socketPath !== "") return "localhost";
-  return joined(sentHost(url.hostname), url.port);
+  return joined(hostForRequest(url.hostname), url.port);
 }
 
 const joined = (host: string, port: number): string => `${host.includes(":") ? `[${host}]` : host}:${port}`;

@@ -1,6 +1,6 @@
 /** One request and its response, as seen by a handler. */
 import { Buffer } from "node:buffer";
-import { joined } from "../../lib/joined.ts";
+import { concatBytes } from "../../lib/concat-bytes.ts";
 import { HttpError, type HttpHeaders, type RequestHead } from "./head.ts";
 
 /** Receives a request body. Exactly one of `end` and `fail` is called, and nothing after it. */
@@ -112,7 +112,7 @@ export class Exchange {
             reject(new HttpError("request body too large"));
           } else parts.push(part);
         },
-        end: () => resolve(joined(parts)),
+        end: () => resolve(concatBytes(parts)),
         fail: reject,
       });
     });

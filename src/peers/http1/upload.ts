@@ -1,7 +1,7 @@
 /** Sends a request with a large body, with backpressure. */
 import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../../lib/clock.ts";
-import { joined } from "../../lib/joined.ts";
+import { concatBytes } from "../../lib/concat-bytes.ts";
 import type { ClientConnection } from "./client-connection.ts";
 import { aborted } from "./dial.ts";
 import type { HttpHeaders } from "./head.ts";
@@ -82,7 +82,7 @@ function receive(connection: ClientConnection, head: Uint8Array, maxBytes: numbe
         if (bytes > maxBytes) connection.destroy(new Error("response body too large"));
         else parts.push(part);
       },
-      end: () => resolve({ status, headers, body: joined(parts) }),
+      end: () => resolve({ status, headers, body: concatBytes(parts) }),
       fail: reject,
     });
   });

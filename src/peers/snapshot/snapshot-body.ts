@@ -3,7 +3,7 @@
  * chunks.
  */
 import { createHash, type Hash } from "node:crypto";
-import { joined } from "../../lib/joined.ts";
+import { concatBytes } from "../../lib/concat-bytes.ts";
 import type { Message } from "../../lib/raft-message.ts";
 import { MessageDecoder } from "../frames/message-frames.ts";
 import type { Exchange } from "../http1/exchange.ts";
@@ -99,7 +99,7 @@ export class SnapshotBody {
     const chunks = this.#chunks;
     this.#chunks = [];
     this.#bytes = 0;
-    return joined(chunks);
+    return concatBytes(chunks);
   }
 
   #finish(end: { trailers: HttpHeaders } | { error: Error }): void {

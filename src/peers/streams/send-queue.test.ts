@@ -1,21 +1,21 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { type Message, MessageType, makeMessage } from "../../lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { SendQueue } from "./send-queue.ts";
 
 const app = (index: number, bytes: number): Message =>
-  makeMessage({
+  createMessage({
     type: MessageType.app,
     index: index as RaftIndex,
     entries: [{ type: 0, term: 1 as Term, index: (index + 1) as RaftIndex, data: new Uint8Array(bytes) }],
   });
-const heartbeat = makeMessage({ type: MessageType.heartbeat });
+const heartbeat = createMessage({ type: MessageType.heartbeat });
 
 describe("SendQueue", () => {
   it("puts heartbeats ahead of appends, keeping the order within each class", () => {
     const queue = new SendQueue({ streamMessages: 10, streamBytes: 10_000 });
-    const vote = makeMessage({ type: MessageType.vote });
+    const vote = createMessage({ type: MessageType.vote });
     for (const message of [app(1, 10), app(2, 10), heartbeat, app(3, 10), vote])
       assert.ok(queue.push(message));
     const order = Array.from({ length: 5 }, () => queue.shift());

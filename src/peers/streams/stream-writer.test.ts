@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { Metrics } from "../../lib/metrics.ts";
-import { type Message, MessageType, makeMessage } from "../../lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { FakeClock, settle } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { MessageDecoder } from "../frames/message-frames.ts";
@@ -82,9 +82,9 @@ function writerOn(clock: FakeClock) {
   return { writer, status, lost };
 }
 
-const heartbeat = makeMessage({ type: MessageType.heartbeat, from: local, to: peerId });
+const heartbeat = createMessage({ type: MessageType.heartbeat, from: local, to: peerId });
 const append = (index: number, bytes: number): Message =>
-  makeMessage({
+  createMessage({
     type: MessageType.app,
     from: local,
     to: peerId,

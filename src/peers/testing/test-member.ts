@@ -4,7 +4,7 @@ import type { Disk } from "../../lib/disk.ts";
 import type { ClusterId, MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { Metrics } from "../../lib/metrics.ts";
 import { type Entry, emptyConfState } from "../../lib/raft-entry.ts";
-import { type Message, MessageType, makeMessage } from "../../lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { FaultDisk } from "../../lib/testing/fault-disk.ts";
 import { type RecordedLine, recordingLogger } from "../../lib/testing/recording-logger.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
@@ -187,7 +187,7 @@ export async function untilConnected(members: readonly TestMember[], count = mem
 
 export function heartbeat(from: TestMember, to: TestMember, commit = 0): Message {
   const numbers = { term: 1 as Term, commit: commit as RaftIndex };
-  return makeMessage({ type: MessageType.heartbeat, from: from.id, to: to.id, ...numbers });
+  return createMessage({ type: MessageType.heartbeat, from: from.id, to: to.id, ...numbers });
 }
 
 /** An append of `count` entries of `bytes` each after `index`. */
@@ -206,12 +206,12 @@ export function append(
     data: new Uint8Array(bytes).fill(index + i),
   }));
   const at = { index: index as RaftIndex, term, logTerm: term, commit: index as RaftIndex };
-  return makeMessage({ type: MessageType.app, from: from.id, to: to.id, entries, ...at });
+  return createMessage({ type: MessageType.app, from: from.id, to: to.id, entries, ...at });
 }
 
 export function snapshotMessage(from: TestMember, to: TestMember, index: number): Message {
   const term = 1 as Term;
   const metadata = { index: index as RaftIndex, term, confState: emptyConfState };
   const snapshot = { metadata, data: new Uint8Array(0) };
-  return makeMessage({ type: MessageType.snap, from: from.id, to: to.id, term, snapshot });
+  return createMessage({ type: MessageType.snap, from: from.id, to: to.id, term, snapshot });
 }

@@ -2,7 +2,7 @@
 import type { CallChannel, OpenCall } from "../../client/channel.ts";
 import type { StreamListener } from "../../client/http2/stream.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import { PatientTimer } from "../../lib/patient-timer.ts";
+import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 import type { GrpcCall, Metadata } from "../../transport/grpc.ts";
 import type { Field } from "../../transport/hpack/encoder.ts";
 
@@ -71,7 +71,7 @@ export class Upstream {
     if (signal?.aborted) onAbort();
     signal?.addEventListener("abort", onAbort, { once: true });
     let isLate = false;
-    const timer = new PatientTimer(this.#connectWaitMs, () => {
+    const timer = new IoAwareTimer(this.#connectWaitMs, () => {
       isLate = true;
       onAbort();
     });

@@ -1,8 +1,8 @@
 /** Passes connections on, byte for byte, to a server that can be reached. */
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { formatGoDuration } from "../../lib/go-duration.ts";
+import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { PatientTimer } from "../../lib/patient-timer.ts";
 import { lookupForSocket } from "../../runtime/lookup-host.ts";
 import { openFilesMax } from "../../runtime/process-stats.ts";
 import { connectionsMaxFor } from "../../transport/listen/admission.ts";
@@ -152,7 +152,7 @@ function pass(from: Socket, to: Socket): void {
 function dial({ host, port, address }: Remote): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port, lookup: lookupForSocket, allowHalfOpen: true, noDelay: true });
-    const timer = new PatientTimer(connectTimeoutMs, () => fail(new Error(`no answer from ${address}`)));
+    const timer = new IoAwareTimer(connectTimeoutMs, () => fail(new Error(`no answer from ${address}`)));
     const fail = (error: Error) => {
       timer.cancel();
       socket.destroy();

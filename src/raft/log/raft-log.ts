@@ -14,7 +14,7 @@
  */
 import { assert, fail, LostEntriesError } from "../../lib/assert.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
-import { type Entry, EntryType, type SnapshotMark } from "../../lib/raft-entry.ts";
+import { type Entry, EntryType, type SnapshotMetadata } from "../../lib/raft-entry.ts";
 import type { Snapshot } from "../../lib/raft-message.ts";
 import { PersistQueue } from "./persist-queue.ts";
 import type { LogStart } from "./start.ts";
@@ -38,7 +38,7 @@ export class RaftLog {
   #incomingHanded = false;
   readonly inFlight = new PersistQueue();
   /** The newest state that this member can send as a snapshot. */
-  mark: SnapshotMark | undefined;
+  mark: SnapshotMetadata | undefined;
 
   constructor(start: LogStart, maxApplyingBytes: number) {
     const { before, term, entries } = logOrigin(start);

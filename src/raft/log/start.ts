@@ -2,11 +2,11 @@
  * What a member starts from: the contents of its disk.
  */
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
-import { type ConfState, type Entry, emptyConfState, type SnapshotMark } from "../../lib/raft-entry.ts";
+import { type ConfState, type Entry, emptyConfState, type SnapshotMetadata } from "../../lib/raft-entry.ts";
 
 export interface LogStart {
   /** Where the log begins, if not at index 1: the entry before the first one, and the state it stands for. */
-  readonly snapshot: SnapshotMark | undefined;
+  readonly snapshot: SnapshotMetadata | undefined;
   /** All entries after `snapshot`, without holes. They are on disk. */
   readonly entries: readonly Entry[];
   /** HardState.commit. It may lag behind `applied`, because a moved commit index alone is not synced. */

@@ -3,7 +3,7 @@
  * durable in order, as a write-ahead log's do.
  */
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { Entry, HardState, SnapshotMark } from "../../lib/raft-entry.ts";
+import type { Entry, HardState, SnapshotMetadata } from "../../lib/raft-entry.ts";
 import { freshStart, type RaftStart } from "../log/start.ts";
 import type { Ready } from "../ready.ts";
 import { emptyMachine, type MachineState, machineFromBytes } from "./machine.ts";
@@ -16,7 +16,7 @@ export interface PendingWrite {
 export class TestDisk {
   hardState: HardState | undefined;
   /** Where the log begins. */
-  mark: SnapshotMark | undefined;
+  mark: SnapshotMetadata | undefined;
   /** Without holes, from the one after `mark`. */
   entries: Entry[] = [];
   /** The state machine's durable state: what a restart begins with. */
@@ -63,7 +63,7 @@ export class TestDisk {
   }
 
   /** The state machine's state is durable up to `state.index`, and the log is cut up to `logFrom`. */
-  saveCheckpoint(state: MachineState, mark: SnapshotMark | undefined): void {
+  saveCheckpoint(state: MachineState, mark: SnapshotMetadata | undefined): void {
     this.checkpoint = state;
     if (mark === undefined || mark.index < this.firstIndex) return;
     this.entries = this.entries.slice(mark.index - this.firstIndex + 1);

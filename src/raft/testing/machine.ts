@@ -1,7 +1,7 @@
 /**
  * The smallest state machine: it remembers the texts of the entries that were applied.
  */
-import { type ConfState, emptyConfState, type SnapshotMark } from "../../lib/raft-entry.ts";
+import { type ConfState, emptyConfState, type SnapshotMetadata } from "../../lib/raft-entry.ts";
 
 export interface MachineState {
   /** The last entry applied. */
@@ -31,7 +31,7 @@ export function machineToBytes(state: MachineState): Uint8Array {
   return toBytes(JSON.stringify(state.texts));
 }
 
-export function machineFromBytes(metadata: SnapshotMark, data: Uint8Array): MachineState {
+export function machineFromBytes(metadata: SnapshotMetadata, data: Uint8Array): MachineState {
   const texts = JSON.parse(toText(data)) as string[];
   return { index: metadata.index, confState: metadata.confState, texts };
 }

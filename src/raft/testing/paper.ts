@@ -1,6 +1,6 @@
 /** What the tests of the paper's section 5 share. */
 import type { MemberId, Term } from "../../lib/ids.ts";
-import { type Message, type MessageType, makeMessage } from "../../lib/raft-message.ts";
+import { createMessage, type Message, type MessageType } from "../../lib/raft-message.ts";
 import type { Cluster } from "./cluster.ts";
 
 export const memberId = (id: number) => BigInt(id) as MemberId;
@@ -10,7 +10,7 @@ export const plain = { preVote: false, checkQuorum: false };
 export function message(
   fields: { type: MessageType; from: number; to: number; term: number } & Record<string, unknown>,
 ) {
-  return makeMessage({
+  return createMessage({
     ...fields,
     from: memberId(fields.from),
     to: memberId(fields.to),

@@ -41,7 +41,7 @@ describe("apply loop", () => {
 
   it("yields when its time budget is spent and continues in the next iteration", () => {
     const { loop, clock } = setUp(() => undefined);
-    clock.costOfLookMs = 3;
+    clock.readCostMs = 3;
     loop.push(entries(1, 1000));
     assert.ok(loop.applied > 0 && loop.applied < 1000, `applied ${loop.applied}`);
     assert.equal(clock.pendingTurns, 1);
@@ -65,7 +65,7 @@ describe("apply loop", () => {
       seen.push(`entry ${entry.index}`);
       return undefined;
     });
-    clock.costOfLookMs = 3;
+    clock.readCostMs = 3;
     loop.push(entries(1, 3));
     loop.push(entries(4, 4));
     assert.equal(loop.applied, 1);
@@ -99,7 +99,7 @@ describe("apply loop", () => {
 
   it("wakes many waiters over several iterations, in order, with new waiters last", () => {
     const { loop, clock } = setUp(() => undefined);
-    clock.costOfLookMs = 0.1;
+    clock.readCostMs = 0.1;
     const woken: number[] = [];
     for (let i = 0; i < 10_000; i++) loop.whenApplied(1 as RaftIndex, () => woken.push(i));
     loop.push(entries(1, 1));

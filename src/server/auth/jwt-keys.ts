@@ -1,7 +1,7 @@
 /** Loads the JWT signing and verification keys as etcd does: PEM files, or raw bytes for HMAC methods. */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from "node:crypto";
 import { type CryptoKey, importPKCS8, importSPKI } from "jose";
-import { systemWords } from "../../lib/system-words.ts";
+import { errnoMessage } from "../../lib/errno-message.ts";
 import type { KeyFiles } from "./key-files.ts";
 import { TokenOptionsError, tokenErrorMessages } from "./token-options.ts";
 
@@ -52,7 +52,7 @@ export const isSignMethod = (method: string): boolean => Object.hasOwn(families,
 async function readKey(files: KeyFiles, setting: string, path: string | undefined): Promise<Uint8Array> {
   if (path === undefined) return noBytes;
   return files.read(path).catch((error: Error) => {
-    throw new Error(`cannot read the ${setting} file: ${systemWords(error).replaceAll(path, "...")}`);
+    throw new Error(`cannot read the ${setting} file: ${errnoMessage(error).replaceAll(path, "...")}`);
   });
 }
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import { type Entry, EntryType, emptyConfState } from "../../lib/raft-entry.ts";
-import { type Message, MessageType, makeMessage } from "../../lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../lib/raft-message.ts";
 import { FakeClock } from "../../lib/testing/fake-clock.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { freshStart } from "../../raft/log/start.ts";
@@ -44,7 +44,7 @@ function startFollower() {
     onRejected: () => assert.fail("rejected"),
     onFatal: (error) => assert.fail(error),
   });
-  loop.receive(makeMessage({ type: MessageType.heartbeat, from: leader, to: follower, term: 1 as Term }));
+  loop.receive(createMessage({ type: MessageType.heartbeat, from: leader, to: follower, term: 1 as Term }));
   clock.turn();
   const propose = (data: Uint8Array): Entry => {
     const decoded = proposals.register(0, ignore).proposal;

@@ -3,7 +3,7 @@
 import { errors } from "../../errors/table.ts";
 import { BootstrapError } from "../../lib/bootstrap-error.ts";
 import { type EtcdUrl, parseEtcdUrl } from "../../lib/etcd-url.ts";
-import { sameTexts } from "../../lib/host-names.ts";
+import { urlsEqual } from "../../lib/host-names.ts";
 import type { ClusterId, MemberId } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { isBefore, parseVersion } from "../../lib/minor-version.ts";
@@ -133,7 +133,7 @@ async function matchByUrls(
   // be in DNS.
   for (const member of members) {
     const urls = parsed(member.peerUrls);
-    const found = [...unmatched].find(([, others]) => sameTexts(urls, parsed(others)));
+    const found = [...unmatched].find(([, others]) => urlsEqual(urls, parsed(others)));
     if (found) take(member, found[0]);
   }
   for (const member of members.filter(({ id }) => !names.has(id))) {

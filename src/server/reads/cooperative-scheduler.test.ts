@@ -28,7 +28,7 @@ describe("CooperativeScheduler", () => {
 
   it("interleaves long jobs and yields to the event loop", () => {
     const clock = new FakeClock();
-    clock.costOfLookMs = 0.15;
+    clock.readCostMs = 0.15;
     const scheduler = new CooperativeScheduler(clock);
     const log: string[] = [];
     const finished: string[] = [];
@@ -62,7 +62,7 @@ describe("CooperativeScheduler", () => {
 
   it("stops a cancelled job and runs its cleanup", () => {
     const clock = new FakeClock();
-    clock.costOfLookMs = 2;
+    clock.readCostMs = 2;
     const scheduler = new CooperativeScheduler(clock);
     let cleaned = false;
     let cancelled = false;
@@ -89,7 +89,7 @@ describe("CooperativeScheduler", () => {
 
   it("starts only as many jobs as fit in the iteration's budget", () => {
     const clock = new FakeClock();
-    clock.costOfLookMs = 0.3;
+    clock.readCostMs = 0.3;
     const scheduler = new CooperativeScheduler(clock);
     const log: string[] = [];
     let finished = 0;
@@ -102,7 +102,7 @@ describe("CooperativeScheduler", () => {
   it("matches the time taken by other work, up to a limit", () => {
     const stepsInATurn = (othersMs: number): number => {
       const clock = new FakeClock();
-      clock.costOfLookMs = 0.1;
+      clock.readCostMs = 0.1;
       const log: string[] = [];
       new CooperativeScheduler(clock).run(count(10_000, log, "x"), () => {}, unexpected, never);
       clock.turn();
@@ -119,7 +119,7 @@ describe("CooperativeScheduler", () => {
 
   it("does not queue a short job behind all long ones", () => {
     const clock = new FakeClock();
-    clock.costOfLookMs = 0.2;
+    clock.readCostMs = 0.2;
     const scheduler = new CooperativeScheduler(clock);
     const finished: string[] = [];
     for (let i = 0; i < 50; i++)

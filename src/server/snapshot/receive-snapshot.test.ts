@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { MemoryBackend } from "../../backend/memory/memory-backend.ts";
 import type { RaftIndex, Term } from "../../lib/ids.ts";
 import { emptyConfState } from "../../lib/raft-entry.ts";
-import { MessageType, makeMessage } from "../../lib/raft-message.ts";
+import { createMessage, MessageType } from "../../lib/raft-message.ts";
 import { silentLogger } from "../../lib/testing/silent-logger.ts";
 import { MvccStore } from "../../mvcc/store.ts";
 import { indexes, putRequest, term } from "../../mvcc/testing/requests.ts";
@@ -58,7 +58,7 @@ describe("a leader's snapshot", () => {
       step: () => receiver.accept(metadata),
     });
     const snapshot = { metadata, data: new Uint8Array(0) };
-    const message = makeMessage({ type: MessageType.snap, snapshot });
+    const message = createMessage({ type: MessageType.snap, snapshot });
     await receiver.receive({ message, open: () => openBytes(snapshotOf(leader.backend)) });
     stores.useNext();
 

@@ -10,7 +10,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { formatGoDuration } from "../../lib/go-duration.ts";
 import { type ClusterId, noMember } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
-import type { SnapshotMark } from "../../lib/raft-entry.ts";
+import type { SnapshotMetadata } from "../../lib/raft-entry.ts";
 import type { Message, Snapshot } from "../../lib/raft-message.ts";
 import { Cluster } from "../../membership/cluster.ts";
 import { confStateRow } from "../../membership/conf-state-row.ts";
@@ -48,7 +48,7 @@ export class SnapshotReceiver {
   /** Set until the current snapshot is installed or dropped. Only one is handled at a time. */
   #busy = false;
   /** Metadata of the snapshot in the next store, while Raft decides whether to accept it. */
-  #offered: SnapshotMark | undefined;
+  #offered: SnapshotMetadata | undefined;
   #accepted = false;
 
   constructor(options: SnapshotReceiverOptions) {
@@ -87,7 +87,7 @@ export class SnapshotReceiver {
   }
 
   /** Call when Raft has accepted the snapshot, before its snapshot record is written and it is installed. */
-  accept(metadata: SnapshotMark): void {
+  accept(metadata: SnapshotMetadata): void {
     const offered = this.#offered;
     const isOffered = offered?.index === metadata.index && offered.term === metadata.term;
     assert(isOffered, `server: raft accepted snapshot ${metadata.index}, which was not received`);
@@ -122,7 +122,7 @@ export class SnapshotReceiver {
     }
   }
 
-  async #offer(message: Message, metadata: SnapshotMark): Promise<void> {
+  async #offer(message: Message, metadata: SnapshotMetadata): Promise<void> {
     const { holdTrimmer, step } = this.#options;
     // An older local snapshot record must not follow this one in the WAL.
     const release = await holdTrimmer();

@@ -5,7 +5,7 @@
 
 import type { Backend } from "../../backend/backend.ts";
 import { errors } from "../../errors/table.ts";
-import type { SnapshotMark } from "../../lib/raft-entry.ts";
+import type { SnapshotMetadata } from "../../lib/raft-entry.ts";
 import type { Message } from "../../lib/raft-message.ts";
 import { MvccStore } from "../../mvcc/store.ts";
 import type { ProposalDone, ProposedRequest } from "../../requests/request-kind.ts";
@@ -176,7 +176,7 @@ export class MemberStorage {
   }
 
   /** Call when Raft has accepted a received snapshot. */
-  accept(metadata: SnapshotMark): void {
+  accept(metadata: SnapshotMetadata): void {
     this.#receiver.accept(metadata);
   }
 

@@ -1,5 +1,5 @@
 import type { Socket } from "node:net";
-import type { AnswerRoom } from "../../lib/answer-room.ts";
+import type { ConnectionSendBudget } from "../../lib/connection-send-budget.ts";
 import { forEachYielding } from "../../lib/yielding-queue.ts";
 import { HpackDecoder } from "../hpack/decoder.ts";
 import type { RequestAccount } from "../request-budget.ts";
@@ -50,7 +50,7 @@ export class Http2Connection {
   /** What the application wants to know of the peer. */
   readonly peer: unknown;
   /** What answers take up here. */
-  readonly room: AnswerRoom;
+  readonly room: ConnectionSendBudget;
   readonly requests: RequestAccount;
   readonly receiving: ReceiveWindow;
   readonly output: Output;
@@ -85,7 +85,7 @@ export class Http2Connection {
   constructor(
     environment: Http2Environment,
     socket: Socket,
-    peer: { room: AnswerRoom; requests: RequestAccount },
+    peer: { room: ConnectionSendBudget; requests: RequestAccount },
   ) {
     const { room, requests } = peer;
     this.environment = environment;

@@ -1,5 +1,5 @@
 import type { Duplex } from "node:stream";
-import type { AnswerRoom } from "../../lib/answer-room.ts";
+import type { ConnectionSendBudget } from "../../lib/connection-send-budget.ts";
 
 /**
  * Counts the bytes that wait in a socket against the room for answers of its connection. Runtimes do not tell when a
@@ -7,10 +7,10 @@ import type { AnswerRoom } from "../../lib/answer-room.ts";
  */
 export class Unsent {
   readonly #socket: Duplex;
-  readonly #room: AnswerRoom | undefined;
+  readonly #room: ConnectionSendBudget | undefined;
   #bytes = 0;
 
-  constructor(socket: Duplex, room: AnswerRoom | undefined) {
+  constructor(socket: Duplex, room: ConnectionSendBudget | undefined) {
     this.#socket = socket;
     this.#room = room;
   }

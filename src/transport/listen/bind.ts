@@ -1,6 +1,6 @@
 import { lstat, unlink } from "node:fs/promises";
 import { isIP, type Server } from "node:net";
-import { systemWords } from "../../lib/system-words.ts";
+import { errnoMessage } from "../../lib/errno-message.ts";
 import { lookupHost } from "../../runtime/lookup-host.ts";
 import type { ListenAddress } from "./listen-url.ts";
 
@@ -62,7 +62,7 @@ function inGoWords(cause: Error, where: Where): Error {
   const { code } = cause as NodeJS.ErrnoException;
   if (code === undefined) return cause;
   const place = "path" in where ? `unix ${where.path}` : `tcp ${hostAndPort(where)}`;
-  return Object.assign(new Error(`listen ${place}: bind: ${systemWords(cause)}`, { cause }), { code });
+  return Object.assign(new Error(`listen ${place}: bind: ${errnoMessage(cause)}`, { cause }), { code });
 }
 
 const hostAndPort = ({ host, port }: { readonly host: string; readonly port: number }): string =>

@@ -3,7 +3,7 @@
  * own services reach the very handlers that gRPC clients reach. Messages are bytes, as everywhere in the transport.
  */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
-import type { PendingAnswer } from "../../lib/answer-room.ts";
+import type { PendingResponse } from "../../lib/connection-send-budget.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 import type { GrpcCall, GrpcHandler, GrpcRoutes, Metadata, Peer } from "../grpc.ts";
 import type { CallRecord, CallRecords } from "../grpc-server/call-records.ts";
@@ -159,7 +159,7 @@ export class LocalCall implements GrpcCall {
     this.#takenBytes = 0;
   }
 
-  #kept(): PendingAnswer {
+  #kept(): PendingResponse {
     const bytes = () => this.#roomBytes;
     return {
       get pendingBytes() {

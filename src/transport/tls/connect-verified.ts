@@ -1,6 +1,6 @@
 /** Connections to servers whose certificates are judged as etcd judges them. */
 import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
-import { sentHost } from "../../lib/sent-host.ts";
+import { hostForRequest } from "../../lib/request-host.ts";
 import { shownCertificate, whyNotFor } from "./certificate-names.ts";
 import { whyNotVerified } from "./verify-shown.ts";
 
@@ -37,7 +37,7 @@ function whyNotServer(socket: TLSSocket, options: ConnectionOptions): string | u
   const certificate = shownCertificate(socket);
   if (certificate === undefined) return "tls: received empty certificates message";
   // Whatever the runtime says: some take a common name for a host's.
-  const misnamed = whyNotFor(certificate, sentHost(options.servername ?? options.host ?? "localhost"));
+  const misnamed = whyNotFor(certificate, hostForRequest(options.servername ?? options.host ?? "localhost"));
   if (misnamed !== undefined) return `tls: failed to verify certificate: ${misnamed}`;
   return whyNotVerified(socket, options.ca, "serverAuth");
 }

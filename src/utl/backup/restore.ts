@@ -4,7 +4,7 @@ import { openTarget } from "../../backup/open-target.ts";
 import { type Goal, timeText } from "../../backup/plan-restore.ts";
 import type { CommandCall } from "../../lib/command-line/command.ts";
 import type { Revision } from "../../lib/ids.ts";
-import { timeFrom, timeWords } from "../../lib/when.ts";
+import { parseTime, timeFormatHint } from "../../lib/parse-time.ts";
 import { systemClock } from "../../runtime/system-clock.ts";
 import { ExitCode, failWith } from "../exit-codes.ts";
 import { loggerTo } from "../log-lines.ts";
@@ -63,9 +63,9 @@ function goalOf(revision: bigint, time: string): Goal {
   if (revision > BigInt(Number.MAX_SAFE_INTEGER)) throw new Error("--to-revision is too large");
   if (revision > 0n) return { revision: Number(revision) as Revision };
   if (time === "") return {};
-  const atMs = timeFrom(time, Date.now());
+  const atMs = parseTime(time, Date.now());
   if (atMs !== undefined) return { atMs };
-  throw new Error(`--to-time ${JSON.stringify(time)} is not ${timeWords}`);
+  throw new Error(`--to-time ${JSON.stringify(time)} is not ${timeFormatHint}`);
 }
 
 function textOf({ point, next, problem, plan, revision }: Restored, dataDir: string, { atMs }: Goal): string {

@@ -1,13 +1,13 @@
 /** Creates the WAL of a new data directory. */
 import type { RaftIndex } from "../../lib/ids.ts";
-import type { Entry, HardState, SnapshotMark } from "../../lib/raft-entry.ts";
+import type { Entry, HardState, SnapshotMetadata } from "../../lib/raft-entry.ts";
 import { openWal } from "../../wal/open.ts";
 
 export interface NewLog {
   /** An encoded `etcdserverpb.Metadata` with the member and cluster IDs. */
   readonly metadata: Uint8Array;
   /** The backend's applied position. Undefined if nothing was ever applied. */
-  readonly snapshot: SnapshotMark | undefined;
+  readonly snapshot: SnapshotMetadata | undefined;
   /** The entries after the snapshot. */
   readonly entries: readonly Entry[];
   /** Undefined if the member has no Raft state yet. */

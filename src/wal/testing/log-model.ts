@@ -11,7 +11,7 @@ import {
   EntryType,
   emptyConfState,
   type HardState,
-  type SnapshotMark,
+  type SnapshotMetadata,
 } from "../../lib/raft-entry.ts";
 import type { WalBatch, WalContents } from "../wal.ts";
 
@@ -20,7 +20,7 @@ export interface ModelState {
   readonly base: number;
   readonly entries: readonly Entry[];
   readonly hardState: HardState;
-  readonly snapshot: SnapshotMark | undefined;
+  readonly snapshot: SnapshotMetadata | undefined;
 }
 
 export const emptyModel: ModelState = {
@@ -75,7 +75,7 @@ function describe(
   base: number,
   entries: readonly Entry[],
   { term, vote }: HardState,
-  snapshot: SnapshotMark | undefined,
+  snapshot: SnapshotMetadata | undefined,
 ): string {
   const mark =
     snapshot === undefined ? "none" : `${snapshot.index}@${snapshot.term} ${conf(snapshot.confState)}`;

@@ -6,7 +6,7 @@ import {
   EntryType,
   emptyConfState,
   type HardState,
-  type SnapshotMark,
+  type SnapshotMetadata,
 } from "../../lib/raft-entry.ts";
 import { FaultDisk } from "../../lib/testing/fault-disk.ts";
 import { type OpenedWal, openWal } from "../open.ts";
@@ -30,7 +30,7 @@ export function hardState(term: number, vote: bigint, commit: number): HardState
   return { term: term as Term, vote: vote as MemberId, commit: commit as RaftIndex };
 }
 
-export function mark(index: number, term: number): SnapshotMark {
+export function mark(index: number, term: number): SnapshotMetadata {
   const confState = { ...emptyConfState, voters: [7n as MemberId] };
   return { index: index as RaftIndex, term: term as Term, confState };
 }

@@ -1,6 +1,6 @@
 /** Test fixture: an in-memory server, a proxy in front of it, and a client for each. */
 import { Client } from "../../../src/client/client.ts";
-import { parseWords } from "../../../src/lib/command-line/flags.ts";
+import { parseArgv } from "../../../src/lib/command-line/flags.ts";
 import { silentLogger } from "../../../src/lib/testing/silent-logger.ts";
 import { Etcd } from "../../../src/library/etcd.ts";
 import { type RunningProxy, startProxy } from "../../../src/proxy/grpc/proxy-server.ts";
@@ -24,7 +24,7 @@ export interface ProxyFixture {
 const address = "127.0.0.1:0";
 
 export function proxyFlagsFrom(args: readonly string[]) {
-  return parseWords([`--listen-addr=${address}`, ...args], proxyFlags).values;
+  return parseArgv([`--listen-addr=${address}`, ...args], proxyFlags).values;
 }
 
 export async function withProxy(

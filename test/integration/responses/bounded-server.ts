@@ -3,7 +3,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { PutRequestSchema } from "../../../src/gen/etcdserverpb/rpc_pb.ts";
 import { createHttpHandler } from "../../../src/http/app.ts";
 import { maxReceiveBytes, testHttpOptions } from "../../../src/http/testing/test-app.ts";
-import type { AnswerLimits } from "../../../src/lib/answer-memory.ts";
+import type { SendLimits } from "../../../src/lib/server-send-budget.ts";
 import { HealthStatus } from "../../../src/rpc/health/health-status.ts";
 import { createRoutes } from "../../../src/rpc/services.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
@@ -17,11 +17,11 @@ import { MemoryWal } from "../../../src/wal/memory-wal.ts";
 const KiB = 1024;
 
 /** Limits small enough for a test to reach. */
-export const limits: AnswerLimits = {
+export const limits: SendLimits = {
   connectionBytes: 256 * KiB,
   serverBytes: 3 * KiB * KiB,
   largeBytes: 64 * KiB,
-  patienceMs: 1000,
+  stallTimeoutMs: 1000,
 };
 
 const settingInitialWindow = 4;
@@ -39,7 +39,7 @@ export class BoundedServer {
     this.port = port;
   }
 
-  static async start(sendLimits: AnswerLimits = limits): Promise<BoundedServer> {
+  static async start(sendLimits: SendLimits = limits): Promise<BoundedServer> {
     const { server } = await startTestServer({
       clock: systemClock,
       openWal: newWal(new MemoryWal(systemClock)),

@@ -42,7 +42,7 @@ describe("unread streams", () => {
   }
 
   it("do not block lease renewals even when they exceed the server's limit", async () => {
-    const full = await BoundedServer.start({ ...limits, serverBytes: 50_000, patienceMs: 600_000 });
+    const full = await BoundedServer.start({ ...limits, serverBytes: 50_000, stallTimeoutMs: 600_000 });
     await full.fill("l", 6, 10_000);
     const client = await full.stalledClient();
     client.unary(1, ...streams["range streams"]);

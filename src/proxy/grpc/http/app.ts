@@ -9,9 +9,9 @@ import { addPprof, type Profiles } from "../../../http/debug/pprof.ts";
 import { refuseOtherMethods } from "../../../http/health.ts";
 import { redirectToCleanPath } from "../../../http/redirect.ts";
 import { refusal, wholeText } from "../../../http/whole-text.ts";
+import { IoAwareTimer } from "../../../lib/io-aware-timer.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics.ts";
-import { PatientTimer } from "../../../lib/patient-timer.ts";
 import type { FetchHandler } from "../../../transport/grpc.ts";
 
 const readTimeoutMs = 1_000;
@@ -85,7 +85,7 @@ async function whyNotWorking(self: Client | undefined): Promise<string> {
 async function whyNotWatching(self: Client): Promise<string> {
   const watcher = new Watcher(self, { requireLeader: false });
   const answered = Promise.withResolvers<string>();
-  const timer = new PatientTimer(watchTimeoutMs, () => answered.resolve("WATCH TIMEOUT"));
+  const timer = new IoAwareTimer(watchTimeoutMs, () => answered.resolve("WATCH TIMEOUT"));
   const watch = watcher.watch({ key: probeKey });
   const poll = setInterval(() => {
     if (watch.id !== undefined) answered.resolve("");

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { MemberId, RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { type Entry, EntryType } from "../../../../src/lib/raft-entry.ts";
-import { type Message, MessageType, makeMessage } from "../../../../src/lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../../../src/lib/raft-message.ts";
 import { AppendDecoder, AppendEncoder } from "../../../../src/peers/frames/append-frames.ts";
 import {
   type FrameDecoder,
@@ -34,7 +34,7 @@ const kinds: readonly Kind[] = [
     decoder: () => new AppendDecoder(local, remote, limits),
     encoder: () => new AppendEncoder(),
     carried: ({ type, term, logTerm, index, entries, commit }) =>
-      makeMessage({ type, from: remote, to: local, term, logTerm, index, entries, commit }),
+      createMessage({ type, from: remote, to: local, term, logTerm, index, entries, commit }),
   },
 ];
 
@@ -46,7 +46,7 @@ const entry = (index: number): Entry => ({
 });
 
 const append = (index: number, entries: readonly Entry[]): Message =>
-  makeMessage({
+  createMessage({
     type: MessageType.app,
     from: remote,
     to: local,
@@ -74,8 +74,13 @@ function decode({ decoder }: Kind, chunks: readonly Uint8Array[]): Message[] {
 
 export function open(): Target {
   const appends = [append(4, [entry(5), entry(6)]), linkHeartbeat, append(6, [entry(7)]), append(7, [])];
-  const vote = makeMessage({ type: MessageType.vote, from: remote, to: local, term: 4 as Term });
-  const beat = makeMessage({ type: MessageType.heartbeat, from: remote, to: local, commit: 3 as RaftIndex });
+  const vote = createMessage({ type: MessageType.vote, from: remote, to: local, term: 4 as Term });
+  const beat = createMessage({
+    type: MessageType.heartbeat,
+    from: remote,
+    to: local,
+    commit: 3 as RaftIndex,
+  });
   return {
     seeds: [
       Uint8Array.of(0, 9, ...encode(new MessageEncoder(), [vote, linkHeartbeat, beat, append(1, [])])),

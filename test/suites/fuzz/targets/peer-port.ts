@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { encodeMessage } from "../../../../src/codec/raft-message.ts";
 import type { RaftIndex } from "../../../../src/lib/ids.ts";
-import { type Message, MessageType, makeMessage } from "../../../../src/lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../../../src/lib/raft-message.ts";
 import { heartbeat, snapshotMessage, TestMember } from "../../../../src/peers/testing/test-member.ts";
 import { withTimeout } from "../../../support/report.ts";
 import type { Target } from "../target.ts";
@@ -46,7 +46,7 @@ export async function open(): Promise<Target> {
   const member = await TestMember.start({ id: 1 });
   const other = await TestMember.start({ id: 2 });
   const snapshot = withLength(snapshotMessage(other, member, 7));
-  const forwarded = makeMessage({
+  const forwarded = createMessage({
     type: MessageType.prop,
     from: other.id,
     to: member.id,

@@ -5,7 +5,7 @@ import { encodeMessage } from "../../../../src/codec/raft-message.ts";
 import { AssertionError } from "../../../../src/lib/assert.ts";
 import type { MemberId, RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { type Entry, EntryType, emptyConfState } from "../../../../src/lib/raft-entry.ts";
-import { type Message, MessageType, makeMessage } from "../../../../src/lib/raft-message.ts";
+import { createMessage, type Message, MessageType } from "../../../../src/lib/raft-message.ts";
 import { FrameError } from "../../../../src/peers/frames/frame.ts";
 import { MessageDecoder, MessageEncoder } from "../../../../src/peers/frames/message-frames.ts";
 import { ConfChangeError } from "../../../../src/raft/confchange/changer.ts";
@@ -40,7 +40,7 @@ const start: RaftStart = {
 };
 
 const from = (more: Partial<Message> & Pick<Message, "type">): Message =>
-  makeMessage({ from: two, to: one, term: term(2), ...more });
+  createMessage({ from: two, to: one, term: term(2), ...more });
 
 function encode(messages: readonly Message[]): Uint8Array {
   const encoder = new MessageEncoder();

@@ -2,7 +2,7 @@
 import { parseGoDuration } from "./go-duration.ts";
 
 /** Describes the formats that `parseTime` accepts, for error messages. */
-export const timeWords = "a timestamp such as 2026-01-31T12:00:00Z, or an age such as 10m";
+export const timeFormatHint = "a timestamp such as 2026-01-31T12:00:00Z, or an age such as 10m";
 
 const dateAndTime = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)?)?$/;
 
@@ -10,7 +10,7 @@ const dateAndTime = /^\d{4}-\d\d-\d\d([T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\
  * Parses a timestamp, or a duration before `nowMs`, into Unix milliseconds. A timestamp without a zone is
  * local time. Returns undefined for invalid input.
  */
-export function timeFrom(text: string, nowMs: number): number | undefined {
+export function parseTime(text: string, nowMs: number): number | undefined {
   if (!dateAndTime.test(text)) {
     const agoMs = durationMs(text);
     return agoMs === undefined ? undefined : Math.floor(nowMs - agoMs);

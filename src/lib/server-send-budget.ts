@@ -3,13 +3,14 @@
  * reading. Below the limit, a client may stall indefinitely. Above it, connections under their fair share
  * continue, only one large response is built at a time, and the oldest unread responses are dropped.
  */
-import { AnswerRoom, type Reading, type RoomOwner } from "./answer-room.ts";
+
 import type { Clock } from "./clock.ts";
+import { ConnectionSendBudget, type ParentBudget, type ReadReservation } from "./connection-send-budget.ts";
 import { forEachYielding, type YieldClock } from "./yielding-queue.ts";
 
 const MiB = 1024 * 1024;
 
-export interface AnswerLimits {
+export interface SendLimits {
   /** Maximum bytes buffered per connection, not counting its largest response. */
   readonly connectionBytes: number;
   /** Maximum bytes buffered across all connections. */
@@ -20,101 +21,101 @@ export interface AnswerLimits {
    * While the server limit is exceeded, each client must read an eighth of its pending bytes within this
    * time.
    */
-  readonly patienceMs: number;
+  readonly stallTimeoutMs: number;
 }
 
-export const defaultAnswerLimits: AnswerLimits = {
+export const defaultSendLimits: SendLimits = {
   connectionBytes: 16 * MiB,
   serverBytes: 256 * MiB,
   largeBytes: 1 * MiB,
-  patienceMs: 10_000,
+  stallTimeoutMs: 10_000,
 };
 
 /** Fraction of its pending bytes that a client must read within `stallTimeoutMs`. */
-const leastTaken = 1 / 8;
+const minReadFraction = 1 / 8;
 
-type AnswerClock = YieldClock & Pick<Clock, "after">;
+type BudgetClock = YieldClock & Pick<Clock, "after">;
 
-export class AnswerMemory implements RoomOwner {
-  readonly limits: AnswerLimits;
+export class ServerSendBudget implements ParentBudget {
+  readonly limits: SendLimits;
   usedBytes = 0;
-  readonly #clock: AnswerClock;
+  readonly #clock: BudgetClock;
   /**
    * Connections that hold responses, mapped to their `drainedBytes`. The longest-stalled connection is first.
    */
-  readonly #rooms = new Map<AnswerRoom, number>();
+  readonly #connections = new Map<ConnectionSendBudget, number>();
   /** Connections with waiting calls, in the order in which they are served. */
-  readonly #waiting = new Set<AnswerRoom>();
+  readonly #waiting = new Set<ConnectionSendBudget>();
   /** Waiting connections that may have capacity again. */
-  #ready = new Set<AnswerRoom>();
+  #ready = new Set<ConnectionSendBudget>();
   /** The most recently added key of `#connections`. */
-  #lastRoom: AnswerRoom | undefined;
+  #lastConnection: ConnectionSendBudget | undefined;
   #isScheduled = false;
   /** The one read that may continue while the server limit is exceeded. */
-  #exempt: Reading | undefined;
-  #isLooking = false;
+  #exempt: ReadReservation | undefined;
+  #isStallCheckScheduled = false;
 
-  constructor(clock: AnswerClock, limits: Partial<AnswerLimits> = {}) {
+  constructor(clock: BudgetClock, limits: Partial<SendLimits> = {}) {
     this.#clock = clock;
-    this.limits = { ...defaultAnswerLimits, ...limits };
+    this.limits = { ...defaultSendLimits, ...limits };
   }
 
   /** Number of calls waiting for capacity. */
   get waitingCalls(): number {
     let count = 0;
-    for (const room of this.#waiting) count += room.waitingCalls;
+    for (const budget of this.#waiting) count += budget.waitingCalls;
     return count;
   }
 
-  open(): AnswerRoom {
-    return new AnswerRoom(this);
+  open(): ConnectionSendBudget {
+    return new ConnectionSendBudget(this);
   }
 
-  hasRoom(heldBytes: number, reading: Reading | undefined): boolean {
+  hasCapacity(heldBytes: number, reservation: ReadReservation | undefined): boolean {
     if (this.usedBytes <= this.limits.serverBytes) return true;
     if (heldBytes <= this.#share) return true;
-    return reading !== undefined && reading === this.#exempt;
+    return reservation !== undefined && reservation === this.#exempt;
   }
 
-  changed(room: AnswerRoom, bytes: number): void {
+  changed(budget: ConnectionSendBudget, bytes: number): void {
     const before = this.usedBytes;
     this.usedBytes += bytes;
-    this.#sort(room);
+    this.#sort(budget);
     const { serverBytes } = this.limits;
-    if (this.usedBytes > serverBytes) this.#lookLater();
+    if (this.usedBytes > serverBytes) this.#scheduleStallCheck();
     if (bytes >= 0 || this.#waiting.size === 0) return;
     if (before > serverBytes && this.usedBytes <= serverBytes) this.#serveLater(this.#waiting);
-    else if (this.#waiting.has(room)) this.#serveLater([room]);
-    else if (room === this.#exempt?.room) this.#serveLater([]);
+    else if (this.#waiting.has(budget)) this.#serveLater([budget]);
+    else if (budget === this.#exempt?.budget) this.#serveLater([]);
   }
 
-  #sort(room: AnswerRoom): void {
-    const { heldBytes, goneBytes } = room;
+  #sort(budget: ConnectionSendBudget): void {
+    const { heldBytes, drainedBytes } = budget;
     if (heldBytes === 0) {
-      this.#rooms.delete(room);
+      this.#connections.delete(budget);
       return;
     }
-    if (this.#rooms.get(room) === goneBytes) return;
+    if (this.#connections.get(budget) === drainedBytes) return;
     // This runs for every frame, and moving an entry to the end of a Map is slow.
-    if (room !== this.#lastRoom) this.#rooms.delete(room);
-    this.#rooms.set(room, goneBytes);
-    this.#lastRoom = room;
+    if (budget !== this.#lastConnection) this.#connections.delete(budget);
+    this.#connections.set(budget, drainedBytes);
+    this.#lastConnection = budget;
   }
 
-  waits(room: AnswerRoom): void {
-    this.#waiting.add(room);
+  notifyWaiting(budget: ConnectionSendBudget): void {
+    this.#waiting.add(budget);
     // Capacity may be available once this event-loop iteration's output has been written.
-    this.#serveLater([room]);
-    this.#lookLater();
+    this.#serveLater([budget]);
+    this.#scheduleStallCheck();
   }
 
   /** Bytes that each connection may hold while the server limit is exceeded. */
   get #share(): number {
-    return this.limits.serverBytes / Math.max(1, this.#rooms.size);
+    return this.limits.serverBytes / Math.max(1, this.#connections.size);
   }
 
-  #serveLater(rooms: Iterable<AnswerRoom>): void {
-    for (const room of rooms) this.#ready.add(room);
+  #serveLater(budgets: Iterable<ConnectionSendBudget>): void {
+    for (const budget of budgets) this.#ready.add(budget);
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     this.#clock.nextTurn(() => this.#serve());
@@ -126,13 +127,13 @@ export class AnswerMemory implements RoomOwner {
     this.#chooseExempt();
     const ready = this.#ready;
     this.#ready = new Set();
-    for (const room of ready) {
-      ready.delete(room);
-      room.serve(isLate);
-      this.#waiting.delete(room);
-      if (room.waitingCalls > 0) this.#waiting.add(room);
+    for (const budget of ready) {
+      ready.delete(budget);
+      budget.serve(isLate);
+      this.#waiting.delete(budget);
+      if (budget.waitingCalls > 0) this.#waiting.add(budget);
       if (!isLate()) continue;
-      this.#serveLater(room.waitingCalls > 0 ? [room, ...ready] : ready);
+      this.#serveLater(budget.waitingCalls > 0 ? [budget, ...ready] : ready);
       return;
     }
   }
@@ -143,8 +144,8 @@ export class AnswerMemory implements RoomOwner {
       this.#exempt = undefined;
       return;
     }
-    const { room, isOver } = this.#exempt ?? {};
-    if (room !== undefined && (isOver !== true || room.pendingBytes > this.#share)) return;
+    const { budget, isEnded } = this.#exempt ?? {};
+    if (budget !== undefined && (isEnded !== true || budget.pendingBytes > this.#share)) return;
     this.#exempt = undefined;
     for (const waiting of this.#waiting) {
       const first = waiting.firstParked;
@@ -157,31 +158,32 @@ export class AnswerMemory implements RoomOwner {
 
   // ---- stalled clients ----
 
-  #lookLater(): void {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
-    for (const room of this.#rooms.keys()) room.goneBytesSeen = room.goneBytes;
-    this.#clock.after(this.limits.patienceMs, () => {
-      this.#isLooking = false;
-      this.#look();
-      if (this.#waiting.size > 0 || this.usedBytes > this.limits.serverBytes) this.#lookLater();
+  #scheduleStallCheck(): void {
+    if (this.#isStallCheckScheduled) return;
+    this.#isStallCheckScheduled = true;
+    for (const budget of this.#connections.keys()) budget.drainedBytesAtCheck = budget.drainedBytes;
+    this.#clock.after(this.limits.stallTimeoutMs, () => {
+      this.#isStallCheckScheduled = false;
+      this.#shedStalled();
+      if (this.#waiting.size > 0 || this.usedBytes > this.limits.serverBytes) this.#scheduleStallCheck();
     });
   }
 
-  #look(): void {
-    let excessBytes = this.usedBytes - this.#mostBytes();
+  #shedStalled(): void {
+    let excessBytes = this.usedBytes - this.#effectiveLimitBytes();
     if (excessBytes <= 0) return;
     const share = this.#share;
-    const unread: AnswerRoom[] = [];
-    for (const room of this.#rooms.keys()) {
-      const { pendingBytes, goneBytes, goneBytesSeen } = room;
-      if (pendingBytes <= share || goneBytes - goneBytesSeen >= pendingBytes * leastTaken) continue;
-      unread.push(room);
+    const unread: ConnectionSendBudget[] = [];
+    for (const budget of this.#connections.keys()) {
+      const { pendingBytes, drainedBytes, drainedBytesAtCheck } = budget;
+      if (pendingBytes <= share || drainedBytes - drainedBytesAtCheck >= pendingBytes * minReadFraction)
+        continue;
+      unread.push(budget);
       // Some of these bytes may not be released immediately.
       excessBytes -= pendingBytes;
       if (excessBytes <= 0) break;
     }
-    forEachYielding(unread, this.#clock, (room) => room.shed());
+    forEachYielding(unread, this.#clock, (budget) => budget.shed());
     this.#serveLater(this.#waiting);
   }
 
@@ -189,11 +191,12 @@ export class AnswerMemory implements RoomOwner {
    * While no call is waiting, the largest connection is exempt from the limit, because a range response can
    * be of any size.
    */
-  #mostBytes(): number {
+  #effectiveLimitBytes(): number {
     const { serverBytes } = this.limits;
     if (this.#waiting.size > 0) return serverBytes;
     let largest = 0;
-    for (const room of this.#rooms.keys()) largest = Math.max(largest, room.heldBytes - room.unreadBytes);
+    for (const budget of this.#connections.keys())
+      largest = Math.max(largest, budget.heldBytes - budget.unreadBytes);
     return serverBytes + largest;
   }
 }

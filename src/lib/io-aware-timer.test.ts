@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { connect, createServer, type Socket } from "node:net";
 import { after, before, describe, it } from "node:test";
-import { PatientTimer } from "./patient-timer.ts";
+import { IoAwareTimer } from "./io-aware-timer.ts";
 
 /** Both ends of a connection. */
 let ends: [Socket, Socket];
@@ -34,7 +34,7 @@ describe("IoAwareTimer", () => {
     for (let sent = 1; sent <= 10; sent++) {
       const seen = await new Promise<number>((resolve) => {
         near.write("x", () => {
-          new PatientTimer(1, () => resolve(received));
+          new IoAwareTimer(1, () => resolve(received));
           pause(30);
         });
       });
@@ -46,26 +46,26 @@ describe("IoAwareTimer", () => {
     const startMs = performance.now();
     let runs = 0;
     await new Promise<void>((resolve) => {
-      new PatientTimer(20, () => {
+      new IoAwareTimer(20, () => {
         runs++;
         resolve();
       });
     });
     assert.ok(performance.now() - startMs >= 19, "runtimes may round by a millisecond");
-    await new Promise<void>((resolve) => new PatientTimer(20, resolve));
+    await new Promise<void>((resolve) => new IoAwareTimer(20, resolve));
     assert.equal(runs, 1);
   });
 
   it("can be cancelled in every phase", async () => {
     let runs = 0;
     for (let turns = 0; turns < 3; turns++) {
-      const timer = new PatientTimer(0, () => runs++);
+      const timer = new IoAwareTimer(0, () => runs++);
       if (turns > 0) await new Promise((resolve) => setTimeout(resolve, 2));
       if (turns > 1) await new Promise((resolve) => setImmediate(resolve));
       timer.cancel();
     }
-    const last = new PatientTimer(0, () => {});
-    await new Promise<void>((resolve) => new PatientTimer(5, resolve));
+    const last = new IoAwareTimer(0, () => {});
+    await new Promise<void>((resolve) => new IoAwareTimer(5, resolve));
     last.cancel();
     assert.ok(runs <= 2, "the timer that was cancelled immediately must not fire");
   });

@@ -11,7 +11,7 @@
  */
 
 /** A response that is queued for sending. */
-export interface PendingAnswer {
+export interface PendingResponse {
   /** Bytes still to be sent; 0 once the response has been sent or dropped. */
   readonly pendingBytes: number;
 }
@@ -29,7 +29,7 @@ interface Waiter {
 }
 
 /** The server-wide budget, as seen by a connection's budget. */
-export interface RoomOwner {
+export interface ParentBudget {
   readonly limits: {
     readonly connectionBytes: number;
     readonly serverBytes: number;
@@ -39,56 +39,56 @@ export interface RoomOwner {
    * Whether a connection that holds `heldBytes` may buffer more. `reservation` is set if the caller is a
    * read.
    */
-  hasRoom(heldBytes: number, reading: Reading | undefined): boolean;
-  changed(room: AnswerRoom, bytes: number): void;
+  hasCapacity(heldBytes: number, reservation: ReadReservation | undefined): boolean;
+  changed(budget: ConnectionSendBudget, bytes: number): void;
   /** Reports that a call or stream on `budget` is waiting. */
-  waits(room: AnswerRoom): void;
+  notifyWaiting(budget: ConnectionSendBudget): void;
 }
 
-export class AnswerRoom {
+export class ConnectionSendBudget {
   /** Bytes queued for sending, including large responses. */
   pendingBytes = 0;
   /** The part of `pendingBytes` that belongs to streaming responses and waits for the reader of its own stream. */
   unreadBytes = 0;
   /** Bytes read from the store but not yet queued for sending. */
-  gatheredBytes = 0;
+  reservedBytes = 0;
   /** Total bytes sent or dropped so far. */
-  goneBytes = 0;
+  drainedBytes = 0;
   /** Value of `drainedBytes` at the start of the current stall check interval. */
-  goneBytesSeen = 0;
+  drainedBytesAtCheck = 0;
   /** Resets the streams that the client does not read. Set by the connection. */
   shed: () => void = () => {};
-  readonly #owner: RoomOwner;
+  readonly #owner: ParentBudget;
   /** Reads in progress, oldest first. */
-  readonly #readings = new Set<Reading>();
+  readonly #reservations = new Set<ReadReservation>();
   /** Number of reads paused until there is capacity. */
   #parked = 0;
   /** Calls waiting to start, in arrival order. */
-  readonly #entrance = new Set<Waiter>();
+  readonly #queuedCalls = new Set<Waiter>();
   /** Streams waiting to send, in arrival order. */
   readonly #streams = new Set<Waiter>();
-  #large: PendingAnswer[] = [];
+  #large: PendingResponse[] = [];
 
-  constructor(owner: RoomOwner) {
+  constructor(owner: ParentBudget) {
     this.#owner = owner;
   }
 
   get heldBytes(): number {
-    return this.pendingBytes + this.gatheredBytes;
+    return this.pendingBytes + this.reservedBytes;
   }
 
   /** Number of calls, streams and reads waiting to start or resume. */
   get waitingCalls(): number {
-    return this.#streams.size + this.#entrance.size + this.#parked;
+    return this.#streams.size + this.#queuedCalls.size + this.#parked;
   }
 
   /** Whether a new call must wait, because there is no capacity or other calls are already queued. */
-  get isCrowded(): boolean {
-    return this.#entrance.size > 0 || !this.#fits(shares.call);
+  get isSaturated(): boolean {
+    return this.#queuedCalls.size > 0 || !this.#fits(shares.call);
   }
 
   /** Like `isSaturated`, for a new read. */
-  get isCrowdedForReads(): boolean {
+  get isSaturatedForReads(): boolean {
     return this.#parked > 0 || !this.#fits(shares.read);
   }
 
@@ -113,41 +113,41 @@ export class AnswerRoom {
   /** Adds `bytes` to the pending total. A negative value records bytes that were sent or dropped. */
   changePending(bytes: number): void {
     this.pendingBytes += bytes;
-    if (bytes < 0) this.goneBytes -= bytes;
+    if (bytes < 0) this.drainedBytes -= bytes;
     this.#owner.changed(this, bytes);
   }
 
-  changeGathered(bytes: number): void {
-    this.gatheredBytes += bytes;
+  changeReserved(bytes: number): void {
+    this.reservedBytes += bytes;
     this.#owner.changed(this, bytes);
   }
 
   /** Registers a large pending response. The largest one is exempt from the connection limit. */
-  addLarge(answer: PendingAnswer): void {
-    this.#large.push(answer);
+  addLarge(response: PendingResponse): void {
+    this.#large.push(response);
   }
 
   /** Starts a read for a request of `requestBytes`. The caller must call `end` on the result. */
-  begin(requestBytes: number): Reading {
-    const reading = new Reading(this, requestBytes);
-    this.#readings.add(reading);
-    this.changeGathered(requestBytes);
-    return reading;
+  reserve(requestBytes: number): ReadReservation {
+    const reservation = new ReadReservation(this, requestBytes);
+    this.#reservations.add(reservation);
+    this.changeReserved(requestBytes);
+    return reservation;
   }
 
   /** Runs `run` once the calls before it have started and there is capacity. The returned function cancels the wait. */
   waitFor(run: () => void): () => void {
     const waiter = { run };
-    this.#entrance.add(waiter);
-    this.#owner.waits(this);
-    return () => this.#entrance.delete(waiter);
+    this.#queuedCalls.add(waiter);
+    this.#owner.notifyWaiting(this);
+    return () => this.#queuedCalls.delete(waiter);
   }
 
   /** Runs `run` once a stream may send again. The returned function cancels the wait. */
   waitForStream(run: () => void): () => void {
     const waiter = { run };
     this.#streams.add(waiter);
-    this.#owner.waits(this);
+    this.#owner.notifyWaiting(this);
     return () => this.#streams.delete(waiter);
   }
 
@@ -162,9 +162,9 @@ export class AnswerRoom {
       waiter.run();
       if (isLate()) return;
     }
-    for (const waiter of this.#entrance) {
+    for (const waiter of this.#queuedCalls) {
       if (!this.#fits(shares.call)) break;
-      this.#entrance.delete(waiter);
+      this.#queuedCalls.delete(waiter);
       waiter.run();
       if (isLate()) return;
     }
@@ -174,98 +174,99 @@ export class AnswerRoom {
   /** Resumes one read per event-loop iteration, because the size of its result is unknown. */
   #resumeOne(): void {
     if (this.#parked === 0) return;
-    for (const reading of this.#readings) {
-      if (!reading.isParked) continue;
-      if (!this.mayGoOn(reading)) return;
-      reading.resume();
-      if (this.#parked > 0) this.#owner.waits(this);
+    for (const reservation of this.#reservations) {
+      if (!reservation.isParked) continue;
+      if (!this.canProceed(reservation)) return;
+      reservation.resume();
+      if (this.#parked > 0) this.#owner.notifyWaiting(this);
       return;
     }
   }
 
-  mayGoOn(reading: Reading): boolean {
-    return this.#fits(shares.read, reading);
+  canProceed(reservation: ReadReservation): boolean {
+    return this.#fits(shares.read, reservation);
   }
 
   parked(): void {
     this.#parked++;
-    this.#owner.waits(this);
+    this.#owner.notifyWaiting(this);
   }
 
   resumed(): void {
     this.#parked--;
   }
 
-  ended(reading: Reading): void {
-    this.#readings.delete(reading);
-    this.changeGathered(-reading.bytes);
+  ended(reservation: ReadReservation): void {
+    this.#reservations.delete(reservation);
+    this.changeReserved(-reservation.bytes);
   }
 
   /** The oldest paused read, if the connection limit would allow it to resume. */
-  get firstParked(): Reading | undefined {
-    for (const reading of this.#readings) {
-      if (reading.isParked) return this.#connectionFits(shares.read, reading) ? reading : undefined;
+  get firstParked(): ReadReservation | undefined {
+    for (const reservation of this.#reservations) {
+      if (reservation.isParked)
+        return this.#connectionFits(shares.read, reservation) ? reservation : undefined;
     }
     return undefined;
   }
 
-  #fits(share: number, reading?: Reading): boolean {
-    if (!this.#connectionFits(share, reading)) return false;
-    const isLarge = reading !== undefined && reading.bytes > this.#owner.limits.largeBytes;
+  #fits(share: number, reservation?: ReadReservation): boolean {
+    if (!this.#connectionFits(share, reservation)) return false;
+    const isLarge = reservation !== undefined && reservation.bytes > this.#owner.limits.largeBytes;
     // At the server's limit unread streams stop reads and other streams, but calls only if they keep growing.
-    const isSpared = share === shares.call && this.unreadBytes <= 1.5 * this.#owner.limits.serverBytes;
-    const bytes = this.#countedBytes + (isSpared ? 0 : this.unreadBytes);
-    return this.#owner.hasRoom(isLarge ? this.heldBytes : bytes, reading);
+    const ignoresUnread = share === shares.call && this.unreadBytes <= 1.5 * this.#owner.limits.serverBytes;
+    const bytes = this.#countedBytes + (ignoresUnread ? 0 : this.unreadBytes);
+    return this.#owner.hasCapacity(isLarge ? this.heldBytes : bytes, reservation);
   }
 
-  #connectionFits(share: number, reading?: Reading): boolean {
+  #connectionFits(share: number, reservation?: ReadReservation): boolean {
     const { connectionBytes } = this.#owner.limits;
     const limit = connectionBytes * share;
     if (!this.exceeds(limit)) return true;
     // If no large response is pending, the oldest active read gets the exemption.
     return (
-      reading !== undefined &&
-      reading === this.#exemptReading &&
+      reservation !== undefined &&
+      reservation === this.#exemptReservation &&
       this.pendingBytes - this.unreadBytes <= connectionBytes
     );
   }
 
   /** Held bytes, excluding unread streams and the one exempt response. */
   get #countedBytes(): number {
-    return this.heldBytes - this.unreadBytes - (this.#exemptReading?.bytes ?? this.#largestPending());
+    return this.heldBytes - this.unreadBytes - (this.#exemptReservation?.bytes ?? this.#largestPending());
   }
 
   /** The read that is exempt while no large response is pending. */
-  get #exemptReading(): Reading | undefined {
+  get #exemptReservation(): ReadReservation | undefined {
     return this.#largestPending() > 0 ? undefined : this.#oldest;
   }
 
-  get #oldest(): Reading | undefined {
-    for (const reading of this.#readings) if (!reading.isIdle) return reading;
+  get #oldest(): ReadReservation | undefined {
+    for (const reservation of this.#reservations) if (!reservation.isIdle) return reservation;
     return undefined;
   }
 
   #largestPending(): number {
     if (this.#large.length === 0) return 0;
     this.#large = this.#large.filter(({ pendingBytes }) => pendingBytes > 0);
-    return this.#large.reduce((most, { pendingBytes }) => Math.max(most, pendingBytes), 0);
+    return this.#large.reduce((max, { pendingBytes }) => Math.max(max, pendingBytes), 0);
   }
 }
 
 /** Accounts for the growing response of one read in progress. */
-export class Reading {
-  readonly room: AnswerRoom;
+export class ReadReservation {
+  readonly budget: ConnectionSendBudget;
   /** Size of the request plus the data read so far. */
   bytes: number;
-  isOver = false;
+  isEnded = false;
   /**
    * Set while a streaming read waits for its client, so that the exemption passes to a read that can use it.
    */
   isIdle = false;
   #resume: (() => void) | undefined;
 
-  constructor(room: AnswerRoom, requestBytes: number) {
-    this.room = room;
+  constructor(budget: ConnectionSendBudget, requestBytes: number) {
+    this.budget = budget;
     this.bytes = requestBytes;
   }
 
@@ -274,34 +275,34 @@ export class Reading {
   }
 
   add(bytes: number): void {
-    if (this.isOver) return;
+    if (this.isEnded) return;
     this.bytes += bytes;
-    this.room.changeGathered(bytes);
+    this.budget.changeReserved(bytes);
   }
 
-  mayGoOn(): boolean {
-    return this.isOver || this.room.mayGoOn(this);
+  canProceed(): boolean {
+    return this.isEnded || this.budget.canProceed(this);
   }
 
   /** Calls `resume` once there is capacity or the reservation has ended. */
   wait(resume: () => void): void {
     this.#resume = resume;
-    this.room.parked();
+    this.budget.parked();
   }
 
   resume(): void {
     const resume = this.#resume;
     if (resume === undefined) return;
     this.#resume = undefined;
-    this.room.resumed();
+    this.budget.resumed();
     resume();
   }
 
   /** Releases the reservation, because the response has been queued for sending or the call was cancelled. */
   end(): void {
-    if (this.isOver) return;
-    this.isOver = true;
-    this.room.ended(this);
+    if (this.isEnded) return;
+    this.isEnded = true;
+    this.budget.ended(this);
     this.resume();
   }
 }

@@ -1,5 +1,5 @@
 /** Go's messages for OS error codes, which etcd operators search logs for. */
-const words: Readonly<Record<string, string>> = {
+const messages: Readonly<Record<string, string>> = {
   EACCES: "permission denied",
   EADDRINUSE: "address already in use",
   EADDRNOTAVAIL: "cannot assign requested address",
@@ -17,7 +17,7 @@ const words: Readonly<Record<string, string>> = {
 };
 
 /** Returns Go's message for the error's `code`, or the error's own message if the code is unknown. */
-export function systemWords(cause: unknown): string {
+export function errnoMessage(cause: unknown): string {
   const { code, message } = cause as NodeJS.ErrnoException;
-  return (code !== undefined && words[code]) || message;
+  return (code !== undefined && messages[code]) || message;
 }

@@ -10,16 +10,16 @@
 
 /** Lateness up to this value is attributed to timer rounding, not to a pause. */
 const lateMsMax = 3;
-const restMs = 1;
+const pollDelayMs = 1;
 /** A process that is late repeatedly is busy rather than paused, and has polled for I/O in the meantime. */
-const restsMax = 2;
+const pollDelaysMax = 2;
 
-export class PatientTimer {
+export class IoAwareTimer {
   readonly #callback: () => void;
   #dueMs = 0;
-  #rests = 0;
+  #pollDelays = 0;
   #timeout: ReturnType<typeof setTimeout> | undefined;
-  #turn: ReturnType<typeof setImmediate> | undefined;
+  #immediate: ReturnType<typeof setImmediate> | undefined;
 
   /** Runs `callback` once, after at least `delayMs` and after pending input has been read. */
   constructor(delayMs: number, callback: () => void) {
@@ -27,23 +27,23 @@ export class PatientTimer {
     this.#sleep(delayMs);
   }
 
-  #sleep(wantedMs: number): void {
+  #sleep(requestedMs: number): void {
     // An overdue deadline gives a negative delay, which makes runtimes print a warning.
-    const delayMs = Math.max(0, wantedMs);
+    const delayMs = Math.max(0, requestedMs);
     this.#dueMs = performance.now() + delayMs;
     this.#timeout = setTimeout(() => this.#wake(), delayMs);
   }
 
   #wake(): void {
     this.#timeout = undefined;
-    if (this.#rests < restsMax && performance.now() - this.#dueMs > lateMsMax) {
-      this.#rests++;
-      this.#sleep(restMs);
+    if (this.#pollDelays < pollDelaysMax && performance.now() - this.#dueMs > lateMsMax) {
+      this.#pollDelays++;
+      this.#sleep(pollDelayMs);
       return;
     }
-    this.#turn = setImmediate(() => {
-      this.#turn = setImmediate(() => {
-        this.#turn = undefined;
+    this.#immediate = setImmediate(() => {
+      this.#immediate = setImmediate(() => {
+        this.#immediate = undefined;
         this.#callback();
       });
     });
@@ -58,8 +58,8 @@ export class PatientTimer {
   /** Safe to call at any time, even after the timer has fired. */
   cancel(): void {
     clearTimeout(this.#timeout);
-    clearImmediate(this.#turn);
+    clearImmediate(this.#immediate);
     this.#timeout = undefined;
-    this.#turn = undefined;
+    this.#immediate = undefined;
   }
 }

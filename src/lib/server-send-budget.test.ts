@@ -1,0 +1,240 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { ConnectionSendBudget, ReadReservation } from "./connection-send-budget.ts";
+import { ServerSendBudget } from "./server-send-budget.ts";
+import { FakeClock } from "./testing/fake-clock.ts";
+
+const limits = { connectionBytes: 100, serverBytes: 1000, largeBytes: 20, stallTimeoutMs: 1000 };
+
+function setUp(more: Partial<typeof limits> = {}) {
+  const clock = new FakeClock();
+  const server = new ServerSendBudget(clock, { ...limits, ...more });
+  const turns = () => {
+    while (clock.pendingTurns > 0) clock.turn();
+  };
+  return { clock, memory: server, turns };
+}
+
+/** Logs `name` as soon as the read may proceed. */
+function proceed(reservation: ReadReservation, log: string[], name: string): void {
+  if (reservation.canProceed()) log.push(name);
+  else reservation.wait(() => log.push(reservation.isEnded ? `${name} over` : name));
+}
+
+/** Queues a large response of `bytes`. */
+function large(budget: ConnectionSendBudget, bytes: number) {
+  const response = {
+    pendingBytes: bytes,
+    send(count: number) {
+      response.pendingBytes -= count;
+      budget.changePending(-count);
+    },
+  };
+  budget.changePending(bytes);
+  budget.addLarge(response);
+  return response;
+}
+
+describe("ConnectionSendBudget", () => {
+  it("starts calls in order and skips cancelled ones", () => {
+    const { memory: server, turns } = setUp();
+    const budget = server.open();
+    budget.changePending(101);
+    assert.ok(budget.isSaturated);
+    const log: string[] = [];
+    budget.waitFor(() => log.push("a"));
+    const cancel = budget.waitFor(() => log.push("b"));
+    budget.waitFor(() => budget.changePending(101));
+    budget.waitFor(() => log.push("c"));
+    turns();
+    assert.deepEqual(log, []);
+    cancel();
+    budget.changePending(-50);
+    assert.ok(budget.isSaturated, "a new call queues after waiting calls");
+    turns();
+    assert.deepEqual(log, ["a"], "the third call exhausted the budget again");
+    budget.changePending(-101);
+    turns();
+    assert.deepEqual(log, ["a", "c"]);
+    assert.equal(server.waitingCalls, 0);
+  });
+
+  it("exempts one large response, whether being read or being sent", () => {
+    const { memory: server, turns } = setUp({ serverBytes: 10_000 });
+    const budget = server.open();
+    const log: string[] = [];
+    const [first, second] = [budget.reserve(0), budget.reserve(0)];
+    first.add(5000);
+    second.add(60);
+    proceed(first, log, "first");
+    proceed(second, log, "second");
+    assert.deepEqual(log, ["first"]);
+    assert.ok(!budget.isSaturated, "small calls are admitted");
+    const sent = large(budget, 5000);
+    first.end();
+    turns();
+    assert.deepEqual(log, ["first"]);
+    assert.ok(!budget.isSaturated);
+    sent.send(5000);
+    turns();
+    assert.deepEqual(log, ["first", "second"]);
+    second.end();
+    assert.equal(server.usedBytes, 0);
+  });
+
+  it("reserves capacity for calls and streams", () => {
+    const budget = setUp().memory.open();
+    const saturation = () => [budget.isSaturatedForReads, budget.isSaturated, budget.isFull];
+    budget.changePending(50);
+    assert.deepEqual(saturation(), [false, false, false]);
+    budget.changePending(25);
+    assert.deepEqual(saturation(), [true, false, false]);
+    budget.changePending(25);
+    assert.deepEqual(saturation(), [true, true, false]);
+    budget.changePending(1);
+    assert.deepEqual(saturation(), [true, true, true]);
+  });
+
+  it("resumes streams before calls, regardless of arrival order", () => {
+    const { memory: server, turns } = setUp();
+    const budget = server.open();
+    budget.changePending(101);
+    const log: string[] = [];
+    budget.waitFor(() => log.push("call"));
+    budget.waitForStream(() => log.push("stream"));
+    const cancel = budget.waitForStream(() => log.push("gone"));
+    cancel();
+    budget.changePending(-2);
+    turns();
+    assert.deepEqual(log, ["stream"]);
+    budget.changePending(-30);
+    turns();
+    assert.deepEqual(log, ["stream", "call"]);
+  });
+
+  it("resumes reads one at a time, oldest first", () => {
+    const { clock, memory: server, turns } = setUp();
+    const budget = server.open();
+    const log: string[] = [];
+    budget.changePending(101);
+    for (const name of ["first", "second", "third"]) proceed(budget.reserve(1), log, name);
+    budget.changePending(-1);
+    turns();
+    assert.deepEqual(log, ["first"], "the oldest read gets the large-response exemption");
+    budget.changePending(-60);
+    clock.turn();
+    assert.deepEqual(log, ["first", "second"]);
+    clock.turn();
+    assert.deepEqual(log, ["first", "second", "third"]);
+  });
+
+  it("wakes a paused read when it ends", () => {
+    const budget = setUp().memory.open();
+    budget.changePending(200);
+    const log: string[] = [];
+    const reservation = budget.reserve(0);
+    proceed(reservation, log, "read");
+    reservation.end();
+    reservation.end();
+    assert.deepEqual(log, ["read over"]);
+    assert.equal(budget.waitingCalls, 0);
+  });
+});
+
+describe("ServerSendBudget", () => {
+  it("admits small connections and one large read at a time when over the limit", () => {
+    const { memory: server, turns } = setUp();
+    const idle = [server.open(), server.open()];
+    for (const budget of idle) large(budget, 600);
+    const [a, b] = [server.open(), server.open()];
+    a.changePending(10);
+    assert.ok(!a.isSaturated);
+    const log: string[] = [];
+    const reservations = [a.reserve(0), b.reserve(0)];
+    for (const reservation of reservations) reservation.add(400);
+    proceed(reservations[0]!, log, "a");
+    proceed(reservations[1]!, log, "b");
+    turns();
+    assert.deepEqual(log, ["a"]);
+    reservations[0]!.end();
+    b.changePending(1);
+    b.changePending(-1);
+    turns();
+    assert.deepEqual(log, ["a", "b"]);
+  });
+
+  it("lets small responses overtake a large one on the same connection", () => {
+    const { memory: server, turns } = setUp();
+    const budget = server.open();
+    const log: string[] = [];
+    const reservation = budget.reserve(0);
+    reservation.add(5000);
+    proceed(reservation, log, "large");
+    turns();
+    assert.deepEqual(log, ["large"]);
+    assert.ok(!budget.isSaturated);
+    large(budget, 5000);
+    reservation.end();
+    assert.ok(!budget.isSaturated);
+    const other = budget.reserve(0);
+    other.add(50);
+    assert.ok(!other.canProceed());
+  });
+
+  /** Returns a factory for connections that append their name to `shed` when their responses are dropped. */
+  function readers(server: ServerSendBudget, shed: string[]) {
+    return (name: string, bytes: number) => {
+      const budget = server.open();
+      const response = large(budget, bytes);
+      budget.shed = () => {
+        shed.push(name);
+        response.send(response.pendingBytes);
+      };
+      return response;
+    };
+  }
+
+  it("drops the responses of stalled clients when calls are waiting, longest stalled first", async () => {
+    const { clock, memory: server, turns } = setUp({ serverBytes: 2000 });
+    const shed: string[] = [];
+    const open = readers(server, shed);
+    const idle = open("idle", 700);
+    open("idler", 900);
+    const slow = open("slow", 2000);
+    idle.send(1);
+    await clock.advance(5000);
+    assert.deepEqual(shed, [], "no call is waiting");
+    const log: string[] = [];
+    const [first, second] = [server.open().reserve(0), server.open().reserve(0)];
+    for (const reservation of [first, second]) {
+      reservation.add(600);
+      proceed(reservation, log, "read");
+    }
+    turns();
+    for (let seconds = 0; seconds < 2; seconds++) {
+      slow.send(300);
+      await clock.advance(1000);
+      turns();
+    }
+    assert.deepEqual(shed, ["idler", "idle"]);
+    assert.deepEqual(log, ["read", "read"]);
+    slow.send(1400);
+    first.end();
+    second.end();
+    assert.equal(server.usedBytes, 0);
+  });
+
+  it("allows indefinite stalls up to the limit, plus one connection beyond it", async () => {
+    const { clock, memory: server } = setUp();
+    const shed: string[] = [];
+    const open = readers(server, shed);
+    for (let count = 0; count < 10; count++) open(`${count}`, 50);
+    open("huge", 5000);
+    await clock.advance(3_600_000);
+    assert.deepEqual(shed, []);
+    for (const name of ["a", "b", "c"]) open(name, 600);
+    await clock.advance(3_600_000);
+    assert.deepEqual(shed, ["huge", "a", "b"]);
+    assert.equal(server.usedBytes, 1100);
+  });
+});
