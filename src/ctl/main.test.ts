@@ -262,7 +262,7 @@ describe("etcdctl", () => {
       for (const wrong of ["yesterday", "2026-13-01", "-5m"]) {
         const rejected = await get(`--at-time=${wrong}`);
         assert.equal(rejected.status, 128);
-        assert.match(rejected.err, /is not a time as 2026-01-31T12:00:00Z, or how long ago as 10m/);
+        assert.match(rejected.err, /is not a timestamp such as 2026-01-31T12:00:00Z, or an age such as 10m/);
       }
       assert.equal((await get("--at-time", "1m", "--rev", "3")).status, 128);
     });
