@@ -116,7 +116,7 @@ describe("clients that do not read", () => {
   /** `host` is the time of the server, which keeps little for its clients. */
   async function start(serverBytes: number) {
     const host = new FakeTimerHost();
-    const answerLimits = { serverBytes, patienceMs };
+    const answerLimits = { serverBytes, stallTimeoutMs: patienceMs };
     const server = await TestServer.start({ timers: new CoarseTimers(host), answerLimits, fetch });
     const { answers } = server.server;
     /** Lets time pass until `isSo`. */
