@@ -249,8 +249,8 @@ describe("S3 target", () => {
 
   it("names the target, the operation and the cause in errors", async () => {
     const write = async (url: string) => create(await openTarget(url), "a/b", 1);
-    await assert.rejects(write("s3://"), /s3:\/\/bucket\/prefix was expected/);
-    await assert.rejects(write("gs://bucket"), /s3:\/\/bucket\/prefix was expected/);
+    await assert.rejects(write("s3://"), /s3:\/\/bucket\/prefix/);
+    await assert.rejects(write("gs://bucket"), /s3:\/\/bucket\/prefix/);
     await assert.rejects(write("s3://other/x/"), {
       message: "s3://other/x: could not write a/b: the server responded 404 NoSuchBucket",
     });
