@@ -1,4 +1,7 @@
-/** What goes wrong. Each accident ends by itself, and nobody does anything for the cluster but to put in an empty disk. */
+/**
+ * The injected failures. Each one is temporary, and the only operator intervention is replacing a disk with
+ * an empty one.
+ */
 import { renameSync, rmSync, writeFileSync } from "node:fs";
 import type { Random } from "../../support/random.ts";
 import { damage } from "../members/damage.ts";

@@ -1,4 +1,4 @@
-/** Certificates of a few machines, in files that running servers read again. */
+/** Issues the hosts' certificates into files that the running servers reload. */
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
@@ -13,12 +13,15 @@ export class Certificates {
     this.#addresses = addresses;
   }
 
-  /** `addresses` are all that a machine may ever have. */
+  /** `addresses` lists every address that a host may be assigned. */
   static async make(addresses: readonly string[]): Promise<Certificates> {
     return new Certificates(await TestAuthority.make("machines"), addresses);
   }
 
-  /** Puts a new certificate in the place of a machine's last one. Days from now; negative for one that has ended. */
+  /**
+   * Replaces the certificate in `dir`. `untilDays` is the expiry in days from now; a negative value issues an
+   * expired certificate.
+   */
   async issue(dir: string, untilDays = 365, commonName = "machine"): Promise<void> {
     const ips = ["127.0.0.1", ...this.#addresses];
     const spec = { commonName, ips, fromDays: Math.min(-1, untilDays - 1), untilDays };
@@ -34,13 +37,13 @@ export class Certificates {
     }
   }
 
-  /** What a client shows. */
+  /** Issues a client certificate. */
   async ofClient() {
     const { cert, key } = await this.authority.issue({ commonName: "client", usage: "client" });
     return { ca: this.authority.cert, cert, key };
   }
 
-  /** Both ports use the same files. */
+  /** TLS settings for a member. The client and peer ports use the same files. */
   static settingsOf(dir: string): Settings {
     const files = {
       "cert-file": join(dir, "cert.pem"),

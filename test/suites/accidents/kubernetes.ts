@@ -1,4 +1,7 @@
-/** A Kubernetes control plane whose API server keeps its objects in the cluster, as a user with a certificate of its own. */
+/**
+ * A Kubernetes control plane whose API server stores its objects in the cluster and authenticates with its
+ * own client certificate.
+ */
 import { join } from "node:path";
 import { roleAdd, roleGrantPermission, userAdd, userGrantRole } from "../../../src/client/methods/auth.ts";
 import { prefixEnd } from "../../../src/client/prefix-end.ts";
@@ -19,7 +22,10 @@ export class Kubernetes {
   readonly #kube: KubeWorld;
   readonly #dir: string;
   #api: ApiServer | undefined;
-  /** Controllers and scheduler. They end when they cannot renew their leases for ten seconds, and are started again. */
+  /**
+   * The controller manager and the scheduler. They exit after ten seconds without a lease renewal and are
+   * then restarted.
+   */
   #others: { readonly start: () => Promise<Daemon>; daemon: Daemon }[] = [];
   #made = 0;
 
@@ -29,7 +35,7 @@ export class Kubernetes {
     this.#dir = dir;
   }
 
-  /** The cluster has to serve. Builds Kubernetes if need be, which takes long the first time. */
+  /** Requires a serving cluster. Builds Kubernetes if necessary, which is slow the first time. */
   static async start(cluster: World, program: string, dir: string): Promise<Kubernetes> {
     const kube = await KubeWorld.make(dir, program, await kubePrograms());
     const kubernetes = new Kubernetes(cluster, kube, dir);
@@ -68,13 +74,15 @@ export class Kubernetes {
     }
   }
 
-  /** The members have other addresses, and the API server has them in its flags. */
+  /**
+   * Restarts the control plane after the members' addresses have changed, because they are API server flags.
+   */
   async follow(): Promise<void> {
     await this.stop();
     await this.#startAll();
   }
 
-  /** Makes an object, which may take some tries after an accident, and reads it. */
+  /** Creates an object, retrying while the cluster recovers, and reads it back. */
   async works(): Promise<void> {
     const { client } = this.#api!;
     const name = `made-${++this.#made}`;
@@ -88,7 +96,7 @@ export class Kubernetes {
       const { status } = await client
         .ask("POST", configMaps, object, undefined, 10_000)
         .catch(() => ({ status: 0 }));
-      // One that was made without an answer is there already.
+      // 409 means that an earlier attempt succeeded but its response was lost.
       return status === 201 || status === 409;
     };
     await eventually("Kubernetes makes an object", isMade, { timeoutMs: patienceMs, intervalMs: 500 });
@@ -96,7 +104,7 @@ export class Kubernetes {
     for (const other of this.#others) if (other.daemon.exit !== undefined) other.daemon = await other.start();
   }
 
-  /** Throws if an object is missing, or the API server has ended. */
+  /** Throws if an object is missing or the API server has exited. */
   async check(): Promise<void> {
     const { items } = await this.#api!.client.list(configMaps);
     const names = new Set(items.map(({ metadata }) => metadata.name));

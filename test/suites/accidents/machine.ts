@@ -1,6 +1,6 @@
 /**
- * A small machine with one member on it: a network namespace with an address of its own, a disk of its own, and somebody who starts
- * the server again whenever it ends, as systemd does. Linux lets only root make these.
+ * An emulated host for one member: a network namespace with its own address, a small disk, and a supervisor
+ * that restarts the server whenever it exits, like systemd. Requires root on Linux.
  */
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { mustExec } from "../../support/exec.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 
-/** Between the end of a server and its next start. */
+/** Delay between a server's exit and its restart. */
 const restartMs = 1_000;
 export const clientPort = 2379;
 export const peerPort = 2380;
@@ -21,7 +21,7 @@ export interface MachineOptions {
   /** Holds the disk, certificates and logs. */
   readonly folder: string;
   readonly bridge: string;
-  /** `10.1.2.3`. */
+  /** IPv4 address, such as `10.1.2.3`. */
   readonly address: string;
   readonly diskBytes: number;
 }
@@ -32,7 +32,7 @@ export class Machine {
   readonly disk: SmallDisk;
   address: string;
   server: ServerProcess | undefined;
-  /** How often the server ended while the machine was on. */
+  /** Number of times the server exited while the host was on. */
   ends = 0;
   readonly #options: MachineOptions;
   readonly #namespace: string;
@@ -50,7 +50,7 @@ export class Machine {
     this.#cable = `${options.bridge}${options.name}`;
   }
 
-  /** Rejects where the system does not allow it. */
+  /** Rejects if the system does not permit mounts or network namespaces. */
   static async make(options: MachineOptions): Promise<Machine> {
     const disk = await SmallDisk.mount(join(options.folder, "disk"), options.diskBytes);
     const machine = new Machine(options, disk);
@@ -99,7 +99,7 @@ export class Machine {
     void this.#keepServing();
   }
 
-  /** What was not synced is still there: tests with a disk that forgets are another suite's. */
+  /** Kills the server. Unsynced writes survive; the power suite tests losing them. */
   async switchOff(): Promise<void> {
     this.#isOn = false;
     await this.server?.kill();
@@ -137,7 +137,7 @@ export class Machine {
     this.address = address;
   }
 
-  /** An empty disk of the same size. The machine has to be off. */
+  /** Simulates an empty replacement disk of the same size. The host must be off. */
   eraseDisk(): void {
     const root = join(this.folder, "disk");
     for (const name of readdirSync(root)) rmSync(join(root, name), { recursive: true });

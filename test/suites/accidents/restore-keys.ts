@@ -1,4 +1,7 @@
-/** What somebody does when keys are gone: restores the revision before in a folder of its own, and copies the keys back. */
+/**
+ * The recovery procedure for deleted keys: restore the preceding revision into a separate directory and copy
+ * the keys back.
+ */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { killOnExit, mustExec } from "../../support/exec.ts";
@@ -11,9 +14,9 @@ import { prefix, type Writers } from "./writers.ts";
 export interface LostKeys {
   readonly world: World;
   readonly program: string;
-  /** The last one that had them. */
+  /** The last revision that contained the keys. */
   readonly revision: number;
-  /** Missing; for the restored data. */
+  /** Directory for the restored data. Must not exist yet. */
   readonly folder: string;
   readonly writers: Writers;
 }
@@ -43,7 +46,7 @@ export async function restoreKeys({
     prefix,
   ];
   const to = ["--dest-user", `root:${password}`, ...certificateFlags(machine!.folder), machine!.clientUrl];
-  // It goes on with every change until it is ended.
+  // make-mirror keeps following changes until it is killed.
   const mirror = spawn(program, ["ctl", ...words, ...to], { stdio: "inherit", env: cleanEnvironment() });
   killOnExit(mirror);
   try {

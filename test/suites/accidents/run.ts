@@ -1,6 +1,7 @@
 /**
- * `npm run suite -- accidents`: three machines with TLS, users and backups have one accident after the other, while clients write.
- * Nobody types a command, but for the last accident: somebody deletes all keys.
+ * `npm run suite -- accidents`: injects a series of failures into three hosts with TLS, authentication and
+ * backups while clients write. The cluster must recover unattended, except from the last failure, in which
+ * all keys are deleted.
  */
 import { join } from "node:path";
 import { Random, seedFrom } from "../../support/random.ts";
@@ -32,7 +33,7 @@ const { options, program, dir } = setUpSuite(
 );
 
 const diskBytes = 192 * 1024 * 1024;
-/** How long a cluster may need to be whole again, on a machine that has much else to do. */
+/** Time allowed for the cluster to become healthy again on a heavily loaded host. */
 const wholeMs = 240_000;
 
 const seed = seedFrom(options.seed);
@@ -58,7 +59,7 @@ try {
     };
     await report.check("Kubernetes begins on it", start, 3_600_000);
   }
-  // Each once, in any order, before one comes again.
+  // Every accident runs once, in random order, before any is repeated.
   let left: string[] = [];
   for (let number = 0; number < count && report.failures.length === 0; number++) {
     if (left.length === 0) left = [...names];
@@ -106,7 +107,7 @@ async function happen(name: string): Promise<void> {
   console.log(`  ${seconds(performance.now() - startedMs)}: ${rows.at(-1)!.join(", ")}`);
 }
 
-/** Waits until a write is acknowledged that was made from now on. */
+/** Waits for the next acknowledged write. */
 async function written(): Promise<void> {
   const sinceMs = performance.now();
   await eventually("a write is acknowledged", () => writers.lastWriteMs > sinceMs, { timeoutMs: wholeMs });

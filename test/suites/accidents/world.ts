@@ -1,4 +1,7 @@
-/** Three machines on one network, set up as docs/clusters.md, docs/tls.md and docs/backup.md say, and never touched again. */
+/**
+ * Three hosts on one network, set up according to docs/clusters.md, docs/tls.md and docs/backup.md and then
+ * left unattended.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Client } from "../../../src/client/client.ts";
@@ -10,13 +13,13 @@ import { ip, Machine, type Settings } from "./machine.ts";
 export const password = "correct horse";
 const size = 3;
 const statusMs = 2_000;
-/** The first network of 10.0.0.0/8 that this machine is not in itself. */
+/** A subnet of 10.0.0.0/8 that the test host is not expected to be in. */
 const network = "10.213.7";
 
 export class World {
   readonly machines: Machine[] = [];
   readonly certificates: Certificates;
-  /** Where the cluster's backups are. */
+  /** The cluster's backup target. */
   readonly backups: string;
   readonly passwordFile: string;
   readonly #bridge: string;
@@ -55,7 +58,7 @@ export class World {
     return `${network}.${10 + ((this.#moves * size + number) % 60)}`;
   }
 
-  /** The same for each start of each member. */
+  /** Writes each member's configuration, which is the same for every start. */
   #configure(): void {
     for (const machine of this.machines) {
       const { name, clientUrl, peerUrl, dataFolder: dataDir, folder: dir } = machine;
@@ -72,7 +75,7 @@ export class World {
         "root-password-file": this.passwordFile,
         "backup-to": this.backups,
         "backup-delay": "1s",
-        // Kubernetes may not do it: that takes the role root.
+        // Kubernetes cannot compact, because that requires the root role.
         "auto-compaction-retention": "5m",
         ...Certificates.settingsOf(dir),
       };
@@ -80,7 +83,7 @@ export class World {
     }
   }
 
-  /** A power cut, after which the router has forgotten who had which address. */
+  /** Simulates a power failure after which the router assigns new addresses. */
   async moveAll(): Promise<void> {
     await Promise.all(this.machines.map((machine) => machine.switchOff()));
     this.#moves++;
@@ -89,7 +92,7 @@ export class World {
     for (const machine of this.machines) machine.switchOn();
   }
 
-  /** As programs do: they know all members, and a user. */
+  /** Connects like an application: with all endpoints and as a user. */
   connect(machines: readonly Machine[] = this.machines): Promise<Client> {
     return Client.connect({
       endpoints: machines.map(({ clientUrl }) => clientUrl),
@@ -113,7 +116,7 @@ export class World {
     return found!;
   }
 
-  /** Undefined if there is no answer. */
+  /** Resolves to undefined if the member does not respond. */
   async #status(machine: Machine) {
     const client = await this.connect([machine]).catch(() => undefined);
     if (client === undefined) return undefined;
@@ -126,7 +129,7 @@ export class World {
     }
   }
 
-  /** Resolves when all members vote, and nothing is wrong with any. */
+  /** Resolves once every member is a voter, has a leader and reports no errors. */
   async whole(timeoutMs: number): Promise<void> {
     for (const machine of this.machines) {
       const isWell = async () => {

@@ -1,9 +1,9 @@
-/** Clients that write all the while, and know at the end what has to be there. */
+/** Clients that write continuously and record which writes were acknowledged. */
 import type { Client } from "../../../src/client/client.ts";
 import { deleteRange, put, range } from "../../../src/client/methods/kv.ts";
 import { prefixEnd } from "../../../src/client/prefix-end.ts";
 
-/** How clients reach the cluster now. */
+/** Connects to the members' current addresses. */
 export type Connect = () => Promise<Client>;
 
 const writers = 8;
@@ -16,7 +16,7 @@ const textOf = (value: Uint8Array): string => new TextDecoder().decode(value);
 
 export class Writers {
   readonly #connect: Connect;
-  /** The last value of each key that was acknowledged. A later one may be there as well. */
+  /** The last acknowledged value of each key. The store may hold a later one. */
   readonly #acknowledged = new Map<string, number>();
   #client: Client | undefined;
   #isOver = false;
@@ -42,13 +42,13 @@ export class Writers {
     this.#client = undefined;
   }
 
-  /** The members have other addresses. */
+  /** Drops the connection, so that the next write uses the members' current addresses. */
   reconnect(): void {
     this.#client?.close();
     this.#client = undefined;
   }
 
-  /** When the last write was acknowledged, by `performance.now()`. */
+  /** The `performance.now()` time of the last acknowledged write. */
   get lastWriteMs(): number {
     return this.#lastMs;
   }
@@ -69,7 +69,7 @@ export class Writers {
         this.longestGapMs = Math.max(this.longestGapMs, nowMs - this.#lastMs);
         this.#lastMs = nowMs;
       } catch {
-        // Nobody knows whether it was written: the key may have this value or the one before.
+        // The outcome is unknown: the key may hold this value or the previous one.
       }
       await new Promise((resolve) => setTimeout(resolve, thinkMs));
     }
@@ -80,7 +80,7 @@ export class Writers {
     return Math.max(0, ...own.map(([, value]) => value));
   }
 
-  /** Throws if a write is missing that was acknowledged. Nobody may write meanwhile. */
+  /** Throws if an acknowledged write is missing. The writers must be stopped. */
   async check(): Promise<void> {
     const client = await this.#connect();
     try {
@@ -100,7 +100,7 @@ export class Writers {
     }
   }
 
-  /** The accident that only a backup helps against. Gives the revision before it. */
+  /** Deletes all keys, which only a backup can undo. Returns the revision before the deletion. */
   async deleteAll(): Promise<number> {
     const client = await this.#connect();
     try {

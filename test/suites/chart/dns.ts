@@ -1,4 +1,4 @@
-/** The DNS server of the Pods: it knows the addresses that it was told. */
+/** A minimal DNS server for the Pods. */
 import { createSocket } from "node:dgram";
 import { questionOf } from "../../../src/runtime/testing/fake-dns.ts";
 
@@ -6,7 +6,9 @@ const typeA = 1;
 const noError = 0x8580;
 const noSuchName = 0x8583;
 
-/** Answers on port 53 of `address`, from what `records` holds at that time: names to IPv4 addresses. */
+/**
+ * Listens on port 53 of `address`. `records` maps names to IPv4 addresses and is consulted for every query.
+ */
 export async function startDns(
   address: string,
   records: ReadonlyMap<string, readonly string[]>,
@@ -26,7 +28,7 @@ export async function startDns(
   await new Promise<void>((resolve) => dns.bind(53, address, resolve));
 }
 
-/** Its name is that of the question; it may be kept for no time. */
+/** Builds an A record with TTL 0 whose name is a pointer to the question. */
 function recordOf(address: string): Buffer {
   const record = Buffer.from([0xc0, 0x0c, 0, typeA, 0, 1, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0]);
   record.set(address.split(".").map(Number), 12);

@@ -1,4 +1,4 @@
-/** Helm, on the chart of this repository. */
+/** Runs Helm on this repository's chart. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { parseAllDocuments } from "yaml";
@@ -8,14 +8,14 @@ import { repository } from "../../support/paths.ts";
 
 export const chartDir = join(repository, "docs", "deploy", "helm");
 
-/** As in values.yaml. */
+/** Chart values, structured like values.yaml. */
 export type Values = Readonly<Record<string, unknown>>;
 
 export class Helm {
   readonly #program: string;
   readonly #home: string;
 
-  /** `home` is for what Helm keeps. */
+  /** `home` is the directory for Helm's state. */
   constructor(program: string, home: string) {
     this.#program = program;
     this.#home = home;
@@ -28,7 +28,7 @@ export class Helm {
 
   /** Runs a command with values. */
   run(words: readonly string[], values: Values): Promise<ExecResult> {
-    return this.plain([...words, "--values=-"], JSON.stringify(values)); // JSON is YAML
+    return this.plain([...words, "--values=-"], JSON.stringify(values)); // JSON is valid YAML
   }
 
   lint(values: Values): Promise<ExecResult> {
@@ -39,7 +39,7 @@ export class Helm {
   async objects(values: Values, args: readonly string[] = ["etclite", chartDir]): Promise<KubeObject[]> {
     const { status, stdout, stderr } = await this.run(["template", ...args], values);
     assert.equal(status, 0, stderr);
-    // Go's YAML, and so Kubernetes', still takes 0440 for an octal number.
+    // Go's YAML parser, which Kubernetes uses, reads 0440 as octal, as in YAML 1.1.
     return parseAllDocuments(stdout, { version: "1.1" }).flatMap((document) => {
       assert.deepEqual(document.errors, []);
       const object = document.toJS() as KubeObject | null;
@@ -47,7 +47,7 @@ export class Helm {
     });
   }
 
-  /** What Helm tells whoever installs. */
+  /** Returns the notes that Helm prints after an installation. */
   async notes(values: Values): Promise<string> {
     const words = ["install", "etclite", chartDir, "--dry-run=client"];
     const { status, stdout, stderr } = await this.run(words, values);

@@ -1,4 +1,6 @@
-/** What containers of the chart begin with: a release's image, or the program with the C library of this machine. */
+/**
+ * The root file system of the chart's containers: a release image, or the binary with the host's C library.
+ */
 import { existsSync, mkdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { mustExec } from "../../support/exec.ts";
@@ -13,7 +15,7 @@ export interface Mount {
 export interface Image {
   readonly rootfs: string;
   readonly mounts: readonly Mount[];
-  /** `NAME=value`. */
+  /** Entries of the form `NAME=value`. */
   readonly environment: readonly string[];
 }
 
@@ -38,7 +40,7 @@ export function imageOfProgram(program: string, dir: string): Image {
   };
 }
 
-/** `archive` is the image of a release for this processor. */
+/** `archive` is a release's OCI image for the host's architecture. */
 export async function imageOfRelease(archive: string, dir: string): Promise<Image> {
   const layout = join(dir, "image");
   const bundle = join(dir, "unpacked");

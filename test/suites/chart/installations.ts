@@ -1,4 +1,7 @@
-/** The chart in a real Kubernetes API, on the server program: what is accepted, what its controllers make of it, and upgrades. */
+/**
+ * Installs the chart on a real Kubernetes API server backed by etclite, and checks admission, controller
+ * behaviour and upgrades.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,15 +14,15 @@ import { goModule, tool } from "../../support/tools.ts";
 import { chartDir, type Helm, type Values } from "./helm.ts";
 import { valueSets } from "./values.ts";
 
-/** What needs the Internet, or takes long. */
+/** Prerequisites that need Internet access or are slow to build. */
 export interface Kubernetes {
   readonly programs: KubePrograms;
-  /** Files, each with the definition of a custom resource. */
+  /** Paths of CustomResourceDefinition files. */
   readonly definitions: readonly string[];
 }
 
 export async function prepareKubernetes(): Promise<Kubernetes> {
-  await tool("etcdctl"); // for the world of the API server
+  await tool("etcdctl"); // needed by the API server's test environment
   const certManager = await goModule("crds", "github.com/cert-manager/cert-manager");
   const operator = await goModule("crds", "github.com/prometheus-operator/prometheus-operator");
   const definitions = [
@@ -90,7 +93,7 @@ async function run(
   const where = [`--kubeconfig=${kubeconfig}`, `--namespace=${namespace}`];
   const { status, stdout, stderr } = await helm.run([...words, ...where], values);
   if (status !== 0) throw new Error(stderr);
-  // Such as "would violate PodSecurity".
+  // For example "would violate PodSecurity".
   assert.doesNotMatch(stderr, /warning/i);
   return stdout;
 }
@@ -100,7 +103,7 @@ const podsOf = async ({ client }: Context, namespace: string): Promise<Map<strin
   return new Map(items.map(({ metadata }) => [metadata.name, String(metadata.uid)]));
 };
 
-/** In a namespace that takes only Pods of the strictest kind. */
+/** Installs into a namespace that enforces the `restricted` Pod Security Standard. */
 async function installs(context: Context, namespace: string, values: Values): Promise<void> {
   const labels = Object.fromEntries(
     ["enforce", "warn"].map((what) => [`pod-security.kubernetes.io/${what}`, "restricted"]),
@@ -119,7 +122,7 @@ async function installs(context: Context, namespace: string, values: Values): Pr
   );
 }
 
-/** A release whose members run without `auto`, until it is upgraded. */
+/** Upgrades a release whose members run without `auto`. */
 async function goesOver(context: Context): Promise<void> {
   const name = "two members as etcd has them";
   const namespace = `set-${Object.keys(valueSets).indexOf(name)}`;
@@ -161,7 +164,7 @@ async function resizes(context: Context): Promise<void> {
   assert.deepEqual(await podsOf(context, "set-0"), before, "the others are the same Pods");
 }
 
-/** As a kubelet does when the probes say yes. */
+/** Marks a Pod ready, as the kubelet does when its probes succeed. */
 async function markReady({ client }: Context, name: string): Promise<void> {
   const status = { phase: "Running", conditions: [{ type: "Ready", status: "True" }] };
   await client.patch(`/api/v1/namespaces/set-0/pods/${name}/status`, { status });
@@ -210,6 +213,6 @@ async function uninstalls(context: Context): Promise<void> {
   const path = "/api/v1/namespaces/set-0/persistentvolumeclaims";
   const { items } = await context.client.list(`${path}?labelSelector=${encodeURIComponent(label)}`);
   const names = items.map(({ metadata }) => metadata.name).toSorted();
-  // The fourth member's is there too: only people remove volumes.
+  // The fourth member's volume remains too: volumes are only deleted manually.
   assert.deepEqual(names, ["data-etclite-0", "data-etclite-1", "data-etclite-2", "data-etclite-3"]);
 }

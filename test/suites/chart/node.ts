@@ -1,6 +1,7 @@
 /**
- * What a node of Kubernetes does for Pods, as far as the chart needs it: volumes, variables, a network with names, and
- * probes. runc runs the containers. Only for a process that has a network and mounts of its own.
+ * Emulates the parts of a Kubernetes node that the chart needs: volumes, environment variables, a network
+ * with DNS, and probes. runc runs the containers. The process must be in its own network and mount
+ * namespaces.
  */
 import assert from "node:assert/strict";
 import { chmodSync, chownSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -17,7 +18,7 @@ const subnet = "10.244.0";
 export const gateway = `${subnet}.1`;
 const domain = "cluster.local";
 
-/** By name, and then by key. */
+/** Secret data, by Secret name and then by key. */
 export type Secrets = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
 interface Container {
@@ -31,7 +32,7 @@ interface Container {
   readonly [field: string]: unknown;
 }
 
-/** A Pod as the controller of a StatefulSet makes it, and the objects that it names. */
+/** A Pod of the StatefulSet and the objects that it references. */
 export interface PodSource {
   readonly objects: readonly KubeObject[];
   readonly secrets: Secrets;
@@ -41,7 +42,7 @@ export interface PodSource {
 export class Node {
   readonly folder: string;
   readonly image: Image;
-  /** What DNS says. */
+  /** DNS records: names to addresses. */
   readonly names = new Map<string, string[]>();
   #made = 1;
 
@@ -52,7 +53,7 @@ export class Node {
 
   static async start(dir: string, image: Image): Promise<Node> {
     const node = new Node(dir, image);
-    await mustExec("mount", ["-t", "tmpfs", "tmpfs", "/run"]); // `ip netns` and runc put names there
+    await mustExec("mount", ["-t", "tmpfs", "tmpfs", "/run"]); // `ip netns` and runc keep state there
     await ip("link add pods type bridge");
     await ip(`address add ${gateway}/24 dev pods`);
     await ip("link set pods up");
@@ -60,7 +61,7 @@ export class Node {
     return node;
   }
 
-  /** Gives a Pod its network and starts its container. Volumes outlive it, unless they are `emptyDir`. */
+  /** Sets up a Pod's network and starts its container. Volumes other than `emptyDir` outlive the Pod. */
   async run(source: PodSource): Promise<Pod> {
     const id = `pod${++this.#made}`;
     const address = `${subnet}.${this.#made}`;
@@ -98,7 +99,7 @@ export class Pod {
       writeFileSync(join(bundle, "config.json"), JSON.stringify(this.#config(source, container, directory)));
       return ["runc", ...this.#runc, "run", "--bundle", bundle, id].map((word) => `'${word}'`).join(" ");
     });
-    // Init containers run to completion first; a failure ends the Pod.
+    // Init containers run to completion first; if one fails, the Pod fails.
     const script = [...commands.slice(0, -1), `exec ${commands.at(-1)}`].join(" && ");
     this.process = new Daemon("sh", ["-c", script], join(directory, "log"));
   }
@@ -113,7 +114,10 @@ export class Pod {
     return ["--root", join(this.#node.folder, "runc")];
   }
 
-  /** For runc: https://github.com/opencontainers/runtime-spec */
+  /**
+   * Builds runc's config.json.
+   * @see https://github.com/opencontainers/runtime-spec
+   */
   #config(source: PodSource, container: Container, bundle: string): object {
     const set = statefulSetOf(source);
     const variables = environmentOf(source, container);
@@ -154,7 +158,7 @@ export class Pod {
     };
   }
 
-  /** The folder of a volume, with the owner and the mode that a kubelet gives it. */
+  /** Prepares a volume with the owner and mode that the kubelet sets, and returns its directory. */
   #volume({ secrets }: PodSource, set: KubeObject, name: string, bundle: string): string {
     const { volumes, securityContext } = set["spec"].template.spec;
     const volume = (volumes ?? []).find((one: KubeObject) => one["name"] === name);
@@ -177,7 +181,7 @@ export class Pod {
     return dir;
   }
 
-  /** As the kubelet asks: anything but 2xx and 3xx is a no. */
+  /** Runs a probe. As with the kubelet, any status other than 2xx or 3xx is a failure. */
   async probe(which: "startupProbe" | "livenessProbe" | "readinessProbe"): Promise<boolean> {
     const { httpGet, timeoutSeconds } = this.#container[which] as KubeObject;
     const port = this.#container.ports.find(({ name }) => name === httpGet.port)?.containerPort;
@@ -203,12 +207,12 @@ export class Pod {
     }
   }
 
-  /** As `kubectl exec`. */
+  /** Runs a command in the container, like `kubectl exec`. */
   exec(words: readonly string[]): Promise<ExecResult> {
     return exec("runc", [...this.#runc, "exec", this.#id, ...words]);
   }
 
-  /** As when the Pod is deleted; rejects if its time runs out. */
+  /** Stops the Pod as a deletion does. Rejects if the grace period expires. */
   async stop(graceSeconds: number): Promise<void> {
     await this.process.stop(graceSeconds * 1000);
     assert.equal(this.process.exit, "status 0", this.process.logTail());

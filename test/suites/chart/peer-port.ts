@@ -1,4 +1,4 @@
-/** What a Pod that is not a member gets from the peer port of a release with default values. */
+/** Checks that a Pod outside the cluster cannot use the peer port of a release with default values. */
 import assert from "node:assert/strict";
 import { get as httpGet } from "node:http";
 import { get as httpsGet, type RequestOptions } from "node:https";

@@ -1,4 +1,4 @@
-/** The containers of the chart, run: members that find each other, and the commands of the chart's documents. */
+/** Runs the chart's containers and tests bootstrap and the commands in the chart's documentation. */
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -125,7 +125,7 @@ async function plainChecks(report: Report, install: () => Promise<Release>): Pro
   await release?.uninstall();
 }
 
-/** From a release that was installed before members could look after themselves. */
+/** Checks for a release that was installed without automatic bootstrap. */
 async function olderChecks(report: Report, install: () => Promise<Release>): Promise<void> {
   let release: Release | undefined;
   const ctl = (words: string): Promise<string> =>
@@ -155,7 +155,7 @@ async function olderChecks(report: Report, install: () => Promise<Release>): Pro
       await release!.insist(remove!.replace("ID", await release!.idOf("etclite-1")));
       const removed = release!.pod("etclite-1").process;
       await eventually("the removed member ends", async () => removed.exit !== undefined, { intervalMs: 50 });
-      // The kubelet starts the container again.
+      // The kubelet restarts the container.
       const again = (await release!.replacePod("etclite-1")).process;
       await eventually("it ends again", async () => again.exit !== undefined, { intervalMs: 50 });
       await release!.command(upgrade!);
@@ -208,7 +208,7 @@ const commands = (mark: string): string[] =>
     .split("\n")
     .filter((line) => line !== "");
 
-/** Runs those that Helm shows after an installation. */
+/** Runs the commands that Helm prints after an installation. */
 async function commandsOfNotes(release: Release): Promise<void> {
   const notes = await release.notes();
   const lines = notes.split("\n").filter((line) => line.startsWith("  kubectl "));

@@ -1,4 +1,4 @@
-/** A release of the chart on a node: what Helm and Kubernetes' controllers would do, and the commands of people. */
+/** A release of the chart on an emulated node. Stands in for Helm, the Kubernetes controllers and kubectl. */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -27,7 +27,7 @@ export class Release {
     this.#values = options.values;
   }
 
-  /** Installs it and waits until all members are ready. */
+  /** Installs the release and waits until all members are ready. */
   static async install(options: ReleaseOptions): Promise<Release> {
     const release = new Release(options);
     await release.upgrade({});
@@ -84,7 +84,7 @@ export class Release {
     }
   }
 
-  /** DNS tells the new address at once, unless it is to remember the old one. */
+  /** Starts a Pod. DNS returns its new address immediately, unless `dns` is "stale". */
   async start(name: string, dns: "knows" | "remembers" = "knows"): Promise<Pod> {
     const pod = await this.#options.node.run(this.#source(name));
     this.pods.set(name, pod);
@@ -92,7 +92,7 @@ export class Release {
     return pod;
   }
 
-  /** The names that the Services of the chart give. */
+  /** Publishes the DNS records that the chart's Services define for the Pod. */
   tellDns({ name, address }: Pod): void {
     const { node } = this.#options;
     const service = find(this.#objects, "Service", this.#spec.serviceName);
@@ -111,7 +111,7 @@ export class Release {
     this.pods.delete(name);
   }
 
-  /** Volumes go too, which Helm leaves to people. */
+  /** Unlike Helm, also deletes the volumes. */
   async uninstall(): Promise<void> {
     for (const name of [...this.pods.keys()]) {
       await this.end(name);
@@ -126,7 +126,7 @@ export class Release {
     return pod;
   }
 
-  /** Forgets the volume of a member that does not run. */
+  /** Deletes the volume of a stopped member. */
   loseVolume(name: string): void {
     rmSync(join(this.#options.node.folder, `data-${name}`), { recursive: true, force: true });
   }
@@ -135,7 +135,10 @@ export class Release {
     return this.#options.helm.notes(this.#values);
   }
 
-  /** What a command of the chart's documents does; `kubectl exec` answers with what was printed. */
+  /**
+   * Emulates a command from the chart's documentation. Returns stdout for `kubectl exec`, otherwise an empty
+   * string.
+   */
   async command(line: string): Promise<string> {
     const words = line
       .replace(/\s+#.*$/, "")
@@ -153,7 +156,7 @@ export class Release {
     } else if (program === "kubectl" && verb === "rollout") {
       await this.ready();
     } else if (program === "kubectl" && verb === "wait") {
-      // `upgrade` has waited for it.
+      // `upgrade` has already waited for the deletion.
       assert.ok(!this.pods.has(words.at(-1)!.split("/")[1]!), line);
     } else if (program === "kubectl" && verb === "delete" && words[2]!.startsWith("statefulset/")) {
       for (const name of [...this.pods.keys()]) await this.end(name);
@@ -166,13 +169,13 @@ export class Release {
     return "";
   }
 
-  /** As the controller does after a Pod is gone: another one with the same name and volume. */
+  /** Replaces a Pod with a new one that has the same name and volume, as the StatefulSet controller does. */
   async replacePod(name: string, dns?: "knows" | "remembers"): Promise<Pod> {
     await this.end(name);
     return this.start(name, dns);
   }
 
-  /** The number of a member, from `etcdctl member list`. */
+  /** Returns a member's ID from `etcdctl member list`. */
   async idOf(name: string): Promise<string> {
     const list = await this.command("kubectl exec etclite-0 -- etcdctl member list");
     const id = list
@@ -183,7 +186,10 @@ export class Release {
     return id;
   }
 
-  /** The same until it works: a member can be removed by hand once all have been connected for five seconds. */
+  /**
+   * Retries a command until it succeeds. For example, a member can be removed only after all members have
+   * been connected for five seconds.
+   */
   async insist(line: string): Promise<string> {
     let output = "";
     let why = "";

@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- chart`: the Helm chart of docs/deploy/helm. DESIGN.md beside this says what is checked, and with what.
- * The checks run in a network of their own, where members have addresses and names as in Kubernetes.
+ * `npm run suite -- chart`: tests the Helm chart in docs/deploy/helm; see DESIGN.md. The checks run in a
+ * private network namespace in which members have addresses and DNS names as in Kubernetes.
  */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
@@ -33,7 +33,7 @@ for (const name of only) if (!parts.includes(name)) throw new Error(`--only has 
 const insideVariable = "ETCLITE_CHART_INSIDE";
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
 
-// Built here, because there is no way out of that network.
+// Built before entering the network namespace, which has no Internet access.
 const helmProgram = await tool("helm");
 const kubernetes = only.includes("kubernetes") ? await prepareKubernetes() : undefined;
 const missing = await whyNoPods();
@@ -69,7 +69,7 @@ async function whyNoPods(): Promise<string | undefined> {
   return undefined;
 }
 
-/** This suite once more, with a network, mounts and processes of its own, which all end with it. */
+/** Re-executes this suite in private network, mount and PID namespaces, which are removed when it exits. */
 function again(): Promise<number> {
   const isolation = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
   const words = [process.execPath, import.meta.filename, ...process.argv.slice(2)];
