@@ -18,7 +18,7 @@ export const accidents: Readonly<Record<string, Accident>> = {
 
   "all members are killed": ({ machines }) => Promise.all(machines.map(({ server }) => server?.kill())),
 
-  "a machine is off for a while": async ({ machines }, random) => {
+  "a host is powered off temporarily": async ({ machines }, random) => {
     const machine = random.pick(machines);
     await machine.switchOff();
     await pause(longMs);
@@ -39,7 +39,7 @@ export const accidents: Readonly<Record<string, Accident>> = {
     machine.switchOn();
   },
 
-  "a disk damages a file": async ({ machines }, random) => {
+  "a file is corrupted on disk": async ({ machines }, random) => {
     const machine = random.pick(machines);
     damage(machine.dataFolder, random);
     await machine.server?.kill();
@@ -58,20 +58,20 @@ export const accidents: Readonly<Record<string, Accident>> = {
     for (const { disk } of machines) await disk.free();
   },
 
-  "the leader's cable is pulled": async (world) => {
+  "the leader is partitioned": async (world) => {
     const leader = await world.leader();
     await leader.unplug();
     await pause(longMs);
     await leader.plugIn();
   },
 
-  "the switch has no power": async ({ machines }) => {
+  "the network switch loses power": async ({ machines }) => {
     for (const machine of machines) await machine.unplug();
     await pause(shortMs);
     for (const machine of machines) await machine.plugIn();
   },
 
-  "a certificate ends, and is replaced later": async ({ machines, certificates }, random) => {
+  "a certificate expires and is replaced later": async ({ machines, certificates }, random) => {
     const { folder: dir } = random.pick(machines);
     await certificates.issue(dir, -0.001);
     await pause(longMs);
@@ -81,9 +81,9 @@ export const accidents: Readonly<Record<string, Accident>> = {
   "all certificates are replaced": ({ machines, certificates }) =>
     Promise.all(machines.map(({ folder: dir }) => certificates.issue(dir))),
 
-  "all machines get other addresses": (world) => world.moveAll(),
+  "all hosts get new addresses": (world) => world.moveAll(),
 
-  "the place of the backups is away": async ({ backups }) => {
+  "the backup target is unavailable": async ({ backups }) => {
     renameSync(backups, `${backups}.away`);
     writeFileSync(backups, "");
     await pause(longMs);

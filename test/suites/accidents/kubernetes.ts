@@ -99,7 +99,7 @@ export class Kubernetes {
       // 409 means that an earlier attempt succeeded but its response was lost.
       return status === 201 || status === 409;
     };
-    await eventually("Kubernetes makes an object", isMade, { timeoutMs: patienceMs, intervalMs: 500 });
+    await eventually("Kubernetes creates an object", isMade, { timeoutMs: patienceMs, intervalMs: 500 });
     await client.get(`${configMaps}/${name}`);
     for (const other of this.#others) if (other.daemon.exit !== undefined) other.daemon = await other.start();
   }
@@ -113,7 +113,7 @@ export class Kubernetes {
     }
     const { process } = this.#api!;
     if (process.exit !== undefined)
-      throw new Error(`the API server ended (${process.exit})\n${process.logTail()}`);
+      throw new Error(`the API server exited (${process.exit})\n${process.logTail()}`);
   }
 
   async stop(): Promise<void> {

@@ -30,7 +30,7 @@ export async function restoreKeys({
 }: LostKeys): Promise<void> {
   const dataDir = `${dir}/data`;
   const from = ["--from", world.backups, "--to-revision", String(revision), "--data-dir", dataDir];
-  await eventually("the backup has that revision", () => succeeds(program, ["utl", "restore", ...from]), {
+  await eventually("the backup contains the revision", () => succeeds(program, ["utl", "restore", ...from]), {
     timeoutMs: 60_000,
     intervalMs: 1_000,
   });
@@ -55,7 +55,7 @@ export async function restoreKeys({
         () => true,
         () => false,
       );
-    await eventually("the keys are back", isBack, { timeoutMs: 120_000, intervalMs: 1_000 });
+    await eventually("the keys are restored", isBack, { timeoutMs: 120_000, intervalMs: 1_000 });
   } finally {
     mirror.kill();
     await restored.kill();

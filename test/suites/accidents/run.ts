@@ -25,11 +25,11 @@ const { options, program, dir } = setUpSuite(
     kubernetes: { type: "boolean", default: false },
     seed: { type: "string" },
   },
-  `  --accidents N   how many there are (20)
-  --only TEXT     those with this in their name
-  --minutes N     over which they are spread (15; longer if it takes longer)
-  --kubernetes    a Kubernetes control plane uses the cluster, too
-  --seed S        repeats the choices of a run, though not its timing`,
+  `  --accidents N   number of accidents (20)
+  --only TEXT     only accidents whose name contains TEXT
+  --minutes N     minimum duration over which they are spread (15)
+  --kubernetes    also run a Kubernetes control plane on the cluster
+  --seed S        repeat the random choices of a run, but not its timing`,
 );
 
 const diskBytes = 192 * 1024 * 1024;
@@ -51,13 +51,13 @@ const writers = new Writers(() => world.connect());
 const rows: string[][] = [];
 let kubernetes: Kubernetes | undefined;
 try {
-  await report.check("three members begin a cluster", begin, wholeMs);
+  await report.check("three members bootstrap a cluster", begin, wholeMs);
   if (options.kubernetes) {
     const start = async () => {
       kubernetes = await Kubernetes.start(world, program, join(dir, "kubernetes"));
       await kubernetes.works();
     };
-    await report.check("Kubernetes begins on it", start, 3_600_000);
+    await report.check("Kubernetes starts on the cluster", start, 3_600_000);
   }
   // Every accident runs once, in random order, before any is repeated.
   let left: string[] = [];
@@ -70,14 +70,14 @@ try {
   }
   await report.check("no acknowledged write is lost", checkWrites, wholeMs);
   if (report.failures.length === 0) {
-    await report.check("all keys are deleted, and come back with two commands", deleteAndRestore, wholeMs);
+    await report.check("all keys are deleted and then restored with two commands", deleteAndRestore, wholeMs);
   }
 } finally {
   await writers.stop().catch(() => {});
   await kubernetes?.stop();
   await world.remove();
 }
-printTable(["accident", "no write for", "whole again after"], rows);
+printTable(["accident", "longest write gap", "recovery time"], rows);
 console.log(`${writers.writes} acknowledged writes`);
 report.finish();
 if (report.failures.length > 0) keepScratchDirs();
@@ -87,7 +87,7 @@ async function begin(): Promise<void> {
   for (const machine of world.machines) machine.switchOn();
   await world.whole(wholeMs);
   const ended = world.machines.find(({ ends }) => ends > 0);
-  if (ended) throw new Error(`${ended.name} ended while the cluster began\n${ended.server?.logTail()}`);
+  if (ended) throw new Error(`${ended.name} exited during bootstrap\n${ended.server?.logTail()}`);
   writers.start();
   await written();
 }
@@ -100,7 +100,7 @@ async function happen(name: string): Promise<void> {
   writers.reconnect();
   await world.whole(wholeMs);
   await written();
-  if (name === "all machines get other addresses") await kubernetes?.follow();
+  if (name === "all hosts get new addresses") await kubernetes?.follow();
   await kubernetes?.works();
   const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`;
   rows.push([name, seconds(writers.longestGapMs), seconds(performance.now() - overMs)]);

@@ -138,7 +138,7 @@ export class World {
           answer !== undefined && !answer.isLearner && answer.leader !== 0n && answer.errors.length === 0
         );
       };
-      await eventually(`${machine.name} is well`, isWell, { timeoutMs, intervalMs: 200 });
+      await eventually(`${machine.name} is healthy`, isWell, { timeoutMs, intervalMs: 200 });
     }
   }
 

@@ -58,15 +58,17 @@ export async function installationChecks(suite: InstallationSuite): Promise<void
   const context: Context = { helm, kubeconfig: api.kubeconfig, client: api.client };
   for (const file of definitions) await define(api.client, file);
   for (const [at, [name, { values }]] of Object.entries(valueSets).entries())
-    await report.check(`takes ${name}`, () => installs(context, `set-${at}`, values));
-  await report.check("upgrades that would lose the cluster are refused", () => refusals(context));
-  await report.check("members that know nothing of `auto` are restarted before others join", () =>
+    await report.check(`accepts ${name}`, () => installs(context, `set-${at}`, values));
+  await report.check("upgrades that would break the cluster are rejected", () => refusals(context));
+  await report.check("members running without `auto` are restarted before new ones join", () =>
     goesOver(context),
   );
-  await report.check("a member more is one Pod more, and a member less one less", () => resizes(context));
+  await report.check("scaling up or down by one adds or removes exactly one Pod", () => resizes(context));
   await report.check("an update restarts one member at a time", () => updates(context));
   await report.check("one member at a time may be evicted", () => evictions(context));
-  await report.check("volumes stay after it, and the document's label finds them", () => uninstalls(context));
+  await report.check("volumes survive an uninstall, and the documented label selects them", () =>
+    uninstalls(context),
+  );
   await controllers.stop();
   await api.stop();
   await stopStore(members);
@@ -117,14 +119,12 @@ async function installs(context: Context, namespace: string, values: Values): Pr
     last = [...(await podsOf(context, namespace)).keys()].toSorted().join();
     return last === names;
   };
-  await eventually(`there are the Pods ${names}`, made, slow).catch((error) =>
-    assert.fail(`${error}: ${last}`),
-  );
+  await eventually(`the Pods ${names} exist`, made, slow).catch((error) => assert.fail(`${error}: ${last}`));
 }
 
 /** Upgrades a release whose members run without `auto`. */
 async function goesOver(context: Context): Promise<void> {
-  const name = "two members as etcd has them";
+  const name = "two members with static bootstrap";
   const namespace = `set-${Object.keys(valueSets).indexOf(name)}`;
   const upgradeTo = (values: Values): Promise<string> =>
     run(context, namespace, ["upgrade", "etclite", chartDir], { ...valueSets[name]!.values, ...values });
@@ -161,7 +161,7 @@ async function resizes(context: Context): Promise<void> {
   await upgrade(context, { replicas: 3 });
   const isThree = async (): Promise<boolean> => !(await podsOf(context, "set-0")).has("etclite-3");
   await eventually("the fourth Pod is gone", isThree, slow);
-  assert.deepEqual(await podsOf(context, "set-0"), before, "the others are the same Pods");
+  assert.deepEqual(await podsOf(context, "set-0"), before, "the other Pods are unchanged");
 }
 
 /** Marks a Pod ready, as the kubelet does when its probes succeed. */
@@ -180,10 +180,10 @@ async function updates(context: Context): Promise<void> {
       const uid = (await podsOf(context, "set-0")).get(name);
       return uid !== undefined && uid !== before.get(name);
     };
-    await eventually(`${name} is another Pod`, isNew, slow);
+    await eventually(`the Pod ${name} is replaced`, isNew, slow);
     const now = await podsOf(context, "set-0");
     const changed = names.filter((one) => now.get(one) !== before.get(one));
-    assert.deepEqual(changed, [name], "the next one waits until this one is ready");
+    assert.deepEqual(changed, [name], "the next Pod is not replaced until this one is ready");
     before = now;
     await markReady(context, name);
   }
@@ -199,7 +199,7 @@ async function evictions({ client }: Context): Promise<void> {
     return (await client.ask("POST", path, eviction)).status;
   };
   assert.equal(await evict("etclite-0"), 201);
-  assert.equal(await evict("etclite-1"), 429, "too many are away");
+  assert.equal(await evict("etclite-1"), 429, "the disruption budget is exhausted");
 }
 
 async function uninstalls(context: Context): Promise<void> {

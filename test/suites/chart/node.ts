@@ -196,10 +196,10 @@ export class Pod {
     for (const probe of ["startupProbe", "livenessProbe", "readinessProbe"] as const) {
       const answers = (): Promise<boolean> => {
         const { exit } = this.process;
-        if (exit !== undefined) throw new Error(`${this.name} ended (${exit})\n${this.process.logTail()}`);
+        if (exit !== undefined) throw new Error(`${this.name} exited (${exit})\n${this.process.logTail()}`);
         return this.probe(probe);
       };
-      await eventually(`the ${probe} of ${this.name} says yes`, answers, { intervalMs: 50 }).catch(
+      await eventually(`the ${probe} of ${this.name} succeeds`, answers, { intervalMs: 50 }).catch(
         (error) => {
           throw new Error(`${error}\n${this.process.logTail()}`);
         },

@@ -36,7 +36,7 @@ export async function podChecks({ helm, image, folder: dir, report }: PodSuite):
     await release.uninstall();
   });
   await plainChecks(report, () => install("three members"));
-  await olderChecks(report, () => install("two members as etcd has them"));
+  await olderChecks(report, () => install("two members with static bootstrap"));
   const secrets = await makeSecrets();
   await secureChecks(report, () => install("TLS and a password", secrets));
   await backupChecks({
@@ -61,7 +61,7 @@ async function plainChecks(report: Report, install: () => Promise<Release>): Pro
   const ctl = (words: string): Promise<string> =>
     release!.command(`kubectl exec etclite-0 -- etcdctl ${words}`);
 
-  await inRelease("three members come up, and the commands of the notes work", commandsOfNotes);
+  await inRelease("three members start, and the commands in the notes work", commandsOfNotes);
   await inRelease(
     "the peer port rejects clients without the peer certificate",
     assertOnlyMembersReachPeerPort,
@@ -86,19 +86,19 @@ async function plainChecks(report: Report, install: () => Promise<Release>): Pro
     const local = await pod.exec(["etcdctl", "get", "a", "--consistency=s", "--print-value-only"]);
     assert.equal(local.stdout, "kept\n");
   });
-  await inRelease("a fourth member joins as the document says", async (release) => {
+  await inRelease("a fourth member joins as documented", async (release) => {
     const others = [...release.pods.values()];
     for (const line of commands("add")) await release.command(line);
     await release.ready();
-    assert.deepEqual([...release.pods.values()].slice(0, 3), others, "the others are the same Pods");
+    assert.deepEqual([...release.pods.values()].slice(0, 3), others, "the other Pods are unchanged");
     assert.match(await ctl("endpoint health --cluster"), /^(http:\S+ is healthy.*\n){4}$/);
   });
-  await inRelease("it leaves as the document says", async (release) => {
+  await inRelease("the fourth member is removed as documented", async (release) => {
     const id = await release.idOf("etclite-3");
     for (const line of commands("remove")) await release.command(line.replace("ID", id));
     assert.match(await ctl("endpoint health --cluster"), /^(http:\S+ is healthy.*\n){3}$/);
   });
-  await inRelease("a member without its volume comes back as the document says", async (release) => {
+  await inRelease("a member that lost its volume is replaced as documented", async (release) => {
     const old = await release.idOf("etclite-1");
     for (const line of commands("replace")) await release.command(line);
     await release.ready();
@@ -106,7 +106,7 @@ async function plainChecks(report: Report, install: () => Promise<Release>): Pro
     const local = await release.pod("etclite-1").exec(["etcdctl", "get", "a", "--consistency=s"]);
     assert.equal(local.stdout, "a\nkept\n");
   });
-  await inRelease("members that wait for the last one are alive, and not ready", async (release) => {
+  await inRelease("members waiting for the last initial member are live but not ready", async (release) => {
     const names = [...release.pods.keys()];
     for (const name of names) {
       await release.end(name);
@@ -114,7 +114,7 @@ async function plainChecks(report: Report, install: () => Promise<Release>): Pro
     }
     const first = [await release.start("etclite-0"), await release.start("etclite-1")];
     for (const pod of first) {
-      await eventually(`${pod.name} is alive`, () => pod.probe("startupProbe"), { intervalMs: 50 });
+      await eventually(`${pod.name} is live`, () => pod.probe("startupProbe"), { intervalMs: 50 });
       assert.equal(await pod.probe("livenessProbe"), true);
       assert.equal(await pod.probe("readinessProbe"), false);
     }
@@ -131,7 +131,7 @@ async function olderChecks(report: Report, install: () => Promise<Release>): Pro
   const ctl = (words: string): Promise<string> =>
     release!.command(`kubectl exec etclite-0 -- etcdctl ${words}`);
   await report.check(
-    "a release that was installed with `new` goes over to `auto`, and then takes in others",
+    "a release installed with `new` migrates to `auto` and then admits new members",
     async () => {
       release = await install();
       await ctl("put a kept");
@@ -147,17 +147,21 @@ async function olderChecks(report: Report, install: () => Promise<Release>): Pro
     3 * minutes,
   );
   await report.check(
-    "two members become one as the document says",
+    "two members are scaled down to one as documented",
     async () => {
       const [change, wait, remove, upgrade, forget] = commands("last");
       await release!.command(change!);
       await release!.command(wait!);
       await release!.insist(remove!.replace("ID", await release!.idOf("etclite-1")));
       const removed = release!.pod("etclite-1").process;
-      await eventually("the removed member ends", async () => removed.exit !== undefined, { intervalMs: 50 });
+      await eventually("the removed member exits", async () => removed.exit !== undefined, {
+        intervalMs: 50,
+      });
       // The kubelet restarts the container.
       const again = (await release!.replacePod("etclite-1")).process;
-      await eventually("it ends again", async () => again.exit !== undefined, { intervalMs: 50 });
+      await eventually("the removed member exits again", async () => again.exit !== undefined, {
+        intervalMs: 50,
+      });
       await release!.command(upgrade!);
       await release!.command(forget!);
       assert.match(await ctl("endpoint health --cluster"), /^http:\S+ is healthy.*\n$/);
@@ -176,14 +180,14 @@ async function secureChecks(report: Report, install: () => Promise<Release>): Pr
     release!.command(`kubectl exec etclite-0 -- etcdctl ${tls} ${words}`);
 
   await report.check(
-    "three members with TLS and a password come up, and the commands of the notes work",
+    "three members with TLS and a password start, and the commands in the notes work",
     async () => {
       release = await install();
       await commandsOfNotes(release);
     },
     3 * minutes,
   );
-  await report.check("nobody comes in without a certificate, or without a password", async () => {
+  await report.check("clients without a certificate or without a password are rejected", async () => {
     await assert.rejects(ctl("--user=root:secret get a"), /certificate required|connection|handshake/i);
     // As in etcd, a certificate without a common name authenticates as an unknown user.
     await assert.rejects(ctl(`${pair} get a`), /permission denied/);
@@ -191,9 +195,9 @@ async function secureChecks(report: Report, install: () => Promise<Release>): Pr
     assert.equal(await ctl(`${pair} --user=root:secret put a kept`), "OK\n");
   });
   await report.check(
-    "a new Pod is ready while DNS still tells the address of the old one",
+    "a new Pod becomes ready while DNS still returns the old Pod's address",
     async () => {
-      const pod = await release!.replacePod("etclite-0", "remembers");
+      const pod = await release!.replacePod("etclite-0", "stale");
       await pod.ready();
       assert.equal(await ctl(`${pair} --user=root:secret get a`), "a\nkept\n");
       release!.tellDns(pod);

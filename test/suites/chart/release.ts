@@ -85,10 +85,10 @@ export class Release {
   }
 
   /** Starts a Pod. DNS returns its new address immediately, unless `dns` is "stale". */
-  async start(name: string, dns: "knows" | "remembers" = "knows"): Promise<Pod> {
+  async start(name: string, dns: "current" | "stale" = "current"): Promise<Pod> {
     const pod = await this.#options.node.run(this.#source(name));
     this.pods.set(name, pod);
-    if (dns === "knows") this.tellDns(pod);
+    if (dns === "current") this.tellDns(pod);
     return pod;
   }
 
@@ -165,12 +165,12 @@ export class Release {
       if (pod !== undefined) await this.end(pod);
       this.loseVolume(volume!.replace(/^data-/, ""));
       if (pod !== undefined) await this.start(pod);
-    } else assert.fail(`nobody here can do ${line}`);
+    } else assert.fail(`unsupported command: ${line}`);
     return "";
   }
 
   /** Replaces a Pod with a new one that has the same name and volume, as the StatefulSet controller does. */
-  async replacePod(name: string, dns?: "knows" | "remembers"): Promise<Pod> {
+  async replacePod(name: string, dns?: "current" | "stale"): Promise<Pod> {
     await this.end(name);
     return this.start(name, dns);
   }
@@ -201,7 +201,7 @@ export class Release {
       });
       return why === "";
     };
-    await eventually("a command works", works, { intervalMs: 200 }).catch((error) => {
+    await eventually("the command succeeds", works, { intervalMs: 200 }).catch((error) => {
       throw new Error(`${error}\n${why}`);
     });
     return output;

@@ -24,12 +24,12 @@ const { options, program, dir } = setUpSuite(
     run: { type: "string" },
     image: { type: "string" },
   },
-  `  --only LIST     of ${parts.join()} (values,pods); kubernetes builds what the suite kubernetes builds
+  `  --only LIST     any of ${parts.join()} (values,pods); kubernetes needs the kubernetes suite's builds
   --run REGEX     only checks whose name matches
-  --image PATH    run the containers from a release's image for this processor (needs skopeo and umoci)`,
+  --image PATH    run the containers from a release's image for this architecture (needs skopeo and umoci)`,
 );
 const only = options.only.split(",");
-for (const name of only) if (!parts.includes(name)) throw new Error(`--only has no part ${name}`);
+for (const name of only) if (!parts.includes(name)) throw new Error(`unknown part in --only: ${name}`);
 const insideVariable = "ETCLITE_CHART_INSIDE";
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
 
@@ -61,10 +61,11 @@ total.finish();
 process.exit();
 
 async function whyNoPods(): Promise<string | undefined> {
-  if (process.platform !== "linux" || process.getuid?.() !== 0) return "only root on Linux can make networks";
+  if (process.platform !== "linux" || process.getuid?.() !== 0)
+    return "creating network namespaces requires root on Linux";
   for (const name of ["runc", "ip", "unshare"]) {
     const found = await exec(name, ["--version"]).catch(() => exec(name, ["-V"]).catch(() => undefined));
-    if (found === undefined) return `there is no ${name} on the path`;
+    if (found === undefined) return `${name} not found in PATH`;
   }
   return undefined;
 }

@@ -14,7 +14,7 @@ export const valueSets: Readonly<
 > = {
   "three members": { values: { image }, more: [budget, generated] },
   "one member": { values: { image, replicas: 1 }, more: [generated] },
-  "two members as etcd has them": {
+  "two members with static bootstrap": {
     values: { image, replicas: 2, initialClusterState: "new", tls: { members: { enabled: false } } },
     more: [budget],
   },
