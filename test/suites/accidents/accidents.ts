@@ -5,7 +5,7 @@
 import { renameSync, rmSync, writeFileSync } from "node:fs";
 import type { Random } from "../../support/random.ts";
 import { damage } from "../members/damage.ts";
-import { pause } from "./machine.ts";
+import { pause } from "./host.ts";
 import type { World } from "./world.ts";
 
 type Accident = (world: World, random: Random) => Promise<unknown>;
@@ -16,13 +16,13 @@ const longMs = 25_000;
 export const accidents: Readonly<Record<string, Accident>> = {
   "the leader is killed": async (world) => (await world.leader()).server?.kill(),
 
-  "all members are killed": ({ machines }) => Promise.all(machines.map(({ server }) => server?.kill())),
+  "all members are killed": ({ hosts }) => Promise.all(hosts.map(({ server }) => server?.kill())),
 
-  "a host is powered off temporarily": async ({ machines }, random) => {
-    const machine = random.pick(machines);
-    await machine.switchOff();
+  "a host is powered off temporarily": async ({ hosts }, random) => {
+    const host = random.pick(hosts);
+    await host.switchOff();
     await pause(longMs);
-    machine.switchOn();
+    host.switchOn();
   },
 
   "the leader hangs": async (world) => {
@@ -32,30 +32,30 @@ export const accidents: Readonly<Record<string, Accident>> = {
     server?.signal("SIGCONT");
   },
 
-  "a disk is replaced": async ({ machines }, random) => {
-    const machine = random.pick(machines);
-    await machine.switchOff();
-    machine.eraseDisk();
-    machine.switchOn();
+  "a disk is replaced": async ({ hosts }, random) => {
+    const host = random.pick(hosts);
+    await host.switchOff();
+    host.eraseDisk();
+    host.switchOn();
   },
 
-  "a file is corrupted on disk": async ({ machines }, random) => {
-    const machine = random.pick(machines);
-    damage(machine.dataFolder, random);
-    await machine.server?.kill();
+  "a file is corrupted on disk": async ({ hosts }, random) => {
+    const host = random.pick(hosts);
+    damage(host.dataDir, random);
+    await host.server?.kill();
   },
 
-  "a disk is full": async ({ machines }, random) => {
-    const { disk } = random.pick(machines);
+  "a disk is full": async ({ hosts }, random) => {
+    const { disk } = random.pick(hosts);
     await disk.fill(0);
     await pause(longMs);
     await disk.free();
   },
 
-  "all disks are full": async ({ machines }) => {
-    for (const { disk } of machines) await disk.fill(0);
+  "all disks are full": async ({ hosts }) => {
+    for (const { disk } of hosts) await disk.fill(0);
     await pause(shortMs);
-    for (const { disk } of machines) await disk.free();
+    for (const { disk } of hosts) await disk.free();
   },
 
   "the leader is partitioned": async (world) => {
@@ -65,21 +65,21 @@ export const accidents: Readonly<Record<string, Accident>> = {
     await leader.plugIn();
   },
 
-  "the network switch loses power": async ({ machines }) => {
-    for (const machine of machines) await machine.unplug();
+  "the network switch loses power": async ({ hosts }) => {
+    for (const host of hosts) await host.unplug();
     await pause(shortMs);
-    for (const machine of machines) await machine.plugIn();
+    for (const host of hosts) await host.plugIn();
   },
 
-  "a certificate expires and is replaced later": async ({ machines, certificates }, random) => {
-    const { folder: dir } = random.pick(machines);
+  "a certificate expires and is replaced later": async ({ hosts, certificates }, random) => {
+    const { dir } = random.pick(hosts);
     await certificates.issue(dir, -0.001);
     await pause(longMs);
     await certificates.issue(dir);
   },
 
-  "all certificates are replaced": ({ machines, certificates }) =>
-    Promise.all(machines.map(({ folder: dir }) => certificates.issue(dir))),
+  "all certificates are replaced": ({ hosts, certificates }) =>
+    Promise.all(hosts.map(({ dir }) => certificates.issue(dir))),
 
   "all hosts get new addresses": (world) => world.moveAll(),
 

@@ -2,19 +2,19 @@
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TestAuthority } from "../../../src/transport/testing/make-certificates.ts";
-import type { Settings } from "./machine.ts";
+import type { Settings } from "./host.ts";
 
 export class Certificates {
-  readonly authority: TestAuthority;
+  readonly ca: TestAuthority;
   readonly #addresses: readonly string[];
 
   private constructor(authority: TestAuthority, addresses: readonly string[]) {
-    this.authority = authority;
+    this.ca = authority;
     this.#addresses = addresses;
   }
 
   /** `addresses` lists every address that a host may be assigned. */
-  static async make(addresses: readonly string[]): Promise<Certificates> {
+  static async create(addresses: readonly string[]): Promise<Certificates> {
     return new Certificates(await TestAuthority.make("machines"), addresses);
   }
 
@@ -25,12 +25,12 @@ export class Certificates {
   async issue(dir: string, untilDays = 365, commonName = "machine"): Promise<void> {
     const ips = ["127.0.0.1", ...this.#addresses];
     const spec = { commonName, ips, fromDays: Math.min(-1, untilDays - 1), untilDays };
-    const { cert, key } = await this.authority.issue(spec);
+    const { cert, key } = await this.ca.issue(spec);
     mkdirSync(dir, { recursive: true });
     for (const [name, text] of [
       ["key.pem", key],
       ["cert.pem", cert],
-      ["ca.pem", this.authority.cert],
+      ["ca.pem", this.ca.cert],
     ] as const) {
       writeFileSync(join(dir, `${name}.new`), text, { mode: 0o600 });
       renameSync(join(dir, `${name}.new`), join(dir, name));
@@ -38,9 +38,9 @@ export class Certificates {
   }
 
   /** Issues a client certificate. */
-  async ofClient() {
-    const { cert, key } = await this.authority.issue({ commonName: "client", usage: "client" });
-    return { ca: this.authority.cert, cert, key };
+  async issueClient() {
+    const { cert, key } = await this.ca.issue({ commonName: "client", usage: "client" });
+    return { ca: this.ca.cert, cert, key };
   }
 
   /** TLS settings for a member. The client and peer ports use the same files. */
@@ -48,11 +48,11 @@ export class Certificates {
     const files = {
       "cert-file": join(dir, "cert.pem"),
       "key-file": join(dir, "key.pem"),
-      "trusted-ca-file": authorityFile(dir),
+      "trusted-ca-file": caFile(dir),
       "client-cert-auth": true,
     };
     return { "client-transport-security": files, "peer-transport-security": files };
   }
 }
 
-export const authorityFile = (dir: string): string => join(dir, "ca.pem");
+export const caFile = (dir: string): string => join(dir, "ca.pem");

@@ -9,13 +9,13 @@ import { startControllers, startScheduler } from "../../kubernetes/controllers.t
 import type { Daemon } from "../../kubernetes/daemon.ts";
 import { type ApiServer, World as KubeWorld, kubePrograms } from "../../kubernetes/world.ts";
 import { eventually } from "../../support/report.ts";
-import { authorityFile } from "./certificates.ts";
+import { caFile } from "./certificates.ts";
 import type { World } from "./world.ts";
 import { bytes } from "./writers.ts";
 
 const user = "kube-apiserver";
 const configMaps = "/api/v1/namespaces/default/configmaps";
-const patienceMs = 120_000;
+const retryTimeoutMs = 120_000;
 
 export class Kubernetes {
   readonly #cluster: World;
@@ -26,8 +26,8 @@ export class Kubernetes {
    * The controller manager and the scheduler. They exit after ten seconds without a lease renewal and are
    * then restarted.
    */
-  #others: { readonly start: () => Promise<Daemon>; daemon: Daemon }[] = [];
-  #made = 0;
+  #components: { readonly start: () => Promise<Daemon>; daemon: Daemon }[] = [];
+  #objectCount = 0;
 
   private constructor(cluster: World, kube: KubeWorld, dir: string) {
     this.#cluster = cluster;
@@ -36,8 +36,8 @@ export class Kubernetes {
   }
 
   /** Requires a serving cluster. Builds Kubernetes if necessary, which is slow the first time. */
-  static async start(cluster: World, program: string, dir: string): Promise<Kubernetes> {
-    const kube = await KubeWorld.make(dir, program, await kubePrograms());
+  static async start(cluster: World, binary: string, dir: string): Promise<Kubernetes> {
+    const kube = await KubeWorld.make(dir, binary, await kubePrograms());
     const kubernetes = new Kubernetes(cluster, kube, dir);
     await cluster.certificates.issue(dir, 365, user);
     await kubernetes.#addUser();
@@ -61,54 +61,58 @@ export class Kubernetes {
 
   async #startAll(): Promise<void> {
     const file = (name: string) => join(this.#dir, name);
-    this.#api = await this.#kube.startApi(this.#cluster.machines, [
-      `--etcd-cafile=${authorityFile(this.#dir)}`,
+    this.#api = await this.#kube.startApi(this.#cluster.hosts, [
+      `--etcd-cafile=${caFile(this.#dir)}`,
       `--etcd-certfile=${file("cert.pem")}`,
       `--etcd-keyfile=${file("key.pem")}`,
     ]);
     const api = this.#api;
-    this.#others = [];
-    for (const begin of [startControllers, startScheduler]) {
-      const start = () => begin(this.#kube, api);
-      this.#others.push({ start, daemon: await start() });
+    this.#components = [];
+    for (const startComponent of [startControllers, startScheduler]) {
+      const start = () => startComponent(this.#kube, api);
+      this.#components.push({ start, daemon: await start() });
     }
   }
 
   /**
    * Restarts the control plane after the members' addresses have changed, because they are API server flags.
    */
-  async follow(): Promise<void> {
+  async restart(): Promise<void> {
     await this.stop();
     await this.#startAll();
   }
 
   /** Creates an object, retrying while the cluster recovers, and reads it back. */
-  async works(): Promise<void> {
+  async createAndRead(): Promise<void> {
     const { client } = this.#api!;
-    const name = `made-${++this.#made}`;
+    const name = `made-${++this.#objectCount}`;
     const object = {
       apiVersion: "v1",
       kind: "ConfigMap",
       metadata: { name },
-      data: { number: String(this.#made) },
+      data: { number: String(this.#objectCount) },
     };
-    const isMade = async () => {
+    const tryCreate = async () => {
       const { status } = await client
         .ask("POST", configMaps, object, undefined, 10_000)
         .catch(() => ({ status: 0 }));
       // 409 means that an earlier attempt succeeded but its response was lost.
       return status === 201 || status === 409;
     };
-    await eventually("Kubernetes creates an object", isMade, { timeoutMs: patienceMs, intervalMs: 500 });
+    await eventually("Kubernetes creates an object", tryCreate, {
+      timeoutMs: retryTimeoutMs,
+      intervalMs: 500,
+    });
     await client.get(`${configMaps}/${name}`);
-    for (const other of this.#others) if (other.daemon.exit !== undefined) other.daemon = await other.start();
+    for (const other of this.#components)
+      if (other.daemon.exit !== undefined) other.daemon = await other.start();
   }
 
   /** Throws if an object is missing or the API server has exited. */
   async check(): Promise<void> {
     const { items } = await this.#api!.client.list(configMaps);
     const names = new Set(items.map(({ metadata }) => metadata.name));
-    for (let number = 1; number <= this.#made; number++) {
+    for (let number = 1; number <= this.#objectCount; number++) {
       if (!names.has(`made-${number}`)) throw new Error(`Kubernetes has lost the object made-${number}`);
     }
     const { process } = this.#api!;
@@ -117,7 +121,7 @@ export class Kubernetes {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.#others.map(({ daemon }) => daemon.stop()));
+    await Promise.all(this.#components.map(({ daemon }) => daemon.stop()));
     await this.#api?.stop();
   }
 }

@@ -7,55 +7,41 @@ import { join } from "node:path";
 import { killOnExit, mustExec } from "../../support/exec.ts";
 import { eventually } from "../../support/report.ts";
 import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
-import { authorityFile } from "./certificates.ts";
+import { caFile } from "./certificates.ts";
 import { password, type World } from "./world.ts";
 import { prefix, type Writers } from "./writers.ts";
 
 export interface LostKeys {
   readonly world: World;
-  readonly program: string;
+  readonly binary: string;
   /** The last revision that contained the keys. */
   readonly revision: number;
   /** Directory for the restored data. Must not exist yet. */
-  readonly folder: string;
+  readonly dir: string;
   readonly writers: Writers;
 }
 
-export async function restoreKeys({
-  world,
-  program,
-  revision,
-  folder: dir,
-  writers,
-}: LostKeys): Promise<void> {
+export async function restoreKeys({ world, binary, revision, dir, writers }: LostKeys): Promise<void> {
   const dataDir = `${dir}/data`;
   const from = ["--from", world.backups, "--to-revision", String(revision), "--data-dir", dataDir];
-  await eventually("the backup contains the revision", () => succeeds(program, ["utl", "restore", ...from]), {
+  await eventually("the backup contains the revision", () => succeeds(binary, ["utl", "restore", ...from]), {
     timeoutMs: 60_000,
     intervalMs: 1_000,
   });
-  const restored = await ServerProcess.ready({ program, dir });
-  const [machine] = world.machines;
-  const words = [
-    "--endpoints",
-    restored.url,
-    "--user",
-    `root:${password}`,
-    "make-mirror",
-    "--prefix",
-    prefix,
-  ];
-  const to = ["--dest-user", `root:${password}`, ...certificateFlags(machine!.folder), machine!.clientUrl];
+  const restored = await ServerProcess.ready({ program: binary, dir });
+  const [host] = world.hosts;
+  const args = ["--endpoints", restored.url, "--user", `root:${password}`, "make-mirror", "--prefix", prefix];
+  const to = ["--dest-user", `root:${password}`, ...certificateFlags(host!.dir), host!.clientUrl];
   // make-mirror keeps following changes until it is killed.
-  const mirror = spawn(program, ["ctl", ...words, ...to], { stdio: "inherit", env: cleanEnvironment() });
+  const mirror = spawn(binary, ["ctl", ...args, ...to], { stdio: "inherit", env: cleanEnvironment() });
   killOnExit(mirror);
   try {
-    const isBack = () =>
+    const isRestored = () =>
       writers.check().then(
         () => true,
         () => false,
       );
-    await eventually("the keys are restored", isBack, { timeoutMs: 120_000, intervalMs: 1_000 });
+    await eventually("the keys are restored", isRestored, { timeoutMs: 120_000, intervalMs: 1_000 });
   } finally {
     mirror.kill();
     await restored.kill();
@@ -64,15 +50,15 @@ export async function restoreKeys({
 
 const certificateFlags = (dir: string): string[] => [
   "--dest-cacert",
-  authorityFile(dir),
+  caFile(dir),
   "--dest-cert",
   join(dir, "cert.pem"),
   "--dest-key",
   join(dir, "key.pem"),
 ];
 
-const succeeds = (program: string, words: readonly string[]): Promise<boolean> =>
-  mustExec(program, words).then(
+const succeeds = (binary: string, args: readonly string[]): Promise<boolean> =>
+  mustExec(binary, args).then(
     () => true,
     () => false,
   );

@@ -10,13 +10,17 @@ import { keepScratchDirs } from "../../support/scratch.ts";
 import { setUpSuite } from "../../support/suite.ts";
 import { printTable } from "../../support/table.ts";
 import { accidents } from "./accidents.ts";
+import { pause } from "./host.ts";
 import { Kubernetes } from "./kubernetes.ts";
-import { pause } from "./machine.ts";
 import { restoreKeys } from "./restore-keys.ts";
 import { World } from "./world.ts";
 import { Writers } from "./writers.ts";
 
-const { options, program, dir } = setUpSuite(
+const {
+  options,
+  program: binary,
+  dir,
+} = setUpSuite(
   "accidents",
   {
     accidents: { type: "string", default: "20" },
@@ -34,7 +38,7 @@ const { options, program, dir } = setUpSuite(
 
 const diskBytes = 192 * 1024 * 1024;
 /** Time allowed for the cluster to become healthy again on a heavily loaded host. */
-const wholeMs = 240_000;
+const recoveryTimeoutMs = 240_000;
 
 const seed = seedFrom(options.seed);
 const random = new Random(seed);
@@ -46,31 +50,35 @@ const names = Object.keys(accidents).filter(
 );
 console.log(`seed ${seed}`);
 
-const world = await World.make(program, dir, diskBytes);
+const world = await World.create(binary, dir, diskBytes);
 const writers = new Writers(() => world.connect());
 const rows: string[][] = [];
 let kubernetes: Kubernetes | undefined;
 try {
-  await report.check("three members bootstrap a cluster", begin, wholeMs);
+  await report.check("three members bootstrap a cluster", bootstrap, recoveryTimeoutMs);
   if (options.kubernetes) {
     const start = async () => {
-      kubernetes = await Kubernetes.start(world, program, join(dir, "kubernetes"));
-      await kubernetes.works();
+      kubernetes = await Kubernetes.start(world, binary, join(dir, "kubernetes"));
+      await kubernetes.createAndRead();
     };
     await report.check("Kubernetes starts on the cluster", start, 3_600_000);
   }
   // Every accident runs once, in random order, before any is repeated.
-  let left: string[] = [];
+  let remaining: string[] = [];
   for (let number = 0; number < count && report.failures.length === 0; number++) {
-    if (left.length === 0) left = [...names];
-    const [name] = left.splice(random.below(left.length), 1);
+    if (remaining.length === 0) remaining = [...names];
+    const [name] = remaining.splice(random.below(remaining.length), 1);
     const startedMs = performance.now();
-    await report.check(name!, () => happen(name!), 2 * wholeMs);
+    await report.check(name!, () => inject(name!), 2 * recoveryTimeoutMs);
     await pause(Math.max(0, everyMs - (performance.now() - startedMs)));
   }
-  await report.check("no acknowledged write is lost", checkWrites, wholeMs);
+  await report.check("no acknowledged write is lost", checkWrites, recoveryTimeoutMs);
   if (report.failures.length === 0) {
-    await report.check("all keys are deleted and then restored with two commands", deleteAndRestore, wholeMs);
+    await report.check(
+      "all keys are deleted and then restored with two commands",
+      deleteAndRestore,
+      recoveryTimeoutMs,
+    );
   }
 } finally {
   await writers.stop().catch(() => {});
@@ -83,34 +91,36 @@ report.finish();
 if (report.failures.length > 0) keepScratchDirs();
 process.exit();
 
-async function begin(): Promise<void> {
-  for (const machine of world.machines) machine.switchOn();
-  await world.whole(wholeMs);
-  const ended = world.machines.find(({ ends }) => ends > 0);
-  if (ended) throw new Error(`${ended.name} exited during bootstrap\n${ended.server?.logTail()}`);
+async function bootstrap(): Promise<void> {
+  for (const host of world.hosts) host.switchOn();
+  await world.waitUntilHealthy(recoveryTimeoutMs);
+  const exited = world.hosts.find(({ exitCount }) => exitCount > 0);
+  if (exited) throw new Error(`${exited.name} exited during bootstrap\n${exited.server?.logTail()}`);
   writers.start();
-  await written();
+  await waitForWrite();
 }
 
-async function happen(name: string): Promise<void> {
+async function inject(name: string): Promise<void> {
   writers.longestGapMs = 0;
   const startedMs = performance.now();
   await accidents[name]!(world, random);
   const overMs = performance.now();
   writers.reconnect();
-  await world.whole(wholeMs);
-  await written();
-  if (name === "all hosts get new addresses") await kubernetes?.follow();
-  await kubernetes?.works();
+  await world.waitUntilHealthy(recoveryTimeoutMs);
+  await waitForWrite();
+  if (name === "all hosts get new addresses") await kubernetes?.restart();
+  await kubernetes?.createAndRead();
   const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`;
   rows.push([name, seconds(writers.longestGapMs), seconds(performance.now() - overMs)]);
   console.log(`  ${seconds(performance.now() - startedMs)}: ${rows.at(-1)!.join(", ")}`);
 }
 
 /** Waits for the next acknowledged write. */
-async function written(): Promise<void> {
+async function waitForWrite(): Promise<void> {
   const sinceMs = performance.now();
-  await eventually("a write is acknowledged", () => writers.lastWriteMs > sinceMs, { timeoutMs: wholeMs });
+  await eventually("a write is acknowledged", () => writers.lastWriteMs > sinceMs, {
+    timeoutMs: recoveryTimeoutMs,
+  });
 }
 
 async function checkWrites(): Promise<void> {
@@ -122,5 +132,5 @@ async function checkWrites(): Promise<void> {
 async function deleteAndRestore(): Promise<void> {
   await writers.stop();
   const revision = await writers.deleteAll();
-  await restoreKeys({ world, program, revision, folder: join(dir, "restored"), writers });
+  await restoreKeys({ world, binary, revision, dir: join(dir, "restored"), writers });
 }

@@ -8,7 +8,7 @@ import { Client } from "../../../src/client/client.ts";
 import { status } from "../../../src/client/methods/maintenance.ts";
 import { eventually } from "../../support/report.ts";
 import { Certificates } from "./certificates.ts";
-import { ip, Machine, type Settings } from "./machine.ts";
+import { Host, ip, type Settings } from "./host.ts";
 
 export const password = "correct horse";
 const size = 3;
@@ -17,13 +17,13 @@ const statusMs = 2_000;
 const network = "10.213.7";
 
 export class World {
-  readonly machines: Machine[] = [];
+  readonly hosts: Host[] = [];
   readonly certificates: Certificates;
   /** The cluster's backup target. */
   readonly backups: string;
   readonly passwordFile: string;
   readonly #bridge: string;
-  #tls: Awaited<ReturnType<Certificates["ofClient"]>> | undefined;
+  #tls: Awaited<ReturnType<Certificates["issueClient"]>> | undefined;
   #moves = 0;
 
   private constructor(dir: string, bridge: string, certificates: Certificates) {
@@ -33,23 +33,23 @@ export class World {
     this.certificates = certificates;
   }
 
-  static async make(program: string, dir: string, diskBytes: number): Promise<World> {
+  static async create(binary: string, dir: string, diskBytes: number): Promise<World> {
     const bridge = `acc${process.pid % 10_000}`;
     await ip("link", "add", bridge, "type", "bridge");
     await ip("link", "set", bridge, "up");
     await ip("address", "add", `${network}.1/24`, "dev", bridge);
-    const certificates = await Certificates.make(
+    const certificates = await Certificates.create(
       Array.from({ length: 60 }, (_, at) => `${network}.${at + 10}`),
     );
     const world = new World(dir, bridge, certificates);
     writeFileSync(world.passwordFile, password, { mode: 0o600 });
     for (let number = 1; number <= size; number++) {
       const name = `n${number}`;
-      const options = { name, program, folder: join(dir, name), bridge, diskBytes };
-      world.machines.push(await Machine.make({ ...options, address: world.#addressOf(number) }));
+      const options = { name, binary, dir: join(dir, name), bridge, diskBytes };
+      world.hosts.push(await Host.create({ ...options, address: world.#addressOf(number) }));
     }
-    for (const { folder: place } of world.machines) await certificates.issue(place);
-    world.#tls = await certificates.ofClient();
+    for (const { dir: hostDir } of world.hosts) await certificates.issue(hostDir);
+    world.#tls = await certificates.issueClient();
     world.#configure();
     return world;
   }
@@ -60,8 +60,8 @@ export class World {
 
   /** Writes each member's configuration, which is the same for every start. */
   #configure(): void {
-    for (const machine of this.machines) {
-      const { name, clientUrl, peerUrl, dataFolder: dataDir, folder: dir } = machine;
+    for (const host of this.hosts) {
+      const { name, clientUrl, peerUrl, dataDir, dir } = host;
       const settings: Settings = {
         name,
         "data-dir": dataDir,
@@ -69,7 +69,7 @@ export class World {
         "advertise-client-urls": clientUrl,
         "listen-peer-urls": peerUrl,
         "initial-advertise-peer-urls": peerUrl,
-        "initial-cluster": this.machines.map((one) => `${one.name}=${one.peerUrl}`).join(),
+        "initial-cluster": this.hosts.map((one) => `${one.name}=${one.peerUrl}`).join(),
         "initial-cluster-state": "auto",
         "enable-authorization": true,
         "root-password-file": this.passwordFile,
@@ -79,46 +79,50 @@ export class World {
         "auto-compaction-retention": "5m",
         ...Certificates.settingsOf(dir),
       };
-      machine.configure(settings);
+      host.configure(settings);
     }
   }
 
   /** Simulates a power failure after which the router assigns new addresses. */
   async moveAll(): Promise<void> {
-    await Promise.all(this.machines.map((machine) => machine.switchOff()));
+    await Promise.all(this.hosts.map((host) => host.switchOff()));
     this.#moves++;
-    for (const [at, machine] of this.machines.entries()) await machine.move(this.#addressOf(at + 1));
+    for (const [at, host] of this.hosts.entries()) await host.move(this.#addressOf(at + 1));
     this.#configure();
-    for (const machine of this.machines) machine.switchOn();
+    for (const host of this.hosts) host.switchOn();
   }
 
   /** Connects like an application: with all endpoints and as a user. */
-  connect(machines: readonly Machine[] = this.machines): Promise<Client> {
+  connect(hosts: readonly Host[] = this.hosts): Promise<Client> {
     return Client.connect({
-      endpoints: machines.map(({ clientUrl }) => clientUrl),
+      endpoints: hosts.map(({ clientUrl }) => clientUrl),
       tls: this.#tls,
       user: { name: "root", password },
       connectTimeoutMs: 5_000,
     });
   }
 
-  async leader(): Promise<Machine> {
-    let found: Machine | undefined;
-    const stands = async () => {
-      for (const machine of this.machines) {
-        const answer = await this.#status(machine);
-        if (answer !== undefined && answer.leader !== 0n && answer.leader === answer.header?.member_id)
-          found = machine;
+  async leader(): Promise<Host> {
+    let found: Host | undefined;
+    const hasLeader = async () => {
+      for (const host of this.hosts) {
+        const response = await this.#status(host);
+        if (
+          response !== undefined &&
+          response.leader !== 0n &&
+          response.leader === response.header?.member_id
+        )
+          found = host;
       }
       return found !== undefined;
     };
-    await eventually("there is a leader", stands, { timeoutMs: 120_000, intervalMs: 200 });
+    await eventually("there is a leader", hasLeader, { timeoutMs: 120_000, intervalMs: 200 });
     return found!;
   }
 
   /** Resolves to undefined if the member does not respond. */
-  async #status(machine: Machine) {
-    const client = await this.connect([machine]).catch(() => undefined);
+  async #status(host: Host) {
+    const client = await this.connect([host]).catch(() => undefined);
     if (client === undefined) return undefined;
     try {
       return await client.unary(status, {}, { timeoutMs: statusMs });
@@ -130,20 +134,23 @@ export class World {
   }
 
   /** Resolves once every member is a voter, has a leader and reports no errors. */
-  async whole(timeoutMs: number): Promise<void> {
-    for (const machine of this.machines) {
-      const isWell = async () => {
-        const answer = await this.#status(machine);
+  async waitUntilHealthy(timeoutMs: number): Promise<void> {
+    for (const host of this.hosts) {
+      const isHealthy = async () => {
+        const response = await this.#status(host);
         return (
-          answer !== undefined && !answer.isLearner && answer.leader !== 0n && answer.errors.length === 0
+          response !== undefined &&
+          !response.isLearner &&
+          response.leader !== 0n &&
+          response.errors.length === 0
         );
       };
-      await eventually(`${machine.name} is healthy`, isWell, { timeoutMs, intervalMs: 200 });
+      await eventually(`${host.name} is healthy`, isHealthy, { timeoutMs, intervalMs: 200 });
     }
   }
 
   async remove(): Promise<void> {
-    await Promise.all(this.machines.map((machine) => machine.remove()));
+    await Promise.all(this.hosts.map((host) => host.remove()));
     await ip("link", "delete", this.#bridge);
   }
 }

@@ -19,7 +19,7 @@ export class Writers {
   /** The last acknowledged value of each key. The store may hold a later one. */
   readonly #acknowledged = new Map<string, number>();
   #client: Client | undefined;
-  #isOver = false;
+  #isStopped = false;
   #running: Promise<unknown> = Promise.resolve();
   writes = 0;
   longestGapMs = 0;
@@ -30,13 +30,13 @@ export class Writers {
   }
 
   start(): void {
-    this.#isOver = false;
+    this.#isStopped = false;
     this.#lastMs = performance.now();
     this.#running = Promise.all(Array.from({ length: writers }, (_, number) => this.#write(number)));
   }
 
   async stop(): Promise<void> {
-    this.#isOver = true;
+    this.#isStopped = true;
     await this.#running;
     this.#client?.close();
     this.#client = undefined;
@@ -54,7 +54,7 @@ export class Writers {
   }
 
   async #write(number: number): Promise<void> {
-    for (let value = this.#highest(number) + 1; !this.#isOver; value++) {
+    for (let value = this.#highest(number) + 1; !this.#isStopped; value++) {
       const key = `${prefix}${number}/${value % 500}`;
       try {
         this.#client ??= await this.#connect();

@@ -28,7 +28,7 @@ export async function backupChecks({ node, directory, report, install }: BackupS
   const putAndBackUp = async (value: string): Promise<number> => {
     const { revision } = JSON.parse(await ctl(`put a ${value} -w json`)).header;
     const [list] = commands("backups");
-    const isBackedUp = async () => new RegExp(`to ${revision}\\b`).test(await release.insist(list!));
+    const isBackedUp = async () => new RegExp(`to ${revision}\\b`).test(await release.retryCommand(list!));
     await eventually(`revision ${revision} is in the backup`, isBackedUp, {
       intervalMs: 500,
       timeoutMs: 60_000,
@@ -57,8 +57,8 @@ export async function backupChecks({ node, directory, report, install }: BackupS
     async () => {
       await putAndBackUp("latest");
       for (const name of [...release.pods.keys()]) {
-        await release.end(name);
-        release.loseVolume(name);
+        await release.stopPod(name);
+        release.deleteVolume(name);
       }
       await restore((line) => line.replace(/--set 'restore.args=\S+/, ""), "latest");
     },
@@ -81,8 +81,8 @@ async function exposeBucket({ s3Port }: Seaweed, node: Node): Promise<Secrets> {
       () => false,
     );
   await eventually("the bucket is created", create, { intervalMs: 200, timeoutMs: 60_000 });
-  const authority = await TestAuthority.make();
-  const { cert, key } = await authority.issue({ commonName: "s3", dns: ["s3.storage.svc"] });
+  const ca = await TestAuthority.make();
+  const { cert, key } = await ca.issue({ commonName: "s3", dns: ["s3.storage.svc"] });
   const proxy = createServer({ cert, key }, (socket) => {
     const upstream = connect(s3Port, "127.0.0.1");
     socket.on("error", () => upstream.destroy());
@@ -93,6 +93,6 @@ async function exposeBucket({ s3Port }: Seaweed, node: Node): Promise<Secrets> {
   node.names.set("s3.storage.svc.cluster.local", [gateway]);
   return {
     s3: { AWS_ACCESS_KEY_ID: s3Keys.accessKey, AWS_SECRET_ACCESS_KEY: s3Keys.secretKey },
-    "s3-ca": { "ca.crt": authority.cert },
+    "s3-ca": { "ca.crt": ca.cert },
   };
 }

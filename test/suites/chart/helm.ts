@@ -12,23 +12,23 @@ export const chartDir = join(repository, "docs", "deploy", "helm");
 export type Values = Readonly<Record<string, unknown>>;
 
 export class Helm {
-  readonly #program: string;
+  readonly #binary: string;
   readonly #home: string;
 
   /** `home` is the directory for Helm's state. */
-  constructor(program: string, home: string) {
-    this.#program = program;
+  constructor(binary: string, home: string) {
+    this.#binary = binary;
     this.#home = home;
   }
 
   /** Runs a command that takes no values. */
-  plain(words: readonly string[], input = ""): Promise<ExecResult> {
-    return exec(this.#program, words, { env: { HOME: this.#home, PATH: process.env["PATH"] }, input });
+  plain(args: readonly string[], input = ""): Promise<ExecResult> {
+    return exec(this.#binary, args, { env: { HOME: this.#home, PATH: process.env["PATH"] }, input });
   }
 
   /** Runs a command with values. */
-  run(words: readonly string[], values: Values): Promise<ExecResult> {
-    return this.plain([...words, "--values=-"], JSON.stringify(values)); // JSON is valid YAML
+  run(args: readonly string[], values: Values): Promise<ExecResult> {
+    return this.plain([...args, "--values=-"], JSON.stringify(values)); // JSON is valid YAML
   }
 
   lint(values: Values): Promise<ExecResult> {
@@ -49,8 +49,8 @@ export class Helm {
 
   /** Returns the notes that Helm prints after an installation. */
   async notes(values: Values): Promise<string> {
-    const words = ["install", "etclite", chartDir, "--dry-run=client"];
-    const { status, stdout, stderr } = await this.run(words, values);
+    const args = ["install", "etclite", chartDir, "--dry-run=client"];
+    const { status, stdout, stderr } = await this.run(args, values);
     assert.equal(status, 0, stderr);
     return stdout.slice(stdout.indexOf("\nNOTES:\n") + 8);
   }

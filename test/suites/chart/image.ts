@@ -26,7 +26,7 @@ export const bind = (from: string, destination: string, access: "ro" | "rw" = "r
   options: ["rbind", access],
 });
 
-export function imageOfProgram(program: string, dir: string): Image {
+export function imageOfBinary(binary: string, dir: string): Image {
   const rootfs = join(dir, "rootfs");
   mkdirSync(rootfs, { recursive: true });
   const system = ["/lib", "/lib64", "/usr/lib"].filter((path) => existsSync(path));
@@ -34,7 +34,7 @@ export function imageOfProgram(program: string, dir: string): Image {
     rootfs,
     mounts: [
       ...system.map((path) => bind(path, path)),
-      ...["etcd", "etcdctl", "etcdutl"].map((name) => bind(program, `/usr/local/bin/${name}`)),
+      ...["etcd", "etcdctl", "etcdutl"].map((name) => bind(binary, `/usr/local/bin/${name}`)),
     ],
     environment: ["PATH=/usr/local/bin"],
   };

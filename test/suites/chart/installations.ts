@@ -34,8 +34,8 @@ export async function prepareKubernetes(): Promise<Kubernetes> {
 
 export interface InstallationSuite {
   readonly helm: Helm;
-  readonly program: string;
-  readonly folder: string;
+  readonly binary: string;
+  readonly dir: string;
   readonly kubernetes: Kubernetes;
   readonly report: Report;
 }
@@ -49,9 +49,9 @@ interface Context {
 const slow = { timeoutMs: 60_000, intervalMs: 200 };
 
 export async function installationChecks(suite: InstallationSuite): Promise<void> {
-  const { helm, program, folder: dir, report } = suite;
+  const { helm, binary, dir, report } = suite;
   const { programs, definitions } = suite.kubernetes;
-  const world = await World.make(join(dir, "kubernetes"), program, programs);
+  const world = await World.make(join(dir, "kubernetes"), binary, programs);
   const members = await world.startStore();
   const api = await world.startApi(members);
   const controllers = await startControllers(world, api);
@@ -59,9 +59,11 @@ export async function installationChecks(suite: InstallationSuite): Promise<void
   for (const file of definitions) await define(api.client, file);
   for (const [at, [name, { values }]] of Object.entries(valueSets).entries())
     await report.check(`accepts ${name}`, () => installs(context, `set-${at}`, values));
-  await report.check("upgrades that would break the cluster are rejected", () => refusals(context));
+  await report.check("upgrades that would break the cluster are rejected", () =>
+    rejectsUnsafeUpgrades(context),
+  );
   await report.check("members running without `auto` are restarted before new ones join", () =>
-    goesOver(context),
+    migratesToAuto(context),
   );
   await report.check("scaling up or down by one adds or removes exactly one Pod", () => resizes(context));
   await report.check("an update restarts one member at a time", () => updates(context));
@@ -89,11 +91,11 @@ async function define(client: KubeClient, file: string): Promise<void> {
 async function run(
   { helm, kubeconfig }: Context,
   namespace: string,
-  words: readonly string[],
+  args: readonly string[],
   values: Values,
 ): Promise<string> {
   const where = [`--kubeconfig=${kubeconfig}`, `--namespace=${namespace}`];
-  const { status, stdout, stderr } = await helm.run([...words, ...where], values);
+  const { status, stdout, stderr } = await helm.run([...args, ...where], values);
   if (status !== 0) throw new Error(stderr);
   // For example "would violate PodSecurity".
   assert.doesNotMatch(stderr, /warning/i);
@@ -115,15 +117,17 @@ async function installs(context: Context, namespace: string, values: Values): Pr
   const size = (values["replicas"] as number | undefined) ?? 3;
   const names = Array.from({ length: size }, (_, i) => `etclite-${i}`).join();
   let last = "";
-  const made = async (): Promise<boolean> => {
+  const podsExist = async (): Promise<boolean> => {
     last = [...(await podsOf(context, namespace)).keys()].toSorted().join();
     return last === names;
   };
-  await eventually(`the Pods ${names} exist`, made, slow).catch((error) => assert.fail(`${error}: ${last}`));
+  await eventually(`the Pods ${names} exist`, podsExist, slow).catch((error) =>
+    assert.fail(`${error}: ${last}`),
+  );
 }
 
 /** Upgrades a release whose members run without `auto`. */
-async function goesOver(context: Context): Promise<void> {
+async function migratesToAuto(context: Context): Promise<void> {
   const name = "two members with static bootstrap";
   const namespace = `set-${Object.keys(valueSets).indexOf(name)}`;
   const upgradeTo = (values: Values): Promise<string> =>
@@ -144,11 +148,11 @@ const upgrade = (context: Context, values: Values): Promise<string> =>
     ...values,
   });
 
-async function refusals(context: Context): Promise<void> {
+async function rejectsUnsafeUpgrades(context: Context): Promise<void> {
   await assert.rejects(upgrade(context, { replicas: 1 }), /3 members cannot become 1 in one step/);
   await assert.rejects(upgrade(context, { replicas: 5 }), /3 members cannot become 5 in one step/);
-  const alone = { replicas: 4, initialClusterState: "new" };
-  await assert.rejects(upgrade(context, alone), /with initialClusterState=new no member can join/);
+  const withoutAuto = { replicas: 4, initialClusterState: "new" };
+  await assert.rejects(upgrade(context, withoutAuto), /with initialClusterState=new no member can join/);
   const tls = { members: { enabled: false } };
   await assert.rejects(upgrade(context, { tls }), /tls.members.enabled cannot change/);
 }

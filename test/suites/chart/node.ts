@@ -40,14 +40,14 @@ export interface PodSource {
 }
 
 export class Node {
-  readonly folder: string;
+  readonly dir: string;
   readonly image: Image;
   /** DNS records: names to addresses. */
   readonly names = new Map<string, string[]>();
-  #made = 1;
+  #lastHostNumber = 1;
 
   private constructor(dir: string, image: Image) {
-    this.folder = dir;
+    this.dir = dir;
     this.image = image;
   }
 
@@ -63,18 +63,18 @@ export class Node {
 
   /** Sets up a Pod's network and starts its container. Volumes other than `emptyDir` outlive the Pod. */
   async run(source: PodSource): Promise<Pod> {
-    const id = `pod${++this.#made}`;
-    const address = `${subnet}.${this.#made}`;
+    const id = `pod${++this.#lastHostNumber}`;
+    const address = `${subnet}.${this.#lastHostNumber}`;
     await ip(`netns add ${id}`);
     await ip(`link add ${id} type veth peer name eth0 netns ${id}`);
     await ip(`link set ${id} master pods up`);
-    for (const words of [`address add ${address}/24 dev eth0`, "link set eth0 up", "link set lo up"])
-      await ip(`-n ${id} ${words}`);
+    for (const args of [`address add ${address}/24 dev eth0`, "link set eth0 up", "link set lo up"])
+      await ip(`-n ${id} ${args}`);
     return new Pod(this, source, { id, address });
   }
 }
 
-const ip = (words: string): Promise<ExecResult> => mustExec("ip", words.split(" "));
+const ip = (args: string): Promise<ExecResult> => mustExec("ip", args.split(" "));
 
 export class Pod {
   readonly name: string;
@@ -91,13 +91,13 @@ export class Pod {
     this.#node = node;
     const set = statefulSetOf(source);
     this.#container = set["spec"].template.spec.containers[0];
-    const directory = join(node.folder, id);
+    const directory = join(node.dir, id);
     const { initContainers = [] } = set["spec"].template.spec;
     const commands = [...initContainers, this.#container].map((container: Container, index) => {
       const bundle = join(directory, `container${index}`);
       mkdirSync(bundle, { recursive: true });
       writeFileSync(join(bundle, "config.json"), JSON.stringify(this.#config(source, container, directory)));
-      return ["runc", ...this.#runc, "run", "--bundle", bundle, id].map((word) => `'${word}'`).join(" ");
+      return ["runc", ...this.#runc, "run", "--bundle", bundle, id].map((arg) => `'${arg}'`).join(" ");
     });
     // Init containers run to completion first; if one fails, the Pod fails.
     const script = [...commands.slice(0, -1), `exec ${commands.at(-1)}`].join(" && ");
@@ -107,11 +107,11 @@ export class Pod {
   /** Rewrites the Secret volumes of the running Pod, as the kubelet does some time after a Secret has changed. */
   syncSecrets(source: PodSource): void {
     for (const { name } of this.#container.volumeMounts)
-      this.#volume(source, statefulSetOf(source), name, join(this.#node.folder, this.#id));
+      this.#volume(source, statefulSetOf(source), name, join(this.#node.dir, this.#id));
   }
 
   get #runc(): string[] {
-    return ["--root", join(this.#node.folder, "runc")];
+    return ["--root", join(this.#node.dir, "runc")];
   }
 
   /**
@@ -134,7 +134,7 @@ export class Pod {
       root: { path: rootfs, readonly: securityContext["readOnlyRootFilesystem"] },
       process: {
         user: { uid: runAsUser, gid: runAsGroup, additionalGids: [fsGroup] },
-        args: [...command, ...args].map((word) => expand(word, variables)),
+        args: [...command, ...args].map((arg) => expand(arg, variables)),
         env: [...environment, ...[...variables].map(([name, value]) => `${name}=${value}`)],
         cwd: "/",
         capabilities: {},
@@ -162,7 +162,7 @@ export class Pod {
   #volume({ secrets }: PodSource, set: KubeObject, name: string, bundle: string): string {
     const { volumes, securityContext } = set["spec"].template.spec;
     const volume = (volumes ?? []).find((one: KubeObject) => one["name"] === name);
-    const dir = volume ? join(bundle, "volumes", name) : join(this.#node.folder, `${name}-${this.name}`);
+    const dir = volume ? join(bundle, "volumes", name) : join(this.#node.dir, `${name}-${this.name}`);
     mkdirSync(dir, { recursive: true });
     chownSync(dir, 0, securityContext.fsGroup);
     chmodSync(dir, 0o2775);
@@ -188,18 +188,18 @@ export class Pod {
     assert.ok(port, `${which} names no port of the container`);
     const url = `http://${this.address}:${port}${httpGet.path}`;
     const signal = AbortSignal.timeout(timeoutSeconds * 1000);
-    const answer = await fetch(url, { signal, redirect: "manual" }).catch(() => undefined);
-    return answer !== undefined && answer.status >= 200 && answer.status < 400;
+    const response = await fetch(url, { signal, redirect: "manual" }).catch(() => undefined);
+    return response !== undefined && response.status >= 200 && response.status < 400;
   }
 
   async ready(): Promise<void> {
     for (const probe of ["startupProbe", "livenessProbe", "readinessProbe"] as const) {
-      const answers = (): Promise<boolean> => {
+      const records = (): Promise<boolean> => {
         const { exit } = this.process;
         if (exit !== undefined) throw new Error(`${this.name} exited (${exit})\n${this.process.logTail()}`);
         return this.probe(probe);
       };
-      await eventually(`the ${probe} of ${this.name} succeeds`, answers, { intervalMs: 50 }).catch(
+      await eventually(`the ${probe} of ${this.name} succeeds`, records, { intervalMs: 50 }).catch(
         (error) => {
           throw new Error(`${error}\n${this.process.logTail()}`);
         },
@@ -208,15 +208,15 @@ export class Pod {
   }
 
   /** Runs a command in the container, like `kubectl exec`. */
-  exec(words: readonly string[]): Promise<ExecResult> {
-    return exec("runc", [...this.#runc, "exec", this.#id, ...words]);
+  exec(args: readonly string[]): Promise<ExecResult> {
+    return exec("runc", [...this.#runc, "exec", this.#id, ...args]);
   }
 
   /** Stops the Pod as a deletion does. Rejects if the grace period expires. */
   async stop(graceSeconds: number): Promise<void> {
     await this.process.stop(graceSeconds * 1000);
     assert.equal(this.process.exit, "status 0", this.process.logTail());
-    rmSync(join(this.#node.folder, this.#id, "volumes"), { recursive: true, force: true });
+    rmSync(join(this.#node.dir, this.#id, "volumes"), { recursive: true, force: true });
   }
 }
 

@@ -16,14 +16,14 @@ import { valueSets } from "./values.ts";
 export interface PodSuite {
   readonly helm: Helm;
   readonly image: Image;
-  readonly folder: string;
+  readonly dir: string;
   readonly report: Report;
 }
 
 const readme = "docs/deploy/helm/README.md";
 const minutes = 60_000;
 
-export async function podChecks({ helm, image, folder: dir, report }: PodSuite): Promise<void> {
+export async function podChecks({ helm, image, dir, report }: PodSuite): Promise<void> {
   const nodeDir = join(dir, "node");
   mkdirSync(nodeDir);
   const node = await Node.start(nodeDir, image);
@@ -32,12 +32,12 @@ export async function podChecks({ helm, image, folder: dir, report }: PodSuite):
 
   await report.check("one member without persistence", async () => {
     const release = await install("no persistence");
-    await commandsOfNotes(release);
+    await runNotesCommands(release);
     await release.uninstall();
   });
   await plainChecks(report, () => install("three members"));
-  await olderChecks(report, () => install("two members with static bootstrap"));
-  const secrets = await makeSecrets();
+  await staticBootstrapChecks(report, () => install("two members with static bootstrap"));
+  const secrets = await createSecrets();
   await secureChecks(report, () => install("TLS and a password", secrets));
   await backupChecks({
     node,
@@ -58,10 +58,10 @@ async function plainChecks(report: Report, install: () => Promise<Release>): Pro
       },
       3 * minutes,
     );
-  const ctl = (words: string): Promise<string> =>
-    release!.command(`kubectl exec etclite-0 -- etcdctl ${words}`);
+  const ctl = (args: string): Promise<string> =>
+    release!.command(`kubectl exec etclite-0 -- etcdctl ${args}`);
 
-  await inRelease("three members start, and the commands in the notes work", commandsOfNotes);
+  await inRelease("three members start, and the commands in the notes work", runNotesCommands);
   await inRelease(
     "the peer port rejects clients without the peer certificate",
     assertOnlyMembersReachPeerPort,
@@ -71,7 +71,7 @@ async function plainChecks(report: Report, install: () => Promise<Release>): Pro
     const pod = await release.replacePod("etclite-2");
     await eventually("the new Pod is live", () => pod.probe("livenessProbe"), { intervalMs: 50 });
     // Only the new Pod has the new certificate so far.
-    await release.insist("kubectl exec etclite-0 -- etcdctl put rotation during");
+    await release.retryCommand("kubectl exec etclite-0 -- etcdctl put rotation during");
     assert.equal(await pod.probe("readinessProbe"), false);
     release.syncSecrets();
     await release.ready();
@@ -109,8 +109,8 @@ async function plainChecks(report: Report, install: () => Promise<Release>): Pro
   await inRelease("members waiting for the last initial member are live but not ready", async (release) => {
     const names = [...release.pods.keys()];
     for (const name of names) {
-      await release.end(name);
-      release.loseVolume(name);
+      await release.stopPod(name);
+      release.deleteVolume(name);
     }
     const first = [await release.start("etclite-0"), await release.start("etclite-1")];
     for (const pod of first) {
@@ -126,10 +126,10 @@ async function plainChecks(report: Report, install: () => Promise<Release>): Pro
 }
 
 /** Checks for a release that was installed without automatic bootstrap. */
-async function olderChecks(report: Report, install: () => Promise<Release>): Promise<void> {
+async function staticBootstrapChecks(report: Report, install: () => Promise<Release>): Promise<void> {
   let release: Release | undefined;
-  const ctl = (words: string): Promise<string> =>
-    release!.command(`kubectl exec etclite-0 -- etcdctl ${words}`);
+  const ctl = (args: string): Promise<string> =>
+    release!.command(`kubectl exec etclite-0 -- etcdctl ${args}`);
   await report.check(
     "a release installed with `new` migrates to `auto` and then admits new members",
     async () => {
@@ -142,17 +142,17 @@ async function olderChecks(report: Report, install: () => Promise<Release>): Pro
       const id = await release.idOf("etclite-2");
       await release.upgrade({ replicas: 2 });
       await ctl(`member remove ${id}`);
-      release.loseVolume("etclite-2");
+      release.deleteVolume("etclite-2");
     },
     3 * minutes,
   );
   await report.check(
     "two members are scaled down to one as documented",
     async () => {
-      const [change, wait, remove, upgrade, forget] = commands("last");
+      const [change, wait, remove, upgrade, deleteVolume] = commands("last");
       await release!.command(change!);
       await release!.command(wait!);
-      await release!.insist(remove!.replace("ID", await release!.idOf("etclite-1")));
+      await release!.retryCommand(remove!.replace("ID", await release!.idOf("etclite-1")));
       const removed = release!.pod("etclite-1").process;
       await eventually("the removed member exits", async () => removed.exit !== undefined, {
         intervalMs: 50,
@@ -163,7 +163,7 @@ async function olderChecks(report: Report, install: () => Promise<Release>): Pro
         intervalMs: 50,
       });
       await release!.command(upgrade!);
-      await release!.command(forget!);
+      await release!.command(deleteVolume!);
       assert.match(await ctl("endpoint health --cluster"), /^http:\S+ is healthy.*\n$/);
       assert.equal(await ctl("get a"), "a\nkept\n");
     },
@@ -176,14 +176,14 @@ async function secureChecks(report: Report, install: () => Promise<Release>): Pr
   const tls = "--endpoints=https://localhost:2379 --cacert=/etc/etclite/clients/ca.crt";
   const pair = "--cert=/etc/etclite/clients/tls.crt --key=/etc/etclite/clients/tls.key";
   let release: Release | undefined;
-  const ctl = (words: string): Promise<string> =>
-    release!.command(`kubectl exec etclite-0 -- etcdctl ${tls} ${words}`);
+  const ctl = (args: string): Promise<string> =>
+    release!.command(`kubectl exec etclite-0 -- etcdctl ${tls} ${args}`);
 
   await report.check(
     "three members with TLS and a password start, and the commands in the notes work",
     async () => {
       release = await install();
-      await commandsOfNotes(release);
+      await runNotesCommands(release);
     },
     3 * minutes,
   );
@@ -200,7 +200,7 @@ async function secureChecks(report: Report, install: () => Promise<Release>): Pr
       const pod = await release!.replacePod("etclite-0", "stale");
       await pod.ready();
       assert.equal(await ctl(`${pair} --user=root:secret get a`), "a\nkept\n");
-      release!.tellDns(pod);
+      release!.publishDns(pod);
     },
     2 * minutes,
   );
@@ -213,18 +213,18 @@ const commands = (mark: string): string[] =>
     .filter((line) => line !== "");
 
 /** Runs the commands that Helm prints after an installation. */
-async function commandsOfNotes(release: Release): Promise<void> {
+async function runNotesCommands(release: Release): Promise<void> {
   const notes = await release.notes();
   const lines = notes.split("\n").filter((line) => line.startsWith("  kubectl "));
   assert.ok(lines.length > 0, notes);
   for (const line of lines) await release.command(line.trim().replace("--user=root", "--user=root:secret"));
 }
 
-async function makeSecrets(): Promise<Secrets> {
+async function createSecrets(): Promise<Secrets> {
   const secret = async (dns: readonly string[]): Promise<Record<string, string>> => {
-    const authority = await TestAuthority.make();
-    const { cert, key } = await authority.issue({ organization: "test", dns });
-    return { "tls.crt": cert, "tls.key": key, "ca.crt": authority.cert };
+    const ca = await TestAuthority.make();
+    const { cert, key } = await ca.issue({ organization: "test", dns });
+    return { "tls.crt": cert, "tls.key": key, "ca.crt": ca.cert };
   };
   const members = "*.etclite-members.default.svc";
   return {

@@ -77,7 +77,7 @@ export class Release {
     this.syncSecrets();
     const names = Array.from({ length: this.#spec.replicas }, (_, i) => `etclite-${i}`);
     for (const name of names) if (!old.includes(name)) await this.start(name);
-    for (const name of old) if (!names.includes(name)) await this.end(name);
+    for (const name of old) if (!names.includes(name)) await this.stopPod(name);
     if (template === undefined || isDeepStrictEqual(template, this.#spec.template)) return;
     for (const name of old.filter((one) => names.includes(one)).toReversed()) {
       await (await this.replacePod(name)).ready();
@@ -88,12 +88,12 @@ export class Release {
   async start(name: string, dns: "current" | "stale" = "current"): Promise<Pod> {
     const pod = await this.#options.node.run(this.#source(name));
     this.pods.set(name, pod);
-    if (dns === "current") this.tellDns(pod);
+    if (dns === "current") this.publishDns(pod);
     return pod;
   }
 
   /** Publishes the DNS records that the chart's Services define for the Pod. */
-  tellDns({ name, address }: Pod): void {
+  publishDns({ name, address }: Pod): void {
     const { node } = this.#options;
     const service = find(this.#objects, "Service", this.#spec.serviceName);
     assert.equal(service["spec"].publishNotReadyAddresses, true);
@@ -104,7 +104,7 @@ export class Release {
     );
   }
 
-  async end(name: string): Promise<void> {
+  async stopPod(name: string): Promise<void> {
     const pod = this.pod(name);
     if (pod.process.exit === undefined)
       await pod.stop(this.#spec.template.spec.terminationGracePeriodSeconds);
@@ -114,8 +114,8 @@ export class Release {
   /** Unlike Helm, also deletes the volumes. */
   async uninstall(): Promise<void> {
     for (const name of [...this.pods.keys()]) {
-      await this.end(name);
-      this.loseVolume(name);
+      await this.stopPod(name);
+      this.deleteVolume(name);
     }
     this.#options.node.names.clear();
   }
@@ -127,8 +127,8 @@ export class Release {
   }
 
   /** Deletes the volume of a stopped member. */
-  loseVolume(name: string): void {
-    rmSync(join(this.#options.node.folder, `data-${name}`), { recursive: true, force: true });
+  deleteVolume(name: string): void {
+    rmSync(join(this.#options.node.dir, `data-${name}`), { recursive: true, force: true });
   }
 
   notes(): Promise<string> {
@@ -140,30 +140,30 @@ export class Release {
    * string.
    */
   async command(line: string): Promise<string> {
-    const words = line
+    const args = line
       .replace(/\s+#.*$/, "")
       .trim()
       .split(/\s+/);
-    const [program, verb] = words;
-    if (program === "helm" && verb === "upgrade") {
-      await this.upgrade(valuesOf(words, this.#values));
-    } else if (program === "kubectl" && verb === "exec") {
-      const end = words.indexOf("--");
-      const pod = this.pod(words.slice(0, end).find((word) => word.startsWith("etclite-")) ?? "");
-      const { status, stdout, stderr }: ExecResult = await pod.exec(words.slice(end + 1));
+    const [binary, verb] = args;
+    if (binary === "helm" && verb === "upgrade") {
+      await this.upgrade(valuesOf(args, this.#values));
+    } else if (binary === "kubectl" && verb === "exec") {
+      const end = args.indexOf("--");
+      const pod = this.pod(args.slice(0, end).find((arg) => arg.startsWith("etclite-")) ?? "");
+      const { status, stdout, stderr }: ExecResult = await pod.exec(args.slice(end + 1));
       assert.equal(status, 0, `${line}\n${stderr}${stdout}`);
       return stdout;
-    } else if (program === "kubectl" && verb === "rollout") {
+    } else if (binary === "kubectl" && verb === "rollout") {
       await this.ready();
-    } else if (program === "kubectl" && verb === "wait") {
+    } else if (binary === "kubectl" && verb === "wait") {
       // `upgrade` has already waited for the deletion.
-      assert.ok(!this.pods.has(words.at(-1)!.split("/")[1]!), line);
-    } else if (program === "kubectl" && verb === "delete" && words[2]!.startsWith("statefulset/")) {
-      for (const name of [...this.pods.keys()]) await this.end(name);
-    } else if (program === "kubectl" && verb === "delete") {
-      const [volume, pod] = words.slice(2).map((word) => word.split("/")[1]!);
-      if (pod !== undefined) await this.end(pod);
-      this.loseVolume(volume!.replace(/^data-/, ""));
+      assert.ok(!this.pods.has(args.at(-1)!.split("/")[1]!), line);
+    } else if (binary === "kubectl" && verb === "delete" && args[2]!.startsWith("statefulset/")) {
+      for (const name of [...this.pods.keys()]) await this.stopPod(name);
+    } else if (binary === "kubectl" && verb === "delete") {
+      const [volume, pod] = args.slice(2).map((arg) => arg.split("/")[1]!);
+      if (pod !== undefined) await this.stopPod(pod);
+      this.deleteVolume(volume!.replace(/^data-/, ""));
       if (pod !== undefined) await this.start(pod);
     } else assert.fail(`unsupported command: ${line}`);
     return "";
@@ -171,7 +171,7 @@ export class Release {
 
   /** Replaces a Pod with a new one that has the same name and volume, as the StatefulSet controller does. */
   async replacePod(name: string, dns?: "current" | "stale"): Promise<Pod> {
-    await this.end(name);
+    await this.stopPod(name);
     return this.start(name, dns);
   }
 
@@ -190,28 +190,28 @@ export class Release {
    * Retries a command until it succeeds. For example, a member can be removed only after all members have
    * been connected for five seconds.
    */
-  async insist(line: string): Promise<string> {
+  async retryCommand(line: string): Promise<string> {
     let output = "";
-    let why = "";
-    const works = async (): Promise<boolean> => {
-      why = "";
+    let lastError = "";
+    const succeeds = async (): Promise<boolean> => {
+      lastError = "";
       output = await this.command(line).catch((error) => {
-        why = String(error);
+        lastError = String(error);
         return "";
       });
-      return why === "";
+      return lastError === "";
     };
-    await eventually("the command succeeds", works, { intervalMs: 200 }).catch((error) => {
-      throw new Error(`${error}\n${why}`);
+    await eventually("the command succeeds", succeeds, { intervalMs: 200 }).catch((error) => {
+      throw new Error(`${error}\n${lastError}`);
     });
     return output;
   }
 }
 
 /** `previous` with the `--set` options of a Helm command applied: booleans, integers, strings, `[]` and `{lists}`. */
-function valuesOf(words: readonly string[], previous: Values): Values {
+function valuesOf(args: readonly string[], previous: Values): Values {
   const values = structuredClone(previous) as Record<string, unknown>;
-  for (const option of words.filter((_, index) => words[index - 1]?.startsWith("--set"))) {
+  for (const option of args.filter((_, index) => args[index - 1]?.startsWith("--set"))) {
     const [, path = "", text = ""] = /^'?([^=]+)=(.*?)'?$/.exec(option) ?? [];
     const keys = path.split(".");
     let parent = values;

@@ -10,14 +10,18 @@ import { setUpSuite } from "../../support/suite.ts";
 import { tool } from "../../support/tools.ts";
 import { weed } from "../backup/seaweed.ts";
 import { Helm } from "./helm.ts";
-import { imageOfProgram, imageOfRelease } from "./image.ts";
+import { imageOfBinary, imageOfRelease } from "./image.ts";
 import { installationChecks, prepareKubernetes } from "./installations.ts";
 import { podChecks } from "./pods.ts";
 import { renderingChecks } from "./rendering.ts";
 import { valueChecks } from "./values.ts";
 
 const parts = ["values", "pods", "kubernetes"];
-const { options, program, dir } = setUpSuite(
+const {
+  options,
+  program: binary,
+  dir,
+} = setUpSuite(
   "chart",
   {
     only: { type: "string", default: "values,pods" },
@@ -34,14 +38,14 @@ const insideVariable = "ETCLITE_CHART_INSIDE";
 const filter = options.run === undefined ? undefined : new RegExp(options.run);
 
 // Built before entering the network namespace, which has no Internet access.
-const helmProgram = await tool("helm");
+const helmBinary = await tool("helm");
 const kubernetes = only.includes("kubernetes") ? await prepareKubernetes() : undefined;
-const missing = await whyNoPods();
+const missing = await missingPodPrerequisite();
 if (missing === undefined && only.includes("pods")) await weed();
-if (missing === undefined && process.env[insideVariable] === undefined) process.exit(await again());
+if (missing === undefined && process.env[insideVariable] === undefined) process.exit(await rerunIsolated());
 
 if (missing === undefined) await mustExec("ip", ["link", "set", "lo", "up"]);
-const helm = new Helm(helmProgram, join(dir, "helm"));
+const helm = new Helm(helmBinary, join(dir, "helm"));
 const reports = parts.map((prefix) => new Report({ prefix, filter }));
 const [values, pods, installations] = reports as [Report, Report, Report];
 if (only.includes("values")) {
@@ -50,17 +54,17 @@ if (only.includes("values")) {
 }
 if (only.includes("pods")) {
   if (missing === undefined) {
-    const image = options.image ? await imageOfRelease(options.image, dir) : imageOfProgram(program, dir);
-    await podChecks({ helm, image, folder: dir, report: pods });
+    const image = options.image ? await imageOfRelease(options.image, dir) : imageOfBinary(binary, dir);
+    await podChecks({ helm, image, dir, report: pods });
   } else pods.skipped("members", missing);
 }
-if (kubernetes) await installationChecks({ helm, program, folder: dir, kubernetes, report: installations });
+if (kubernetes) await installationChecks({ helm, binary, dir, kubernetes, report: installations });
 const total = new Report();
 total.addAll(reports);
 total.finish();
 process.exit();
 
-async function whyNoPods(): Promise<string | undefined> {
+async function missingPodPrerequisite(): Promise<string | undefined> {
   if (process.platform !== "linux" || process.getuid?.() !== 0)
     return "creating network namespaces requires root on Linux";
   for (const name of ["runc", "ip", "unshare"]) {
@@ -71,11 +75,11 @@ async function whyNoPods(): Promise<string | undefined> {
 }
 
 /** Re-executes this suite in private network, mount and PID namespaces, which are removed when it exits. */
-function again(): Promise<number> {
+function rerunIsolated(): Promise<number> {
   const isolation = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
-  const words = [process.execPath, import.meta.filename, ...process.argv.slice(2)];
+  const args = [process.execPath, import.meta.filename, ...process.argv.slice(2)];
   const env = { ...process.env, [insideVariable]: "1" };
-  const child = spawn("unshare", [...isolation, ...words], { stdio: "inherit", env });
+  const child = spawn("unshare", [...isolation, ...args], { stdio: "inherit", env });
   killOnExit(child);
   return new Promise((resolve) => child.once("exit", (status) => resolve(status ?? 1)));
 }

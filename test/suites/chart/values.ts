@@ -86,7 +86,7 @@ const ofAll = [
 ];
 
 /** Values, and what the refusal says. */
-const refusals: readonly (readonly [Values, string])[] = [
+const rejectsUnsafeUpgrades: readonly (readonly [Values, string])[] = [
   [{}, "at '/image': missing property 'repository'"],
   [{ image, replica: 1 }, "additional properties 'replica' not allowed"],
   [{ image, replicas: 0 }, "at '/replicas': minimum: got 0, want 1"],
@@ -124,11 +124,11 @@ export async function valueChecks(helm: Helm, report: Report): Promise<void> {
       for (const service of objects.filter(({ kind }) => kind === "Service")) assertLeads(service, objects);
     });
   }
-  for (const [values, words] of refusals) {
+  for (const [values, args] of rejectsUnsafeUpgrades) {
     await report.check(`refuses ${JSON.stringify({ ...values, image: undefined })}`, async () => {
       const { status, stderr } = await helm.run(["template", "etclite", chartDir], values);
       assert.notEqual(status, 0);
-      assert.ok(stderr.includes(words), stderr);
+      assert.ok(stderr.includes(args), stderr);
     });
   }
 }

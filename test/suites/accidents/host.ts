@@ -15,62 +15,62 @@ export const peerPort = 2380;
 
 export type Settings = Readonly<Record<string, unknown>>;
 
-export interface MachineOptions {
+export interface HostOptions {
   readonly name: string;
-  readonly program: string;
+  readonly binary: string;
   /** Holds the disk, certificates and logs. */
-  readonly folder: string;
+  readonly dir: string;
   readonly bridge: string;
   /** IPv4 address, such as `10.1.2.3`. */
   readonly address: string;
   readonly diskBytes: number;
 }
 
-export class Machine {
+export class Host {
   readonly name: string;
-  readonly folder: string;
+  readonly dir: string;
   readonly disk: SmallDisk;
   address: string;
   server: ServerProcess | undefined;
   /** Number of times the server exited while the host was on. */
-  ends = 0;
-  readonly #options: MachineOptions;
+  exitCount = 0;
+  readonly #options: HostOptions;
   readonly #namespace: string;
-  readonly #cable: string;
+  readonly #veth: string;
   #configFile = "";
   #isOn = false;
 
-  private constructor(options: MachineOptions, disk: SmallDisk) {
+  private constructor(options: HostOptions, disk: SmallDisk) {
     this.#options = options;
     this.name = options.name;
-    this.folder = options.folder;
+    this.dir = options.dir;
     this.address = options.address;
     this.disk = disk;
     this.#namespace = `${options.bridge}-${options.name}`;
-    this.#cable = `${options.bridge}${options.name}`;
+    this.#veth = `${options.bridge}${options.name}`;
   }
 
   /** Rejects if the system does not permit mounts or network namespaces. */
-  static async make(options: MachineOptions): Promise<Machine> {
-    const disk = await SmallDisk.mount(join(options.folder, "disk"), options.diskBytes);
-    const machine = new Machine(options, disk);
-    await machine.#connect();
-    return machine;
+  static async create(options: HostOptions): Promise<Host> {
+    const disk = await SmallDisk.mount(join(options.dir, "disk"), options.diskBytes);
+    const host = new Host(options, disk);
+    await host.#connect();
+    return host;
   }
 
   async #connect(): Promise<void> {
     const { bridge } = this.#options;
-    const inside = `${this.#cable}i`;
+    const inside = `${this.#veth}i`;
     await ip("netns", "add", this.#namespace);
-    await ip("link", "add", this.#cable, "type", "veth", "peer", "name", inside, "netns", this.#namespace);
-    await ip("link", "set", this.#cable, "master", bridge, "up");
+    await ip("link", "add", this.#veth, "type", "veth", "peer", "name", inside, "netns", this.#namespace);
+    await ip("link", "set", this.#veth, "master", bridge, "up");
     await ip("-n", this.#namespace, "link", "set", "lo", "up");
     await ip("-n", this.#namespace, "link", "set", inside, "up");
     await ip("-n", this.#namespace, "address", "add", `${this.address}/24`, "dev", inside);
   }
 
-  get dataFolder(): string {
-    return join(this.folder, "disk", "data");
+  get dataDir(): string {
+    return join(this.dir, "disk", "data");
   }
 
   get clientUrl(): string {
@@ -87,8 +87,8 @@ export class Machine {
 
   /** Writes the configuration that the next start uses. */
   configure(settings: Settings): void {
-    mkdirSync(this.folder, { recursive: true });
-    this.#configFile = join(this.folder, "etcd.yml");
+    mkdirSync(this.dir, { recursive: true });
+    this.#configFile = join(this.dir, "etcd.yml");
     const lines = Object.entries(settings).map(([key, value]) => `${key}: ${JSON.stringify(value)}\n`);
     writeFileSync(this.#configFile, lines.join(""));
   }
@@ -96,7 +96,7 @@ export class Machine {
   switchOn(): void {
     if (this.#isOn) return;
     this.#isOn = true;
-    void this.#keepServing();
+    void this.#supervise();
   }
 
   /** Kills the server. Unsynced writes survive; the power suite tests losing them. */
@@ -105,33 +105,33 @@ export class Machine {
     await this.server?.kill();
   }
 
-  async #keepServing(): Promise<void> {
+  async #supervise(): Promise<void> {
     while (this.#isOn) {
       this.server = await ServerProcess.start({
         program: "ip",
-        words: ["netns", "exec", this.#namespace, this.#options.program],
-        dir: this.folder,
+        words: ["netns", "exec", this.#namespace, this.#options.binary],
+        dir: this.dir,
         clientPort,
         peerPort,
         configFile: this.#configFile,
       });
       await this.server.exited;
       if (!this.#isOn) return;
-      this.ends++;
+      this.exitCount++;
       await pause(restartMs);
     }
   }
 
   async unplug(): Promise<void> {
-    await ip("link", "set", this.#cable, "down");
+    await ip("link", "set", this.#veth, "down");
   }
 
   async plugIn(): Promise<void> {
-    await ip("link", "set", this.#cable, "up");
+    await ip("link", "set", this.#veth, "up");
   }
 
   async move(address: string): Promise<void> {
-    const inside = `${this.#cable}i`;
+    const inside = `${this.#veth}i`;
     await ip("-n", this.#namespace, "address", "flush", "dev", inside);
     await ip("-n", this.#namespace, "address", "add", `${address}/24`, "dev", inside);
     this.address = address;
@@ -139,7 +139,7 @@ export class Machine {
 
   /** Simulates an empty replacement disk of the same size. The host must be off. */
   eraseDisk(): void {
-    const root = join(this.folder, "disk");
+    const root = join(this.dir, "disk");
     for (const name of readdirSync(root)) rmSync(join(root, name), { recursive: true });
   }
 
@@ -150,6 +150,6 @@ export class Machine {
   }
 }
 
-export const ip = (...words: string[]): Promise<unknown> => mustExec("ip", words);
+export const ip = (...args: string[]): Promise<unknown> => mustExec("ip", args);
 
 export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
