@@ -14,30 +14,30 @@ import {
   writeNumberField,
 } from "./protowire-write.ts";
 
-/** What a permission allows. Rows may hold other numbers, which allow nothing. */
+/** The access that a permission grants. Stored rows may contain other values, which grant nothing. */
 export const PermissionType = { read: 0, write: 1, readWrite: 2 } as const;
 
-/** Leave to read or write the keys from `key` up to, but without, `rangeEnd`. */
+/** Permission to read or write the keys in [key, rangeEnd). */
 export interface KeyPermission {
   readonly type: number;
   readonly key: Uint8Array;
-  /** Empty: the one key. A single zero byte: all keys from `key` on. */
+  /** Empty for a single key. A single zero byte means all keys >= `key`. */
   readonly rangeEnd: Uint8Array;
 }
 
 export interface RoleRow {
   readonly name: string;
-  /** In order of their keys. */
+  /** Sorted by key. */
   readonly permissions: readonly KeyPermission[];
 }
 
 export interface UserRow {
   readonly name: string;
-  /** The password's bcrypt hash; empty for a user without one. */
+  /** The bcrypt hash of the password, or empty if the user has no password. */
   readonly password: Uint8Array;
-  /** In order of their bytes. */
+  /** Sorted bytewise. */
   readonly roles: readonly string[];
-  /** Undefined in the rows of old versions. */
+  /** Undefined in rows written by old etcd versions. */
   readonly options: { readonly noPassword: boolean } | undefined;
 }
 

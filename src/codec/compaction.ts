@@ -1,4 +1,4 @@
-/** CompactionRequest. (CompactionResponse is a header and no more: `encodeHeader`.) */
+/** CompactionRequest. CompactionResponse contains only a header, so `encodeHeader` encodes it. */
 import type { CompactionRequest } from "./kv.ts";
 import type { Mutable } from "./mutable.ts";
 import { Reader } from "./protowire-read.ts";

@@ -50,7 +50,10 @@ export function writeDeleteRangeResponse(
   return writeRows(buffer, at, prevKvsTag, response.prevKvs);
 }
 
-/** The answer in as many parts and steps as its rows want; a small one is one part after no step. */
+/**
+ * Encodes a large response in chunks, yielding between them. Returns a small response as one chunk without
+ * yielding.
+ */
 export function* encodeDeleteRangeResponseParts(
   header: HeaderFields,
   response: DeleteRangeResponse,
@@ -66,7 +69,7 @@ export function* deleteRangeParts(
   header: HeaderFields,
   response: DeleteRangeResponse,
 ): Steps<void> {
-  // All before the rows is the answer without any.
+  // The fields that precede the rows are encoded exactly like a response with no rows.
   parts.push(encodeDeleteRangeResponse(header, { deleted: response.deleted, prevKvs: [] }));
   yield* parts.rows(prevKvsTag, response.prevKvs);
 }

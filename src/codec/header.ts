@@ -1,6 +1,6 @@
 /**
- * The header that every answer begins with. Cluster id and member id never change while a server runs, so their bytes
- * are made once.
+ * ResponseHeader, the first field of every response. The cluster ID and member ID do not change while a
+ * server runs, so they are encoded once.
  */
 import {
   bigFieldSize,
@@ -12,9 +12,9 @@ import {
   writeNumberField,
 } from "./protowire-write.ts";
 
-/** A ResponseHeader about to be written. */
+/** The input for encoding a ResponseHeader. */
 export interface HeaderFields {
-  /** The bytes of cluster_id and member_id, from `headerPrefix`. */
+  /** The encoded cluster_id and member_id, from `headerPrefix`. */
   readonly prefix: Uint8Array;
   readonly revision: number;
   readonly raftTerm: number;
@@ -26,12 +26,12 @@ export function headerPrefix(ids: { readonly clusterId: bigint; readonly memberI
   return prefix;
 }
 
-/** The header as field 1 of an answer: always there, even when empty. */
+/** Size in bytes of the header as field 1 of a response. The field is always written, even when empty. */
 export function headerSize(header: HeaderFields): number {
   return 2 + headerBodySize(header);
 }
 
-/** Always below 128: 2 * 11 for the ids, 11 each for revision and term. */
+/** Always less than 128 bytes: the two IDs, the revision and the term take at most 11 bytes each. */
 function headerBodySize(header: HeaderFields): number {
   return header.prefix.length + numberFieldSize(header.revision) + numberFieldSize(header.raftTerm);
 }
@@ -44,8 +44,8 @@ export function writeHeader(buffer: Uint8Array, at: number, header: HeaderFields
 }
 
 /**
- * An answer that is a header and no more (CompactionResponse, LeaseRevokeResponse and others), and the first part of
- * any answer that is written in parts.
+ * Encodes a response that contains only a header (such as CompactionResponse or LeaseRevokeResponse), or the
+ * first chunk of a chunked response.
  */
 export function encodeHeader(header: HeaderFields): Uint8Array {
   const buffer = new Uint8Array(headerSize(header));

@@ -14,12 +14,12 @@ import {
   writeNumberField,
 } from "./protowire-write.ts";
 
-/** Bytes of the message alone. */
+/** Encoded size in bytes, excluding the tag and length prefix. */
 export function keyValueSize(kv: KeyValue): number {
   return bytesFieldSize(kv.key) + bytesFieldSize(kv.value) + numbersSize(kv);
 }
 
-/** The same from the lengths of key and value. */
+/** Like `keyValueSize`, but needs only the lengths of the key and value. */
 export function sizeOfKeyValue(
   kv: Omit<KeyValue, "key" | "value"> & { readonly keyBytes: number; readonly valueBytes: number },
 ): number {
@@ -46,7 +46,7 @@ export function writeKeyValue(buffer: Uint8Array, at: number, kv: KeyValue): num
   return writeBigField(buffer, at, 0x30, kv.lease);
 }
 
-/** Bytes of the message as a field, with tag and length. */
+/** Encoded size in bytes, including the tag and length prefix. */
 export function keyValueFieldSize(kv: KeyValue): number {
   return lengthFieldSize(keyValueSize(kv));
 }
@@ -55,7 +55,10 @@ export function writeKeyValueField(buffer: Uint8Array, at: number, tag: number, 
   return writeKeyValue(buffer, writeLength(buffer, at, tag, keyValueSize(kv)), kv);
 }
 
-/** The message alone: what etcd's database file keeps for every version of a key. */
+/**
+ * Encodes the message without a tag or length prefix. etcd's database file stores each version of a key in
+ * this form.
+ */
 export function encodeKeyValue(kv: KeyValue): Uint8Array {
   const buffer = new Uint8Array(keyValueSize(kv));
   return sealed(buffer, writeKeyValue(buffer, 0, kv));
@@ -82,7 +85,7 @@ export function decodeKeyValue(bytes: Uint8Array): KeyValue {
   return { key, createRevision, modRevision, version, value, lease: lease as LeaseId };
 }
 
-/** A repeated KeyValue field: each with `tag`. */
+/** Encoded size in bytes of a repeated KeyValue field. */
 export function rowsSize(kvs: readonly KeyValue[]): number {
   let size = 0;
   for (const kv of kvs) size += keyValueFieldSize(kv);

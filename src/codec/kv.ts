@@ -1,10 +1,11 @@
 /**
- * The messages of the hot path as plain objects, and their bytes. Revisions, limits and versions are JavaScript
- * numbers (they stay below 2^53; anything larger on the wire becomes the nearest double, which compares as it
- * should); lease ids keep all their 64 bits as bigints.
+ * Types of the hot-path KV messages. Revisions, limits and versions are JavaScript numbers: they stay below
+ * 2^53, and a larger value on the wire is rounded to the nearest double, which still compares correctly.
+ * Lease IDs are bigints, because they use all 64 bits.
  *
- * Everything else goes by tables (messages.ts); these few are by hand because they are read and written
- * hundreds of thousands of times a second. The tests compare each with the generated code, byte for byte.
+ * These messages have hand-written codecs because they are encoded and decoded hundreds of thousands of times
+ * per second. All others use the table-driven codec (messages.ts). The tests compare each codec with the
+ * generated code, byte for byte.
  */
 import type { LeaseId } from "../lib/ids.ts";
 
@@ -31,10 +32,10 @@ export type SortTarget = (typeof SortTarget)[keyof typeof SortTarget];
 
 export interface RangeRequest {
   readonly key: Uint8Array;
-  /** Empty: the one key. A single zero byte: all keys from `key` on. */
+  /** Empty for a single key. A single zero byte means all keys >= `key`. */
   readonly rangeEnd: Uint8Array;
   readonly limit: number;
-  /** 0 or less: the newest. */
+  /** Zero or negative means the current revision. */
   readonly revision: number;
   readonly sortOrder: number;
   readonly sortTarget: number;
@@ -85,8 +86,10 @@ export interface Compare {
   readonly target: number;
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
-  /** The operand that `target` names; undefined when the request left it out (etcd then compares with zero or the
-   * empty value). Numbers for version, create and mod; a bigint for lease; bytes for value. */
+  /**
+   * The operand selected by `target`: a number for version, create and mod, a bigint for lease, bytes for
+   * value. Undefined if the request omits it, in which case etcd compares with zero or the empty value.
+   */
   readonly operand: number | bigint | Uint8Array | undefined;
 }
 
@@ -95,7 +98,7 @@ export type RequestOp =
   | { readonly kind: "put"; readonly put: PutRequest }
   | { readonly kind: "deleteRange"; readonly deleteRange: DeleteRangeRequest }
   | { readonly kind: "txn"; readonly txn: TxnRequest }
-  /** A RequestOp with nothing in it: etcd refuses it. */
+  /** An empty RequestOp, which etcd rejects. */
   | { readonly kind: "none" };
 
 export interface TxnRequest {
@@ -104,8 +107,11 @@ export interface TxnRequest {
   readonly failure: readonly RequestOp[];
 }
 
-/** `revision` is what etcd writes into the header of the op's answer (the only field it fills there): the revision
- * the op saw, or made. It is 1 less for a range before the first write of its transaction than for one after. */
+/**
+ * The result of one operation in a transaction. `revision` is the revision that the operation read or
+ * created, and is the only field that etcd sets in the operation's response header. For a range, it is one
+ * lower before the transaction's first write than after it.
+ */
 export type ResponseOp =
   | { readonly kind: "range"; readonly range: RangeResponse; readonly revision: number }
   | { readonly kind: "put"; readonly put: PutResponse; readonly revision: number }
@@ -118,14 +124,16 @@ export type ResponseOp =
 
 export interface CompactionRequest {
   readonly revision: number;
-  /** Answer only when the old versions are gone from the store. */
+  /** Respond only after the compacted versions have been deleted from the backend. */
   readonly physical: boolean;
 }
 
 export interface TxnResponse {
   readonly succeeded: boolean;
   readonly responses: readonly ResponseOp[];
-  /** The revision after the whole transaction, for the header of the outermost answer. 0 in a nested one: etcd
-   * gives those a header with nothing in it. */
+  /**
+   * The revision after the transaction, used in the header of the top-level response. It is 0 for a nested
+   * transaction, whose header etcd leaves empty.
+   */
   readonly revision: number;
 }

@@ -6,7 +6,10 @@ import { bigFieldSize, numberFieldSize, sealed, writeBigField, writeNumberField 
 export interface LeaseRow {
   readonly id: LeaseId;
   readonly ttlSeconds: number;
-  /** Left at the last checkpoint; 0 if there was none since the lease was granted or renewed. */
+  /**
+   * The remaining TTL at the last checkpoint, or 0 if the lease has not been checkpointed since it was
+   * granted or renewed.
+   */
   readonly remainingTtlSeconds: number;
 }
 
@@ -34,7 +37,7 @@ export function decodeLeaseRow(bytes: Uint8Array): LeaseRow {
   return { id: id as LeaseId, ttlSeconds, remainingTtlSeconds };
 }
 
-/** The row of the same lease with its full time again. */
+/** Returns the encoded row with its checkpoint cleared, so that the lease has its full TTL. */
 export function withFullTime(value: Uint8Array): Uint8Array {
   const row = decodeLeaseRow(value);
   return row.remainingTtlSeconds === 0 ? value : encodeLeaseRow({ ...row, remainingTtlSeconds: 0 });
@@ -42,7 +45,7 @@ export function withFullTime(value: Uint8Array): Uint8Array {
 
 const halves = new DataView(new ArrayBuffer(8));
 
-/** The id in 8 bytes, most significant first, as a binary string. */
+/** Returns the lease ID as a binary string of 8 big-endian bytes. */
 export function leaseRowKey(id: LeaseId): string {
   halves.setBigUint64(0, id);
   const high = halves.getUint32(0);

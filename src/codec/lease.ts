@@ -1,4 +1,6 @@
-/** The messages of the Lease service that come often: grant, revoke, keep-alive, and the checkpoints in the log. */
+/**
+ * The frequent messages of the Lease service: grant, revoke, keep-alive, and the checkpoints in the Raft log.
+ */
 import type { LeaseId } from "../lib/ids.ts";
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import type { Mutable } from "./mutable.ts";
@@ -31,7 +33,7 @@ export function decodeLeaseGrantRequest(bytes: Uint8Array): LeaseGrantRequest {
   return request;
 }
 
-/** For the log: with the id that the server chose. */
+/** Encodes the request for the Raft log, after the server has assigned the lease ID. */
 export function encodeLeaseGrantRequest(request: LeaseGrantRequest): Uint8Array {
   const buffer = new Uint8Array(numberFieldSize(request.ttlSeconds) + bigFieldSize(request.id));
   const at = writeNumberField(buffer, 0, 0x08, request.ttlSeconds);
@@ -42,7 +44,7 @@ export function encodeLeaseGrantResponse(header: HeaderFields, response: LeaseGr
   return encodeIdAndTtl(header, response);
 }
 
-/** A keep-alive's answer. `ttlSeconds` is 0 for a lease that does not exist. */
+/** `ttlSeconds` is 0 if the lease does not exist. */
 export function encodeLeaseKeepAliveResponse(header: HeaderFields, response: LeaseGrantRequest): Uint8Array {
   return encodeIdAndTtl(header, response);
 }
@@ -55,7 +57,7 @@ function encodeIdAndTtl(header: HeaderFields, response: LeaseGrantRequest): Uint
   return sealed(buffer, writeNumberField(buffer, at, 0x18, response.ttlSeconds));
 }
 
-/** LeaseRevokeRequest and LeaseKeepAliveRequest: the id and nothing else. */
+/** Decodes a LeaseRevokeRequest or LeaseKeepAliveRequest. Both contain only the lease ID. */
 export function decodeLeaseId(bytes: Uint8Array): LeaseId {
   const reader = new Reader(bytes);
   let id = 0n as LeaseId;
@@ -67,7 +69,7 @@ export function decodeLeaseId(bytes: Uint8Array): LeaseId {
   return id;
 }
 
-/** LeaseRevokeRequest, for the log. */
+/** Encodes a LeaseRevokeRequest for the Raft log. */
 export function encodeLeaseId(id: LeaseId): Uint8Array {
   const buffer = new Uint8Array(bigFieldSize(id));
   return sealed(buffer, writeBigField(buffer, 0, 0x08, id));
@@ -75,7 +77,7 @@ export function encodeLeaseId(id: LeaseId): Uint8Array {
 
 export interface LeaseCheckpoint {
   readonly id: LeaseId;
-  /** 0: the lease has its full time again. */
+  /** 0 resets the lease to its full TTL. */
   readonly remainingTtlSeconds: number;
 }
 

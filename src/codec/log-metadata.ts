@@ -1,4 +1,4 @@
-/** etcdserverpb.Metadata: what stands at the head of a log, who wrote it and in which cluster. */
+/** etcdserverpb.Metadata: the record at the start of a WAL that identifies its member and cluster. */
 import type { ClusterId, MemberId } from "../lib/ids.ts";
 import { Reader } from "./protowire-read.ts";
 import { bigVarintSize, sealed, writeBigVarint } from "./protowire-write.ts";
@@ -8,7 +8,7 @@ export interface LogMetadata {
   readonly clusterId: ClusterId;
 }
 
-/** As etcd does, zeros are written too. */
+/** Zero values are written explicitly, as in etcd. */
 export function encodeLogMetadata({ nodeId, clusterId }: LogMetadata): Uint8Array {
   const buffer = new Uint8Array(2 + bigVarintSize(nodeId) + bigVarintSize(clusterId));
   buffer[0] = 0x08;

@@ -1,4 +1,4 @@
-/** Bytes that are almost messages: every decoder gives a value or a DecodeError, soon. */
+/** Mutation fuzzing: every decoder must promptly return a value or throw a DecodeError. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type DescMessage, toBinary } from "@bufbuild/protobuf";
@@ -40,7 +40,7 @@ const decoders: [DescMessage, (bytes: Uint8Array) => unknown][] = [
   [raftpb.MessageSchema, decodeMessage],
 ];
 
-/** Changes a few bytes, cuts, doubles or inserts. */
+/** Truncates or duplicates the input, inserts or overwrites a few bytes, or replaces it with random bytes. */
 function damage(random: Prng, bytes: Uint8Array): Uint8Array {
   const at = random.below(bytes.length + 1);
   switch (random.below(5)) {

@@ -1,30 +1,36 @@
 /**
- * What a server and a client need to know of a protobuf message, as small tables (src/gen/tables): they cost nothing until a
- * message is first read or written, where loading the generated descriptors and their library holds a start for 25 ms and
- * takes 10 MiB. The server's messages are those of the generated code: the same names, the same types. The client's are plain
- * objects (`plainTable`).
+ * Compact tables that describe protobuf messages (src/gen/tables). A table costs nothing until its message is
+ * first encoded or decoded, whereas loading the generated descriptors and their runtime library adds 25 ms to
+ * startup and uses 10 MiB. The server's messages have the same field names and types as the generated code.
+ * The client's messages are plain objects (`plainTable`).
  */
 import type { ScalarName } from "./scalars.ts";
 
 export interface EnumTable {
   readonly kind: "enum";
-  /** Numbers by their names. */
+  /** Enum values by name. */
   readonly numbers: Readonly<Record<string, number>>;
 }
 
 export type FieldType = ScalarName | EnumTable | MessageTable;
 
-/** Number and name as in the .proto file; "repeated", "map" (string keys; the type is that of the values), or the name of the oneof that it is in. */
+/**
+ * One field, with its number and name from the .proto file. `label` is "repeated", "map" (keys are strings
+ * and `type` is the value type), or the name of the enclosing oneof.
+ */
 export type FieldRow = readonly [number: number, name: string, type: FieldType, how?: string];
 
 export interface MessageTable<Desc = unknown, Plain = unknown> {
   readonly kind: "message";
   readonly typeName: string;
-  /** A function, so that tables may name those that come later. */
+  /** A function, so that a table can refer to tables that are declared later. */
   readonly rows: () => readonly FieldRow[];
-  /** The fields of its messages have the names of the .proto file: see `plainTable`. */
+  /** Whether messages use the field names of the .proto file. See `plainTable`. */
   readonly isPlain?: boolean;
-  /** For the types only: the message as the generated code has it, and as a plain object (src/gen/plain). */
+  /**
+   * For type inference only. `desc` is the generated descriptor type and `plain` is the plain-object type
+   * (src/gen/plain).
+   */
   readonly desc?: Desc;
   readonly plain?: Plain;
 }
@@ -36,43 +42,46 @@ export type MethodRow = readonly [name: string, input: MessageTable, output: Mes
 export interface ServiceTable<Plain = unknown> {
   readonly typeName: string;
   readonly rows: () => readonly MethodRow[];
-  /** For the types only: kind, request and response of each method, as plain objects (src/gen/plain). */
+  /**
+   * For type inference only: the kind and the plain request and response types of each method
+   * (src/gen/plain).
+   */
   readonly plain?: Plain;
 }
 
-/** A message whose plain objects are of type `T`. */
+/** The table of a message whose plain-object type is `T`. */
 export type PlainTable<T> = MessageTable<unknown, T>;
 
-/** A field, made from its row. */
+/** A field descriptor derived from a `FieldRow`. */
 export interface TableField {
   readonly number: number;
-  /** As in the .proto file. */
+  /** The name in the .proto file. */
   readonly name: string;
-  /** As in TypeScript and in JSON. In plain messages it is `name`. */
+  /** The name in TypeScript and JSON. Equal to `name` in plain messages. */
   readonly localName: string;
   readonly isRepeated: boolean;
   readonly isMap: boolean;
-  /** Whether a message says that it has the field, so that zero is a value and undefined is none. */
+  /** Whether the field tracks presence: zero is an explicit value, and undefined means unset. */
   readonly hasPresence: boolean;
-  /** The oneof that it is in, by its names in the .proto file and in TypeScript. Plain messages have none. */
+  /** The enclosing oneof, with its .proto and TypeScript names. Always undefined in plain messages. */
   readonly oneof: { readonly name: string; readonly localName: string } | undefined;
-  /** One of these three. */
+  /** Exactly one of `scalar`, `enum` and `message` is set. */
   readonly scalar: ScalarName | undefined;
   readonly enum: EnumTable | undefined;
   readonly message: MessageTable | undefined;
 }
 
-/** The fields of a message in order of their numbers. */
+/** The fields of a message, sorted by field number. */
 export interface Layout {
   readonly fields: readonly TableField[];
   readonly byNumber: ReadonlyMap<number, TableField>;
   /** Map fields by number. They are not among `fields`, because only the JSON writer handles them. */
   readonly maps: ReadonlyMap<number, TableField>;
-  /** Whether none of them is a message. */
+  /** True if no field is a nested message. */
   readonly isFlat: boolean;
 }
 
-/** A method, made from its row. */
+/** A method descriptor derived from a `MethodRow`. */
 export interface TableMethod {
   readonly name: string;
   /** `/package.Service/Method`. */
@@ -123,8 +132,8 @@ function fieldOf([number, name, type, how]: FieldRow, isPlain: boolean): TableFi
 const plainTables = new WeakMap<MessageTable, MessageTable>();
 
 /**
- * The table of the same message as a plain object: its fields have the names of the .proto file, and the members of a oneof
- * are fields like others, which are undefined but for one.
+ * Returns the table for the plain-object form of a message. Its fields keep their .proto names, and the
+ * members of a oneof become ordinary fields of which at most one is defined.
  */
 export function plainTable(table: MessageTable): MessageTable {
   let plain = plainTables.get(table);
@@ -135,6 +144,6 @@ export function plainTable(table: MessageTable): MessageTable {
   return plain;
 }
 
-/** `range_end` is rangeEnd; what has no underscore stays as it is. */
+/** Converts `range_end` to `rangeEnd`. Names without an underscore are unchanged. */
 const camelCase = (name: string): string =>
   name.replaceAll(/_(.)/g, (_, letter: string) => letter.toUpperCase());

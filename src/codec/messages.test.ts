@@ -46,7 +46,7 @@ for (const file of files) {
   }
 }
 
-/** What `decode` is to make of a message of the generated code. */
+/** Converts a generated-code message to the plain object that `decode` should return. */
 function plainOf(desc: DescMessage, message: object): object {
   const from = message as Record<string, unknown>;
   const into: Record<string, unknown> = {};

@@ -1,7 +1,7 @@
 /**
- * Makes, reads and writes the messages that tables describe (message-table.ts), for all that has no codec of its own here.
- * The functions and the messages are those of the generated code's library, so that both can stand in for each other;
- * only fields that a table does not know are not kept. The bytes are those of protobuf-go.
+ * Table-driven codec (see message-table.ts) for all messages without a hand-written codec. The functions and
+ * message shapes are interchangeable with those of the generated code's runtime library, except that unknown
+ * fields are discarded. The encoding is byte-identical to protobuf-go's.
  */
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import type { Steps } from "../lib/steps.ts";
@@ -25,14 +25,14 @@ import {
 } from "./protowire-write.ts";
 import { isDefault, readScalar, scalarDefaults } from "./scalars.ts";
 
-/** What `create` makes of a table, and what it is given. */
+/** The type that `create` returns for a table. `MessageInit` is the type that it accepts. */
 export type MessageOf<Table> =
   Table extends MessageTable<infer Desc extends DescMessage> ? MessageShape<Desc> : never;
 export type MessageInit<Table> =
   Table extends MessageTable<infer Desc extends DescMessage> ? MessageInitShape<Desc> : never;
 
 type Fields = Record<string, unknown>;
-/** A oneof of a message: the member that is set. */
+/** The value of a oneof: the name and value of the member that is set. */
 interface Chosen {
   readonly case: string | undefined;
   readonly value?: unknown;
@@ -46,7 +46,7 @@ const wireTypeOf = ({ scalar, message }: TableField): number =>
 
 const defaultOf = ({ scalar }: TableField): unknown => (scalar === undefined ? 0 : scalarDefaults[scalar]);
 
-/** A message with what `init` has, and defaults. */
+/** Creates a message from `init`, with defaults for missing fields. */
 export function create<Desc extends DescMessage>(
   table: MessageTable<Desc>,
   init?: MessageInitShape<Desc>,
@@ -75,7 +75,7 @@ function filled(table: MessageTable, init: Fields): Fields {
   return message;
 }
 
-// ---- writing ----
+// ---- encoding ----
 
 export function toBinary<Desc extends DescMessage>(
   table: MessageTable<Desc>,
@@ -87,7 +87,10 @@ export function toBinary<Desc extends DescMessage>(
 const partBytes = 64 * 1024;
 const partElements = 512;
 
-/** Encodes a message with long repeated fields in steps. Concatenated, the parts equal `toBinary(table, create(table, init))`. */
+/**
+ * Encodes a message with long repeated fields incrementally. The concatenated chunks equal `toBinary(table,
+ * create(table, init))`.
+ */
 export function* toBinaryParts<Desc extends DescMessage>(
   table: MessageTable<Desc>,
   init: MessageInitShape<Desc>,
@@ -122,7 +125,7 @@ function written(table: MessageTable, message: Fields): Uint8Array<ArrayBuffer> 
   return buffer;
 }
 
-/** The values of a field that go on the wire, one by one. */
+/** Returns the values to encode for a field; empty if the field is omitted. */
 function valuesOf(field: TableField, message: Fields): readonly unknown[] {
   const { localName, oneof } = field;
   if (oneof) {
@@ -135,7 +138,7 @@ function valuesOf(field: TableField, message: Fields): readonly unknown[] {
   return !field.hasPresence && isDefault(value) ? [] : [value];
 }
 
-/** Numbers of a list go into one field. */
+/** Repeated numeric fields use packed encoding. */
 const isPacked = (field: TableField): boolean => field.isRepeated && wireTypeOf(field) === varint;
 
 function sizeOf(table: MessageTable, message: Fields): number {
@@ -195,11 +198,12 @@ function writeBody(field: TableField, value: unknown, buffer: Uint8Array, at: nu
   return writeVarint(buffer, at, Number(value));
 }
 
-// ---- reading ----
+// ---- decoding ----
 
 /**
- * Bytes of the message are views into `bytes`.
- * @throws DecodeError if it is malformed, or if a repeated field at its top level has more than `elementsMax` elements.
+ * Decodes a message. Its `bytes` fields are views into the input.
+ * @throws DecodeError if the input is malformed, or if a top-level repeated field has more than `elementsMax`
+ *   elements.
  */
 export function fromBinary<Desc extends DescMessage>(
   table: MessageTable<Desc>,
@@ -236,7 +240,10 @@ function read(
   }
 }
 
-/** Reads a value to its place. A message that comes in several pieces is put together, as protobuf says. */
+/**
+ * Reads one field value into `into`. Multiple occurrences of a message field are merged, as protobuf
+ * specifies.
+ */
 function put(field: TableField, reader: Reader, into: Fields, elementsMax: number): void {
   const { localName, oneof } = field;
   if (field.isRepeated) {
@@ -264,14 +271,15 @@ function readValue({ message, scalar }: TableField, reader: Reader, before: unkn
 
 // ---- plain messages ----
 
-/** Writes a message that is a plain object with the names of the .proto file. */
+/** Encodes a plain object that uses the field names of the .proto file. */
 export function encode<T>(table: PlainTable<T>, message: PlainInit<T>): Uint8Array {
   return written(plainTable(table), message as Fields);
 }
 
 /**
- * Reads a message to a plain object with the names of the .proto file. A message or a member of a oneof that is not there
- * is undefined. Bytes are views into `bytes`. Throws a DecodeError.
+ * Decodes a message into a plain object that uses the field names of the .proto file. Absent message fields
+ * and oneof members are undefined. `bytes` fields are views into the input.
+ * @throws DecodeError if the input is malformed.
  */
 export function decode<T>(table: PlainTable<T>, bytes: Uint8Array): T {
   return readWhole(plainTable(table), bytes) as T;

@@ -1,2 +1,2 @@
-/** A message while it is being read. */
+/** Removes `readonly` from a message type, for use during decoding. */
 export type Mutable<T> = { -readonly [K in keyof T]: T[K] };

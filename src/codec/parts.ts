@@ -1,6 +1,6 @@
 /**
- * Answers too large for one pass and one buffer: a list of buffers that one after the other are the message, made in
- * steps of about 64 KiB so that nobody holds the event loop.
+ * Chunked encoding for responses that are too large to encode in one pass. The concatenated chunks form the
+ * message. The encoder yields about every 64 KiB so that it does not block the event loop.
  */
 import type { Steps } from "../lib/steps.ts";
 import { keyValueFieldSize, writeKeyValueField } from "./key-value.ts";
@@ -9,11 +9,14 @@ import { noBytes } from "./protowire-read.ts";
 import { sealed, varintSize, writeLength } from "./protowire-write.ts";
 
 const partBytes = 64 * 1024;
-/** An answer of less weight is encoded at once, in well under a millisecond. */
+/** Responses up to this estimated size are encoded in one pass, which takes well under a millisecond. */
 export const weightAtOnce = 256 * 1024;
 const rowWeight = 256;
 
-/** Roughly how many bytes these rows take when encoded. Stops counting once they are too many for one pass. */
+/**
+ * Estimates the encoded size of the rows in bytes. Stops counting once the estimate exceeds
+ * `singlePassBytesMax`.
+ */
 export function rowsWeight(kvs: readonly KeyValue[]): number {
   let weight = kvs.length * rowWeight;
   for (let i = 0; i < kvs.length && weight <= weightAtOnce; i++)
@@ -23,7 +26,7 @@ export function rowsWeight(kvs: readonly KeyValue[]): number {
 
 export class Parts {
   readonly buffers: Uint8Array[] = [];
-  /** Bytes in all buffers so far. */
+  /** Total size of `buffers` in bytes. */
   length = 0;
 
   push(buffer: Uint8Array): void {
@@ -31,7 +34,9 @@ export class Parts {
     this.length += buffer.length;
   }
 
-  /** Begins a message field whose length is not known yet. Give what it returns to `close` when its body is there. */
+  /**
+   * Starts a message field whose length is not yet known. Pass the result to `close` after pushing the body.
+   */
   open(): { readonly index: number; readonly start: number } {
     return { index: this.buffers.push(noBytes) - 1, start: this.length };
   }
@@ -43,7 +48,7 @@ export class Parts {
     this.length += head.length;
   }
 
-  /** A repeated KeyValue field, each with `tag`. */
+  /** Encodes a repeated KeyValue field, yielding after each chunk. */
   *rows(tag: number, kvs: readonly KeyValue[]): Steps<void> {
     let first = 0;
     while (first < kvs.length) {

@@ -1,6 +1,7 @@
-/** A client's message before it is written. */
-
-/** A plain object with the names of the .proto file, of which any field may be missing. */
+/**
+ * The input for encoding a client message: a plain object with the field names of the .proto file, all of
+ * them optional.
+ */
 export type PlainInit<T> = T extends Uint8Array | string | number | bigint | boolean | undefined
   ? T
   : T extends readonly (infer E)[]

@@ -1,13 +1,15 @@
 /**
- * Reading the Protobuf wire format, as strictly and as leniently as protobuf-go does: unknown fields are skipped
- * (groups too), a known field with another wire type is unknown, the last of several scalars wins, and whatever
- * cannot be read throws `DecodeError` with protobuf-go's words.
+ * Protobuf wire format decoder that accepts and rejects the same input as protobuf-go. Unknown fields
+ * (including groups) are skipped, a known field with the wrong wire type is treated as unknown, and the last
+ * occurrence of a scalar wins. Malformed input throws `DecodeError` with protobuf-go's error text.
  *
- * A message is read by a loop of `while (reader.more()) switch (reader.tag())`; a tag is field number * 8 + wire type.
- * A message inside another is read with the same reader between `enter` and `leave`.
+ * Decode a message with `while (reader.more()) switch (reader.tag())`, where a tag is field number * 8 + wire
+ * type. Decode a nested message with the same reader, between `enter` and `leave`.
  */
 
-/** Bytes that are no message. `message` is what protobuf-go says; `rpc` answers with Internal and this text. */
+/**
+ * Malformed protobuf input. `message` is protobuf-go's error text, which `rpc` returns with status Internal.
+ */
 export class DecodeError extends Error {
   constructor(reason = "proto: cannot parse invalid wire-format data") {
     super(reason);
@@ -15,23 +17,23 @@ export class DecodeError extends Error {
   }
 }
 
-/** Messages nest at most this deep (protobuf-go: 10,000). */
+/** Maximum nesting depth of messages. protobuf-go allows 10,000. */
 export const messageDepthLimit = 1000;
-/** Groups, which only unknown fields can have, nest at most this deep. */
+/** Maximum nesting depth of groups, which occur only in unknown fields. */
 const groupDepthLimit = 10_000;
 
-/** What an absent `bytes` field decodes to. */
+/** The decoded value of an absent `bytes` field. */
 export const noBytes: Uint8Array = new Uint8Array(0);
 
 const two32 = 0x1_0000_0000;
 
 export class Reader {
   readonly bytes: Uint8Array;
-  /** The next byte to read, and the end of the message that is being read. */
+  /** `at` is the offset of the next byte to read, and `end` is the end offset of the current message. */
   at: number;
   end: number;
   #depth = 0;
-  /** The halves of the last varint. */
+  /** The low and high 32 bits of the last varint read. */
   #low = 0;
   #high = 0;
 
@@ -41,12 +43,12 @@ export class Reader {
     this.end = bytes.length;
   }
 
-  /** Whether the message goes on. */
+  /** Whether the current message has unread bytes. */
   more(): boolean {
     return this.at < this.end;
   }
 
-  /** The tag of the next field. */
+  /** Reads the tag of the next field. */
   tag(): number {
     const first = this.bytes[this.at]!;
     if (first < 0x80) {
@@ -60,42 +62,45 @@ export class Reader {
     return tag;
   }
 
-  /** uint64, as the nearest double. */
+  /** Reads a uint64, rounded to the nearest double. */
   uint(): number {
     if (this.at < this.end && this.bytes[this.at]! < 0x80) return this.bytes[this.at++]!;
     this.#varint();
     return this.#high === 0 ? this.#low >>> 0 : (this.#high >>> 0) * two32 + (this.#low >>> 0);
   }
 
-  /** int64, as the nearest double. */
+  /** Reads an int64, rounded to the nearest double. */
   int(): number {
     if (this.at < this.end && this.bytes[this.at]! < 0x80) return this.bytes[this.at++]!;
     this.#varint();
     return this.#high === 0 ? this.#low >>> 0 : this.#high * two32 + (this.#low >>> 0);
   }
 
-  /** uint64 that is an index, a term or the like: an unsafe integer is an error, because rounding would corrupt. */
+  /**
+   * Reads a uint64 that must not be rounded, such as a Raft index or term.
+   * @throws DecodeError if the value exceeds 2^53 - 1.
+   */
   safeUint(): number {
     const value = this.uint();
     if (value > Number.MAX_SAFE_INTEGER) throw new DecodeError("proto: integer above 2^53 - 1");
     return value;
   }
 
-  /** uint64 with all its bits. */
+  /** Reads a uint64 without loss of precision. */
   bigUint(): bigint {
     this.#varint();
     if (this.#high === 0) return BigInt(this.#low >>> 0);
     return (BigInt(this.#high >>> 0) << 32n) | BigInt(this.#low >>> 0);
   }
 
-  /** int64 with all its bits. */
+  /** Reads an int64 without loss of precision. */
   bigInt(): bigint {
     this.#varint();
     if (this.#high === 0) return BigInt(this.#low >>> 0);
     return (BigInt(this.#high) << 32n) | BigInt(this.#low >>> 0);
   }
 
-  /** An enum's value, as Go truncates it: int32. */
+  /** Reads an enum value, truncated to int32 as in Go. */
   enum(): number {
     this.#varint();
     return this.#low;
@@ -106,7 +111,7 @@ export class Reader {
     return (this.#low | this.#high) !== 0;
   }
 
-  /** A view into the message, not a copy. */
+  /** Reads a `bytes` field. The result is a view into the input, not a copy. */
   bytesField(): Uint8Array {
     const length = this.#length();
     if (length === 0) return noBytes;
@@ -124,7 +129,7 @@ export class Reader {
     return text;
   }
 
-  /** Begins a message inside this one. Give what it returns to `leave` when it is read to its end. */
+  /** Enters a nested message. Pass the result to `leave` after reading the nested message. */
   enter(): number {
     const length = this.#length();
     if (++this.#depth > messageDepthLimit) throw new DecodeError("proto: exceeded maximum recursion depth");
@@ -139,7 +144,7 @@ export class Reader {
     this.end = outerEnd;
   }
 
-  /** What is left of the message, as a view. */
+  /** Consumes the rest of the current message and returns it as a view. */
   rest(): Uint8Array {
     const at = this.at;
     this.at = this.end;
@@ -194,7 +199,7 @@ export class Reader {
     return length;
   }
 
-  /** Reads up to ten bytes; `low` and `high` are int32 with the bits of the halves. */
+  /** Reads a varint of up to ten bytes into `#low` and `#high`, each stored as an int32. */
   #varint(): void {
     const { bytes, end } = this;
     let at = this.at;
@@ -218,7 +223,7 @@ export class Reader {
     for (let shift = 3; last >= 0x80; shift += 7) {
       if (shift > 31 || at >= end) throw new DecodeError();
       last = bytes[at++]!;
-      // Only one bit of the tenth byte is left.
+      // The tenth byte can hold only one bit of a 64-bit value.
       if (shift === 31 && last > 1) throw new DecodeError();
       high |= (last & 0x7f) << shift;
     }
@@ -228,14 +233,17 @@ export class Reader {
   }
 }
 
-/** Every runtime has `TextDecoder`. It is found by name so that this file compiles without any runtime's types. */
+/**
+ * Every runtime provides `TextDecoder`. It is read from `globalThis` so that this file compiles without
+ * runtime-specific type declarations.
+ */
 const utf8 = new (
   globalThis as unknown as {
     TextDecoder: new (label: string, options: object) => { decode(bytes: Uint8Array): string };
   }
 ).TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** The text in bytes [at, end), or undefined if it is not UTF-8. */
+/** Decodes bytes [at, end) as UTF-8. Returns undefined if they are invalid. */
 function decodeUtf8(bytes: Uint8Array, at: number, end: number): string | undefined {
   try {
     return utf8.decode(bytes.subarray(at, end));

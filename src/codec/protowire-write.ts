@@ -1,20 +1,24 @@
 /**
- * Writing the Protobuf wire format into a buffer of the right size. Each message has a function for its size and one
- * that writes it; the latter are given a position and return the next one. Fields go in the order of their numbers and
- * defaults are left out, so that the bytes are those of protobuf-go.
+ * Protobuf wire format encoder that writes into exactly sized buffers. Each message has a size function and a
+ * write function. A write function takes an offset and returns the offset after the last byte written. Fields
+ * are written in field-number order and defaults are omitted, so the output is byte-identical to
+ * protobuf-go's.
  *
- * Numbers are safe integers (or the nearest double of a larger int64 that a client sent); a negative int64 takes ten
- * bytes. Tags are below 128 unless stated.
+ * Numbers are safe integers, or the nearest double to a larger int64 sent by a client. A negative int64 takes
+ * ten bytes. Tags must be less than 128 unless stated otherwise.
  */
 
 const two32 = 0x1_0000_0000;
 const maxSafe = BigInt(Number.MAX_SAFE_INTEGER);
 const two56 = 1n << 56n;
 const two63 = 1n << 63n;
-/** Cuts a bigint in two: eight times as quick as `&` and `>>`, each of which makes another bigint. */
+/**
+ * Scratch space for splitting a bigint into 32-bit halves. This is eight times faster than `&` and `>>`,
+ * which each allocate a bigint.
+ */
 const halves = new DataView(new ArrayBuffer(8));
 
-/** Bytes that `writeVarint` takes. */
+/** Number of bytes that `writeVarint` writes. */
 export function varintSize(value: number): number {
   if (value < 0) return 10;
   if (value < 0x80) return 1;
@@ -42,7 +46,7 @@ export function writeVarint(buffer: Uint8Array, at: number, value: number): numb
   return at;
 }
 
-/** Bytes that `writeBigVarint` takes. */
+/** Number of bytes that `writeBigVarint` writes. */
 export function bigVarintSize(value: bigint): number {
   if (value < 0n) return 10;
   if (value <= maxSafe) return varintSize(Number(value));
@@ -50,7 +54,7 @@ export function bigVarintSize(value: bigint): number {
   return value < two63 ? 9 : 10;
 }
 
-/** A signed or unsigned 64-bit number. */
+/** Writes a signed or unsigned 64-bit integer. */
 export function writeBigVarint(buffer: Uint8Array, at: number, value: bigint): number {
   if (value >= 0n && value <= maxSafe) return writeVarint(buffer, at, Number(value));
   halves.setBigUint64(0, value);
@@ -66,7 +70,8 @@ function writeHalves(buffer: Uint8Array, at: number, low: number, high: number):
   return writeVarint(buffer, at, low);
 }
 
-// Fields with their tags. A default is left out: size 0, nothing written.
+// The following functions size and write fields including their tags. A default value has size 0 and is not
+// written.
 
 export function numberFieldSize(value: number): number {
   return value === 0 ? 0 : 1 + varintSize(value);
@@ -108,12 +113,15 @@ export function writeBytesField(buffer: Uint8Array, at: number, tag: number, val
   return writeBytes(buffer, writeLength(buffer, at, tag, value.length), value);
 }
 
-/** A message or bytes of `length` bytes, with tag and length, even when empty. */
+/**
+ * Size of a length-delimited field with a body of `length` bytes, including the tag and length prefix. An
+ * empty body is not omitted.
+ */
 export function lengthFieldSize(length: number): number {
   return 1 + varintSize(length) + length;
 }
 
-/** The tag and the length before such a field. */
+/** Writes the tag and length prefix of a length-delimited field. */
 export function writeLength(buffer: Uint8Array, at: number, tag: number, length: number): number {
   buffer[at] = tag;
   if (length < 0x80) {
@@ -125,7 +133,7 @@ export function writeLength(buffer: Uint8Array, at: number, tag: number, length:
 
 export function writeBytes(buffer: Uint8Array, at: number, value: Uint8Array): number {
   const { length } = value;
-  // A call into the engine costs more than a short loop.
+  // For short values, a loop is cheaper than the call to `set`.
   if (length > 32) {
     buffer.set(value, at);
   } else {
@@ -134,17 +142,23 @@ export function writeBytes(buffer: Uint8Array, at: number, value: Uint8Array): n
   return at + length;
 }
 
-/** Every runtime has `TextEncoder`. It is found by name so that this file compiles without any runtime's types. */
+/**
+ * Every runtime provides `TextEncoder`. It is read from `globalThis` so that this file compiles without
+ * runtime-specific type declarations.
+ */
 const utf8 = new (
   globalThis as unknown as { TextEncoder: new () => { encode(text: string): Uint8Array } }
 ).TextEncoder();
 
-/** UTF-8. A lone surrogate becomes the replacement character. */
+/** Encodes text as UTF-8. Lone surrogates become U+FFFD. */
 export function encodeUtf8(text: string): Uint8Array {
   return utf8.encode(text);
 }
 
-/** Ends every encoder: a size and a writer that disagree would otherwise send garbage without a word. */
+/**
+ * Returns `buffer` after checking that it was filled exactly. Every encoder ends with this call, because a
+ * mismatch between a size function and its write function would otherwise silently produce a corrupt message.
+ */
 export function sealed(buffer: Uint8Array, at: number): Uint8Array {
   if (at !== buffer.length) throw new Error(`codec: wrote ${at} bytes of ${buffer.length}`);
   return buffer;

@@ -1,4 +1,4 @@
-/** The rules of the wire format that no well-behaved client puts to the test. */
+/** Wire format edge cases that well-behaved clients never produce. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decodeLeaseId } from "./lease.ts";
@@ -97,7 +97,7 @@ describe("fields", () => {
   it("with numbers that do not exist are malformed", () => {
     assert.throws(() => decodePutRequest(bytes(0x02, 0)), malformed);
     assert.throws(() => decodePutRequest(bytes(0x82, 0x00, 0)), malformed);
-    // 2^29 is one too many.
+    // Field number 2^29 is one above the maximum.
     assert.throws(() => decodePutRequest(bytes(0x80, 0x80, 0x80, 0x80, 0x10, 0)), malformed);
     assert.deepEqual(decodePutRequest(bytes(0xf8, 0xff, 0xff, 0xff, 0x0f, 0)).key.length, 0);
   });
@@ -108,7 +108,7 @@ describe("fields", () => {
       [0x81, 0x08, 1, 2, 3, 4, 5, 6, 7, 8],
       [0x82, 0x08, 2, 1, 1],
       [0x85, 0x08, 1, 2, 3, 4],
-      [0x83, 0x08, 0x08, 1, 0x13, 0x1a, 1, 0, 0x14, 0x84, 0x08], // a group in a group
+      [0x83, 0x08, 0x08, 1, 0x13, 0x1a, 1, 0, 0x14, 0x84, 0x08], // nested groups
     );
     assert.deepEqual(decodePutRequest(bytes(unknown, 0x0a, 1, 65, unknown)).key, bytes(65));
     for (const cut of [3, 5, 13, 17, 18, 22, 24, 26, 30, 34]) {
@@ -132,7 +132,7 @@ describe("fields", () => {
       malformed,
       "a length of 2^64 - 1",
     );
-    // The key would reach beyond its PutRequest, into the rest of the log entry.
+    // The key would extend past its PutRequest into the rest of the log entry.
     const putIn = (entry: Uint8Array) => {
       const { body } = decodeRaftRequest(entry);
       assert.ok(body.kind === "request");
@@ -173,7 +173,7 @@ describe("messages inside messages", () => {
     ]);
     const watch = bytes(field(0x12, bytes(0x08, 5)), field(0x1a, bytes()), field(0x12, bytes()));
     assert.deepEqual(decodeWatchRequest(watch), { kind: "cancel", watchId: 0n });
-    // An operand for another target than the one that is named counts as left out.
+    // An operand that does not match the target is treated as absent.
     const compare = decodeTxnRequest(field(0x0a, bytes(0x10, 3, 0x3a, 1, 65, 0x20, 9))).compare;
     assert.equal(compare[0]?.operand, undefined);
   });

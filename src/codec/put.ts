@@ -22,7 +22,9 @@ export function emptyPutRequest(): PutRequest {
   };
 }
 
-/** Reads fields into `into`, which is how Protobuf merges a message that comes twice. */
+/**
+ * Reads fields into `into`. This implements protobuf's merging of a message field that occurs more than once.
+ */
 export function readPutRequest(reader: Reader, into: PutRequest): PutRequest {
   const put: Mutable<PutRequest> = into;
   while (reader.more()) {

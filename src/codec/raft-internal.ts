@@ -1,6 +1,6 @@
 /**
- * InternalRaftRequest: the data of a normal log entry. To propose a request its own bytes, as they came from the
- * client, are wrapped and not encoded again.
+ * InternalRaftRequest: the payload of a normal log entry. A proposal embeds the client's request bytes as
+ * received, without re-encoding them.
  */
 import { noBytes, Reader } from "./protowire-read.ts";
 import {
@@ -20,26 +20,29 @@ import { readV2Request, type V2Request } from "./v2-request.ts";
 
 const headerField = 100;
 /**
- * The tag of field 2. In an InternalRaftRequest the field is a V2Request. An entry may also be a V2Request itself, whose field
- * 2 is its method.
+ * The tag of field 2. In an InternalRaftRequest, this field is a V2Request. An entry can also be a bare
+ * V2Request, in which field 2 is the method.
  */
 const v2Tag = 0x12;
 const firstRequestTag = 3 * 8;
 
-/** RequestHeader: who asked, and which waiting caller gets the answer. */
+/** Identifies the user who sent a request and the caller that is waiting for its response. */
 export interface RequestHeader {
-  /** Unique among the requests in flight; 0n if nobody waits. */
+  /** Unique among in-flight requests; 0n if no caller is waiting. */
   readonly id: bigint;
-  /** Empty without authentication. */
+  /** Empty if authentication is disabled. */
   readonly username: string;
   /** The revision of the auth store at which permissions were checked. */
   readonly authRevision: number;
 }
 
 export type RaftRequestBody =
-  /** The number of its field, and the bytes of the message in it: `requests` knows what they mean. */
+  /** The field number and the encoded message in that field. The `requests` module interprets them. */
   | { readonly kind: "request"; readonly field: number; readonly bytes: Uint8Array }
-  /** A request of an etcd 3.5 or older. Nobody here waits for its answer, so its header is empty. */
+  /**
+   * A v2 API request written by etcd 3.5 or older. No local caller waits for its response, so its header is
+   * empty.
+   */
   | { readonly kind: "v2"; readonly v2: V2Request }
   | { readonly kind: "none" };
 
@@ -48,7 +51,7 @@ export interface RaftRequest {
   readonly body: RaftRequestBody;
 }
 
-/** Wraps `body`, the bytes of the message that belongs to `field`. */
+/** Encodes an InternalRaftRequest with the encoded message `body` as field number `field`. */
 export function encodeRaftRequest(header: RequestHeader, field: number, body: Uint8Array): Uint8Array {
   const username = header.username === "" ? noBytes : encodeUtf8(header.username);
   const headerSize =
@@ -79,7 +82,7 @@ function writeMessage(buffer: Uint8Array, at: number, tag: number, body: Uint8Ar
 export function decodeRaftRequest(bytes: Uint8Array): RaftRequest {
   const reader = new Reader(bytes);
   let header: RequestHeader = { id: 0n, username: "", authRevision: 0 };
-  /** The id's old place, which counts when the header has none. */
+  /** The legacy top-level ID field, used when the header has no ID. */
   let oldId = 0n;
   let body: RaftRequestBody = { kind: "none" };
   while (reader.more()) {
@@ -101,7 +104,10 @@ export function decodeRaftRequest(bytes: Uint8Array): RaftRequest {
   return { header: header.id === 0n ? { ...header, id: oldId } : header, body };
 }
 
-/** A message begins with its id; a method with a letter. */
+/**
+ * Field 2 is either a nested V2Request, which starts with the tag of its ID, or the method of a bare
+ * V2Request, which starts with a letter.
+ */
 function decodeV2(entry: Uint8Array, field: Uint8Array): V2Request {
   return readV2Request(new Reader(field[0] === 0x08 ? field : entry));
 }
@@ -118,7 +124,10 @@ function readRequestHeader(reader: Reader, before: RequestHeader): RequestHeader
   return { id, username, authRevision };
 }
 
-/** If a field comes twice the two messages are one, which is what joining their bytes does. Of two fields the later one counts. */
+/**
+ * Two occurrences of the same field are merged by concatenating their bytes. If the fields differ, the later
+ * one wins.
+ */
 function merged(before: RaftRequestBody, field: number, bytes: Uint8Array): RaftRequestBody {
   if (before.kind !== "request" || before.field !== field) return { kind: "request", field, bytes };
   const joined = new Uint8Array(before.bytes.length + bytes.length);

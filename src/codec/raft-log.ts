@@ -1,7 +1,8 @@
 /**
- * raftpb.Entry, HardState, ConfState, SnapshotMetadata and Snapshot. They are proto2: scalars are written also when
- * they are zero (etcd sets them all), bytes only when there are any. Numbers above 2^53 - 1 are refused.
- * Of a message that comes twice inside another the last one counts: nobody who speaks Raft sends that.
+ * raftpb.Entry, HardState, ConfState, SnapshotMetadata and Snapshot. These are proto2 messages: scalars are
+ * written even when zero (etcd sets all of them), and `bytes` fields only when non-empty. Numbers above 2^53
+ * - 1 are rejected. If a nested message occurs twice, the last one wins instead of being merged; no Raft
+ * implementation sends such input.
  */
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import {
@@ -25,7 +26,7 @@ import {
   writeVarint,
 } from "./protowire-write.ts";
 
-/** A scalar with its tag, also when it is zero. */
+/** Writes a scalar with its tag, even if it is zero. */
 export function writeScalar(buffer: Uint8Array, at: number, tag: number, value: number): number {
   buffer[at] = tag;
   return writeVarint(buffer, at + 1, value);
@@ -118,7 +119,7 @@ function confStateSize(conf: ConfState): number {
   return size;
 }
 
-/** Lists are not packed: proto2's default. */
+/** Repeated fields are not packed, which is the proto2 default. */
 function writeConfState(buffer: Uint8Array, at: number, conf: ConfState): number {
   for (const id of conf.voters) at = writeBigScalar(buffer, at, 0x08, id);
   for (const id of conf.learners) at = writeBigScalar(buffer, at, 0x10, id);

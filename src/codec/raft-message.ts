@@ -1,4 +1,4 @@
-/** raftpb.Message: what members send each other. */
+/** raftpb.Message: the message type exchanged between members. */
 import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import type { Entry } from "../lib/raft-entry.ts";
 import { type Message, MessageType, type Snapshot } from "../lib/raft-message.ts";
@@ -24,7 +24,7 @@ import {
   writeSnapshot,
 } from "./raft-log.ts";
 
-/** All scalars are written but `vote`, which only local messages have. */
+/** Writes all scalars even when zero, except `vote`, which is set only in local messages. */
 export function encodeMessage(message: Message): Uint8Array {
   const buffer = new Uint8Array(messageSize(message));
   return sealed(buffer, writeMessage(buffer, 0, message));
@@ -52,9 +52,9 @@ export function writeMessage(buffer: Uint8Array, at: number, message: Message): 
   return writeBigField(buffer, at, 0x68, message.vote);
 }
 
-/** Bytes that `encodeMessage` makes. */
+/** Encoded size of the message in bytes. */
 export function messageSize(message: Message): number {
-  // One byte each for nine tags, the type and the bool.
+  // Nine tags, `type` and `reject` take one byte each.
   let size = 11 + bigVarintSize(message.to) + bigVarintSize(message.from);
   size += varintSize(message.term) + varintSize(message.logTerm) + varintSize(message.index);
   size += varintSize(message.commit) + varintSize(message.rejectHint) + bytesFieldSize(message.context);
@@ -81,8 +81,10 @@ interface Draft {
 }
 
 /**
- * Entries and context are views into `bytes`. A message of an unknown type is an error, and so are more entries than
- * `entriesMax`: an entry costs more memory than the few bytes that a hostile member needs for one.
+ * Decodes a message. Entry data and `context` are views into `bytes`. `entriesMax` protects against a
+ * malicious peer, because a decoded entry uses far more memory than its few bytes on the wire.
+ * @throws DecodeError if the input is malformed, the message type is unknown, or there are more than
+ *   `entriesMax` entries.
  */
 export function decodeMessage(bytes: Uint8Array, entriesMax = Number.POSITIVE_INFINITY): Message {
   const reader = new Reader(bytes);

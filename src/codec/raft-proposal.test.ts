@@ -12,7 +12,7 @@ describe("raft proposal", () => {
           for (const suffix of [2 ** bits - 1, Math.floor(2 ** bits * 0.7)]) {
             const id = (BigInt(prefix) << 48n) | BigInt(suffix);
             const expected = encodeRaftRequest({ id, username: "", authRevision: 0 }, field, body);
-            // An id of 0 is never proposed; generated code would leave it out.
+            // ID 0 is never proposed; the generated code would omit it.
             if (id !== 0n) assert.deepEqual(encodeRaftProposal({ prefix, suffix }, field, body), expected);
           }
         }

@@ -1,6 +1,7 @@
 /**
- * InternalRaftRequest as a member proposes it: the same bytes as `encodeRaftRequest`, made without 64-bit arithmetic,
- * because it is done for every write. The id comes in two parts that are exact as numbers.
+ * Fast encoder for the InternalRaftRequest of a proposal. It produces the same bytes as `encodeRaftRequest`,
+ * but avoids bigint arithmetic because it runs for every write. The request ID is passed as two safe
+ * integers.
  */
 
 import {
@@ -19,13 +20,13 @@ const headerField = 100;
 const headerTag = headerField * 8 + 2;
 const two28 = 2 ** 28;
 
-/** A request's id: `prefix` are the upper 16 bits, `suffix` the lower 48. */
+/** A request ID: `prefix` is the upper 16 bits and `suffix` is the lower 48. */
 export interface SplitId {
   readonly prefix: number;
   readonly suffix: number;
 }
 
-/** Who asks, with authentication. */
+/** The authenticated user who sent the request. */
 export interface ProposalCaller {
   readonly username: string;
   readonly authRevision: number;
@@ -37,7 +38,7 @@ export function encodeRaftProposal(
   body: Uint8Array,
   caller?: ProposalCaller,
 ): Uint8Array {
-  // The low 28 bits are four bytes of a varint, and what lies above them fits into a number.
+  // The low 28 bits fill exactly four varint bytes, and the remaining 36 bits fit in a number.
   const low = id.suffix % two28;
   const high = id.prefix * 2 ** 20 + (id.suffix - low) / two28;
   const idSize = high === 0 ? varintSize(low) : 4 + varintSize(high);
@@ -69,7 +70,7 @@ function writeBody(buffer: Uint8Array, at: number, tag: number, body: Uint8Array
   return writeBytes(buffer, writeVarint(buffer, writeVarint(buffer, at, tag), body.length), body);
 }
 
-/** Names come again and again. */
+/** Consecutive requests often come from the same user, so the last encoded name is cached. */
 let lastName = "";
 let lastNameBytes: Uint8Array = new Uint8Array(0);
 

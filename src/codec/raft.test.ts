@@ -1,4 +1,4 @@
-/** What members send and store: read and written as the generated code does. */
+/** Checks the raftpb codecs against the generated code. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, fromBinary, isFieldSet, toBinary } from "@bufbuild/protobuf";

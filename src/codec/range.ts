@@ -1,8 +1,8 @@
 /**
  * RangeRequest, RangeResponse and RangeStreamResponse.
  *
- * A large answer can also be encoded while its rows are read: `encodeHeader`, any number of `encodeRangeRows`, and
- * `encodeRangeEnd`, one after the other, are one RangeResponse, and the sum of their lengths is its length.
+ * A large response can be encoded while its rows are still being read. The output of `encodeHeader`, any
+ * number of `encodeRangeRows` calls and `encodeRangeEnd`, concatenated in that order, is one RangeResponse.
  */
 import type { Steps } from "../lib/steps.ts";
 import { encodeHeader, type HeaderFields, headerSize, writeHeader } from "./header.ts";
@@ -68,7 +68,7 @@ export function readRangeRequest(reader: Reader, into: RangeRequest): RangeReque
   return range;
 }
 
-/** A whole answer in one buffer: for few rows. */
+/** Encodes a complete response into one buffer. Intended for responses with few rows. */
 export function encodeRangeResponse(header: HeaderFields, response: RangeResponse): Uint8Array {
   const buffer = new Uint8Array(rangeResponseSize(header, response));
   return sealed(buffer, writeRangeResponse(buffer, 0, header, response));
@@ -105,25 +105,28 @@ export function* rangeParts(parts: Parts, header: HeaderFields, response: RangeR
   parts.push(encodeRangeEnd(response));
 }
 
-/** A part with some of the rows. */
+/** Encodes a batch of rows as one chunk of a response. */
 export function encodeRangeRows(kvs: readonly KeyValue[]): Uint8Array {
   const buffer = new Uint8Array(rowsSize(kvs));
   return sealed(buffer, writeRows(buffer, 0, kvsTag, kvs));
 }
 
-/** The last part of an answer. It may have no bytes, and has to be sent all the same. */
+/** Encodes the last chunk of a response. The chunk must be sent even if it is empty. */
 export function encodeRangeEnd(end: RangeEnd): Uint8Array {
   const buffer = new Uint8Array(rangeEndSize(end));
   return sealed(buffer, writeRangeEnd(buffer, 0, end));
 }
 
-/** A RangeStreamResponse with rows, as `encodeRangeRows` makes them: all messages of the stream but the last. */
+/**
+ * Wraps the output of `encodeRangeRows` in a RangeStreamResponse. Used for every message of a stream except
+ * the last.
+ */
 export function encodeRangeStreamRows(rows: Uint8Array): Uint8Array {
   const buffer = new Uint8Array(lengthFieldSize(rows.length));
   return sealed(buffer, writeBytes(buffer, writeLength(buffer, 0, 0x0a, rows.length), rows));
 }
 
-/** The last RangeStreamResponse: header, rows if there are any, more and count. */
+/** Encodes the last RangeStreamResponse of a stream: the header, any remaining rows, `more` and `count`. */
 export function encodeRangeStreamEnd(header: HeaderFields, rows: Uint8Array, end: RangeEnd): Uint8Array {
   const size = headerSize(header) + rows.length + rangeEndSize(end);
   const buffer = new Uint8Array(lengthFieldSize(size));

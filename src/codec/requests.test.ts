@@ -1,4 +1,4 @@
-/** What clients send, and what the log holds: bytes of the generated code, decoded by hand. */
+/** Checks the hand-written codecs for client requests and log entries against the generated code. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";

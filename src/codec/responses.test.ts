@@ -1,4 +1,4 @@
-/** What the server answers: the same bytes as the generated code makes. */
+/** Checks that encoded responses are byte-identical to those of the generated code. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
@@ -33,7 +33,7 @@ import { encodeWatchEvent, encodeWatchResponse } from "./watch.ts";
 const rounds = 300;
 const options = { wide: false, depth: 6 };
 
-/** A random header in both forms. It is never absent. */
+/** Returns a random header both as a generated message and as `HeaderFields`. */
 function randomHeader(random: Prng): { header: pb.ResponseHeader; fields: HeaderFields } {
   const header = randomMessage(random, pb.ResponseHeaderSchema, options);
   if (random.chance(0.5)) header.memberId = 0xfedc_ba98_7654_3210n;
@@ -136,7 +136,10 @@ describe("answers", () => {
     }));
 });
 
-/** Makes of a random answer one that etcd could give: only revisions in inner headers, none in nested ones. */
+/**
+ * Turns a random response into one that etcd could return: operation headers contain only a revision, and
+ * nested transaction headers are empty.
+ */
 function asEtcdAnswers(txn: pb.TxnResponse): void {
   txn.responses = txn.responses.filter((op) => op.response.case !== undefined);
   for (const { response } of txn.responses) {
@@ -164,7 +167,7 @@ describe("large answers", () => {
     }));
   }
 
-  /** Runs to the end; no step may make more than one part beside the small ones at the borders. */
+  /** Runs the encoder to completion and returns its chunks and the number of times it yielded. */
   function partsOf(steps: Generator<undefined, Uint8Array[], undefined>): {
     parts: Uint8Array[];
     steps: number;

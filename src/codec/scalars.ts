@@ -1,9 +1,9 @@
-/** Scalar fields of protobuf messages that tables describe: what is left out, and how the others are read. */
+/** Default values and decoding of scalar fields for the table-driven codec. */
 import { noBytes, type Reader } from "./protowire-read.ts";
 
 export type ScalarName = "bytes" | "string" | "bool" | "int64" | "uint64" | "uint32";
 
-/** What a field without presence holds when the message does not have it. */
+/** The value of an absent field that does not track presence. */
 export const scalarDefaults: Readonly<Record<ScalarName, unknown>> = {
   bytes: noBytes,
   string: "",
@@ -13,11 +13,14 @@ export const scalarDefaults: Readonly<Record<ScalarName, unknown>> = {
   uint32: 0,
 };
 
-/** Whether a field without presence is left out of a message. */
+/** Whether the value is the default, which is not encoded for a field that does not track presence. */
 export const isDefault = (value: unknown): boolean =>
   !value || (value instanceof Uint8Array && value.length === 0);
 
-/** Bytes are a view into what is read. Throws a DecodeError. */
+/**
+ * Reads a scalar. A `bytes` value is a view into the input.
+ * @throws DecodeError if the input is malformed.
+ */
 export function readScalar(reader: Reader, scalar: ScalarName): unknown {
   switch (scalar) {
     case "bytes":

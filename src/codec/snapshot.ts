@@ -1,4 +1,4 @@
-/** etcdserverpb.SnapshotResponse: as etcd sends it, without a header. */
+/** etcdserverpb.SnapshotResponse. Like etcd, the encoder omits the header. */
 import {
   bytesFieldSize,
   numberFieldSize,
@@ -7,7 +7,7 @@ import {
   writeNumberField,
 } from "./protowire-write.ts";
 
-/** `version` is the storage version's UTF-8. */
+/** `version` is the UTF-8 encoded storage version. */
 export function encodeSnapshotResponse(
   remainingBytes: number,
   blob: Uint8Array,

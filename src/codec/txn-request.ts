@@ -1,4 +1,4 @@
-/** TxnRequest with its comparisons and operations, which may be transactions again. */
+/** TxnRequest with its comparisons and operations, including nested transactions. */
 import { emptyDeleteRangeRequest, readDeleteRangeRequest } from "./delete-range.ts";
 import type { Compare, RequestOp, TxnRequest } from "./kv.ts";
 import type { Mutable } from "./mutable.ts";
@@ -12,7 +12,10 @@ interface TxnDraft extends TxnRequest {
   readonly failure: RequestOp[];
 }
 
-/** A list longer than `opsMax` is cut to `opsMax + 1` elements, which is enough for `checkTxn` to reject it. */
+/**
+ * Truncates any list longer than `opsMax` to `opsMax + 1` elements, which is enough for `checkTxn` to reject
+ * it.
+ */
 export function decodeTxnRequest(bytes: Uint8Array, opsMax = Number.POSITIVE_INFINITY): TxnRequest {
   return readTxnRequest(new Reader(bytes), emptyTxnRequest(), opsMax);
 }
@@ -22,7 +25,7 @@ export function emptyTxnRequest(): TxnRequest {
 }
 
 function readTxnRequest(reader: Reader, into: TxnRequest, opsMax: number): TxnRequest {
-  // Only what emptyTxnRequest made comes here.
+  // The cast is safe because `into` always comes from `emptyTxnRequest`.
   const txn = into as TxnDraft;
   while (reader.more()) {
     const tag = reader.tag();
@@ -42,7 +45,10 @@ function readCompare(reader: Reader): Compare {
     rangeEnd: noBytes,
     operand: undefined,
   };
-  /** Which target the operand is for. One that is for another than the named target counts as missing. */
+  /**
+   * The target that the decoded operand belongs to. An operand that does not match `compare.target` is
+   * treated as absent.
+   */
   let operandTarget = -1;
   const outer = reader.enter();
   while (reader.more()) {
@@ -84,7 +90,10 @@ function readRequestOp(reader: Reader, opsMax: number): RequestOp {
   return op;
 }
 
-/** A member of the oneof. When the same one came before, the two are merged; a different one is replaced. */
+/**
+ * Reads one member of the RequestOp oneof. It is merged with `previous` if both are of the same kind, and
+ * replaces it otherwise.
+ */
 function readOperation(reader: Reader, tag: number, before: RequestOp, opsMax: number): RequestOp {
   if (tag === 0x0a) {
     const into = before.kind === "range" ? before.range : emptyRangeRequest();

@@ -1,6 +1,7 @@
 /**
- * TxnResponse. The length of a nested answer stands before it, so a small answer is sized first, in the order in which
- * the writer wants the sizes (each is then computed once, however deep the nesting), and a large one is made in parts.
+ * TxnResponse. Each nested response is preceded by its length. For a small response, a first pass records all
+ * sizes in the order in which the writer needs them, so each size is computed once regardless of nesting
+ * depth. A large response is encoded in chunks.
  */
 import type { Steps } from "../lib/steps.ts";
 import { deleteRangeParts, deleteRangeResponseSize, writeDeleteRangeResponse } from "./delete-range.ts";
@@ -12,25 +13,31 @@ import { boolFieldSize, lengthFieldSize, sealed, writeBoolField, writeLength } f
 import { encodePutResponse, putResponseSize, writePutResponse } from "./put.ts";
 import { rangeParts, rangeResponseSize, writeRangeResponse } from "./range.ts";
 
-/** What encoding an operation costs besides its rows, in the unit of `weightAtOnce`. */
+/**
+ * The cost of encoding an operation, excluding its rows, expressed in bytes for comparison with
+ * `singlePassBytesMax`.
+ */
 const opWeight = 256;
 const succeededTag = 0x10;
 const responsesTag = 0x1a;
 const opTags = { range: 0x0a, put: 0x12, deleteRange: 0x1a, txn: 0x22 } as const;
 
-/** The answer in one buffer. */
+/** Encodes the response into one buffer. */
 export function encodeTxnResponse(header: HeaderFields, response: TxnResponse): Uint8Array {
   const sizes: number[] = [];
   const buffer = new Uint8Array(txnSize(header, response, sizes));
   return sealed(buffer, writeTxn(buffer, 0, header, response, { sizes, next: 0 }));
 }
 
-/** Whether the answer is encoded in well under a millisecond. */
+/** Whether the response can be encoded in well under a millisecond. */
 export function isSmallTxnResponse(response: TxnResponse): boolean {
   return txnWeight(response) <= weightAtOnce;
 }
 
-/** The answer in as many parts and steps as its number of rows wants; a small one is one part after no step. */
+/**
+ * Encodes a large response in chunks, yielding between them. Returns a small response as one chunk without
+ * yielding.
+ */
 export function* encodeTxnResponseParts(header: HeaderFields, response: TxnResponse): Steps<Uint8Array[]> {
   if (isSmallTxnResponse(response)) return [encodeTxnResponse(header, response)];
   const parts = new Parts();
@@ -38,7 +45,10 @@ export function* encodeTxnResponseParts(header: HeaderFields, response: TxnRespo
   return parts.buffers;
 }
 
-/** Headers of the answers inside have a revision and nothing else; that of a nested transaction is empty. */
+/**
+ * The header of an operation's response contains only the revision. The header of a nested transaction is
+ * empty.
+ */
 function opHeader(revision: number): HeaderFields {
   return { prefix: noBytes, revision, raftTerm: 0 };
 }
@@ -69,7 +79,7 @@ function responseSize(op: ResponseOp, sizes: number[]): number {
 }
 
 interface WriteState {
-  /** The sizes that txnSize found, and the index of the next one to use. */
+  /** The sizes recorded by `txnSize`. `next` is the index of the next size to use. */
   readonly sizes: readonly number[];
   next: number;
 }

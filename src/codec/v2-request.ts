@@ -1,10 +1,10 @@
 /**
- * etcdserverpb.Request: a request of etcd's second API. Up to version 3.5 etcd writes them into its log as they are, beside
- * InternalRaftRequests; later versions have the message no more.
+ * etcdserverpb.Request: a v2 API request. etcd 3.5 and older write these to the Raft log unwrapped, alongside
+ * InternalRaftRequests. Later versions removed the message.
  */
 import type { Reader } from "./protowire-read.ts";
 
-/** What a server that has no such keys still needs to know of it. */
+/** The fields that a server without a v2 store still needs. */
 export interface V2Request {
   /** `PUT`, `POST`, `DELETE`, `QGET` or `SYNC`. */
   readonly method: string;
@@ -12,7 +12,7 @@ export interface V2Request {
   readonly value: string;
 }
 
-/** Throws a DecodeError. */
+/** @throws DecodeError if the input is malformed. */
 export function readV2Request(reader: Reader): V2Request {
   let [method, path, value] = ["", "", ""];
   while (reader.more()) {

@@ -22,7 +22,7 @@ export interface SplitOptions {
 export interface ResponseEvents {
   /** The revision of the last event. */
   readonly revision: number;
-  /** Concatenated, these are the encoded field. They are shared and must not be modified. */
+  /** Chunks that form the encoded field when concatenated. They are shared and must not be modified. */
   readonly parts: readonly Uint8Array[];
   /** The revision continues in the next response. */
   readonly fragment: boolean;

@@ -1,6 +1,6 @@
 /**
- * WatchRequest and WatchResponse. An event that many watchers see is encoded once (`encodeWatchEvent`); an answer is
- * its own few fields followed by the bytes of its events.
+ * WatchRequest and WatchResponse. An event is encoded once (`encodeWatchEvent`), however many watchers
+ * receive it. A response consists of a few fields of its own, followed by the encoded events.
  */
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { keyValueFieldSize, writeKeyValueField } from "./key-value.ts";
@@ -33,7 +33,7 @@ export interface WatchCreateRequest {
   readonly progressNotify: boolean;
   readonly filters: readonly number[];
   readonly prevKv: boolean;
-  /** Chosen by the client; 0n lets the server choose. All 64 bits, signed. */
+  /** A signed 64-bit ID chosen by the client; 0n lets the server choose. */
   readonly watchId: bigint;
   readonly fragment: boolean;
 }
@@ -42,7 +42,7 @@ export type WatchRequest =
   | { readonly kind: "create"; readonly create: WatchCreateRequest }
   | { readonly kind: "cancel"; readonly watchId: bigint }
   | { readonly kind: "progress" }
-  /** A request of a kind that is not known. etcd ignores it. */
+  /** A request of an unknown kind, which etcd ignores. */
   | { readonly kind: "none" };
 
 export function decodeWatchRequest(bytes: Uint8Array): WatchRequest {
@@ -114,14 +114,14 @@ function readPackedEnums(reader: Reader): number[] {
   return values;
 }
 
-/** mvccpb.Event. For a delete `kv` has a key and a modRevision and is otherwise empty. */
+/** mvccpb.Event. For a delete, only `key` and `modRevision` are set in `kv`. */
 export interface WatchEvent {
   readonly kind: "put" | "delete";
   readonly kv: KeyValue;
   readonly prevKv: KeyValue | undefined;
 }
 
-/** An event as it stands in a WatchResponse, with tag and length. */
+/** Encodes an event as a field of a WatchResponse, including the tag and length prefix. */
 export function encodeWatchEvent(event: WatchEvent): Uint8Array {
   const size =
     (event.kind === "delete" ? 2 : 0) +
@@ -146,7 +146,7 @@ export interface WatchResponse {
   readonly events: readonly Uint8Array[];
 }
 
-/** An answer that says nothing, to be filled in. */
+/** A response with all fields at their defaults, for use as a template. */
 export const emptyWatchResponse: WatchResponse = {
   watchId: 0n,
   created: false,

@@ -1,4 +1,4 @@
-/** Messages of the generated code as the plain objects of codec/kv.ts. */
+/** Converts generated-code messages to the plain objects of codec/kv.ts. */
 
 import type * as pb from "../../gen/etcdserverpb/rpc_pb.ts";
 import type * as mvccpb from "../../gen/mvccpb/kv_pb.ts";

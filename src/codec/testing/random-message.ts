@@ -1,10 +1,10 @@
-/** Random messages of any generated type, and a way to run a test on many of them from a printed seed. */
+/** Generates random messages of any generated type, and runs a check over many seeds. */
 import { create, type DescMessage, type MessageShape } from "@bufbuild/protobuf";
 import { type ReflectMessage, reflect } from "@bufbuild/protobuf/reflect";
 import { Prng } from "../../lib/prng.ts";
 
 type Field = DescMessage["fields"][number];
-/** protobuf's numbers of scalar types, as in descriptor.proto. */
+/** Scalar type numbers from descriptor.proto. */
 const scalar = { int64: 3, uint64: 4, bool: 8, string: 9, bytes: 12, uint32: 13 };
 
 const edges = [1n, 2n, 127n, 128n, 16383n, 16384n, (1n << 21n) - 1n, 1n << 28n, (1n << 31n) - 1n, 1n << 31n];
@@ -13,9 +13,9 @@ const wideEdges = [...safeEdges, (1n << 53n) + 1n, (1n << 56n) - 1n, 1n << 56n, 
 const negativeEdges = [-1n, -128n, -(1n << 31n), -(1n << 53n), -(1n << 63n), -(1n << 35n) - 5n];
 
 export interface RandomOptions {
-  /** Numbers over 2^53 and below zero. */
+  /** Whether to include negative numbers and numbers above 2^53. */
   readonly wide: boolean;
-  /** How deep messages go into messages. */
+  /** Maximum nesting depth of messages. */
   readonly depth: number;
 }
 
@@ -93,7 +93,7 @@ function randomNumber(random: Prng, options: RandomOptions): bigint {
   return random.pick(options.wide ? wideEdges : safeEdges);
 }
 
-/** Runs `check` with `count` seeds. What it throws names the seed. */
+/** Runs `check` with seeds 1 to `count`. The error thrown on failure includes the seed. */
 export function forSeeds(count: number, check: (random: Prng) => void): void {
   for (let seed = 1; seed <= count; seed++) {
     try {

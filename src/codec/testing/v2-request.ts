@@ -1,7 +1,7 @@
-/** Requests of etcd's second API as etcd 3.5 writes them into its log. */
+/** Builds v2 API requests in the form in which etcd 3.5 writes them to its log. */
 import type { V2Request } from "../v2-request.ts";
 
-/** With all its fields, as etcd has it, empty or not. */
+/** Writes every field, including empty ones, as etcd does. */
 export function encodeV2Request({ method, path, value }: V2Request, id = 7): Uint8Array {
   const text = (tag: number, content: string) => {
     const bytes = new TextEncoder().encode(content);
@@ -22,7 +22,7 @@ export function encodeV2Request({ method, path, value }: V2Request, id = 7): Uin
 
 const varint = (value: number): number[] => (value < 0x80 ? [value] : [(value & 0x7f) | 0x80, value >> 7]);
 
-/** How a member tells its name. */
+/** The request with which a member publishes its name and client URL. */
 export const attributesRequest = (id: string, name: string, clientUrl: string): V2Request => ({
   method: "PUT",
   path: `/0/members/${id}/attributes`,
