@@ -6,14 +6,14 @@ import { decodeRoleRow, decodeUserRow, encodeRoleRow, encodeUserRow } from "./au
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-describe("rows of users and roles", () => {
+describe("user and role rows", () => {
   const users = [
     { name: "root", password: bytes("$2a$10$hash"), roles: ["root"], options: { noPassword: false } },
     { name: "é😀", password: bytes(""), roles: ["a", "", "ä"], options: { noPassword: true } },
     { name: "old", password: bytes("x".repeat(200)), roles: [], options: undefined },
   ];
   for (const user of users) {
-    it(`are those of generated code: user ${user.name}`, () => {
+    it(`match the generated code: user ${user.name}`, () => {
       const { options, ...fields } = user;
       const message = create(UserSchema, { ...fields, name: bytes(user.name), ...(options && { options }) });
       const encoded = encodeUserRow(user);
@@ -26,7 +26,7 @@ describe("rows of users and roles", () => {
     });
   }
 
-  it("are those of generated code: role", () => {
+  it("match the generated code: role", () => {
     const permissions: { type: Permission_Type; key: Uint8Array; rangeEnd: Uint8Array }[] = [
       { type: 0, key: bytes("a"), rangeEnd: bytes("") },
       { type: 2, key: bytes("a"), rangeEnd: bytes("b") },

@@ -63,7 +63,7 @@ export function leaseRowKey(id: LeaseId): string {
 }
 
 export function leaseIdOfRowKey(key: string): LeaseId {
-  if (key.length !== 8) throw new DecodeError(`leasepb: a key of ${key.length} bytes`);
+  if (key.length !== 8) throw new DecodeError(`leasepb: lease key has ${key.length} bytes, expected 8`);
   const high = bigEndian(key, 0);
   const low = bigEndian(key, 4);
   return BigInt.asIntN(64, (BigInt(high) << 32n) | BigInt(low)) as LeaseId;

@@ -68,7 +68,7 @@ function damage(random: Prng, bytes: Uint8Array): Uint8Array {
 
 describe("malformed messages", () => {
   for (const [schema, decode] of decoders) {
-    it(`of type ${schema.name} throw nothing but DecodeError`, () => {
+    it(`of type ${schema.name} throw only DecodeError`, () => {
       let refused = 0;
       forSeeds(1500, (random) => {
         const bytes = damage(

@@ -18,7 +18,7 @@ export type FieldType = ScalarName | EnumTable | MessageTable;
  * One field, with its number and name from the .proto file. `label` is "repeated", "map" (keys are strings
  * and `type` is the value type), or the name of the enclosing oneof.
  */
-export type FieldRow = readonly [number: number, name: string, type: FieldType, how?: string];
+export type FieldRow = readonly [number: number, name: string, type: FieldType, label?: string];
 
 export interface MessageTable<Desc = unknown, Plain = unknown> {
   readonly kind: "message";

@@ -59,15 +59,15 @@ function plainOf(desc: DescMessage, message: object): object {
   return into;
 }
 
-describe("the tables of messages", () => {
-  it("are those that the generated code makes", () => {
+describe("message tables", () => {
+  it("are up to date with the generator", () => {
     for (const [path, text] of tableFiles()) {
       const written = readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
-      assert.equal(written, text, `${path} is old: npm run gen`);
+      assert.equal(written, text, `${path} is out of date: run npm run gen`);
     }
   });
 
-  it("say what the descriptors say", () => {
+  it("match the descriptors", () => {
     assert.ok(messages.length > 120, `${messages.length}`);
     for (const { desc, table } of messages) {
       const wanted = desc.fields
@@ -105,8 +105,8 @@ describe("the tables of messages", () => {
   });
 });
 
-describe("messages by tables", () => {
-  it("are written and read as the generated code does it", () => {
+describe("table-driven messages", () => {
+  it("are encoded and decoded like the generated code", () => {
     forSeeds(8, (random) => {
       for (const { desc, table } of messages) {
         const message = randomMessage(random, desc, { wide: true, depth: 3 });
@@ -120,7 +120,7 @@ describe("messages by tables", () => {
     });
   });
 
-  it("are written in parts, and read up to a limit, when a list is long", () => {
+  it("encode long lists in chunks and enforce the element limit when decoding", () => {
     const table = LeaseTimeToLiveResponseSchema;
     const init = { ID: 7n, keys: Array.from({ length: 3_000 }, (_, i) => Uint8Array.of(i)) };
     const parts = finish(toBinaryParts(table, init));
@@ -130,7 +130,7 @@ describe("messages by tables", () => {
     assert.throws(() => fromBinary(table, concatBytes(parts), 2_999), /keys has more than 2999 elements/);
   });
 
-  it("are plain objects with the names of the .proto files, for clients", () => {
+  it("round-trip as plain objects with .proto field names", () => {
     forSeeds(4, (random) => {
       for (const { desc, table } of messages) {
         const bytes = generated.toBinary(desc, randomMessage(random, desc, { wide: true, depth: 3 }));
@@ -151,7 +151,7 @@ describe("messages by tables", () => {
     }
   });
 
-  it("are put together from pieces, and what is unknown is passed over", () => {
+  it("merge concatenated encodings and skip unknown fields", () => {
     forSeeds(5, (random) => {
       for (const { desc, table } of messages) {
         const piece = () => generated.toBinary(desc, randomMessage(random, desc, { wide: true, depth: 2 }));
@@ -163,7 +163,7 @@ describe("messages by tables", () => {
     });
   });
 
-  it("are refused with a DecodeError, or read, whatever the bytes are", () => {
+  it("either decode or throw DecodeError for arbitrary input", () => {
     const random = new Prng(7);
     let refused = 0;
     for (let round = 0; round < 20; round++) {

@@ -36,7 +36,7 @@ describe("varints", () => {
   const numbers = [0, 1, 127, 128, 16383, 16384, 2 ** 21 - 1, 2 ** 21, 2 ** 28 - 1, 2 ** 28, 2 ** 31 - 1];
   const large = [2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 35, 2 ** 42 - 1, 2 ** 42, 2 ** 49, 2 ** 53 - 1];
 
-  it("come back as they went", () => {
+  it("round-trip", () => {
     const negative = [...numbers, ...large].map((value) => -value || 0);
     for (const value of [...numbers, ...large, ...negative, 2 ** 56, 2 ** 60, 2 ** 62]) {
       const buffer = new Uint8Array(varintSize(value));
@@ -63,7 +63,7 @@ describe("varints", () => {
     }
   });
 
-  it("may be longer than they need be, but not than ten bytes or 64 bits", () => {
+  it("may be padded, but may not exceed ten bytes or 64 bits", () => {
     const padded = bytes(0x85, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x00);
     assert.equal(new Reader(padded).int(), 5);
     const ones = bytes(new Uint8Array(9).fill(0xff), 0x01);
@@ -75,7 +75,7 @@ describe("varints", () => {
     }
   });
 
-  it("are cut to 32 bits as enums, and are true unless zero as bools", () => {
+  it("are truncated to 32 bits as enums, and are true if non-zero as bools", () => {
     const high = bytes(0x80, 0x80, 0x80, 0x80, 0x10);
     assert.equal(new Reader(high).enum(), 0);
     assert.equal(new Reader(high).bool(), true);
@@ -85,16 +85,16 @@ describe("varints", () => {
 });
 
 describe("fields", () => {
-  it("count as they come last", () => {
+  it("take the value of their last occurrence", () => {
     const put = decodePutRequest(bytes(0x0a, 1, 65, 0x18, 7, 0x0a, 1, 66, 0x18, 0, 0x20, 1, 0x20, 0));
     assert.deepEqual([put.key, put.lease, put.prevKv], [bytes(66), 0n, false]);
   });
 
-  it("may have tags longer than they need be", () => {
+  it("may have padded tags", () => {
     assert.deepEqual(decodePutRequest(bytes(0x8a, 0x80, 0x00, 1, 65)).key, bytes(65));
   });
 
-  it("with numbers that do not exist are malformed", () => {
+  it("with out-of-range numbers are malformed", () => {
     assert.throws(() => decodePutRequest(bytes(0x02, 0)), malformed);
     assert.throws(() => decodePutRequest(bytes(0x82, 0x00, 0)), malformed);
     // Field number 2^29 is one above the maximum.
@@ -102,7 +102,7 @@ describe("fields", () => {
     assert.deepEqual(decodePutRequest(bytes(0xf8, 0xff, 0xff, 0xff, 0x0f, 0)).key.length, 0);
   });
 
-  it("that are unknown are skipped, whatever they are", () => {
+  it("of any wire type are skipped if unknown", () => {
     const unknown = bytes(
       [0x80, 0x08, 0x96, 0x01], // varint
       [0x81, 0x08, 1, 2, 3, 4, 5, 6, 7, 8],
@@ -112,11 +112,11 @@ describe("fields", () => {
     );
     assert.deepEqual(decodePutRequest(bytes(unknown, 0x0a, 1, 65, unknown)).key, bytes(65));
     for (const cut of [3, 5, 13, 17, 18, 22, 24, 26, 30, 34]) {
-      assert.throws(() => decodePutRequest(unknown.subarray(0, cut)), malformed, `cut at ${cut}`);
+      assert.throws(() => decodePutRequest(unknown.subarray(0, cut)), malformed, `truncated at ${cut}`);
     }
   });
 
-  it("with another wire type are unknown", () => {
+  it("with the wrong wire type are treated as unknown", () => {
     assert.deepEqual(decodePutRequest(bytes(0x08, 5, 0x1a, 1, 9, 0x19, 1, 2, 3, 4, 5, 6, 7, 8)), {
       ...decodePutRequest(bytes()),
     });
@@ -124,7 +124,7 @@ describe("fields", () => {
     assert.throws(() => decodePutRequest(bytes(0x0f, 0)), malformed);
   });
 
-  it("end where their message ends", () => {
+  it("may not extend past the end of their message", () => {
     assert.throws(() => decodePutRequest(bytes(0x0a, 2, 65)), malformed);
     assert.throws(() => decodePutRequest(bytes(0x0a, [0xff, 0xff, 0xff, 0xff, 0x0f], 65)), malformed);
     assert.throws(
@@ -139,19 +139,27 @@ describe("fields", () => {
       return decodePutRequest(body.bytes);
     };
     assert.throws(() => putIn(bytes(0x22, 2, 0x0a, 1, 65, 66)), malformed);
-    assert.throws(() => putIn(bytes(0x22, 1, 0x18, 1)), malformed, "a varint cut by its message");
+    assert.throws(
+      () => putIn(bytes(0x22, 1, 0x18, 1)),
+      malformed,
+      "varint truncated by the end of its message",
+    );
   });
 
   it("must open and close groups in order", () => {
-    assert.throws(() => decodePutRequest(bytes(0x84, 0x08)), malformed, "an end without a beginning");
-    assert.throws(() => decodePutRequest(bytes(0x83, 0x08, 0x14)), malformed, "the end of another");
+    assert.throws(
+      () => decodePutRequest(bytes(0x84, 0x08)),
+      malformed,
+      "end-group tag without a start-group tag",
+    );
+    assert.throws(() => decodePutRequest(bytes(0x83, 0x08, 0x14)), malformed, "mismatched end-group tag");
     assert.throws(() => decodePutRequest(bytes(0x83, 0x08)), malformed);
     assert.throws(() => decodePutRequest(new Uint8Array(50_000).fill(0x3b)), malformed, "too deep");
   });
 });
 
-describe("messages inside messages", () => {
-  it("are merged when they come twice", () => {
+describe("nested messages", () => {
+  it("are merged when they occur twice", () => {
     const twice = bytes(field(0x1a, bytes(0x0a, 1, 65)), field(0x1a, bytes(0x18, 5)));
     const both = { kind: "request", field: 3, bytes: bytes(0x0a, 1, 65, 0x18, 5) };
     assert.deepEqual(decodeRaftRequest(twice).body, both);
@@ -178,7 +186,7 @@ describe("messages inside messages", () => {
     assert.equal(compare[0]?.operand, undefined);
   });
 
-  it("nest only so deep", () => {
+  it("are limited in depth", () => {
     const nested = (levels: number): Uint8Array => {
       let txn: Uint8Array = bytes();
       for (let i = 0; i < levels; i++) txn = field(0x12, field(0x22, txn));
@@ -198,7 +206,7 @@ describe("messages inside messages", () => {
   });
 });
 
-describe("text", () => {
+describe("strings", () => {
   const samples = [
     "",
     "root",
@@ -208,7 +216,7 @@ describe("text", () => {
     "\u0000\u007f\u0080\u07ff\u0800\ud7ff\ue000\uffff\u{10ffff}",
   ];
 
-  it("is UTF-8", () => {
+  it("are encoded as UTF-8", () => {
     for (const text of samples) {
       const utf8 = new TextEncoder().encode(text);
       assert.deepEqual(encodeUtf8(text), utf8);
@@ -218,7 +226,7 @@ describe("text", () => {
     assert.deepEqual(encodeUtf8("a\udc00"), new TextEncoder().encode("a\ufffd"));
   });
 
-  it("is refused when it is not", () => {
+  it("are rejected if they are not valid UTF-8", () => {
     const wrong = [[0x80], [0xc2], [0xc0, 0x80], [0xc1, 0xbf], [0xe0, 0x80, 0x80], [0xe2, 0x82]];
     const more = [
       [0xed, 0xa0, 0x80],
@@ -237,12 +245,12 @@ describe("text", () => {
   });
 });
 
-it("a writer that disagrees with its size is found out", () => {
+it("a mismatch between computed and written size throws", () => {
   assert.throws(() => sealed(new Uint8Array(3), 2), /wrote 2 bytes of 3/);
   assert.throws(() => sealed(new Uint8Array(3), 4), /wrote 4 bytes of 3/);
 });
 
-it("bytes are views and not copies", () => {
+it("decoded bytes fields are views, not copies", () => {
   const request = bytes(0x0a, 1, 65);
   assert.equal(decodePutRequest(request).key.buffer, request.buffer);
   assert.equal(decodeLeaseId(bytes(0x08, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1)), -1n);

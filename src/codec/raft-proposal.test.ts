@@ -4,7 +4,7 @@ import { encodeRaftRequest } from "./raft-internal.ts";
 import { encodeRaftProposal } from "./raft-proposal.ts";
 
 describe("raft proposal", () => {
-  it("is what encodeRaftRequest makes, for ids of every size", () => {
+  it("matches encodeRaftRequest for IDs of every size", () => {
     const body = Uint8Array.from([1, 2, 3]);
     for (const field of [4, 6, 1000, 1300]) {
       for (const prefix of [0, 1, 0x7fff, 0xffff]) {
@@ -20,7 +20,7 @@ describe("raft proposal", () => {
     }
   });
 
-  it("names who asks", () => {
+  it("includes the username and auth revision", () => {
     const body = new Uint8Array(200).fill(7);
     const id = 0x1234_0000_0000_5678n;
     for (const username of ["root", "é", "x".repeat(300)]) {

@@ -73,7 +73,7 @@ function plainMessage(message: raftpb.Message): Message {
 const options = { wide: false, depth: 4 };
 
 describe("raftpb", () => {
-  it("reads what others write, and writes it so that they read the same", () =>
+  it("interoperates with the generated code in both directions", () =>
     forSeeds(400, (random) => {
       const entry = randomMessage(random, raftpb.EntrySchema, options);
       assert.deepEqual(decodeEntry(toBinary(raftpb.EntrySchema, entry)), plainEntry(entry));
@@ -98,7 +98,7 @@ describe("raftpb", () => {
       assert.deepEqual(decodeMessage(encoded), plainMessage(message));
     }));
 
-  it("keeps hard states and snapshots", () =>
+  it("round-trips hard states and snapshots", () =>
     forSeeds(400, (random) => {
       const state = randomMessage(random, raftpb.HardStateSchema, options);
       const plain = {
@@ -115,7 +115,7 @@ describe("raftpb", () => {
       assert.deepEqual(decodeSnapshot(encodeSnapshot(whole)), whole);
     }));
 
-  it("writes scalars that are zero, as etcd's members set them all", () => {
+  it("writes zero scalars explicitly, as etcd does", () => {
     const entry = { type: EntryType.normal, term: 0 as Term, index: 0 as RaftIndex, data: none };
     assert.deepEqual([...encodeEntry(entry)], [0x08, 0, 0x10, 0, 0x18, 0]);
     const state = { term: 0 as Term, vote: 0n as MemberId, commit: 0 as RaftIndex };
@@ -133,7 +133,7 @@ describe("raftpb", () => {
     }
   });
 
-  it("takes lists of members packed or not", () => {
+  it("accepts packed and unpacked member lists", () => {
     const packed = Uint8Array.of(0x0a, 3, 1, 0x80, 1, 0x08, 5, 0x20, 7, 0x28, 1);
     assert.deepEqual(decodeConfState(packed), {
       voters: [1n, 128n, 5n],
@@ -144,7 +144,7 @@ describe("raftpb", () => {
     });
   });
 
-  it("refuses numbers that a double cannot hold, and types that nobody knows", () => {
+  it("rejects unsafe integers and unknown types", () => {
     const huge = create(raftpb.EntrySchema, { Index: 2n ** 53n });
     assert.throws(() => decodeEntry(toBinary(raftpb.EntrySchema, huge)), DecodeError);
     const message = create(raftpb.MessageSchema, { commit: 2n ** 64n - 1n });

@@ -81,7 +81,7 @@ function plainWatch({ requestUnion }: pb.WatchRequest): unknown {
   }
 }
 
-describe("requests that the server makes", () => {
+describe("server-generated requests", () => {
   it("encodes leases as the generated code does", () =>
     forSeeds(rounds, (random) => {
       const options = { wide: false, depth: 2 };
@@ -104,8 +104,8 @@ describe("requests that the server makes", () => {
     }));
 });
 
-describe("rows of leases", () => {
-  it("are etcd's", () =>
+describe("lease rows", () => {
+  it("match etcd's format", () =>
     forSeeds(rounds, (random) => {
       const row = randomMessage(random, LeaseSchema, { wide: false, depth: 1 });
       row.ID = random.pick([
@@ -136,7 +136,7 @@ describe("rows of leases", () => {
 describe("InternalRaftRequest", () => {
   const header = { id: 0xfedc_ba98_7654_3210n, username: "käse", authRevision: 7 };
 
-  it("wraps any request so that the generated code reads it", () => {
+  it("wraps every request type so that the generated code can decode it", () => {
     const body = toBinary(pb.PutRequestSchema, create(pb.PutRequestSchema, { key: Uint8Array.of(1) }));
     for (const { number, localName } of InternalRaftRequestSchema.fields) {
       if (number === 1 || number === 100) continue;
@@ -159,7 +159,7 @@ describe("InternalRaftRequest", () => {
     }
   });
 
-  it("takes the id from its old place when the header has none", () => {
+  it("falls back to the legacy ID field when the header has no ID", () => {
     const old = create(InternalRaftRequestSchema, { ID: 9n, compaction: { revision: 5n } });
     assert.deepEqual(decodeRaftRequest(toBinary(InternalRaftRequestSchema, old)), {
       header: { id: 9n, username: "", authRevision: 0 },

@@ -52,8 +52,8 @@ function join(parts: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(parts.flatMap((part) => [...part]));
 }
 
-describe("answers", () => {
-  it("encodes a header alone", () =>
+describe("responses", () => {
+  it("encodes a header-only response", () =>
     forSeeds(rounds, (random) => {
       const { header, fields } = randomHeader(random);
       const message = create(pb.CompactionResponseSchema, { header });
@@ -78,7 +78,7 @@ describe("answers", () => {
       assert.deepEqual(encodePutResponse(fields, plainPutResponse(message)), bytes);
     }));
 
-  it("encodes RangeResponse, whole and in parts", () =>
+  it("encodes RangeResponse in one buffer and in chunks", () =>
     forSeeds(rounds, (random) => {
       const message = randomMessage(random, pb.RangeResponseSchema, options);
       const { header, fields } = randomHeader(random);
@@ -124,7 +124,7 @@ describe("answers", () => {
       assert.deepEqual(encodeLeaseGrantResponse(fields, plain), bytes);
     }));
 
-  it("encodes TxnResponse with the headers inside that etcd gives", () =>
+  it("encodes TxnResponse with the same nested headers as etcd", () =>
     forSeeds(rounds, (random) => {
       const message = randomMessage(random, pb.TxnResponseSchema, options);
       const { header, fields } = randomHeader(random);
@@ -153,7 +153,7 @@ function asEtcdAnswers(txn: pb.TxnResponse): void {
   }
 }
 
-describe("large answers", () => {
+describe("large responses", () => {
   const fields = headerFields(create(pb.ResponseHeaderSchema, { clusterId: 1n, memberId: 2n, revision: 3n }));
 
   function manyRows(count: number, valueBytes: number): KeyValue[] {
@@ -178,7 +178,7 @@ describe("large answers", () => {
     }
   }
 
-  it("are made in parts of bounded size, and are the same bytes", () => {
+  it("are encoded in bounded chunks that match the single-buffer encoding", () => {
     for (const kvs of [manyRows(5000, 100), manyRows(300, 10_000), manyRows(2000, 0)]) {
       const range = { kvs, more: true, count: 1e6 };
       const deleted = { deleted: kvs.length, prevKvs: kvs };
@@ -206,7 +206,7 @@ describe("large answers", () => {
     }
   });
 
-  it("are one part without a step when they are small", () => {
+  it("are not chunked and do not yield below the size threshold", () => {
     const kvs = manyRows(3, 10);
     const range = { kvs, more: false, count: 3 };
     const txn = {
@@ -221,8 +221,8 @@ describe("large answers", () => {
   });
 });
 
-describe("watch answers", () => {
-  it("encodes WatchResponse from events that were encoded before", () =>
+describe("watch responses", () => {
+  it("encodes WatchResponse from pre-encoded events", () =>
     forSeeds(rounds, (random) => {
       const message = randomMessage(random, pb.WatchResponseSchema, { ...options, wide: true });
       message.compactRevision = BigInt(random.below(1e9));

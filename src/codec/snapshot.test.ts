@@ -4,8 +4,8 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { SnapshotResponseSchema } from "../gen/etcdserverpb/rpc_pb.ts";
 import { encodeSnapshotResponse } from "./snapshot.ts";
 
-describe("a piece of a snapshot", () => {
-  it("has the bytes that the generated code gives", () => {
+describe("SnapshotResponse", () => {
+  it("matches the generated code", () => {
     const version = new TextEncoder().encode("3.7.0");
     for (const remaining of [0, 1, 300, 5_000_000_000, Number.MAX_SAFE_INTEGER]) {
       for (const length of [0, 32, 70_000]) {

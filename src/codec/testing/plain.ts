@@ -129,6 +129,6 @@ function plainResponseOp(op: pb.ResponseOp): ResponseOp {
     case "responseTxn":
       return { kind: "txn", txn: plainTxnResponse(op.response.value) };
     default:
-      throw new Error("no answer is empty");
+      throw new Error("ResponseOp is empty");
   }
 }

@@ -59,7 +59,7 @@ function setField(random: Prng, message: ReflectMessage, field: Field, options: 
       else if (options.depth > 0) list.add(inner(random, field.message, options) as never);
     }
   } else {
-    throw new Error("no message of etcd has a map");
+    throw new Error("map fields are not supported");
   }
 }
 
@@ -84,7 +84,7 @@ function randomScalar(random: Prng, type: number, options: RandomOptions): unkno
     case scalar.bytes:
       return randomBytes(random, random.pick([0, 0, 1, 5, 32, 33, 127, 128, 300]));
     default:
-      throw new Error(`no scalar of type ${type} in etcd's messages`);
+      throw new Error(`unsupported scalar type ${type}`);
   }
 }
 
