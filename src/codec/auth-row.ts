@@ -3,10 +3,10 @@ import { noBytes, Reader } from "./protowire-read.ts";
 import {
   boolFieldSize,
   bytesFieldSize,
+  checkFilled,
   encodeUtf8,
   lengthFieldSize,
   numberFieldSize,
-  sealed,
   writeBoolField,
   writeBytes,
   writeBytesField,
@@ -56,7 +56,7 @@ export function encodeUserRow({ name, password, roles, options }: UserRow): Uint
     at = writeLength(buffer, at, 0x22, boolFieldSize(noPassword));
     at = writeBoolField(buffer, at, 0x08, noPassword);
   }
-  return sealed(buffer, at);
+  return checkFilled(buffer, at);
 }
 
 export function decodeUserRow(bytes: Uint8Array): UserRow {
@@ -100,7 +100,7 @@ export function encodeRoleRow({ name, permissions }: RoleRow): Uint8Array {
     at = writeBytesField(buffer, at, 0x12, permission.key);
     at = writeBytesField(buffer, at, 0x1a, permission.rangeEnd);
   }
-  return sealed(buffer, at);
+  return checkFilled(buffer, at);
 }
 
 const permissionSize = ({ type, key, rangeEnd }: KeyPermission): number =>

@@ -1,12 +1,12 @@
 /** DeleteRangeRequest and DeleteRangeResponse. */
 import type { Steps } from "../lib/steps.ts";
+import { ChunkWriter, estimateRowsSize, singlePassBytesMax } from "./chunk-writer.ts";
 import { type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { rowsSize, writeRows } from "./key-value.ts";
 import type { DeleteRangeRequest, DeleteRangeResponse } from "./kv.ts";
 import type { Mutable } from "./mutable.ts";
-import { Parts, rowsWeight, weightAtOnce } from "./parts.ts";
 import { noBytes, Reader } from "./protowire-read.ts";
-import { numberFieldSize, sealed, writeNumberField } from "./protowire-write.ts";
+import { checkFilled, numberFieldSize, writeNumberField } from "./protowire-write.ts";
 
 const prevKvsTag = 0x1a;
 
@@ -32,7 +32,7 @@ export function readDeleteRangeRequest(reader: Reader, into: DeleteRangeRequest)
 
 export function encodeDeleteRangeResponse(header: HeaderFields, response: DeleteRangeResponse): Uint8Array {
   const buffer = new Uint8Array(deleteRangeResponseSize(header, response));
-  return sealed(buffer, writeDeleteRangeResponse(buffer, 0, header, response));
+  return checkFilled(buffer, writeDeleteRangeResponse(buffer, 0, header, response));
 }
 
 export function deleteRangeResponseSize(header: HeaderFields, response: DeleteRangeResponse): number {
@@ -54,22 +54,23 @@ export function writeDeleteRangeResponse(
  * Encodes a large response in chunks, yielding between them. Returns a small response as one chunk without
  * yielding.
  */
-export function* encodeDeleteRangeResponseParts(
+export function* encodeDeleteRangeResponseChunks(
   header: HeaderFields,
   response: DeleteRangeResponse,
 ): Steps<Uint8Array[]> {
-  if (rowsWeight(response.prevKvs) <= weightAtOnce) return [encodeDeleteRangeResponse(header, response)];
-  const parts = new Parts();
-  yield* deleteRangeParts(parts, header, response);
-  return parts.buffers;
+  if (estimateRowsSize(response.prevKvs) <= singlePassBytesMax)
+    return [encodeDeleteRangeResponse(header, response)];
+  const chunks = new ChunkWriter();
+  yield* writeDeleteRangeChunks(chunks, header, response);
+  return chunks.buffers;
 }
 
-export function* deleteRangeParts(
-  parts: Parts,
+export function* writeDeleteRangeChunks(
+  chunks: ChunkWriter,
   header: HeaderFields,
   response: DeleteRangeResponse,
 ): Steps<void> {
   // The fields that precede the rows are encoded exactly like a response with no rows.
-  parts.push(encodeDeleteRangeResponse(header, { deleted: response.deleted, prevKvs: [] }));
-  yield* parts.rows(prevKvsTag, response.prevKvs);
+  chunks.push(encodeDeleteRangeResponse(header, { deleted: response.deleted, prevKvs: [] }));
+  yield* chunks.rows(prevKvsTag, response.prevKvs);
 }

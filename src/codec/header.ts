@@ -4,8 +4,8 @@
  */
 import {
   bigFieldSize,
+  checkFilled,
   numberFieldSize,
-  sealed,
   writeBigField,
   writeBytes,
   writeLength,
@@ -49,5 +49,5 @@ export function writeHeader(buffer: Uint8Array, at: number, header: HeaderFields
  */
 export function encodeHeader(header: HeaderFields): Uint8Array {
   const buffer = new Uint8Array(headerSize(header));
-  return sealed(buffer, writeHeader(buffer, 0, header));
+  return checkFilled(buffer, writeHeader(buffer, 0, header));
 }

@@ -5,9 +5,9 @@ import { noBytes, Reader } from "./protowire-read.ts";
 import {
   bigFieldSize,
   bytesFieldSize,
+  checkFilled,
   lengthFieldSize,
   numberFieldSize,
-  sealed,
   writeBigField,
   writeBytesField,
   writeLength,
@@ -20,7 +20,7 @@ export function keyValueSize(kv: KeyValue): number {
 }
 
 /** Like `keyValueSize`, but needs only the lengths of the key and value. */
-export function sizeOfKeyValue(
+export function keyValueSizeFromLengths(
   kv: Omit<KeyValue, "key" | "value"> & { readonly keyBytes: number; readonly valueBytes: number },
 ): number {
   const key = kv.keyBytes === 0 ? 0 : lengthFieldSize(kv.keyBytes);
@@ -61,7 +61,7 @@ export function writeKeyValueField(buffer: Uint8Array, at: number, tag: number, 
  */
 export function encodeKeyValue(kv: KeyValue): Uint8Array {
   const buffer = new Uint8Array(keyValueSize(kv));
-  return sealed(buffer, writeKeyValue(buffer, 0, kv));
+  return checkFilled(buffer, writeKeyValue(buffer, 0, kv));
 }
 
 export function decodeKeyValue(bytes: Uint8Array): KeyValue {

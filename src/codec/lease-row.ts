@@ -1,7 +1,13 @@
 /** leasepb.Lease and its key: a row of etcd's bucket "lease". */
 import type { LeaseId } from "../lib/ids.ts";
 import { DecodeError, Reader } from "./protowire-read.ts";
-import { bigFieldSize, numberFieldSize, sealed, writeBigField, writeNumberField } from "./protowire-write.ts";
+import {
+  bigFieldSize,
+  checkFilled,
+  numberFieldSize,
+  writeBigField,
+  writeNumberField,
+} from "./protowire-write.ts";
 
 export interface LeaseRow {
   readonly id: LeaseId;
@@ -19,7 +25,7 @@ export function encodeLeaseRow(row: LeaseRow): Uint8Array {
   const buffer = new Uint8Array(size);
   let at = writeBigField(buffer, 0, 0x08, row.id);
   at = writeNumberField(buffer, at, 0x10, row.ttlSeconds);
-  return sealed(buffer, writeNumberField(buffer, at, 0x18, row.remainingTtlSeconds));
+  return checkFilled(buffer, writeNumberField(buffer, at, 0x18, row.remainingTtlSeconds));
 }
 
 export function decodeLeaseRow(bytes: Uint8Array): LeaseRow {
@@ -38,7 +44,7 @@ export function decodeLeaseRow(bytes: Uint8Array): LeaseRow {
 }
 
 /** Returns the encoded row with its checkpoint cleared, so that the lease has its full TTL. */
-export function withFullTime(value: Uint8Array): Uint8Array {
+export function withFullTtl(value: Uint8Array): Uint8Array {
   const row = decodeLeaseRow(value);
   return row.remainingTtlSeconds === 0 ? value : encodeLeaseRow({ ...row, remainingTtlSeconds: 0 });
 }

@@ -7,9 +7,9 @@ import type { Mutable } from "./mutable.ts";
 import { Reader } from "./protowire-read.ts";
 import {
   bigFieldSize,
+  checkFilled,
   lengthFieldSize,
   numberFieldSize,
-  sealed,
   writeBigField,
   writeLength,
   writeNumberField,
@@ -37,7 +37,7 @@ export function decodeLeaseGrantRequest(bytes: Uint8Array): LeaseGrantRequest {
 export function encodeLeaseGrantRequest(request: LeaseGrantRequest): Uint8Array {
   const buffer = new Uint8Array(numberFieldSize(request.ttlSeconds) + bigFieldSize(request.id));
   const at = writeNumberField(buffer, 0, 0x08, request.ttlSeconds);
-  return sealed(buffer, writeBigField(buffer, at, 0x10, request.id));
+  return checkFilled(buffer, writeBigField(buffer, at, 0x10, request.id));
 }
 
 export function encodeLeaseGrantResponse(header: HeaderFields, response: LeaseGrantRequest): Uint8Array {
@@ -54,7 +54,7 @@ function encodeIdAndTtl(header: HeaderFields, response: LeaseGrantRequest): Uint
   const buffer = new Uint8Array(size);
   let at = writeHeader(buffer, 0, header);
   at = writeBigField(buffer, at, 0x10, response.id);
-  return sealed(buffer, writeNumberField(buffer, at, 0x18, response.ttlSeconds));
+  return checkFilled(buffer, writeNumberField(buffer, at, 0x18, response.ttlSeconds));
 }
 
 /** Decodes a LeaseRevokeRequest or LeaseKeepAliveRequest. Both contain only the lease ID. */
@@ -72,7 +72,7 @@ export function decodeLeaseId(bytes: Uint8Array): LeaseId {
 /** Encodes a LeaseRevokeRequest for the Raft log. */
 export function encodeLeaseId(id: LeaseId): Uint8Array {
   const buffer = new Uint8Array(bigFieldSize(id));
-  return sealed(buffer, writeBigField(buffer, 0, 0x08, id));
+  return checkFilled(buffer, writeBigField(buffer, 0, 0x08, id));
 }
 
 export interface LeaseCheckpoint {
@@ -116,7 +116,7 @@ export function encodeLeaseCheckpointRequest(checkpoints: readonly LeaseCheckpoi
     at = writeBigField(buffer, at, 0x08, checkpoint.id);
     at = writeNumberField(buffer, at, 0x10, checkpoint.remainingTtlSeconds);
   }
-  return sealed(buffer, at);
+  return checkFilled(buffer, at);
 }
 
 function checkpointSize(checkpoint: LeaseCheckpoint): number {

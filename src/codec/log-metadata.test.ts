@@ -10,10 +10,10 @@ describe("WAL metadata", () => {
   for (const NodeID of numbers) {
     it(`matches the generated code: member ${NodeID}`, () => {
       for (const ClusterID of numbers) {
-        const wanted = toBinary(MetadataSchema, create(MetadataSchema, { NodeID, ClusterID }));
+        const expected = toBinary(MetadataSchema, create(MetadataSchema, { NodeID, ClusterID }));
         const ids = { nodeId: NodeID as MemberId, clusterId: ClusterID as ClusterId };
-        assert.deepEqual(encodeLogMetadata(ids), wanted);
-        assert.deepEqual(decodeLogMetadata(wanted), ids);
+        assert.deepEqual(encodeLogMetadata(ids), expected);
+        assert.deepEqual(decodeLogMetadata(expected), ids);
         assert.equal(fromBinary(MetadataSchema, encodeLogMetadata(ids)).ClusterID, ClusterID);
       }
     });

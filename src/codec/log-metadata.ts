@@ -1,7 +1,7 @@
 /** etcdserverpb.Metadata: the record at the start of a WAL that identifies its member and cluster. */
 import type { ClusterId, MemberId } from "../lib/ids.ts";
 import { Reader } from "./protowire-read.ts";
-import { bigVarintSize, sealed, writeBigVarint } from "./protowire-write.ts";
+import { bigVarintSize, checkFilled, writeBigVarint } from "./protowire-write.ts";
 
 export interface LogMetadata {
   readonly nodeId: MemberId;
@@ -14,7 +14,7 @@ export function encodeLogMetadata({ nodeId, clusterId }: LogMetadata): Uint8Arra
   buffer[0] = 0x08;
   const at = writeBigVarint(buffer, 1, nodeId);
   buffer[at] = 0x10;
-  return sealed(buffer, writeBigVarint(buffer, at + 1, clusterId));
+  return checkFilled(buffer, writeBigVarint(buffer, at + 1, clusterId));
 }
 
 export function decodeLogMetadata(bytes: Uint8Array): LogMetadata {

@@ -41,7 +41,7 @@ const decoders: [DescMessage, (bytes: Uint8Array) => unknown][] = [
 ];
 
 /** Truncates or duplicates the input, inserts or overwrites a few bytes, or replaces it with random bytes. */
-function damage(random: Prng, bytes: Uint8Array): Uint8Array {
+function mutate(random: Prng, bytes: Uint8Array): Uint8Array {
   const at = random.below(bytes.length + 1);
   switch (random.below(5)) {
     case 0:
@@ -69,9 +69,9 @@ function damage(random: Prng, bytes: Uint8Array): Uint8Array {
 describe("malformed messages", () => {
   for (const [schema, decode] of decoders) {
     it(`of type ${schema.name} throw only DecodeError`, () => {
-      let refused = 0;
+      let rejected = 0;
       forSeeds(1500, (random) => {
-        const bytes = damage(
+        const bytes = mutate(
           random,
           toBinary(schema, randomMessage(random, schema, { wide: true, depth: 3 })),
         );
@@ -79,10 +79,10 @@ describe("malformed messages", () => {
           decode(bytes);
         } catch (error) {
           if (!(error instanceof DecodeError)) throw error;
-          refused++;
+          rejected++;
         }
       });
-      assert.ok(refused > 100, `only ${refused} of 1500 were malformed`);
+      assert.ok(rejected > 100, `only ${rejected} of 1500 were malformed`);
     });
   }
 });

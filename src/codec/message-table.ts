@@ -109,12 +109,12 @@ export function layoutOf(table: MessageTable): Layout {
   return layout;
 }
 
-function fieldOf([number, name, type, how]: FieldRow, isPlain: boolean): TableField {
+function fieldOf([number, name, type, label]: FieldRow, isPlain: boolean): TableField {
   const isScalar = typeof type === "string";
   const message = !isScalar && type.kind === "message" ? type : undefined;
-  const isMap = how === "map";
-  const isRepeated = isMap || how === "repeated";
-  const oneof = isRepeated ? undefined : how;
+  const isMap = label === "map";
+  const isRepeated = isMap || label === "repeated";
+  const oneof = isRepeated ? undefined : label;
   return {
     number,
     name,

@@ -9,7 +9,7 @@ import { concatBytes } from "../lib/concat-bytes.ts";
 import { Prng } from "../lib/prng.ts";
 import { finish } from "../lib/steps.ts";
 import { type EnumTable, layoutOf, type MessageTable, type ServiceTable } from "./message-table.ts";
-import { create, decode, encode, fromBinary, toBinary, toBinaryParts } from "./messages.ts";
+import { create, decode, encode, fromBinary, toBinary, toBinaryChunks } from "./messages.ts";
 import { DecodeError } from "./protowire-read.ts";
 import { forSeeds, randomBytes, randomMessage } from "./testing/random-message.ts";
 
@@ -70,7 +70,7 @@ describe("message tables", () => {
   it("match the descriptors", () => {
     assert.ok(messages.length > 120, `${messages.length}`);
     for (const { desc, table } of messages) {
-      const wanted = desc.fields
+      const expected = desc.fields
         .toSorted((a, b) => a.number - b.number)
         .map((field) => ({
           number: field.number,
@@ -84,11 +84,11 @@ describe("message tables", () => {
             field.message?.typeName ??
             (field.enum ? "enum" : generated.ScalarType[field.scalar!]?.toLowerCase()),
         }));
-      const found = layoutOf(table).fields.map(({ scalar, enum: values, message, ...field }) => ({
+      const actual = layoutOf(table).fields.map(({ scalar, enum: values, message, ...field }) => ({
         ...field,
         type: message?.typeName ?? (values ? "enum" : scalar),
       }));
-      assert.deepEqual(found, wanted, desc.typeName);
+      assert.deepEqual(actual, expected, desc.typeName);
       for (const field of desc.fields) assert.equal(field.jsonName, field.localName, desc.typeName);
     }
     for (const { desc, table } of enums) {
@@ -112,10 +112,10 @@ describe("table-driven messages", () => {
         const message = randomMessage(random, desc, { wide: true, depth: 3 });
         const bytes = generated.toBinary(desc, message);
         assert.deepEqual(toBinary(table, message), bytes, desc.typeName);
-        assert.deepEqual(concatBytes(finish(toBinaryParts(table, message))), bytes, desc.typeName);
-        const back = generated.fromBinary(desc, bytes);
-        assert.deepEqual(fromBinary(table, bytes), { ...back }, desc.typeName);
-        assert.deepEqual(create(table, message), { ...back }, desc.typeName);
+        assert.deepEqual(concatBytes(finish(toBinaryChunks(table, message))), bytes, desc.typeName);
+        const decoded = generated.fromBinary(desc, bytes);
+        assert.deepEqual(fromBinary(table, bytes), { ...decoded }, desc.typeName);
+        assert.deepEqual(create(table, message), { ...decoded }, desc.typeName);
       }
     });
   });
@@ -123,7 +123,7 @@ describe("table-driven messages", () => {
   it("encode long lists in chunks and enforce the element limit when decoding", () => {
     const table = LeaseTimeToLiveResponseSchema;
     const init = { ID: 7n, keys: Array.from({ length: 3_000 }, (_, i) => Uint8Array.of(i)) };
-    const parts = finish(toBinaryParts(table, init));
+    const parts = finish(toBinaryChunks(table, init));
     assert.ok(parts.length > 3, `${parts.length} parts`);
     assert.deepEqual(concatBytes(parts), toBinary(table, create(table, init)));
     assert.equal(fromBinary(table, concatBytes(parts), 3_000).keys.length, 3_000);
@@ -154,28 +154,29 @@ describe("table-driven messages", () => {
   it("merge concatenated encodings and skip unknown fields", () => {
     forSeeds(5, (random) => {
       for (const { desc, table } of messages) {
-        const piece = () => generated.toBinary(desc, randomMessage(random, desc, { wide: true, depth: 2 }));
+        const randomEncoding = () =>
+          generated.toBinary(desc, randomMessage(random, desc, { wide: true, depth: 2 }));
         const unknown = Uint8Array.of(0xfa, 0xff, 0x7f, 3, 1, 2, 3);
-        const bytes = new Uint8Array(Buffer.concat([piece(), unknown, piece()]));
-        const wanted = generated.fromBinary(desc, bytes, { readUnknownFields: false });
-        assert.deepEqual(fromBinary(table, bytes), { ...wanted }, desc.typeName);
+        const bytes = new Uint8Array(Buffer.concat([randomEncoding(), unknown, randomEncoding()]));
+        const expected = generated.fromBinary(desc, bytes, { readUnknownFields: false });
+        assert.deepEqual(fromBinary(table, bytes), { ...expected }, desc.typeName);
       }
     });
   });
 
   it("either decode or throw DecodeError for arbitrary input", () => {
     const random = new Prng(7);
-    let refused = 0;
+    let rejected = 0;
     for (let round = 0; round < 20; round++) {
       for (const { desc, table } of messages) {
         try {
           toBinary(table, fromBinary(table, randomBytes(random, random.below(40))));
         } catch (error) {
           assert.ok(error instanceof DecodeError, `${desc.typeName}: ${error}`);
-          refused++;
+          rejected++;
         }
       }
     }
-    assert.ok(refused > 100);
+    assert.ok(rejected > 100);
   });
 });

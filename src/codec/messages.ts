@@ -16,8 +16,8 @@ import type { PlainInit } from "./plain-init.ts";
 import { DecodeError, Reader } from "./protowire-read.ts";
 import {
   bigVarintSize,
+  checkFilled,
   encodeUtf8,
-  sealed,
   varintSize,
   writeBigVarint,
   writeBytes,
@@ -33,7 +33,7 @@ export type MessageInit<Table> =
 
 type Fields = Record<string, unknown>;
 /** The value of a oneof: the name and value of the member that is set. */
-interface Chosen {
+interface OneofValue {
   readonly case: string | undefined;
   readonly value?: unknown;
 }
@@ -51,18 +51,18 @@ export function create<Desc extends DescMessage>(
   table: MessageTable<Desc>,
   init?: MessageInitShape<Desc>,
 ): MessageShape<Desc> {
-  return filled(table, (init ?? {}) as Fields) as unknown as MessageShape<Desc>;
+  return withDefaults(table, (init ?? {}) as Fields) as unknown as MessageShape<Desc>;
 }
 
-function filled(table: MessageTable, init: Fields): Fields {
+function withDefaults(table: MessageTable, init: Fields): Fields {
   const message: Fields = table.isPlain ? {} : { $typeName: table.typeName };
   for (const field of layoutOf(table).fields) {
     const { localName, oneof } = field;
-    const inner = (value: unknown) => (field.message ? filled(field.message, value as Fields) : value);
+    const inner = (value: unknown) => (field.message ? withDefaults(field.message, value as Fields) : value);
     if (oneof) {
-      const given = init[oneof.localName] as Chosen | undefined;
-      if (given?.case === localName)
-        message[oneof.localName] = { case: localName, value: inner(given.value) };
+      const initial = init[oneof.localName] as OneofValue | undefined;
+      if (initial?.case === localName)
+        message[oneof.localName] = { case: localName, value: inner(initial.value) };
       else message[oneof.localName] ??= { case: undefined };
     } else if (field.isRepeated) {
       message[localName] = ((init[localName] ?? []) as unknown[]).map(inner);
@@ -81,21 +81,21 @@ export function toBinary<Desc extends DescMessage>(
   table: MessageTable<Desc>,
   message: MessageShape<Desc>,
 ): Uint8Array<ArrayBuffer> {
-  return written(table, message as unknown as Fields);
+  return encodeFields(table, message as unknown as Fields);
 }
 
-const partBytes = 64 * 1024;
-const partElements = 512;
+const chunkBytes = 64 * 1024;
+const chunkElements = 512;
 
 /**
  * Encodes a message with long repeated fields incrementally. The concatenated chunks equal `toBinary(table,
  * create(table, init))`.
  */
-export function* toBinaryParts<Desc extends DescMessage>(
+export function* toBinaryChunks<Desc extends DescMessage>(
   table: MessageTable<Desc>,
   init: MessageInitShape<Desc>,
 ): Steps<Uint8Array[]> {
-  const parts: Uint8Array[] = [];
+  const chunks: Uint8Array[] = [];
   let pending: Fields = {};
   for (const field of layoutOf(table).fields) {
     const name = field.oneof?.localName ?? field.localName;
@@ -105,23 +105,23 @@ export function* toBinaryParts<Desc extends DescMessage>(
     let batch: unknown[] = [];
     let bytes = 0;
     for (const element of value as unknown[]) {
-      if (bytes >= partBytes || batch.length === partElements) {
-        parts.push(written(table, filled(table, { ...pending, [name]: batch })));
+      if (bytes >= chunkBytes || batch.length === chunkElements) {
+        chunks.push(encodeFields(table, withDefaults(table, { ...pending, [name]: batch })));
         [pending, batch, bytes] = [{}, [], 0];
         yield;
       }
       batch.push(element);
-      bytes += bodySize(field, field.message ? filled(field.message, element as Fields) : element);
+      bytes += bodySize(field, field.message ? withDefaults(field.message, element as Fields) : element);
     }
     pending[name] = batch;
   }
-  parts.push(written(table, filled(table, pending)));
-  return parts;
+  chunks.push(encodeFields(table, withDefaults(table, pending)));
+  return chunks;
 }
 
-function written(table: MessageTable, message: Fields): Uint8Array<ArrayBuffer> {
+function encodeFields(table: MessageTable, message: Fields): Uint8Array<ArrayBuffer> {
   const buffer = new Uint8Array(sizeOf(table, message));
-  sealed(buffer, write(table, message, buffer, 0));
+  checkFilled(buffer, write(table, message, buffer, 0));
   return buffer;
 }
 
@@ -129,8 +129,8 @@ function written(table: MessageTable, message: Fields): Uint8Array<ArrayBuffer> 
 function valuesOf(field: TableField, message: Fields): readonly unknown[] {
   const { localName, oneof } = field;
   if (oneof) {
-    const chosen = message[oneof.localName] as Chosen;
-    return chosen.case === localName ? [chosen.value] : [];
+    const current = message[oneof.localName] as OneofValue;
+    return current.case === localName ? [current.value] : [];
   }
   const value = message[localName];
   if (value === undefined) return [];
@@ -210,11 +210,11 @@ export function fromBinary<Desc extends DescMessage>(
   bytes: Uint8Array,
   elementsMax?: number,
 ): MessageShape<Desc> {
-  return readWhole(table, bytes, elementsMax) as unknown as MessageShape<Desc>;
+  return decodeFields(table, bytes, elementsMax) as unknown as MessageShape<Desc>;
 }
 
-function readWhole(table: MessageTable, bytes: Uint8Array, elementsMax?: number): Fields {
-  const message = filled(table, {});
+function decodeFields(table: MessageTable, bytes: Uint8Array, elementsMax?: number): Fields {
+  const message = withDefaults(table, {});
   read(table, new Reader(bytes), message, elementsMax);
   return message;
 }
@@ -231,10 +231,10 @@ function read(
     const field = byNumber.get(tag >>> 3);
     const wireType = tag & 7;
     if (field === undefined) reader.skip(tag);
-    else if (wireType === wireTypeOf(field)) put(field, reader, into, elementsMax);
+    else if (wireType === wireTypeOf(field)) readField(field, reader, into, elementsMax);
     else if (wireType === lengthDelimited && isPacked(field)) {
       const outer = reader.enter();
-      while (reader.more()) put(field, reader, into, elementsMax);
+      while (reader.more()) readField(field, reader, into, elementsMax);
       reader.leave(outer);
     } else reader.skip(tag);
   }
@@ -244,23 +244,23 @@ function read(
  * Reads one field value into `into`. Multiple occurrences of a message field are merged, as protobuf
  * specifies.
  */
-function put(field: TableField, reader: Reader, into: Fields, elementsMax: number): void {
+function readField(field: TableField, reader: Reader, into: Fields, elementsMax: number): void {
   const { localName, oneof } = field;
   if (field.isRepeated) {
     const count = (into[localName] as unknown[]).push(readValue(field, reader, undefined));
     if (count > elementsMax) throw new DecodeError(`${field.name} has more than ${elementsMax} elements`);
   } else if (oneof) {
-    const chosen = into[oneof.localName] as Chosen;
-    const before = chosen.case === localName ? chosen.value : undefined;
-    into[oneof.localName] = { case: localName, value: readValue(field, reader, before) };
+    const current = into[oneof.localName] as OneofValue;
+    const previous = current.case === localName ? current.value : undefined;
+    into[oneof.localName] = { case: localName, value: readValue(field, reader, previous) };
   } else {
     into[localName] = readValue(field, reader, into[localName]);
   }
 }
 
-function readValue({ message, scalar }: TableField, reader: Reader, before: unknown): unknown {
+function readValue({ message, scalar }: TableField, reader: Reader, previous: unknown): unknown {
   if (message) {
-    const value = (before as Fields | undefined) ?? filled(message, {});
+    const value = (previous as Fields | undefined) ?? withDefaults(message, {});
     const outer = reader.enter();
     read(message, reader, value);
     reader.leave(outer);
@@ -273,7 +273,7 @@ function readValue({ message, scalar }: TableField, reader: Reader, before: unkn
 
 /** Encodes a plain object that uses the field names of the .proto file. */
 export function encode<T>(table: PlainTable<T>, message: PlainInit<T>): Uint8Array {
-  return written(plainTable(table), message as Fields);
+  return encodeFields(plainTable(table), message as Fields);
 }
 
 /**
@@ -282,5 +282,5 @@ export function encode<T>(table: PlainTable<T>, message: PlainInit<T>): Uint8Arr
  * @throws DecodeError if the input is malformed.
  */
 export function decode<T>(table: PlainTable<T>, bytes: Uint8Array): T {
-  return readWhole(plainTable(table), bytes) as T;
+  return decodeFields(plainTable(table), bytes) as T;
 }

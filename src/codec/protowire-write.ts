@@ -159,7 +159,7 @@ export function encodeUtf8(text: string): Uint8Array {
  * Returns `buffer` after checking that it was filled exactly. Every encoder ends with this call, because a
  * mismatch between a size function and its write function would otherwise silently produce a corrupt message.
  */
-export function sealed(buffer: Uint8Array, at: number): Uint8Array {
+export function checkFilled(buffer: Uint8Array, at: number): Uint8Array {
   if (at !== buffer.length) throw new Error(`codec: wrote ${at} bytes of ${buffer.length}`);
   return buffer;
 }

@@ -5,8 +5,8 @@ import { decodeLeaseId } from "./lease.ts";
 import { DecodeError, messageDepthLimit, Reader } from "./protowire-read.ts";
 import {
   bigVarintSize,
+  checkFilled,
   encodeUtf8,
-  sealed,
   varintSize,
   writeBigVarint,
   writeVarint,
@@ -25,11 +25,11 @@ function bytes(...values: (number | readonly number[] | Uint8Array)[]): Uint8Arr
 /** A length-delimited field with a one-byte tag. */
 function field(tag: number, body: Uint8Array): Uint8Array {
   const at = 1 + varintSize(body.length);
-  const whole = new Uint8Array(at + body.length);
-  whole[0] = tag;
-  writeVarint(whole, 1, body.length);
-  whole.set(body, at);
-  return whole;
+  const encoded = new Uint8Array(at + body.length);
+  encoded[0] = tag;
+  writeVarint(encoded, 1, body.length);
+  encoded.set(body, at);
+  return encoded;
 }
 
 describe("varints", () => {
@@ -40,13 +40,13 @@ describe("varints", () => {
     const negative = [...numbers, ...large].map((value) => -value || 0);
     for (const value of [...numbers, ...large, ...negative, 2 ** 56, 2 ** 60, 2 ** 62]) {
       const buffer = new Uint8Array(varintSize(value));
-      sealed(buffer, writeVarint(buffer, 0, value));
+      checkFilled(buffer, writeVarint(buffer, 0, value));
       assert.equal(new Reader(buffer).int(), value);
       assert.equal(new Reader(buffer).bigInt(), BigInt(value));
       if (value >= 0) assert.equal(new Reader(buffer).uint(), value);
 
       const big = new Uint8Array(bigVarintSize(BigInt(value)));
-      sealed(big, writeBigVarint(big, 0, BigInt(value)));
+      checkFilled(big, writeBigVarint(big, 0, BigInt(value)));
       assert.deepEqual(big, buffer);
     }
   });
@@ -54,7 +54,7 @@ describe("varints", () => {
   it("keep all 64 bits as bigints", () => {
     for (const value of [2n ** 64n - 1n, 2n ** 63n, 2n ** 63n - 1n, 2n ** 56n, 2n ** 53n + 1n]) {
       const buffer = new Uint8Array(bigVarintSize(value));
-      sealed(buffer, writeBigVarint(buffer, 0, value));
+      checkFilled(buffer, writeBigVarint(buffer, 0, value));
       assert.equal(new Reader(buffer).bigUint(), value);
       assert.equal(new Reader(buffer).bigInt(), BigInt.asIntN(64, value));
       assert.equal(new Reader(buffer).uint(), Number(value));
@@ -111,8 +111,8 @@ describe("fields", () => {
       [0x83, 0x08, 0x08, 1, 0x13, 0x1a, 1, 0, 0x14, 0x84, 0x08], // nested groups
     );
     assert.deepEqual(decodePutRequest(bytes(unknown, 0x0a, 1, 65, unknown)).key, bytes(65));
-    for (const cut of [3, 5, 13, 17, 18, 22, 24, 26, 30, 34]) {
-      assert.throws(() => decodePutRequest(unknown.subarray(0, cut)), malformed, `truncated at ${cut}`);
+    for (const offset of [3, 5, 13, 17, 18, 22, 24, 26, 30, 34]) {
+      assert.throws(() => decodePutRequest(unknown.subarray(0, offset)), malformed, `truncated at ${offset}`);
     }
   });
 
@@ -227,14 +227,14 @@ describe("strings", () => {
   });
 
   it("are rejected if they are not valid UTF-8", () => {
-    const wrong = [[0x80], [0xc2], [0xc0, 0x80], [0xc1, 0xbf], [0xe0, 0x80, 0x80], [0xe2, 0x82]];
+    const invalid = [[0x80], [0xc2], [0xc0, 0x80], [0xc1, 0xbf], [0xe0, 0x80, 0x80], [0xe2, 0x82]];
     const more = [
       [0xed, 0xa0, 0x80],
       [0xf0, 0x80, 0x80, 0x80],
       [0xf4, 0x90, 0x80, 0x80],
       [0xf5, 0x80, 0x80, 0x80],
     ];
-    for (const text of [...wrong, ...more, [0xff], [0xc3, 0x28], [0x41, 0xc3]]) {
+    for (const text of [...invalid, ...more, [0xff], [0xc3, 0x28], [0x41, 0xc3]]) {
       const request = field(0x12, bytes(text));
       const entry = bytes([0xa2, 0x06, request.length], request);
       assert.throws(() => decodeRaftRequest(entry), {
@@ -246,8 +246,8 @@ describe("strings", () => {
 });
 
 it("a mismatch between computed and written size throws", () => {
-  assert.throws(() => sealed(new Uint8Array(3), 2), /wrote 2 bytes of 3/);
-  assert.throws(() => sealed(new Uint8Array(3), 4), /wrote 4 bytes of 3/);
+  assert.throws(() => checkFilled(new Uint8Array(3), 2), /wrote 2 bytes of 3/);
+  assert.throws(() => checkFilled(new Uint8Array(3), 4), /wrote 4 bytes of 3/);
 });
 
 it("decoded bytes fields are views, not copies", () => {

@@ -5,7 +5,7 @@ import { keyValueFieldSize, writeKeyValueField } from "./key-value.ts";
 import type { PutRequest, PutResponse } from "./kv.ts";
 import type { Mutable } from "./mutable.ts";
 import { noBytes, Reader } from "./protowire-read.ts";
-import { sealed } from "./protowire-write.ts";
+import { checkFilled } from "./protowire-write.ts";
 
 export function decodePutRequest(bytes: Uint8Array): PutRequest {
   return readPutRequest(new Reader(bytes), emptyPutRequest());
@@ -42,7 +42,7 @@ export function readPutRequest(reader: Reader, into: PutRequest): PutRequest {
 
 export function encodePutResponse(header: HeaderFields, response: PutResponse): Uint8Array {
   const buffer = new Uint8Array(putResponseSize(header, response));
-  return sealed(buffer, writePutResponse(buffer, 0, header, response));
+  return checkFilled(buffer, writePutResponse(buffer, 0, header, response));
 }
 
 export function putResponseSize(header: HeaderFields, response: PutResponse): number {

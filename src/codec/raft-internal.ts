@@ -6,9 +6,9 @@ import { noBytes, Reader } from "./protowire-read.ts";
 import {
   bigFieldSize,
   bytesFieldSize,
+  checkFilled,
   encodeUtf8,
   numberFieldSize,
-  sealed,
   varintSize,
   writeBigField,
   writeBytes,
@@ -72,7 +72,7 @@ export function encodeRaftRequest(header: RequestHeader, field: number, body: Ui
   at = writeBigField(buffer, at, 0x08, header.id);
   at = writeBytesField(buffer, at, 0x12, username);
   at = writeNumberField(buffer, at, 0x18, header.authRevision);
-  return sealed(buffer, field < headerField ? at : writeMessage(buffer, at, bodyTag, body));
+  return checkFilled(buffer, field < headerField ? at : writeMessage(buffer, at, bodyTag, body));
 }
 
 function writeMessage(buffer: Uint8Array, at: number, tag: number, body: Uint8Array): number {
@@ -83,12 +83,12 @@ export function decodeRaftRequest(bytes: Uint8Array): RaftRequest {
   const reader = new Reader(bytes);
   let header: RequestHeader = { id: 0n, username: "", authRevision: 0 };
   /** The legacy top-level ID field, used when the header has no ID. */
-  let oldId = 0n;
+  let legacyId = 0n;
   let body: RaftRequestBody = { kind: "none" };
   while (reader.more()) {
     const tag = reader.tag();
     if (tag === 0x08) {
-      oldId = reader.bigUint();
+      legacyId = reader.bigUint();
     } else if (tag === v2Tag) {
       return { header, body: { kind: "v2", v2: decodeV2(bytes, reader.bytesField()) } };
     } else if ((tag & 7) !== 2 || tag < firstRequestTag) {
@@ -98,10 +98,10 @@ export function decodeRaftRequest(bytes: Uint8Array): RaftRequest {
       header = readRequestHeader(reader, header);
       reader.leave(outer);
     } else {
-      body = merged(body, tag >>> 3, reader.bytesField());
+      body = mergeBody(body, tag >>> 3, reader.bytesField());
     }
   }
-  return { header: header.id === 0n ? { ...header, id: oldId } : header, body };
+  return { header: header.id === 0n ? { ...header, id: legacyId } : header, body };
 }
 
 /**
@@ -112,8 +112,8 @@ function decodeV2(entry: Uint8Array, field: Uint8Array): V2Request {
   return readV2Request(new Reader(field[0] === 0x08 ? field : entry));
 }
 
-function readRequestHeader(reader: Reader, before: RequestHeader): RequestHeader {
-  let { id, username, authRevision } = before;
+function readRequestHeader(reader: Reader, previous: RequestHeader): RequestHeader {
+  let { id, username, authRevision } = previous;
   while (reader.more()) {
     const tag = reader.tag();
     if (tag === 0x08) id = reader.bigUint();
@@ -128,10 +128,10 @@ function readRequestHeader(reader: Reader, before: RequestHeader): RequestHeader
  * Two occurrences of the same field are merged by concatenating their bytes. If the fields differ, the later
  * one wins.
  */
-function merged(before: RaftRequestBody, field: number, bytes: Uint8Array): RaftRequestBody {
-  if (before.kind !== "request" || before.field !== field) return { kind: "request", field, bytes };
-  const joined = new Uint8Array(before.bytes.length + bytes.length);
-  joined.set(before.bytes);
-  joined.set(bytes, before.bytes.length);
+function mergeBody(previous: RaftRequestBody, field: number, bytes: Uint8Array): RaftRequestBody {
+  if (previous.kind !== "request" || previous.field !== field) return { kind: "request", field, bytes };
+  const joined = new Uint8Array(previous.bytes.length + bytes.length);
+  joined.set(previous.bytes);
+  joined.set(bytes, previous.bytes.length);
   return { kind: "request", field, bytes: joined };
 }

@@ -17,8 +17,8 @@ import { DecodeError, noBytes, Reader } from "./protowire-read.ts";
 import {
   bigVarintSize,
   bytesFieldSize,
+  checkFilled,
   lengthFieldSize,
-  sealed,
   varintSize,
   writeBigVarint,
   writeBytesField,
@@ -50,7 +50,7 @@ export function writeEntry(buffer: Uint8Array, at: number, entry: Entry): number
 
 export function encodeEntry(entry: Entry): Uint8Array {
   const buffer = new Uint8Array(entrySize(entry));
-  return sealed(buffer, writeEntry(buffer, 0, entry));
+  return checkFilled(buffer, writeEntry(buffer, 0, entry));
 }
 
 /** `data` is a view into `bytes`. */
@@ -81,7 +81,7 @@ export function encodeHardState(state: HardState): Uint8Array {
   const buffer = new Uint8Array(size);
   let at = writeScalar(buffer, 0, 0x08, state.term);
   at = writeBigScalar(buffer, at, 0x10, state.vote);
-  return sealed(buffer, writeScalar(buffer, at, 0x18, state.commit));
+  return checkFilled(buffer, writeScalar(buffer, at, 0x18, state.commit));
 }
 
 export function decodeHardState(bytes: Uint8Array): HardState {
@@ -104,7 +104,7 @@ export function readHardState(reader: Reader): HardState {
 
 export function encodeConfState(conf: ConfState): Uint8Array {
   const buffer = new Uint8Array(confStateSize(conf));
-  return sealed(buffer, writeConfState(buffer, 0, conf));
+  return checkFilled(buffer, writeConfState(buffer, 0, conf));
 }
 
 export function decodeConfState(bytes: Uint8Array): ConfState {
@@ -150,27 +150,32 @@ function readConfState(reader: Reader): ConfState {
   return { voters, learners, votersOutgoing, learnersNext, autoLeave };
 }
 
-export function encodeSnapshotMark(mark: SnapshotMetadata): Uint8Array {
-  const buffer = new Uint8Array(snapshotMarkSize(mark));
-  return sealed(buffer, writeSnapshotMark(buffer, 0, mark));
+export function encodeSnapshotMetadata(metadata: SnapshotMetadata): Uint8Array {
+  const buffer = new Uint8Array(snapshotMetadataSize(metadata));
+  return checkFilled(buffer, writeSnapshotMetadata(buffer, 0, metadata));
 }
 
-export function decodeSnapshotMark(bytes: Uint8Array): SnapshotMetadata {
-  return readSnapshotMark(new Reader(bytes));
+export function decodeSnapshotMetadata(bytes: Uint8Array): SnapshotMetadata {
+  return readSnapshotMetadata(new Reader(bytes));
 }
 
-function snapshotMarkSize(mark: SnapshotMetadata): number {
-  return lengthFieldSize(confStateSize(mark.confState)) + 2 + varintSize(mark.index) + varintSize(mark.term);
+function snapshotMetadataSize(metadata: SnapshotMetadata): number {
+  return (
+    lengthFieldSize(confStateSize(metadata.confState)) +
+    2 +
+    varintSize(metadata.index) +
+    varintSize(metadata.term)
+  );
 }
 
-function writeSnapshotMark(buffer: Uint8Array, at: number, mark: SnapshotMetadata): number {
-  at = writeLength(buffer, at, 0x0a, confStateSize(mark.confState));
-  at = writeConfState(buffer, at, mark.confState);
-  at = writeScalar(buffer, at, 0x10, mark.index);
-  return writeScalar(buffer, at, 0x18, mark.term);
+function writeSnapshotMetadata(buffer: Uint8Array, at: number, metadata: SnapshotMetadata): number {
+  at = writeLength(buffer, at, 0x0a, confStateSize(metadata.confState));
+  at = writeConfState(buffer, at, metadata.confState);
+  at = writeScalar(buffer, at, 0x10, metadata.index);
+  return writeScalar(buffer, at, 0x18, metadata.term);
 }
 
-export function readSnapshotMark(reader: Reader): SnapshotMetadata {
+export function readSnapshotMetadata(reader: Reader): SnapshotMetadata {
   let confState: ConfState | undefined;
   let index = 0;
   let term = 0;
@@ -190,7 +195,7 @@ export function readSnapshotMark(reader: Reader): SnapshotMetadata {
 
 export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
   const buffer = new Uint8Array(snapshotSize(snapshot));
-  return sealed(buffer, writeSnapshot(buffer, 0, snapshot));
+  return checkFilled(buffer, writeSnapshot(buffer, 0, snapshot));
 }
 
 export function decodeSnapshot(bytes: Uint8Array): Snapshot {
@@ -198,13 +203,13 @@ export function decodeSnapshot(bytes: Uint8Array): Snapshot {
 }
 
 export function snapshotSize(snapshot: Snapshot): number {
-  return bytesFieldSize(snapshot.data) + lengthFieldSize(snapshotMarkSize(snapshot.metadata));
+  return bytesFieldSize(snapshot.data) + lengthFieldSize(snapshotMetadataSize(snapshot.metadata));
 }
 
 export function writeSnapshot(buffer: Uint8Array, at: number, snapshot: Snapshot): number {
   at = writeBytesField(buffer, at, 0x0a, snapshot.data);
-  at = writeLength(buffer, at, 0x12, snapshotMarkSize(snapshot.metadata));
-  return writeSnapshotMark(buffer, at, snapshot.metadata);
+  at = writeLength(buffer, at, 0x12, snapshotMetadataSize(snapshot.metadata));
+  return writeSnapshotMetadata(buffer, at, snapshot.metadata);
 }
 
 export function readSnapshot(reader: Reader): Snapshot {
@@ -216,12 +221,12 @@ export function readSnapshot(reader: Reader): Snapshot {
       data = reader.bytesField();
     } else if (tag === 0x12) {
       const outer = reader.enter();
-      metadata = readSnapshotMark(reader);
+      metadata = readSnapshotMetadata(reader);
       reader.leave(outer);
     } else {
       reader.skip(tag);
     }
   }
-  metadata ??= decodeSnapshotMark(noBytes);
+  metadata ??= decodeSnapshotMetadata(noBytes);
   return { data, metadata };
 }

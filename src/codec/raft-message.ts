@@ -6,8 +6,8 @@ import { DecodeError, noBytes, Reader } from "./protowire-read.ts";
 import {
   bigVarintSize,
   bytesFieldSize,
+  checkFilled,
   lengthFieldSize,
-  sealed,
   varintSize,
   writeBigField,
   writeBytesField,
@@ -27,7 +27,7 @@ import {
 /** Writes all scalars even when zero, except `vote`, which is set only in local messages. */
 export function encodeMessage(message: Message): Uint8Array {
   const buffer = new Uint8Array(messageSize(message));
-  return sealed(buffer, writeMessage(buffer, 0, message));
+  return checkFilled(buffer, writeMessage(buffer, 0, message));
 }
 
 /** Writes `messageSize(message)` bytes. */

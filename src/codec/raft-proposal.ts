@@ -6,9 +6,9 @@
 
 import {
   bytesFieldSize,
+  checkFilled,
   encodeUtf8,
   numberFieldSize,
-  sealed,
   varintSize,
   writeBytes,
   writeBytesField,
@@ -54,7 +54,7 @@ export function encodeRaftProposal(
   buffer[at++] = 0x08;
   at = writeId(buffer, at, low, high);
   if (caller !== undefined) at = writeCaller(buffer, at, caller);
-  return sealed(buffer, bodyFirst ? at : writeBody(buffer, at, bodyTag, body));
+  return checkFilled(buffer, bodyFirst ? at : writeBody(buffer, at, bodyTag, body));
 }
 
 function writeId(buffer: Uint8Array, at: number, low: number, high: number): number {

@@ -12,12 +12,12 @@ import {
   decodeEntry,
   decodeHardState,
   decodeSnapshot,
-  decodeSnapshotMark,
+  decodeSnapshotMetadata,
   encodeConfState,
   encodeEntry,
   encodeHardState,
   encodeSnapshot,
-  encodeSnapshotMark,
+  encodeSnapshotMetadata,
 } from "./raft-log.ts";
 import { decodeMessage, encodeMessage, messageSize } from "./raft-message.ts";
 import { forSeeds, randomMessage } from "./testing/random-message.ts";
@@ -43,7 +43,7 @@ function plainConfState(conf: raftpb.ConfState | undefined): ConfState {
   };
 }
 
-function plainMark(metadata: raftpb.SnapshotMetadata | undefined): SnapshotMetadata {
+function plainMetadata(metadata: raftpb.SnapshotMetadata | undefined): SnapshotMetadata {
   return {
     index: Number(metadata?.index ?? 0n) as RaftIndex,
     term: Number(metadata?.term ?? 0n) as Term,
@@ -63,7 +63,7 @@ function plainMessage(message: raftpb.Message): Message {
     entries: message.entries.map(plainEntry),
     commit: Number(message.commit) as RaftIndex,
     vote: message.vote as MemberId,
-    snapshot: snapshot && { data: snapshot.data, metadata: plainMark(snapshot.metadata) },
+    snapshot: snapshot && { data: snapshot.data, metadata: plainMetadata(snapshot.metadata) },
     reject: message.reject,
     rejectHint: Number(message.rejectHint) as RaftIndex,
     context: message.context,
@@ -86,9 +86,12 @@ describe("raftpb", () => {
       assert.deepEqual(decodeConfState(encodeConfState(plainConfState(conf))), plainConfState(conf));
 
       const metadata = randomMessage(random, raftpb.SnapshotMetadataSchema, options);
-      const mark = plainMark(metadata);
-      assert.deepEqual(decodeSnapshotMark(toBinary(raftpb.SnapshotMetadataSchema, metadata)), mark);
-      assert.deepEqual(plainMark(fromBinary(raftpb.SnapshotMetadataSchema, encodeSnapshotMark(mark))), mark);
+      const expected = plainMetadata(metadata);
+      assert.deepEqual(decodeSnapshotMetadata(toBinary(raftpb.SnapshotMetadataSchema, metadata)), expected);
+      assert.deepEqual(
+        plainMetadata(fromBinary(raftpb.SnapshotMetadataSchema, encodeSnapshotMetadata(expected))),
+        expected,
+      );
 
       const message = randomMessage(random, raftpb.MessageSchema, options);
       assert.deepEqual(decodeMessage(toBinary(raftpb.MessageSchema, message)), plainMessage(message));
@@ -110,9 +113,9 @@ describe("raftpb", () => {
       const generated = fromBinary(raftpb.HardStateSchema, encodeHardState(plain));
       assert.deepEqual([generated.vote, Number(generated.term)], [plain.vote, plain.term]);
       const snapshot = randomMessage(random, raftpb.SnapshotSchema, options);
-      const whole = { data: snapshot.data, metadata: plainMark(snapshot.metadata) };
-      assert.deepEqual(decodeSnapshot(toBinary(raftpb.SnapshotSchema, snapshot)), whole);
-      assert.deepEqual(decodeSnapshot(encodeSnapshot(whole)), whole);
+      const expected = { data: snapshot.data, metadata: plainMetadata(snapshot.metadata) };
+      assert.deepEqual(decodeSnapshot(toBinary(raftpb.SnapshotSchema, snapshot)), expected);
+      assert.deepEqual(decodeSnapshot(encodeSnapshot(expected)), expected);
     }));
 
   it("writes zero scalars explicitly, as etcd does", () => {

@@ -5,17 +5,17 @@
  * number of `encodeRangeRows` calls and `encodeRangeEnd`, concatenated in that order, is one RangeResponse.
  */
 import type { Steps } from "../lib/steps.ts";
+import type { ChunkWriter } from "./chunk-writer.ts";
 import { encodeHeader, type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import { rowsSize, writeRows } from "./key-value.ts";
 import type { KeyValue, RangeRequest, RangeResponse } from "./kv.ts";
 import type { Mutable } from "./mutable.ts";
-import type { Parts } from "./parts.ts";
 import { noBytes, Reader } from "./protowire-read.ts";
 import {
   boolFieldSize,
+  checkFilled,
   lengthFieldSize,
   numberFieldSize,
-  sealed,
   writeBoolField,
   writeBytes,
   writeLength,
@@ -71,7 +71,7 @@ export function readRangeRequest(reader: Reader, into: RangeRequest): RangeReque
 /** Encodes a complete response into one buffer. Intended for responses with few rows. */
 export function encodeRangeResponse(header: HeaderFields, response: RangeResponse): Uint8Array {
   const buffer = new Uint8Array(rangeResponseSize(header, response));
-  return sealed(buffer, writeRangeResponse(buffer, 0, header, response));
+  return checkFilled(buffer, writeRangeResponse(buffer, 0, header, response));
 }
 
 export function rangeResponseSize(header: HeaderFields, response: RangeResponse): number {
@@ -99,22 +99,26 @@ function writeRangeEnd(buffer: Uint8Array, at: number, end: RangeEnd): number {
   return writeNumberField(buffer, writeBoolField(buffer, at, 0x18, end.more), 0x20, end.count);
 }
 
-export function* rangeParts(parts: Parts, header: HeaderFields, response: RangeResponse): Steps<void> {
-  parts.push(encodeHeader(header));
-  yield* parts.rows(kvsTag, response.kvs);
-  parts.push(encodeRangeEnd(response));
+export function* writeRangeChunks(
+  chunks: ChunkWriter,
+  header: HeaderFields,
+  response: RangeResponse,
+): Steps<void> {
+  chunks.push(encodeHeader(header));
+  yield* chunks.rows(kvsTag, response.kvs);
+  chunks.push(encodeRangeEnd(response));
 }
 
 /** Encodes a batch of rows as one chunk of a response. */
 export function encodeRangeRows(kvs: readonly KeyValue[]): Uint8Array {
   const buffer = new Uint8Array(rowsSize(kvs));
-  return sealed(buffer, writeRows(buffer, 0, kvsTag, kvs));
+  return checkFilled(buffer, writeRows(buffer, 0, kvsTag, kvs));
 }
 
 /** Encodes the last chunk of a response. The chunk must be sent even if it is empty. */
 export function encodeRangeEnd(end: RangeEnd): Uint8Array {
   const buffer = new Uint8Array(rangeEndSize(end));
-  return sealed(buffer, writeRangeEnd(buffer, 0, end));
+  return checkFilled(buffer, writeRangeEnd(buffer, 0, end));
 }
 
 /**
@@ -123,7 +127,7 @@ export function encodeRangeEnd(end: RangeEnd): Uint8Array {
  */
 export function encodeRangeStreamRows(rows: Uint8Array): Uint8Array {
   const buffer = new Uint8Array(lengthFieldSize(rows.length));
-  return sealed(buffer, writeBytes(buffer, writeLength(buffer, 0, 0x0a, rows.length), rows));
+  return checkFilled(buffer, writeBytes(buffer, writeLength(buffer, 0, 0x0a, rows.length), rows));
 }
 
 /** Encodes the last RangeStreamResponse of a stream: the header, any remaining rows, `more` and `count`. */
@@ -132,5 +136,5 @@ export function encodeRangeStreamEnd(header: HeaderFields, rows: Uint8Array, end
   const buffer = new Uint8Array(lengthFieldSize(size));
   let at = writeHeader(buffer, writeLength(buffer, 0, 0x0a, size), header);
   at = writeBytes(buffer, at, rows);
-  return sealed(buffer, writeRangeEnd(buffer, at, end));
+  return checkFilled(buffer, writeRangeEnd(buffer, at, end));
 }

@@ -61,7 +61,7 @@ describe("requests", () => {
   });
   it("decodes LeaseCheckpointRequest", () =>
     checkDecoder(pb.LeaseCheckpointRequestSchema, decodeLeaseCheckpointRequest, (request) =>
-      request.checkpoints.map((one) => ({ id: one.ID, remainingTtlSeconds: Number(one.remainingTTL) })),
+      request.checkpoints.map((item) => ({ id: item.ID, remainingTtlSeconds: Number(item.remainingTTL) })),
     ));
   it("decodes WatchRequest", () => checkDecoder(pb.WatchRequestSchema, decodeWatchRequest, plainWatch));
 });
@@ -93,9 +93,9 @@ describe("server-generated requests", () => {
       const revoke = randomMessage(random, pb.LeaseRevokeRequestSchema, { ...options, wide: true });
       assert.deepEqual(encodeLeaseId(revoke.ID as LeaseId), toBinary(pb.LeaseRevokeRequestSchema, revoke));
       const checkpoints = randomMessage(random, pb.LeaseCheckpointRequestSchema, options);
-      const plain = checkpoints.checkpoints.map((one) => ({
-        id: one.ID as LeaseId,
-        remainingTtlSeconds: Number(one.remainingTTL),
+      const plain = checkpoints.checkpoints.map((item) => ({
+        id: item.ID as LeaseId,
+        remainingTtlSeconds: Number(item.remainingTTL),
       }));
       assert.deepEqual(
         encodeLeaseCheckpointRequest(plain),
@@ -146,16 +146,16 @@ describe("InternalRaftRequest", () => {
       assert.equal(message.header?.username, header.username);
       assert.equal(message.header?.authRevision, 7n);
       const set = InternalRaftRequestSchema.fields.filter(
-        (one) => one.number > 1 && one.number !== 100 && message[one.localName as "put"] !== undefined,
+        (item) => item.number > 1 && item.number !== 100 && message[item.localName as "put"] !== undefined,
       );
       assert.deepEqual(
-        set.map((one) => one.localName),
+        set.map((item) => item.localName),
         [localName],
       );
       assert.deepEqual(bytes, toBinary(InternalRaftRequestSchema, message));
       const read = decodeRaftRequest(bytes);
-      const inside = localName === "put" ? body : new Uint8Array(0);
-      assert.deepEqual(read, { header, body: { kind: "request", field: number, bytes: inside } });
+      const expectedBody = localName === "put" ? body : new Uint8Array(0);
+      assert.deepEqual(read, { header, body: { kind: "request", field: number, bytes: expectedBody } });
     }
   });
 

@@ -6,7 +6,7 @@ import * as pb from "../gen/etcdserverpb/rpc_pb.ts";
 import { type Event, EventSchema, KeyValueSchema } from "../gen/mvccpb/kv_pb.ts";
 import type { LeaseId } from "../lib/ids.ts";
 import type { Prng } from "../lib/prng.ts";
-import { encodeDeleteRangeResponse, encodeDeleteRangeResponseParts } from "./delete-range.ts";
+import { encodeDeleteRangeResponse, encodeDeleteRangeResponseChunks } from "./delete-range.ts";
 import { encodeHeader, type HeaderFields, headerPrefix } from "./header.ts";
 import { decodeKeyValue, encodeKeyValue } from "./key-value.ts";
 import type { KeyValue } from "./kv.ts";
@@ -27,7 +27,7 @@ import {
   plainTxnResponse,
 } from "./testing/plain.ts";
 import { forSeeds, randomBytes, randomMessage } from "./testing/random-message.ts";
-import { encodeTxnResponse, encodeTxnResponseParts } from "./txn-response.ts";
+import { encodeTxnResponse, encodeTxnResponseChunks } from "./txn-response.ts";
 import { encodeWatchEvent, encodeWatchResponse } from "./watch.ts";
 
 const rounds = 300;
@@ -86,8 +86,8 @@ describe("responses", () => {
       const bytes = toBinary(pb.RangeResponseSchema, message);
       const plain = plainRangeResponse(message);
       assert.deepEqual(encodeRangeResponse(fields, plain), bytes);
-      const cut = random.below(plain.kvs.length + 1);
-      const rows = [plain.kvs.slice(0, cut), plain.kvs.slice(cut)].map(encodeRangeRows);
+      const offset = random.below(plain.kvs.length + 1);
+      const rows = [plain.kvs.slice(0, offset), plain.kvs.slice(offset)].map(encodeRangeRows);
       assert.deepEqual(join([encodeHeader(fields), ...rows, encodeRangeEnd(plain)]), bytes);
     }));
 
@@ -129,7 +129,7 @@ describe("responses", () => {
       const message = randomMessage(random, pb.TxnResponseSchema, options);
       const { header, fields } = randomHeader(random);
       message.header = header;
-      asEtcdAnswers(message);
+      normalizeHeaders(message);
       const bytes = toBinary(pb.TxnResponseSchema, message);
       const plain = plainTxnResponse(message);
       assert.deepEqual(encodeTxnResponse(fields, plain), bytes);
@@ -140,12 +140,12 @@ describe("responses", () => {
  * Turns a random response into one that etcd could return: operation headers contain only a revision, and
  * nested transaction headers are empty.
  */
-function asEtcdAnswers(txn: pb.TxnResponse): void {
+function normalizeHeaders(txn: pb.TxnResponse): void {
   txn.responses = txn.responses.filter((op) => op.response.case !== undefined);
   for (const { response } of txn.responses) {
     if (response.case === "responseTxn") {
       response.value.header = create(pb.ResponseHeaderSchema);
-      asEtcdAnswers(response.value);
+      normalizeHeaders(response.value);
     } else if (response.value !== undefined) {
       const revision = response.value.header?.revision ?? 3n;
       response.value.header = create(pb.ResponseHeaderSchema, { revision });
@@ -168,7 +168,7 @@ describe("large responses", () => {
   }
 
   /** Runs the encoder to completion and returns its chunks and the number of times it yielded. */
-  function partsOf(steps: Generator<undefined, Uint8Array[], undefined>): {
+  function collectChunks(steps: Generator<undefined, Uint8Array[], undefined>): {
     parts: Uint8Array[];
     steps: number;
   } {
@@ -182,7 +182,7 @@ describe("large responses", () => {
     for (const kvs of [manyRows(5000, 100), manyRows(300, 10_000), manyRows(2000, 0)]) {
       const range = { kvs, more: true, count: 1e6 };
       const deleted = { deleted: kvs.length, prevKvs: kvs };
-      const deletion = partsOf(encodeDeleteRangeResponseParts(fields, deleted));
+      const deletion = collectChunks(encodeDeleteRangeResponseChunks(fields, deleted));
       assert.ok(deletion.steps >= 1 && deletion.parts.every((part) => part.length < 64 * 1024 + 10_100));
       assert.deepEqual(join(deletion.parts), encodeDeleteRangeResponse(fields, deleted));
 
@@ -200,9 +200,9 @@ describe("large responses", () => {
         revision: 7,
         responses: [{ kind: "range", range, revision: 6 }, put, inner],
       } as const;
-      const whole = partsOf(encodeTxnResponseParts(fields, txn));
-      assert.ok(whole.steps >= 2);
-      assert.deepEqual(join(whole.parts), encodeTxnResponse(fields, txn));
+      const encoded = collectChunks(encodeTxnResponseChunks(fields, txn));
+      assert.ok(encoded.steps >= 2);
+      assert.deepEqual(join(encoded.parts), encodeTxnResponse(fields, txn));
     }
   });
 
@@ -214,7 +214,7 @@ describe("large responses", () => {
       revision: 7,
       responses: [{ kind: "range", range, revision: 7 }],
     } as const;
-    assert.deepEqual(partsOf(encodeTxnResponseParts(fields, txn)), {
+    assert.deepEqual(collectChunks(encodeTxnResponseChunks(fields, txn)), {
       parts: [encodeTxnResponse(fields, txn)],
       steps: 0,
     });

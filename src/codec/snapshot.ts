@@ -1,8 +1,8 @@
 /** etcdserverpb.SnapshotResponse. Like etcd, the encoder omits the header. */
 import {
   bytesFieldSize,
+  checkFilled,
   numberFieldSize,
-  sealed,
   writeBytesField,
   writeNumberField,
 } from "./protowire-write.ts";
@@ -17,5 +17,5 @@ export function encodeSnapshotResponse(
   const buffer = new Uint8Array(size);
   let at = writeNumberField(buffer, 0, 0x10, remainingBytes);
   at = writeBytesField(buffer, at, 0x1a, blob);
-  return sealed(buffer, writeBytesField(buffer, at, 0x22, version));
+  return checkFilled(buffer, writeBytesField(buffer, at, 0x22, version));
 }

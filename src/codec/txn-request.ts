@@ -94,19 +94,19 @@ function readRequestOp(reader: Reader, opsMax: number): RequestOp {
  * Reads one member of the RequestOp oneof. It is merged with `previous` if both are of the same kind, and
  * replaces it otherwise.
  */
-function readOperation(reader: Reader, tag: number, before: RequestOp, opsMax: number): RequestOp {
+function readOperation(reader: Reader, tag: number, previous: RequestOp, opsMax: number): RequestOp {
   if (tag === 0x0a) {
-    const into = before.kind === "range" ? before.range : emptyRangeRequest();
+    const into = previous.kind === "range" ? previous.range : emptyRangeRequest();
     return { kind: "range", range: readRangeRequest(reader, into) };
   }
   if (tag === 0x12) {
-    const into = before.kind === "put" ? before.put : emptyPutRequest();
+    const into = previous.kind === "put" ? previous.put : emptyPutRequest();
     return { kind: "put", put: readPutRequest(reader, into) };
   }
   if (tag === 0x1a) {
-    const into = before.kind === "deleteRange" ? before.deleteRange : emptyDeleteRangeRequest();
+    const into = previous.kind === "deleteRange" ? previous.deleteRange : emptyDeleteRangeRequest();
     return { kind: "deleteRange", deleteRange: readDeleteRangeRequest(reader, into) };
   }
-  const into = before.kind === "txn" ? before.txn : emptyTxnRequest();
+  const into = previous.kind === "txn" ? previous.txn : emptyTxnRequest();
   return { kind: "txn", txn: readTxnRequest(reader, into, opsMax) };
 }

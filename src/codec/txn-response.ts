@@ -4,20 +4,26 @@
  * depth. A large response is encoded in chunks.
  */
 import type { Steps } from "../lib/steps.ts";
-import { deleteRangeParts, deleteRangeResponseSize, writeDeleteRangeResponse } from "./delete-range.ts";
+import { ChunkWriter, estimateRowsSize, singlePassBytesMax } from "./chunk-writer.ts";
+import { deleteRangeResponseSize, writeDeleteRangeChunks, writeDeleteRangeResponse } from "./delete-range.ts";
 import { encodeHeader, type HeaderFields, headerSize, writeHeader } from "./header.ts";
 import type { ResponseOp, TxnResponse } from "./kv.ts";
-import { Parts, rowsWeight, weightAtOnce } from "./parts.ts";
 import { noBytes } from "./protowire-read.ts";
-import { boolFieldSize, lengthFieldSize, sealed, writeBoolField, writeLength } from "./protowire-write.ts";
+import {
+  boolFieldSize,
+  checkFilled,
+  lengthFieldSize,
+  writeBoolField,
+  writeLength,
+} from "./protowire-write.ts";
 import { encodePutResponse, putResponseSize, writePutResponse } from "./put.ts";
-import { rangeParts, rangeResponseSize, writeRangeResponse } from "./range.ts";
+import { rangeResponseSize, writeRangeChunks, writeRangeResponse } from "./range.ts";
 
 /**
  * The cost of encoding an operation, excluding its rows, expressed in bytes for comparison with
  * `singlePassBytesMax`.
  */
-const opWeight = 256;
+const opOverheadBytes = 256;
 const succeededTag = 0x10;
 const responsesTag = 0x1a;
 const opTags = { range: 0x0a, put: 0x12, deleteRange: 0x1a, txn: 0x22 } as const;
@@ -26,23 +32,23 @@ const opTags = { range: 0x0a, put: 0x12, deleteRange: 0x1a, txn: 0x22 } as const
 export function encodeTxnResponse(header: HeaderFields, response: TxnResponse): Uint8Array {
   const sizes: number[] = [];
   const buffer = new Uint8Array(txnSize(header, response, sizes));
-  return sealed(buffer, writeTxn(buffer, 0, header, response, { sizes, next: 0 }));
+  return checkFilled(buffer, writeTxn(buffer, 0, header, response, { sizes, next: 0 }));
 }
 
 /** Whether the response can be encoded in well under a millisecond. */
 export function isSmallTxnResponse(response: TxnResponse): boolean {
-  return txnWeight(response) <= weightAtOnce;
+  return estimateTxnSize(response) <= singlePassBytesMax;
 }
 
 /**
  * Encodes a large response in chunks, yielding between them. Returns a small response as one chunk without
  * yielding.
  */
-export function* encodeTxnResponseParts(header: HeaderFields, response: TxnResponse): Steps<Uint8Array[]> {
+export function* encodeTxnResponseChunks(header: HeaderFields, response: TxnResponse): Steps<Uint8Array[]> {
   if (isSmallTxnResponse(response)) return [encodeTxnResponse(header, response)];
-  const parts = new Parts();
-  yield* txnParts(parts, header, response);
-  return parts.buffers;
+  const chunks = new ChunkWriter();
+  yield* writeTxnChunks(chunks, header, response);
+  return chunks.buffers;
 }
 
 /**
@@ -57,9 +63,9 @@ const nestedTxnHeader = opHeader(0);
 function txnSize(header: HeaderFields, response: TxnResponse, sizes: number[]): number {
   let size = headerSize(header) + boolFieldSize(response.succeeded);
   for (const op of response.responses) {
-    const place = sizes.push(0) - 1;
+    const slot = sizes.push(0) - 1;
     const opSize = responseSize(op, sizes);
-    sizes[place] = opSize;
+    sizes[slot] = opSize;
     size += lengthFieldSize(lengthFieldSize(opSize));
   }
   return size;
@@ -115,44 +121,44 @@ function writeResponse(buffer: Uint8Array, at: number, op: ResponseOp, state: Wr
   }
 }
 
-function txnWeight(response: TxnResponse): number {
-  let weight = response.responses.length * opWeight;
+function estimateTxnSize(response: TxnResponse): number {
+  let size = response.responses.length * opOverheadBytes;
   for (const op of response.responses) {
-    if (weight > weightAtOnce) break;
-    if (op.kind === "range") weight += rowsWeight(op.range.kvs);
-    else if (op.kind === "deleteRange") weight += rowsWeight(op.deleteRange.prevKvs);
-    else if (op.kind === "txn") weight += txnWeight(op.txn);
-    else if (op.put.prevKv !== undefined) weight += rowsWeight([op.put.prevKv]);
+    if (size > singlePassBytesMax) break;
+    if (op.kind === "range") size += estimateRowsSize(op.range.kvs);
+    else if (op.kind === "deleteRange") size += estimateRowsSize(op.deleteRange.prevKvs);
+    else if (op.kind === "txn") size += estimateTxnSize(op.txn);
+    else if (op.put.prevKv !== undefined) size += estimateRowsSize([op.put.prevKv]);
   }
-  return weight;
+  return size;
 }
 
-function* txnParts(parts: Parts, header: HeaderFields, response: TxnResponse): Steps<void> {
-  parts.push(encodeHeader(header));
+function* writeTxnChunks(chunks: ChunkWriter, header: HeaderFields, response: TxnResponse): Steps<void> {
+  chunks.push(encodeHeader(header));
   const succeeded = new Uint8Array(boolFieldSize(response.succeeded));
-  parts.push(sealed(succeeded, writeBoolField(succeeded, 0, succeededTag, response.succeeded)));
+  chunks.push(checkFilled(succeeded, writeBoolField(succeeded, 0, succeededTag, response.succeeded)));
   for (const op of response.responses) {
-    const opField = parts.open();
-    const responseField = parts.open();
-    yield* responseParts(parts, op);
-    parts.close(opTags[op.kind], responseField);
-    parts.close(responsesTag, opField);
+    const opField = chunks.open();
+    const responseField = chunks.open();
+    yield* writeResponseChunks(chunks, op);
+    chunks.close(opTags[op.kind], responseField);
+    chunks.close(responsesTag, opField);
     yield;
   }
 }
 
-function* responseParts(parts: Parts, op: ResponseOp): Steps<void> {
+function* writeResponseChunks(chunks: ChunkWriter, op: ResponseOp): Steps<void> {
   if (op.kind === "txn") {
-    if (isSmallTxnResponse(op.txn)) parts.push(encodeTxnResponse(nestedTxnHeader, op.txn));
-    else yield* txnParts(parts, nestedTxnHeader, op.txn);
+    if (isSmallTxnResponse(op.txn)) chunks.push(encodeTxnResponse(nestedTxnHeader, op.txn));
+    else yield* writeTxnChunks(chunks, nestedTxnHeader, op.txn);
     return;
   }
   const header = opHeader(op.revision);
   if (op.kind === "range") {
-    yield* rangeParts(parts, header, op.range);
+    yield* writeRangeChunks(chunks, header, op.range);
   } else if (op.kind === "deleteRange") {
-    yield* deleteRangeParts(parts, header, op.deleteRange);
+    yield* writeDeleteRangeChunks(chunks, header, op.deleteRange);
   } else {
-    parts.push(encodePutResponse(header, op.put));
+    chunks.push(encodePutResponse(header, op.put));
   }
 }

@@ -36,7 +36,7 @@ export class EncodedEvents {
   /** The offset at which each chunk ends. */
   readonly #chunkEnds: number[] = [];
   /** Events that are not in a chunk yet. */
-  #loose: Uint8Array[] = [];
+  #pending: Uint8Array[] = [];
   /** The offset at which each event starts, followed by the total length. */
   readonly #offsets: number[] = [0];
   /** Each revision with the index after its last event. */
@@ -60,7 +60,7 @@ export class EncodedEvents {
   /** Appends an event, encoded with its tag and length. Revisions must not decrease. */
   append(revision: number, event: Uint8Array): void {
     if (event.length >= chunkBytes) this.#closeChunk();
-    this.#loose.push(event);
+    this.#pending.push(event);
     this.#offsets.push(this.byteLength + event.length);
     const last = this.#revisions.at(-1);
     if (last?.revision === revision) last.end++;
@@ -129,9 +129,9 @@ export class EncodedEvents {
   }
 
   #closeChunk(): void {
-    if (this.#loose.length === 0) return;
-    this.#chunks.push(concatBytes(this.#loose));
+    if (this.#pending.length === 0) return;
+    this.#chunks.push(concatBytes(this.#pending));
     this.#chunkEnds.push(this.byteLength);
-    this.#loose = [];
+    this.#pending = [];
   }
 }

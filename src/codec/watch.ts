@@ -11,10 +11,10 @@ import {
   bigFieldSize,
   boolFieldSize,
   bytesFieldSize,
+  checkFilled,
   encodeUtf8,
   lengthFieldSize,
   numberFieldSize,
-  sealed,
   writeBigField,
   writeBoolField,
   writeBytes,
@@ -61,12 +61,12 @@ export function decodeWatchRequest(bytes: Uint8Array): WatchRequest {
   return request;
 }
 
-function readWatchUnion(reader: Reader, tag: number, before: WatchRequest): WatchRequest {
+function readWatchUnion(reader: Reader, tag: number, previous: WatchRequest): WatchRequest {
   if (tag === 0x0a) {
-    const into = before.kind === "create" ? before.create : emptyWatchCreateRequest();
+    const into = previous.kind === "create" ? previous.create : emptyWatchCreateRequest();
     return { kind: "create", create: readWatchCreateRequest(reader, into) };
   }
-  let watchId = tag === 0x12 && before.kind === "cancel" ? before.watchId : 0n;
+  let watchId = tag === 0x12 && previous.kind === "cancel" ? previous.watchId : 0n;
   while (reader.more()) {
     const field = reader.tag();
     if (tag === 0x12 && field === 0x08) watchId = reader.bigInt();
@@ -132,7 +132,7 @@ export function encodeWatchEvent(event: WatchEvent): Uint8Array {
   at = writeNumberField(buffer, at, 0x08, event.kind === "delete" ? 1 : 0);
   at = writeKeyValueField(buffer, at, 0x12, event.kv);
   if (event.prevKv !== undefined) at = writeKeyValueField(buffer, at, 0x1a, event.prevKv);
-  return sealed(buffer, at);
+  return checkFilled(buffer, at);
 }
 
 export interface WatchResponse {
@@ -178,7 +178,7 @@ export function encodeWatchHead(header: HeaderFields, watchId: bigint, fragment:
   }
   const buffer = new Uint8Array(headerSize(header) + numberFieldSize(id) + boolFieldSize(fragment));
   const at = writeNumberField(buffer, writeHeader(buffer, 0, header), 0x10, id);
-  return sealed(buffer, writeBoolField(buffer, at, 0x38, fragment));
+  return checkFilled(buffer, writeBoolField(buffer, at, 0x38, fragment));
 }
 
 export function encodeWatchResponse(header: HeaderFields, response: WatchResponse): Uint8Array {
@@ -194,5 +194,5 @@ export function encodeWatchResponse(header: HeaderFields, response: WatchRespons
   at = writeBytesField(buffer, at, 0x32, cancelReason);
   at = writeBoolField(buffer, at, 0x38, response.fragment);
   for (const event of response.events) at = writeBytes(buffer, at, event);
-  return sealed(buffer, at);
+  return checkFilled(buffer, at);
 }

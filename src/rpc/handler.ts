@@ -1,7 +1,7 @@
 /** Adapters from method implementations to transport handlers. */
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import type { MessageTable } from "../codec/message-table.ts";
-import { create, fromBinary, toBinary, toBinaryParts } from "../codec/messages.ts";
+import { create, fromBinary, toBinary, toBinaryChunks } from "../codec/messages.ts";
 import type { EtcdError } from "../errors/etcd-error.ts";
 import type { DiskSteps, Steps } from "../lib/steps.ts";
 import type { ProposedRequest } from "../requests/request-kind.ts";
@@ -69,7 +69,7 @@ export function unaryList<Input extends DescMessage, Output extends DescMessage>
 ): SingleRequestHandler {
   return unary((call, bytes) => {
     handle(parse(input, bytes), call, bytes).then(
-      (response) => respondInSteps(server, call, toBinaryParts(output, response)),
+      (response) => respondInSteps(server, call, toBinaryChunks(output, response)),
       (error: unknown) => call.fail(statusOf(error)),
     );
   });

@@ -4,7 +4,12 @@
  */
 import { DecodeError, Reader } from "../codec/protowire-read.ts";
 import { varintSize, writeBytes, writeVarint } from "../codec/protowire-write.ts";
-import { encodeHardState, encodeSnapshotMark, readHardState, readSnapshotMark } from "../codec/raft-log.ts";
+import {
+  encodeHardState,
+  encodeSnapshotMetadata,
+  readHardState,
+  readSnapshotMetadata,
+} from "../codec/raft-log.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import type { Entry, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { EntryType } from "../lib/raft-entry.ts";
@@ -58,7 +63,7 @@ export function hardStateRecord(state: HardState): Uint8Array {
 }
 
 export function snapshotRecord(mark: SnapshotMetadata): Uint8Array {
-  return record(RecordKind.snapshot, encodeSnapshotMark(mark));
+  return record(RecordKind.snapshot, encodeSnapshotMetadata(mark));
 }
 
 export function positionRecord(index: RaftIndex, term: Term): Uint8Array {
@@ -131,7 +136,7 @@ export class RecordError extends Error {
 function readRecord(kind: number, reader: Reader, sink: RecordSink, start: number): void {
   if (kind === RecordKind.entry) readEntry(reader, sink, start);
   else if (kind === RecordKind.hardState) sink.hardState(readHardState(reader));
-  else if (kind === RecordKind.snapshot) sink.snapshot(readSnapshotMark(reader));
+  else if (kind === RecordKind.snapshot) sink.snapshot(readSnapshotMetadata(reader));
   else if (kind === RecordKind.metadata) sink.metadata(readRest(reader));
   else if (kind === RecordKind.position) sink.position(...readPosition(reader));
   else throw new DecodeError("unknown kind");

@@ -2,7 +2,7 @@
 import type { BinaryKey } from "../../backend/backend.ts";
 import { keyValueSize, writeKeyValueField } from "../../codec/key-value.ts";
 import type { KeyValue } from "../../codec/kv.ts";
-import { lengthFieldSize, sealed, varintSize } from "../../codec/protowire-write.ts";
+import { checkFilled, lengthFieldSize, varintSize } from "../../codec/protowire-write.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 
 /** The field `kvs`. */
@@ -36,7 +36,7 @@ export class RowBlock {
       notePlace(places, row, at, kv);
       at = writeKeyValueField(bytes, at, kvsTag, kv);
     }
-    sealed(bytes, at);
+    checkFilled(bytes, at);
     return new RowBlock(bytes, places);
   }
 

@@ -1,6 +1,6 @@
 /** KV.DeleteRange. */
 
-import { decodeDeleteRangeRequest, encodeDeleteRangeResponseParts } from "../../codec/delete-range.ts";
+import { decodeDeleteRangeRequest, encodeDeleteRangeResponseChunks } from "../../codec/delete-range.ts";
 import { checkDeleteRange } from "../../mvcc/check/check-request.ts";
 import { deleteRange } from "../../requests/kv/delete-range.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
@@ -22,7 +22,7 @@ function deleteRangeHandler(server: RpcServer): SingleRequestHandler {
     checkDeleteRange(request);
     proposeFor(server, call, { kind: deleteRange, request, bytes: message }, (error, response) => {
       if (error) call.fail(error);
-      else respondInSteps(server, call, encodeDeleteRangeResponseParts(server.header(), response!));
+      else respondInSteps(server, call, encodeDeleteRangeResponseChunks(server.header(), response!));
     });
   });
 }

@@ -3,7 +3,7 @@ import type { Caller } from "../../auth/caller.ts";
 import { checkTxn as checkTxnPermission } from "../../auth/permission.ts";
 import type { RequestOp, TxnRequest, TxnResponse } from "../../codec/kv.ts";
 import { decodeTxnRequest } from "../../codec/txn-request.ts";
-import { encodeTxnResponse, encodeTxnResponseParts, isSmallTxnResponse } from "../../codec/txn-response.ts";
+import { encodeTxnResponse, encodeTxnResponseChunks, isSmallTxnResponse } from "../../codec/txn-response.ts";
 import { type EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { Steps } from "../../lib/steps.ts";
 import { checkTxnInSteps } from "../../mvcc/check/check-txn.ts";
@@ -81,7 +81,7 @@ function proposeTxn(server: RpcServer, call: GrpcCall, { request, bytes, gate }:
       else call.respond(encodeTxnResponse(server.header(), response!));
       return;
     }
-    const steps = encodeTxnResponseParts(server.header(), response!);
+    const steps = encodeTxnResponseChunks(server.header(), response!);
     const done = (parts: Uint8Array[]) => call.respondParts(parts);
     if (gate === undefined) respondInSteps(server, call, steps);
     else runRead(server, { call, gate, steps, done, failed: (failure) => call.fail(failure) });
@@ -141,7 +141,7 @@ function readTxn(server: RpcServer, call: GrpcCall, read: TxnRead): void {
     done: (response, gate) => {
       server.readTimes.txn(request, startMs, response);
       // The rows and their encoding briefly coexist in memory; only the rows count against the send budget.
-      const steps = encodeTxnResponseParts(server.headerAt(response.revision), response);
+      const steps = encodeTxnResponseChunks(server.headerAt(response.revision), response);
       const done = (parts: Uint8Array[]) => call.respondParts(parts);
       runRead(server, { call, gate, steps, done, failed: (error) => call.fail(error) });
       return true;

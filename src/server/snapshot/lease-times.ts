@@ -3,7 +3,7 @@
  * so they are kept when a leader sends a snapshot to a member. Any other snapshot is restored at an unknown
  * time, before which no client can renew, so each lease in it gets its full granted TTL.
  */
-import { withFullTime } from "../../codec/lease-row.ts";
+import { withFullTtl } from "../../codec/lease-row.ts";
 import { leaseBucket } from "../../lease/lessor.ts";
 
 export interface LeaseTimesOption {
@@ -17,5 +17,5 @@ export function valueInCopy(
   value: Uint8Array,
   { keepsLeaseTimes }: LeaseTimesOption,
 ): Uint8Array {
-  return bucket === leaseBucket && !keepsLeaseTimes ? withFullTime(value) : value;
+  return bucket === leaseBucket && !keepsLeaseTimes ? withFullTtl(value) : value;
 }

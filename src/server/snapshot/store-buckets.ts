@@ -12,7 +12,7 @@ import type {
   VersionSize,
 } from "../../backend/backend.ts";
 import type { Batches, BucketSource, Row, RowSize } from "../../bbolt/database-source.ts";
-import { encodeKeyValue, sizeOfKeyValue } from "../../codec/key-value.ts";
+import { encodeKeyValue, keyValueSizeFromLengths } from "../../codec/key-value.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import { fromBinaryKey, toBinaryKey } from "../../lib/binary-key.ts";
 import { noLease, type Revision } from "../../lib/ids.ts";
@@ -217,7 +217,7 @@ function sizeOf(found: VersionSize): RowSize {
   const isBare = version === 0 || keyBytes === 0;
   return {
     keyBytes: version === 0 ? tombstoneKeyBytes : revisionKeyBytes,
-    valueBytes: sizeOfKeyValue(isBare ? { ...bare, keyBytes } : found),
+    valueBytes: keyValueSizeFromLengths(isBare ? { ...bare, keyBytes } : found),
   };
 }
 

@@ -16,7 +16,7 @@ import {
 import type { SnapshotFile } from "../../backup/read-files.ts";
 import type { BackupTarget } from "../../backup/target.ts";
 import { DatabaseFile } from "../../bbolt/database-file.ts";
-import { withFullTime } from "../../codec/lease-row.ts";
+import { withFullTtl } from "../../codec/lease-row.ts";
 import { leaseBucket } from "../../lease/lessor.ts";
 import type { RaftIndex, Revision } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -155,7 +155,7 @@ async function finalizeBackend(
   }
   meta.push(...clusterRows(cluster));
   for (const { key, value } of rowsOf(backend, leaseBucket)) {
-    meta.push({ bucket: leaseBucket, key, value: withFullTime(value) });
+    meta.push({ bucket: leaseBucket, key, value: withFullTtl(value) });
   }
   const { appliedIndex, appliedTerm, revision, compactRevision } = backend.position;
   const bumped = (revision + bumpRevision) as Revision;

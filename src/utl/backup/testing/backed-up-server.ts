@@ -9,7 +9,7 @@ import { EntriesWriter } from "../../../backup/entries-file.ts";
 import { formatName, type RecoveryPoint, timelineId } from "../../../backup/names.ts";
 import { MemoryTarget } from "../../../backup/testing/memory-target.ts";
 import { encodeKeyValue } from "../../../codec/key-value.ts";
-import { withFullTime } from "../../../codec/lease-row.ts";
+import { withFullTtl } from "../../../codec/lease-row.ts";
 import { encode } from "../../../codec/messages.ts";
 import { decodeRangeRequest } from "../../../codec/range.ts";
 import { RangeRequestSchema } from "../../../gen/tables/etcdserverpb/rpc.ts";
@@ -55,7 +55,7 @@ export function stateOf(store: Pick<KeyValueStore, "readMeta" | "hashByRevision"
   const buckets = [authBuckets.auth, authBuckets.users, authBuckets.roles, alarmBucket, leaseBucket];
   const rows = buckets.flatMap((bucket) =>
     [...finish(store.readMeta(bucket))].map(([key, value]) => {
-      const kept = bucket === leaseBucket ? withFullTime(value) : value;
+      const kept = bucket === leaseBucket ? withFullTtl(value) : value;
       return `${bucket} ${Buffer.from(key, "latin1").toString("hex")} ${Buffer.from(kept).toString("hex")}`;
     }),
   );

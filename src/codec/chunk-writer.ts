@@ -6,25 +6,25 @@ import type { Steps } from "../lib/steps.ts";
 import { keyValueFieldSize, writeKeyValueField } from "./key-value.ts";
 import type { KeyValue } from "./kv.ts";
 import { noBytes } from "./protowire-read.ts";
-import { sealed, varintSize, writeLength } from "./protowire-write.ts";
+import { checkFilled, varintSize, writeLength } from "./protowire-write.ts";
 
-const partBytes = 64 * 1024;
+const chunkBytes = 64 * 1024;
 /** Responses up to this estimated size are encoded in one pass, which takes well under a millisecond. */
-export const weightAtOnce = 256 * 1024;
-const rowWeight = 256;
+export const singlePassBytesMax = 256 * 1024;
+const rowOverheadBytes = 256;
 
 /**
  * Estimates the encoded size of the rows in bytes. Stops counting once the estimate exceeds
  * `singlePassBytesMax`.
  */
-export function rowsWeight(kvs: readonly KeyValue[]): number {
-  let weight = kvs.length * rowWeight;
-  for (let i = 0; i < kvs.length && weight <= weightAtOnce; i++)
-    weight += kvs[i]!.key.length + kvs[i]!.value.length;
-  return weight;
+export function estimateRowsSize(kvs: readonly KeyValue[]): number {
+  let size = kvs.length * rowOverheadBytes;
+  for (let i = 0; i < kvs.length && size <= singlePassBytesMax; i++)
+    size += kvs[i]!.key.length + kvs[i]!.value.length;
+  return size;
 }
 
-export class Parts {
+export class ChunkWriter {
   readonly buffers: Uint8Array[] = [];
   /** Total size of `buffers` in bytes. */
   length = 0;
@@ -44,7 +44,7 @@ export class Parts {
   close(tag: number, field: { readonly index: number; readonly start: number }): void {
     const bodyLength = this.length - field.start;
     const head = new Uint8Array(1 + varintSize(bodyLength));
-    this.buffers[field.index] = sealed(head, writeLength(head, 0, tag, bodyLength));
+    this.buffers[field.index] = checkFilled(head, writeLength(head, 0, tag, bodyLength));
     this.length += head.length;
   }
 
@@ -54,11 +54,11 @@ export class Parts {
     while (first < kvs.length) {
       let size = 0;
       let next = first;
-      while (next < kvs.length && size < partBytes) size += keyValueFieldSize(kvs[next++]!);
+      while (next < kvs.length && size < chunkBytes) size += keyValueFieldSize(kvs[next++]!);
       const buffer = new Uint8Array(size);
       let at = 0;
       for (; first < next; first++) at = writeKeyValueField(buffer, at, tag, kvs[first]!);
-      this.push(sealed(buffer, at));
+      this.push(checkFilled(buffer, at));
       yield;
     }
   }
