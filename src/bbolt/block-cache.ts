@@ -1,17 +1,17 @@
 /**
- * Reads pieces of a file through a small cache of blocks: pages that follow each other, as those of a bucket mostly do,
- * then cost one read for sixteen of them.
+ * Reads ranges of a file through a small block cache. A bucket's pages are mostly consecutive, so one read
+ * usually serves sixteen pages.
  */
 import type { DiskFile } from "../lib/disk.ts";
 
 const blockBytes = 64 * 1024;
-/** 4 MiB. A walk over a tree comes back to the pages above the leaf it is at, and to nothing else. */
+/** 4 MiB in total. A tree traversal only revisits the ancestors of the current leaf. */
 const blocksMax = 64;
 
 export class BlockCache {
   readonly #file: DiskFile;
   readonly #sizeBytes: number;
-  /** Oldest first. */
+  /** In insertion order, oldest first. */
   readonly #blocks = new Map<number, Uint8Array>();
 
   constructor(file: DiskFile, sizeBytes: number) {
@@ -19,7 +19,10 @@ export class BlockCache {
     this.#sizeBytes = sizeBytes;
   }
 
-  /** The bytes if no read is needed for them. What is given is never overwritten. The range lies in the file. */
+  /**
+   * Returns the range if it is cached. The range must be within the file. The returned bytes are never
+   * overwritten.
+   */
   peek(position: number, length: number): Uint8Array | undefined {
     const at = Math.floor(position / blockBytes);
     const block = this.#blocks.get(at);
@@ -28,7 +31,10 @@ export class BlockCache {
     return offset + length <= block.length ? block.subarray(offset, offset + length) : undefined;
   }
 
-  /** The same with the read. Rejects with the system's error, or with one that says that the file is shorter now. */
+  /**
+   * Like `peek`, but reads from the file.
+   * @throws The system error, or an Error if the file was truncated after it was opened.
+   */
   async read(position: number, length: number): Promise<Uint8Array> {
     const at = Math.floor(position / blockBytes);
     const offset = position - at * blockBytes;

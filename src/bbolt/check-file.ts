@@ -1,6 +1,7 @@
 /**
- * Looks a whole file over: every page belongs to exactly one tree or is free, and every key is where a search would look
- * for it. The same properties that bbolt's own check has, in its words. Takes two bits of memory a page.
+ * Consistency check of a bbolt file: every page belongs to exactly one tree or is free, and every key is
+ * where a search would find it. Checks the same properties as bbolt's `Tx.Check` and uses its messages. Needs
+ * two bits of memory per page.
  */
 
 import { compareBytes } from "../lib/compare-bytes.ts";
@@ -9,24 +10,24 @@ import type { BucketRoot, DatabaseFile } from "./database-file.ts";
 import { PageFlag, pageHeaderBytes } from "./format.ts";
 import type { NodePage } from "./node-page.ts";
 
-/** More are counted but not told. */
+/** Further problems are counted but not reported. */
 const problemsMax = 100;
 const depthMax = 64;
 
 export interface FileCheck {
   readonly problems: readonly string[];
-  /** Of all problems. */
+  /** Total number of problems, including those omitted from `problems`. */
   readonly count: number;
 }
 
-/** Rejects only if the disk does. */
+/** Reports corruption in the result. Rejects only on I/O errors. */
 export async function checkFile(file: DatabaseFile): Promise<FileCheck> {
   const checker = new Checker(file);
   await checker.run();
   return { problems: checker.problems, count: checker.count };
 }
 
-/** Where the keys of a subtree have to lie. */
+/** Bounds for the keys of a subtree: [from, to). */
 interface Range {
   readonly from: Uint8Array | undefined;
   readonly to: Uint8Array | undefined;
@@ -55,7 +56,7 @@ class Checker {
       await this.#guard(() => this.#readFreelist(freelistPage));
     }
     await this.#tree({ page: meta.rootPage }, 0);
-    // Without a list, what is not reachable is free.
+    // Without a freelist, every unreachable page is free.
     if (meta.freelistPage === undefined) return;
     for (let page = 0; page < meta.pageCount; page++) {
       if (!this.#reachable.has(page) && !this.#free.has(page))
@@ -68,7 +69,7 @@ class Checker {
     if (this.problems.length < problemsMax) this.problems.push(text);
   }
 
-  /** Damage found on the way is a problem like others; undefined says that there was some. */
+  /** Runs `work`. If it throws a BboltCorruptError, records the problem and returns undefined. */
   async #guard<T>(work: () => T | Promise<T>): Promise<T | undefined> {
     try {
       return await work();
@@ -85,7 +86,7 @@ class Checker {
     if (header.flags !== PageFlag.freelist) file.fail(id, "is not a list of free pages");
     for (let i = 0; i <= header.overflow; i++) this.#reachable.add(id + i);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    // A count too large for the header stands in the first place of the list.
+    // A count that does not fit in the header is stored as the first element of the list.
     const long = header.count === 0xffff;
     const count = long ? Number(view.getBigUint64(pageHeaderBytes, true)) : header.count;
     const start = pageHeaderBytes + (long ? 8 : 0);
@@ -108,7 +109,7 @@ class Checker {
       this.#problem(`page ${id}: lies more than ${depthMax} levels deep`);
       return;
     }
-    // Going down again could go round for ever.
+    // Descending into a visited page could loop forever.
     if (this.#isTaken(id)) return;
     const node = await this.#guard(() => this.#file.node(id));
     if (node === undefined) return;
@@ -118,7 +119,7 @@ class Checker {
     else await this.#children(node, range, depth);
   }
 
-  /** Counts a page as reachable. True, with a problem noted, if it was so before. */
+  /** Marks a page as reachable. Returns true and records a problem if it was already marked. */
   #isTaken(page: number): boolean {
     const taken = this.#reachable.has(page);
     if (taken) this.#problem(`page ${page}: multiple references`);

@@ -1,6 +1,6 @@
 /**
- * A stream of bytes in chunks of one size. A page that is no longer than one lies inside a chunk, since chunks begin at
- * page boundaries: it is built in place.
+ * Splits a byte stream into fixed-size chunks. Chunks start at page boundaries, so a single page never spans
+ * two chunks and can be built in place.
  */
 import { pageBytes } from "./format.ts";
 
@@ -13,13 +13,13 @@ export class ChunkWriter {
   #at = 0;
   #full: Uint8Array[] = [];
 
-  /** The chunk that the next bytes go into, and where. Valid until `skip`, `append` or `padToPage`. */
+  /** The current chunk and the write offset in it. Valid until the next `skip`, `append` or `padToPage`. */
   get target(): { readonly bytes: Uint8Array; readonly view: DataView; readonly at: number } {
     if (this.#at === this.#chunk.length) this.#begin();
     return { bytes: this.#chunk, view: this.#view, at: this.#at };
   }
 
-  /** Counts bytes as written that were put into `target`; they do not go beyond its chunk. */
+  /** Advances past bytes written directly into `target`. They must not extend beyond its chunk. */
   skip(count: number): void {
     this.#at += count;
   }
@@ -34,12 +34,12 @@ export class ChunkWriter {
     }
   }
 
-  /** Zeros up to the next page. */
+  /** Pads with zeros to the next page boundary. */
   padToPage(): void {
     this.#at = Math.ceil(this.#at / pageBytes) * pageBytes;
   }
 
-  /** The chunks that are full, which are the caller's from now on. */
+  /** Returns the full chunks and transfers their ownership to the caller. */
   takeFull(): Uint8Array[] {
     const full = this.#full;
     if (this.#at === this.#chunk.length && this.#at > 0) {
@@ -50,7 +50,7 @@ export class ChunkWriter {
     return full;
   }
 
-  /** What is left at the end, if anything. */
+  /** Returns all remaining chunks, including a partial last one. */
   takeRest(): Uint8Array[] {
     const rest = this.takeFull();
     if (this.#at > 0) rest.push(this.#chunk.subarray(0, this.#at));
@@ -60,7 +60,7 @@ export class ChunkWriter {
 
   #begin(): void {
     if (this.#at > 0) this.#full.push(this.#chunk);
-    // Not one that was used before: whoever took it may still be sending it.
+    // Chunks are never reused: the consumer may still be sending an earlier one.
     this.#chunk = new Uint8Array(chunkBytes);
     this.#view = new DataView(this.#chunk.buffer);
     this.#at = 0;

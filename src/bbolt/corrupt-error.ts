@@ -1,4 +1,4 @@
-/** A file that is not a bbolt database, or not a whole one. The message names the file, and the page where one is known. */
+/** The file is not a bbolt database, or is corrupt. The message names the file and, if known, the page. */
 export class BboltCorruptError extends Error {
   readonly file: string;
   readonly page: number | undefined;

@@ -1,6 +1,6 @@
 /**
- * A bbolt database, read page by page from a file that is not trusted. What is read is bounded by what the file can
- * hold, and memory by the largest page.
+ * Reads a bbolt database page by page from an untrusted file. Reads are bounded by the file size, and memory
+ * by the largest node.
  */
 import type { Disk, DiskFile } from "../lib/disk.ts";
 import { BlockCache } from "./block-cache.ts";
@@ -8,13 +8,16 @@ import { BboltCorruptError } from "./corrupt-error.ts";
 import { bucketHeaderBytes, type Meta, metaBytes, pageHeaderBytes, readMeta } from "./format.ts";
 import { NodePage, PageError, type PageHeader, readPageHeader } from "./node-page.ts";
 
-/** What bbolt itself looks for when it does not know the page size. */
+/** The range of page sizes that bbolt probes when the page size is unknown. */
 const pageBytesMin = 1024;
 const pageBytesMax = 16 * 1024 * 1024;
-/** A page with its overflow is read as a whole, so it may not be larger: far above any value that etcd takes. */
+/**
+ * A page and its overflow pages are read at once, so their size is limited. The limit is far above any value
+ * that etcd accepts.
+ */
 const nodeBytesMax = 1024 * 1024 * 1024;
 
-/** Where a bucket's rows are: in pages of the file, or in a page inside the bucket's own row. */
+/** The location of a bucket's rows: a root page, or an inline page stored in the bucket's own row. */
 export type BucketRoot = { readonly page: number } | { readonly inline: NodePage };
 
 export class DatabaseFile {
@@ -30,8 +33,10 @@ export class DatabaseFile {
     this.#blocks = new BlockCache(file, sizeBytes);
   }
 
-  /** Rejects with a BboltCorruptError if no meta page is whole or the file is cut off, or with the system's error.
-   * Whatever follows the last page (a checksum, room to grow) is not looked at. */
+  /**
+   * Opens a database. Data after the last page (a checksum, preallocated space) is ignored.
+   * @throws BboltCorruptError if neither meta page is valid or the file is truncated.
+   */
   static async open(disk: Disk, path: string): Promise<DatabaseFile> {
     const file = await disk.open(path, "read");
     try {
@@ -45,12 +50,12 @@ export class DatabaseFile {
     }
   }
 
-  /** Of the database, without what follows its last page. */
+  /** Size of the database, excluding any data after its last page. */
   get bytes(): number {
     return this.meta.pageCount * this.meta.pageBytes;
   }
 
-  /** A node of a tree; at once if no read is needed. */
+  /** Returns a tree node, synchronously if it is cached. */
   node(id: number): NodePage | Promise<NodePage> {
     this.#checkId(id);
     const { pageBytes } = this.meta;
@@ -61,7 +66,7 @@ export class DatabaseFile {
     return this.#parse(id, first);
   }
 
-  /** A page's header and all its bytes, whatever kind of page it is. */
+  /** Returns the header and all bytes of a page of any type. */
   async raw(id: number): Promise<{ header: PageHeader; bytes: Uint8Array }> {
     this.#checkId(id);
     const { pageBytes } = this.meta;
@@ -73,7 +78,7 @@ export class DatabaseFile {
     return { header, bytes: await this.#read(id, bytes) };
   }
 
-  /** Reads a bucket's row. `page` is where the row stands. */
+  /** Parses the value of a bucket's row. `page` is the page that contains the row. */
   bucketRoot(page: number, value: Uint8Array): BucketRoot {
     if (value.length < bucketHeaderBytes) this.fail(page, "a bucket's row is too short");
     const root = Number(new DataView(value.buffer, value.byteOffset, value.length).getBigUint64(0, true));
@@ -85,7 +90,7 @@ export class DatabaseFile {
     return { inline };
   }
 
-  /** Throws the error for a page of this file. */
+  /** Throws a BboltCorruptError for a page of this file. */
   fail(page: number, what: string): never {
     throw new BboltCorruptError(this.path, page, what);
   }
@@ -133,7 +138,7 @@ export class DatabaseFile {
   }
 }
 
-/** The newer of the meta pages that are whole. */
+/** Returns the valid meta page with the higher transaction ID. */
 async function findMeta(path: string, file: DiskFile, sizeBytes: number): Promise<Meta> {
   const first = await metaAt(file, 0, sizeBytes);
   const sizes = "error" in first ? allPageSizes() : [first.pageBytes];

@@ -1,6 +1,6 @@
 /**
- * What a database is written from: rows in order, gone over twice. The first pass asks for lengths only; from them
- * follows where every page will be, which the file's first page has to say. So both passes must give the same rows.
+ * The input for writing a database: sorted rows that are iterated twice. The first pass reads only lengths,
+ * to compute the page layout that the meta pages record. Both passes must yield the same rows.
  */
 import { type DiskSteps, isPause, type Pause } from "../lib/steps.ts";
 
@@ -15,17 +15,20 @@ export interface RowSize {
   readonly valueBytes: number;
 }
 
-/** Some rows (or lengths) at a time, and pauses. */
+/** Yields batches of rows or row sizes, interleaved with pauses. */
 export type Batches<T> = Generator<readonly T[] | Pause, void, undefined>;
 
 export interface BucketSource {
   readonly name: string;
   sizes(): Batches<RowSize>;
-  /** In order of their keys as bytes. A row is held for as long as its page is not full, so its bytes must stay. */
+  /**
+   * Rows in bytewise key order. The writer retains a row until its page is full, so its bytes must not be
+   * modified.
+   */
   rows(): Batches<Row>;
 }
 
-/** A bucket whose rows are in memory, in order. */
+/** Creates a bucket from sorted in-memory rows. */
 export function bucketOf(name: string, rows: readonly Row[]): BucketSource {
   return {
     name,
@@ -44,7 +47,7 @@ export function bucketOf(name: string, rows: readonly Row[]): BucketSource {
 
 const rowsPerBatch = 512;
 
-/** Drives `batches`, handing each to `use` and pausing between them. */
+/** Calls `use` for each batch and pauses between batches. */
 export function* forEachBatch<T>(batches: Batches<T>, use: (batch: readonly T[]) => void): DiskSteps<void> {
   for (const batch of batches) {
     if (isPause(batch)) {

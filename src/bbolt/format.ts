@@ -1,46 +1,52 @@
 /**
- * The numbers of bbolt's file format, version 2: what stands where in a page. Everything is little-endian, as bbolt
- * writes it on every machine that etcd runs on. DESIGN.md beside this file draws a file.
+ * Constants and layout of bbolt's file format, version 2. All integers are little-endian, as bbolt writes
+ * them on little-endian hosts. See DESIGN.md for a diagram.
  */
 
-/** Identifies the format, at the head of a meta page. */
+/** Identifies the format. The first field of a meta page. */
 export const magic = 0xed0cdaed;
 export const formatVersion = 2;
 
-/** Id (8 bytes), flags (2), count of elements (2), further pages that belong to it (4). */
+/** Page ID (8 bytes), flags (2), element count (2), number of overflow pages (4). */
 export const pageHeaderBytes = 16;
-/** Where each row of a leaf or branch page is, in front of the rows: flags, place, key length, value length for a
- * leaf; place, key length, page id for a branch. */
+/**
+ * Size of an element header. These precede the row data: flags, offset, key length and value length in a
+ * leaf; offset, key length and page ID in a branch.
+ */
 export const elementBytes = 16;
-/** What stands behind the header of a meta page, checksum included. */
+/** Size of the meta structure that follows the page header, including its checksum. */
 export const metaBytes = 64;
-/** The value of a bucket's row: the id of its root page and a counter. With a root of 0 its only page follows. */
+/**
+ * Size of the value of a bucket's row: the root page ID and a sequence number. If the root is 0, an inline
+ * page follows.
+ */
 export const bucketHeaderBytes = 16;
 
-/** Exactly one of them is set in a page's header. */
+/** Exactly one of these flags is set in a page header. */
 export const PageFlag = { branch: 0x01, leaf: 0x02, meta: 0x04, freelist: 0x10 } as const;
 
 /** In a leaf element's flags: the value is a bucket. */
 export const bucketRowFlag = 0x01;
 
-/** Stands for the freelist's page in a file that has none: which pages are free is found out by looking. etcd's own
- * files are so. */
+/**
+ * The freelist page ID in a file without a freelist, such as etcd's own. Free pages are then found by
+ * scanning.
+ */
 export const noFreelist = 0xffff_ffff_ffff_ffffn;
 
 export const keyBytesMax = 32_768;
 export const valueBytesMax = 2 ** 31 - 2;
 
-/** The page size of what we write; what we read has any. */
+/** The page size used for writing. The reader accepts any page size. */
 export const pageBytes = 4096;
 
-/** What a meta page says. There are two of them; the one with the higher `txid` that is whole counts. */
+/** Contents of a meta page. A file has two; the valid one with the higher `txid` is current. */
 export interface Meta {
   readonly pageBytes: number;
-  /** The page of the tree of buckets. */
+  /** Root of the tree that lists the buckets. */
   readonly rootPage: number;
-  /** Undefined when there is no list of free pages. */
+  /** Undefined if the file has no freelist. */
   readonly freelistPage: number | undefined;
-  /** How many pages the file has. */
   readonly pageCount: number;
   readonly txid: bigint;
 }
@@ -57,7 +63,7 @@ export function writePageHeader(
   view.setUint32(at + 12, page.overflow, true);
 }
 
-/** Writes what follows the page header of a meta page. */
+/** Writes the meta structure that follows the page header. */
 export function writeMeta(view: DataView, at: number, meta: Meta): void {
   view.setUint32(at, magic, true);
   view.setUint32(at + 4, formatVersion, true);
@@ -71,7 +77,7 @@ export function writeMeta(view: DataView, at: number, meta: Meta): void {
   view.setBigUint64(at + 56, metaChecksum(view, at), true);
 }
 
-/** Reads what `writeMeta` wrote; the error is a few words that say what is wrong. */
+/** Parses what `writeMeta` wrote, or returns a short description of why it is invalid. */
 export function readMeta(view: DataView, at: number): Meta | { readonly error: string } {
   if (view.getUint32(at, true) !== magic) return { error: "the magic number is missing" };
   const version = view.getUint32(at + 4, true);
@@ -87,7 +93,7 @@ export function readMeta(view: DataView, at: number): Meta | { readonly error: s
   };
 }
 
-/** FNV-1a, 64 bits, over all of a meta but its checksum. */
+/** 64-bit FNV-1a of the meta structure, excluding its checksum field. */
 function metaChecksum(view: DataView, at: number): bigint {
   let hash = 0xcbf2_9ce4_8422_2325n;
   for (let i = at; i < at + metaBytes - 8; i++) {

@@ -1,6 +1,6 @@
 /**
- * A leaf or branch page, looked over from end to end before anybody relies on it: every element's key and value lie in
- * the page, no key is empty, and keys ascend.
+ * A leaf or branch page, fully validated before use: every key and value is within the page, no key is empty,
+ * and keys are in ascending order.
  */
 import { compareBytes } from "../lib/compare-bytes.ts";
 import { bucketRowFlag, elementBytes, PageFlag, pageHeaderBytes } from "./format.ts";
@@ -22,20 +22,23 @@ export function readPageHeader(bytes: Uint8Array): PageHeader {
   };
 }
 
-/** What is wrong with a page, in words; the page itself is named by whoever catches it. */
+/** An invalid page. The caller adds the file name and page ID to the message. */
 export class PageError extends Error {}
 
 export class NodePage {
-  /** The page's own id; 0 for a bucket that is kept inside its row. */
+  /** The page ID. For an inline bucket, the ID of the page that contains it. */
   readonly id: number;
   readonly isLeaf: boolean;
   readonly count: number;
-  /** How many further pages belong to it. */
+  /** Number of overflow pages. */
   readonly overflow: number;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
 
-  /** `bytes` are all of the page, its overflow included. Throws a PageError. */
+  /**
+   * `bytes` is the complete page, including its overflow pages.
+   * @throws PageError if the page is invalid.
+   */
   constructor(id: number, bytes: Uint8Array) {
     const header = readPageHeader(bytes);
     const { flags, count } = header;
@@ -52,24 +55,24 @@ export class NodePage {
     this.#check();
   }
 
-  /** A view of the page. */
+  /** Returns a view into the page, not a copy. */
   key(i: number): Uint8Array {
     const { place, keyBytes } = this.#element(i);
     return this.#bytes.subarray(place, place + keyBytes);
   }
 
-  /** Of a leaf: a view of the page. */
+  /** Leaf only. Returns a view into the page, not a copy. */
   value(i: number): Uint8Array {
     const { place, keyBytes, valueBytes } = this.#element(i);
     return this.#bytes.subarray(place + keyBytes, place + keyBytes + valueBytes);
   }
 
-  /** Of a leaf: whether the value is a bucket. */
+  /** Leaf only. Whether the value is a bucket. */
   isBucket(i: number): boolean {
     return (this.#view.getUint32(pageHeaderBytes + i * elementBytes, true) & bucketRowFlag) !== 0;
   }
 
-  /** Of a branch: the page of a child. */
+  /** Branch only. Returns the page ID of a child. */
   child(i: number): number {
     return Number(this.#view.getBigUint64(pageHeaderBytes + i * elementBytes + 8, true));
   }

@@ -1,22 +1,22 @@
-/** The first pass over a database to be written: how many pages it will have, and which is the root. */
+/** The first pass of writing a database: computes the page count and the root page. */
 import { assert } from "../lib/assert.ts";
 import type { DiskSteps } from "../lib/steps.ts";
 import { type BucketSource, forEachBatch } from "./database-source.ts";
 import { bucketHeaderBytes, keyBytesMax, pageBytes, valueBytesMax } from "./format.ts";
 import { BranchLevels, LeafFill, pagesFor } from "./tree-shape.ts";
 
-/** The pages before those of the first bucket: two meta pages and the (empty) list of free pages. */
+/** The first bucket follows the two meta pages and the empty freelist. */
 export const firstBucketPage = 3;
 export const freelistPage = 2;
 
 export interface DatabasePlan {
   readonly rootPage: number;
   readonly pageCount: number;
-  /** Of the file. */
+  /** File size. */
   readonly bytes: number;
 }
 
-/** Goes over the lengths of all rows of all buckets, which are in order of their names. */
+/** Computes the layout from the lengths of all rows. `buckets` must be sorted by name. */
 export function* planDatabase(buckets: readonly BucketSource[]): DiskSteps<DatabasePlan> {
   const pages = new PageCounter();
   for (const bucket of buckets) {
@@ -46,7 +46,7 @@ class TreeSize {
   readonly #pages: PageCounter;
   readonly #leaf = new LeafFill();
   readonly #branches: BranchLevels<undefined>;
-  /** The length of the first key of the leaf. */
+  /** Length of the current leaf's first key. */
   #firstKeyBytes = 0;
 
   constructor(pages: PageCounter) {
@@ -62,7 +62,7 @@ class TreeSize {
     leaf.add(keyBytes, valueBytes);
   }
 
-  /** The root page. */
+  /** Returns the root page ID. */
   finish(): number {
     this.#closeLeaf();
     return this.#branches.finish();

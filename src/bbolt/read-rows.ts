@@ -1,14 +1,14 @@
-/** Goes over the rows of a bucket in the order of their keys, a leaf at a time. */
+/** Iterates over the rows of a bucket in key order, one leaf at a time. */
 import { toBinaryKey } from "../lib/binary-key.ts";
 import { compareBytes } from "../lib/compare-bytes.ts";
 import type { BucketRoot, DatabaseFile } from "./database-file.ts";
 import type { Row } from "./database-source.ts";
 import type { NodePage } from "./node-page.ts";
 
-/** A tree of 2 children a page that is deeper has more pages than a file can. */
+/** Even with only two children per branch, a deeper tree would need more pages than a file can have. */
 const depthMax = 64;
 
-/** A row with the page that it stands on, for messages. */
+/** A row of a leaf page, which may be a nested bucket. */
 export interface PlacedRow extends Row {
   readonly isBucket: boolean;
 }
@@ -19,9 +19,10 @@ export interface LeafRows {
 }
 
 /**
- * The leaves of a tree in order. Keys and values are views of pages that are never overwritten; who keeps a small one
- * for long should copy it. Rejects with a BboltCorruptError: keys that do not ascend and pages that are referred to
- * twice end it, whatever the file says.
+ * Yields the leaves of a tree in order. Keys and values are views into pages that are never overwritten; copy
+ * a small one before retaining it, so that it does not pin its block.
+ * @throws BboltCorruptError on keys that are out of order or pages that are referenced twice, so iteration
+ *   terminates for any input.
  */
 export async function* readLeaves(
   file: DatabaseFile,
@@ -65,7 +66,7 @@ function rowsOf(node: NodePage): PlacedRow[] {
   return rows;
 }
 
-/** The buckets of a file in order of their names. */
+/** Returns the buckets of a file, sorted by name. */
 export async function readBuckets(file: DatabaseFile): Promise<Map<string, BucketRoot>> {
   const buckets = new Map<string, BucketRoot>();
   for await (const { page, rows } of readLeaves(file, { page: file.meta.rootPage })) {
@@ -78,5 +79,5 @@ export async function readBuckets(file: DatabaseFile): Promise<Map<string, Bucke
   return buckets;
 }
 
-/** etcd has ten. */
+/** etcd uses ten buckets. */
 const bucketsMax = 10_000;

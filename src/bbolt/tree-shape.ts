@@ -1,12 +1,14 @@
 /**
- * Which rows share a page, decided while rows go by and from their lengths alone. Both passes over a database use it:
- * the one that only counts pages and the one that writes them, so that they cannot come to different results.
+ * Assigns rows to pages in a streaming fashion, using only their lengths. The counting pass and the writing
+ * pass share this code, so they always produce the same layout.
  *
- * Pages are filled to the brim: nothing is ever inserted between revisions, which are most of what is in the file.
+ * Pages are filled completely: most rows are revisions, and nothing is ever inserted between those.
  */
 import { elementBytes, pageBytes, pageHeaderBytes } from "./format.ts";
 
-/** How many pages a node of so many bytes takes. A row larger than a page has a node of its own. */
+/**
+ * Returns the number of pages needed for a node of `bytes` bytes. A row larger than a page gets its own node.
+ */
 export function pagesFor(bytes: number): number {
   return Math.ceil(bytes / pageBytes);
 }
@@ -16,7 +18,7 @@ export class LeafFill {
   rows = 0;
   bytes = pageHeaderBytes;
 
-  /** Whether one more row fits. The first always does, however large. */
+  /** Whether another row fits. The first row always fits, regardless of its size. */
   fits(keyBytes: number, valueBytes: number): boolean {
     return this.rows === 0 || this.bytes + elementBytes + keyBytes + valueBytes <= pageBytes;
   }
@@ -32,28 +34,30 @@ export class LeafFill {
   }
 }
 
-/** A page as the branch above it knows it: by its first key (or that key's length, when pages are only counted). */
+/**
+ * A branch's reference to a child page, with the child's first key (only its length in the counting pass).
+ */
 export interface Child<Key> {
   readonly key: Key;
   readonly keyBytes: number;
   readonly page: number;
 }
 
-/** Makes a branch page of `children`, which take `bytes` bytes as one, and gives its id. */
+/** Creates a branch page for `children`, with a total size of `bytes`, and returns its ID. */
 export type EmitBranch<Key> = (children: readonly Child<Key>[], bytes: number) => number;
 
-/** The branch page being filled on one level, and up to one child more than fits. */
+/** The branch page being filled on one level, plus at most one child that does not fit. */
 interface Level<Key> {
   children: Child<Key>[];
-  /** How many of the children fit into a page, and the bytes they take there. */
+  /** The number of children that fit in one page, and their size. */
   fit: number;
   bytes: number;
 }
 
 /**
- * The branches above the leaves, built from below. bbolt takes it for granted that a branch has two children at least
- * (it panics when it deletes from one that has not), so a full page waits for two children that do not fit before it is
- * emitted: whatever comes last then has company.
+ * Builds the branch levels bottom-up. bbolt assumes that a branch has at least two children and panics when
+ * deleting from one that has fewer. A full page is therefore emitted only once two more children are waiting,
+ * so that the last page never has just one.
  */
 export class BranchLevels<Key> {
   readonly #emit: EmitBranch<Key>;
@@ -68,11 +72,11 @@ export class BranchLevels<Key> {
     this.#add(0, child);
   }
 
-  /** Emits what is left and gives the id of the tree's root. At least one leaf was added. */
+  /** Emits the remaining pages and returns the root page ID. Requires at least one leaf. */
   finish(): number {
     for (let at = 0; ; at++) {
       const { children, fit } = this.#levels[at]!;
-      // Whatever was emitted here left two behind: a lone child is the only one of its level.
+      // Every emitted page leaves two children pending, so a single child is the only page on its level.
       if (children.length === 1) return children[0]!.page;
       if (fit === children.length || fit < 3) this.#emitFirst(at, children.length);
       else {
@@ -87,7 +91,7 @@ export class BranchLevels<Key> {
     const level = this.#levels[at];
     const { children } = level;
     const bytes = level.bytes + elementBytes + child.keyBytes;
-    // Two belong into a page even if their keys are so long that it needs further ones.
+    // A branch always takes two children, even if their keys need overflow pages.
     if (level.fit === children.length && (level.fit < 2 || bytes <= pageBytes)) {
       level.fit++;
       level.bytes = bytes;
@@ -97,7 +101,7 @@ export class BranchLevels<Key> {
     this.#emitFirst(at, level.fit);
   }
 
-  /** Emits the first `count` children of a level as one page; the others stay. */
+  /** Emits the first `count` children of a level as one page and keeps the rest pending. */
   #emitFirst(at: number, count: number): void {
     const { children } = this.#levels[at]!;
     const first = children.slice(0, count);

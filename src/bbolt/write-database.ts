@@ -1,7 +1,7 @@
 /**
- * The second pass: the file itself, from its first byte to its last, without going back. A page is written when it is
- * full, its branch when the branch is full, the root of a bucket when the bucket ends, and the tree of buckets at the
- * very end; only the meta pages look ahead, and what they say is known from the plan.
+ * The second pass: writes the file sequentially, without seeking. Leaves and branches are written when they
+ * are full, a bucket's root when the bucket ends, and the tree of buckets last. Only the meta pages refer
+ * forward, and their contents come from the plan.
  */
 import { assert, fail } from "../lib/assert.ts";
 import { compareBytes } from "../lib/compare-bytes.ts";
@@ -21,12 +21,15 @@ import {
 import { type DatabasePlan, firstBucketPage, freelistPage } from "./plan-database.ts";
 import { BranchLevels, type Child, LeafFill, pagesFor } from "./tree-shape.ts";
 
-/** The higher of the two counts. It is even, so that bbolt's next transaction goes to page 1, not over this one. */
+/**
+ * The transaction ID in page 0. It is even, so that bbolt's next transaction overwrites page 1, the older
+ * meta page.
+ */
 const newestTxid = 2n;
 
 /**
- * The file in chunks of 64 KiB, and pauses. Throws an AssertionError if the rows are not in order or are
- * not those that the plan was made from.
+ * Yields the file in 64 KiB chunks, interleaved with pauses.
+ * @throws AssertionError if the rows are out of order or do not match the plan.
  */
 export function* writeDatabase(
   buckets: readonly BucketSource[],
@@ -83,7 +86,7 @@ function asciiBytes(text: string): Uint8Array {
   return Uint8Array.from(text, (unit) => unit.charCodeAt(0));
 }
 
-/** Lays out nodes one behind the other. */
+/** Writes nodes to consecutive pages. */
 class PageWriter {
   readonly chunks = new ChunkWriter();
   next = firstBucketPage;
@@ -96,7 +99,7 @@ class PageWriter {
     let place = element + rows.length * elementBytes;
     for (const { key, value } of rows) {
       view.setUint32(element, rowFlags, true);
-      // Counted from the element itself.
+      // The offset is relative to the element header.
       view.setUint32(element + 4, place - element, true);
       view.setUint32(element + 8, key.length, true);
       view.setUint32(element + 12, value.length, true);
@@ -147,7 +150,10 @@ class PageWriter {
     return id;
   }
 
-  /** A node of several pages may reach over several chunks. Its elements, at most three, are in the first. */
+  /**
+   * Writes the data of a node with overflow pages, which may span chunks. Its element headers (at most three)
+   * are in the first chunk.
+   */
   #overflowing(headBytes: number, data: readonly Uint8Array[]): void {
     this.chunks.skip(headBytes);
     for (const bytes of data) this.chunks.append(bytes);
@@ -155,7 +161,7 @@ class PageWriter {
   }
 }
 
-/** One bucket's tree. */
+/** Writes the tree of one bucket. */
 class TreeWriter {
   readonly #file: PageWriter;
   readonly #rowFlags: number;
@@ -181,7 +187,7 @@ class TreeWriter {
     this.#rows.push(row);
   }
 
-  /** The root page. */
+  /** Returns the root page ID. */
   finish(): number {
     this.#closeLeaf();
     return this.#branches.finish();
