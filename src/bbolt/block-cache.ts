@@ -50,7 +50,7 @@ export class BlockCache {
   async #readFile(position: number, length: number): Promise<Uint8Array> {
     const bytes = new Uint8Array(length);
     const count = await this.#file.read(bytes, position);
-    if (count < length) throw new Error(`the file ended at offset ${position + count} while it was read`);
+    if (count < length) throw new Error(`unexpected end of file at offset ${position + count}`);
     return bytes;
   }
 }

@@ -83,14 +83,15 @@ class Checker {
   async #readFreelist(id: number): Promise<void> {
     const file = this.#file;
     const { header, bytes } = await file.raw(id);
-    if (header.flags !== PageFlag.freelist) file.fail(id, "is not a list of free pages");
+    if (header.flags !== PageFlag.freelist) file.fail(id, "is not a freelist page");
     for (let i = 0; i <= header.overflow; i++) this.#reachable.add(id + i);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     // A count that does not fit in the header is stored as the first element of the list.
     const long = header.count === 0xffff;
     const count = long ? Number(view.getBigUint64(pageHeaderBytes, true)) : header.count;
     const start = pageHeaderBytes + (long ? 8 : 0);
-    if (start + count * 8 > bytes.length) file.fail(id, `lists ${count} free pages, more than fit into it`);
+    if (start + count * 8 > bytes.length)
+      file.fail(id, `lists ${count} free pages, more than the page can hold`);
     for (let i = 0; i < count; i++) {
       const free = Number(view.getBigUint64(start + i * 8, true));
       if (free < 2 || free >= file.meta.pageCount) file.fail(id, `lists page ${free}, which does not exist`);
@@ -106,7 +107,7 @@ class Checker {
 
   async #page(id: number, range: Range, depth: number): Promise<void> {
     if (depth > depthMax) {
-      this.#problem(`page ${id}: lies more than ${depthMax} levels deep`);
+      this.#problem(`page ${id}: is more than ${depthMax} levels deep`);
       return;
     }
     // Descending into a visited page could loop forever.
@@ -131,12 +132,10 @@ class Checker {
   #checkRange(node: NodePage, { from, to }: Range): void {
     if (node.count === 0) return;
     if (from !== undefined && compareBytes(node.key(0), from) < 0) {
-      this.#problem(`page ${node.id}: the first key is before the key that its branch has for it`);
+      this.#problem(`page ${node.id}: the first key is less than its key in the parent branch`);
     }
     if (to !== undefined && compareBytes(node.key(node.count - 1), to) >= 0) {
-      this.#problem(
-        `page ${node.id}: the last key is not before the key that its branch has for the next page`,
-      );
+      this.#problem(`page ${node.id}: the last key is not less than the next key in the parent branch`);
     }
   }
 

@@ -74,19 +74,18 @@ export class DatabaseFile {
     const header = this.#header(id, first);
     if (header.overflow === 0) return { header, bytes: first };
     const bytes = (header.overflow + 1) * pageBytes;
-    if (bytes > nodeBytesMax) this.fail(id, `takes ${bytes} bytes, more than this program reads at once`);
+    if (bytes > nodeBytesMax) this.fail(id, `has ${bytes} bytes, which exceeds the maximum node size`);
     return { header, bytes: await this.#read(id, bytes) };
   }
 
   /** Parses the value of a bucket's row. `page` is the page that contains the row. */
   bucketRoot(page: number, value: Uint8Array): BucketRoot {
-    if (value.length < bucketHeaderBytes) this.fail(page, "a bucket's row is too short");
+    if (value.length < bucketHeaderBytes) this.fail(page, "bucket header is too short");
     const root = Number(new DataView(value.buffer, value.byteOffset, value.length).getBigUint64(0, true));
     if (root !== 0) return { page: root };
-    if (value.length < bucketHeaderBytes + pageHeaderBytes)
-      this.fail(page, "a bucket in its row is too short");
+    if (value.length < bucketHeaderBytes + pageHeaderBytes) this.fail(page, "inline bucket is too short");
     const inline = this.#parse(page, value.subarray(bucketHeaderBytes));
-    if (!inline.isLeaf) this.fail(page, "a bucket in its row is not a leaf");
+    if (!inline.isLeaf) this.fail(page, "inline bucket is not a leaf");
     return { inline };
   }
 
@@ -115,13 +114,13 @@ export class DatabaseFile {
 
   #header(id: number, bytes: Uint8Array): PageHeader {
     const header = readPageHeader(bytes);
-    if (header.id !== id) this.fail(id, `says that it is page ${header.id}`);
-    if (id + header.overflow >= this.meta.pageCount) this.fail(id, "reaches beyond the last page");
+    if (header.id !== id) this.fail(id, `header has page ID ${header.id}`);
+    if (id + header.overflow >= this.meta.pageCount) this.fail(id, "overflow extends beyond the last page");
     return header;
   }
 
   #checkId(id: number): void {
-    if (id < 2 || id >= this.meta.pageCount) this.fail(id, "is not a page of the file, but is referred to");
+    if (id < 2 || id >= this.meta.pageCount) this.fail(id, "is referenced but out of range");
   }
 
   async #read(id: number, length: number): Promise<Uint8Array> {
@@ -173,15 +172,16 @@ function checkMeta(path: string, meta: Meta, sizeBytes: number): void {
     throw new BboltCorruptError(path, undefined, `invalid database: ${what}`);
   };
   if (pageBytes < pageBytesMin || pageBytes > pageBytesMax || !Number.isInteger(Math.log2(pageBytes))) {
-    fail(`the page size is ${pageBytes}`);
+    fail(`unsupported page size ${pageBytes}`);
   }
   if (pageCount * pageBytes > sizeBytes) {
     fail(
-      `the file is cut off: it has ${sizeBytes} bytes, its ${pageCount} pages take ${pageCount * pageBytes}`,
+      `the file is truncated: it has ${sizeBytes} bytes, but its ${pageCount} pages need ${pageCount * pageBytes}`,
     );
   }
-  if (rootPage < 2 || rootPage >= pageCount) fail(`the root is page ${rootPage} of ${pageCount}`);
+  if (rootPage < 2 || rootPage >= pageCount)
+    fail(`root page ${rootPage} is out of range (${pageCount} pages)`);
   if (freelistPage !== undefined && (freelistPage < 2 || freelistPage >= pageCount)) {
-    fail(`the list of free pages is page ${freelistPage} of ${pageCount}`);
+    fail(`freelist page ${freelistPage} is out of range (${pageCount} pages)`);
   }
 }

@@ -81,8 +81,9 @@ export function writeMeta(view: DataView, at: number, meta: Meta): void {
 export function readMeta(view: DataView, at: number): Meta | { readonly error: string } {
   if (view.getUint32(at, true) !== magic) return { error: "the magic number is missing" };
   const version = view.getUint32(at + 4, true);
-  if (version !== formatVersion) return { error: `the format has version ${version}, not ${formatVersion}` };
-  if (view.getBigUint64(at + 56, true) !== metaChecksum(view, at)) return { error: "the checksum is wrong" };
+  if (version !== formatVersion)
+    return { error: `unsupported format version ${version}, expected ${formatVersion}` };
+  if (view.getBigUint64(at + 56, true) !== metaChecksum(view, at)) return { error: "checksum mismatch" };
   const freelist = view.getBigUint64(at + 32, true);
   return {
     pageBytes: view.getUint32(at + 8, true),

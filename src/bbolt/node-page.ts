@@ -94,17 +94,17 @@ export class NodePage {
     const { count } = this;
     const dataAt = pageHeaderBytes + count * elementBytes;
     const end = this.#bytes.length;
-    if (dataAt > end) throw new PageError(`has ${count} elements, more than fit into ${end} bytes`);
+    if (dataAt > end) throw new PageError(`has ${count} elements, more than fit in ${end} bytes`);
     let before: Uint8Array | undefined;
     for (let i = 0; i < count; i++) {
       const { place, keyBytes, valueBytes } = this.#element(i);
       if (keyBytes === 0) throw new PageError(`element ${i} has an empty key`);
       if (place < dataAt || place + keyBytes + valueBytes > end) {
-        throw new PageError(`element ${i} reaches out of the page`);
+        throw new PageError(`element ${i} extends beyond the page`);
       }
       const key = this.#bytes.subarray(place, place + keyBytes);
       if (before !== undefined && compareBytes(before, key) >= 0) {
-        throw new PageError(`element ${i} is not in order`);
+        throw new PageError(`element ${i} is out of order`);
       }
       before = key;
     }

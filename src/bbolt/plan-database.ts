@@ -76,6 +76,6 @@ class TreeSize {
 }
 
 function checkSizes(keyBytes: number, valueBytes: number): void {
-  assert(keyBytes > 0 && keyBytes <= keyBytesMax, `bbolt: a key of ${keyBytes} bytes`);
-  assert(valueBytes <= valueBytesMax, `bbolt: a value of ${valueBytes} bytes`);
+  assert(keyBytes > 0 && keyBytes <= keyBytesMax, `bbolt: invalid key length of ${keyBytes} bytes`);
+  assert(valueBytes <= valueBytesMax, `bbolt: invalid value length of ${valueBytes} bytes`);
 }

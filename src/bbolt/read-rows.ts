@@ -37,8 +37,8 @@ export async function* readLeaves(
   let lastKey: Uint8Array | undefined;
   let id = root.page;
   for (;;) {
-    if (budget-- <= 0) file.fail(id, "is referred to more than once");
-    if (stack.length >= depthMax) file.fail(id, `lies more than ${depthMax} levels deep`);
+    if (budget-- <= 0) file.fail(id, "is referenced more than once");
+    if (stack.length >= depthMax) file.fail(id, `is more than ${depthMax} levels deep`);
     const found = file.node(id);
     const node = found instanceof Promise ? await found : found;
     if (!node.isLeaf) stack.push({ node, next: 0 });
@@ -46,7 +46,7 @@ export async function* readLeaves(
       const rows = rowsOf(node);
       const first = rows[0]?.key;
       if (lastKey !== undefined && first !== undefined && compareBytes(lastKey, first) >= 0) {
-        file.fail(id, "its first key is not after the last one of the page before");
+        file.fail(id, "first key is not greater than the last key of the previous leaf");
       }
       lastKey = rows.at(-1)?.key ?? lastKey;
       if (rows.length > 0) yield { page: id, rows };

@@ -57,7 +57,7 @@ export function* writeDatabase(
   const rootPage = names.finish();
   assert(
     rootPage === plan.rootPage && file.next === plan.pageCount,
-    `bbolt: the rows changed between the passes: ${file.next} pages, planned were ${plan.pageCount}`,
+    `bbolt: the rows changed between the passes: wrote ${file.next} pages, planned ${plan.pageCount}`,
   );
   yield* file.chunks.takeRest();
 }
