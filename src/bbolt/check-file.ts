@@ -111,22 +111,22 @@ class Checker {
       return;
     }
     // Descending into a visited page could loop forever.
-    if (this.#isTaken(id)) return;
+    if (this.#markVisited(id)) return;
     const node = await this.#guard(() => this.#file.node(id));
     if (node === undefined) return;
-    for (let page = id + 1; page <= id + node.overflow; page++) if (this.#isTaken(page)) return;
+    for (let page = id + 1; page <= id + node.overflow; page++) if (this.#markVisited(page)) return;
     this.#checkRange(node, range);
     if (node.isLeaf) await this.#buckets(node, depth);
     else await this.#children(node, range, depth);
   }
 
   /** Marks a page as reachable. Returns true and records a problem if it was already marked. */
-  #isTaken(page: number): boolean {
-    const taken = this.#reachable.has(page);
-    if (taken) this.#problem(`page ${page}: multiple references`);
+  #markVisited(page: number): boolean {
+    const wasVisited = this.#reachable.has(page);
+    if (wasVisited) this.#problem(`page ${page}: multiple references`);
     if (this.#free.has(page)) this.#problem(`page ${page}: reachable freed`);
     if (page < this.#file.meta.pageCount) this.#reachable.add(page);
-    return taken;
+    return wasVisited;
   }
 
   #checkRange(node: NodePage, { from, to }: Range): void {

@@ -15,7 +15,7 @@ export class ChunkWriter {
 
   /** The current chunk and the write offset in it. Valid until the next `skip`, `append` or `padToPage`. */
   get target(): { readonly bytes: Uint8Array; readonly view: DataView; readonly at: number } {
-    if (this.#at === this.#chunk.length) this.#begin();
+    if (this.#at === this.#chunk.length) this.#startChunk();
     return { bytes: this.#chunk, view: this.#view, at: this.#at };
   }
 
@@ -58,7 +58,7 @@ export class ChunkWriter {
     return rest;
   }
 
-  #begin(): void {
+  #startChunk(): void {
     if (this.#at > 0) this.#full.push(this.#chunk);
     // Chunks are never reused: the consumer may still be sending an earlier one.
     this.#chunk = new Uint8Array(chunkBytes);

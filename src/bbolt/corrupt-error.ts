@@ -3,8 +3,8 @@ export class BboltCorruptError extends Error {
   readonly file: string;
   readonly page: number | undefined;
 
-  constructor(file: string, page: number | undefined, what: string) {
-    super(page === undefined ? `bbolt: ${file}: ${what}` : `bbolt: ${file}: page ${page}: ${what}`);
+  constructor(file: string, page: number | undefined, reason: string) {
+    super(page === undefined ? `bbolt: ${file}: ${reason}` : `bbolt: ${file}: page ${page}: ${reason}`);
     this.name = "BboltCorruptError";
     this.file = file;
     this.page = page;

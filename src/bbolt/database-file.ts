@@ -90,8 +90,8 @@ export class DatabaseFile {
   }
 
   /** Throws a BboltCorruptError for a page of this file. */
-  fail(page: number, what: string): never {
-    throw new BboltCorruptError(this.path, page, what);
+  fail(page: number, reason: string): never {
+    throw new BboltCorruptError(this.path, page, reason);
   }
 
   close(): Promise<void> {
@@ -125,8 +125,8 @@ export class DatabaseFile {
 
   async #read(id: number, length: number): Promise<Uint8Array> {
     const position = id * this.meta.pageBytes;
-    const known = this.#blocks.peek(position, length);
-    if (known !== undefined) return known;
+    const cached = this.#blocks.peek(position, length);
+    if (cached !== undefined) return cached;
     try {
       return await this.#blocks.read(position, length);
     } catch (cause) {
@@ -168,8 +168,8 @@ async function metaAt(
 
 function checkMeta(path: string, meta: Meta, sizeBytes: number): void {
   const { pageBytes, pageCount, rootPage, freelistPage } = meta;
-  const fail = (what: string): never => {
-    throw new BboltCorruptError(path, undefined, `invalid database: ${what}`);
+  const fail = (reason: string): never => {
+    throw new BboltCorruptError(path, undefined, `invalid database: ${reason}`);
   };
   if (pageBytes < pageBytesMin || pageBytes > pageBytesMax || !Number.isInteger(Math.log2(pageBytes))) {
     fail(`unsupported page size ${pageBytes}`);

@@ -57,14 +57,14 @@ export class NodePage {
 
   /** Returns a view into the page, not a copy. */
   key(i: number): Uint8Array {
-    const { place, keyBytes } = this.#element(i);
-    return this.#bytes.subarray(place, place + keyBytes);
+    const { offset, keyBytes } = this.#element(i);
+    return this.#bytes.subarray(offset, offset + keyBytes);
   }
 
   /** Leaf only. Returns a view into the page, not a copy. */
   value(i: number): Uint8Array {
-    const { place, keyBytes, valueBytes } = this.#element(i);
-    return this.#bytes.subarray(place + keyBytes, place + keyBytes + valueBytes);
+    const { offset, keyBytes, valueBytes } = this.#element(i);
+    return this.#bytes.subarray(offset + keyBytes, offset + keyBytes + valueBytes);
   }
 
   /** Leaf only. Whether the value is a bucket. */
@@ -77,17 +77,17 @@ export class NodePage {
     return Number(this.#view.getBigUint64(pageHeaderBytes + i * elementBytes + 8, true));
   }
 
-  #element(i: number): { place: number; keyBytes: number; valueBytes: number } {
+  #element(i: number): { offset: number; keyBytes: number; valueBytes: number } {
     const at = pageHeaderBytes + i * elementBytes;
     const view = this.#view;
     if (this.isLeaf) {
       return {
-        place: at + view.getUint32(at + 4, true),
+        offset: at + view.getUint32(at + 4, true),
         keyBytes: view.getUint32(at + 8, true),
         valueBytes: view.getUint32(at + 12, true),
       };
     }
-    return { place: at + view.getUint32(at, true), keyBytes: view.getUint32(at + 4, true), valueBytes: 0 };
+    return { offset: at + view.getUint32(at, true), keyBytes: view.getUint32(at + 4, true), valueBytes: 0 };
   }
 
   #check(): void {
@@ -97,12 +97,12 @@ export class NodePage {
     if (dataAt > end) throw new PageError(`has ${count} elements, more than fit in ${end} bytes`);
     let before: Uint8Array | undefined;
     for (let i = 0; i < count; i++) {
-      const { place, keyBytes, valueBytes } = this.#element(i);
+      const { offset, keyBytes, valueBytes } = this.#element(i);
       if (keyBytes === 0) throw new PageError(`element ${i} has an empty key`);
-      if (place < dataAt || place + keyBytes + valueBytes > end) {
+      if (offset < dataAt || offset + keyBytes + valueBytes > end) {
         throw new PageError(`element ${i} extends beyond the page`);
       }
-      const key = this.#bytes.subarray(place, place + keyBytes);
+      const key = this.#bytes.subarray(offset, offset + keyBytes);
       if (before !== undefined && compareBytes(before, key) >= 0) {
         throw new PageError(`element ${i} is out of order`);
       }

@@ -9,13 +9,13 @@ import type { NodePage } from "./node-page.ts";
 const depthMax = 64;
 
 /** A row of a leaf page, which may be a nested bucket. */
-export interface PlacedRow extends Row {
+export interface LeafRow extends Row {
   readonly isBucket: boolean;
 }
 
 export interface LeafRows {
   readonly page: number;
-  readonly rows: readonly PlacedRow[];
+  readonly rows: readonly LeafRow[];
 }
 
 /**
@@ -58,8 +58,8 @@ export async function* readLeaves(
   }
 }
 
-function rowsOf(node: NodePage): PlacedRow[] {
-  const rows: PlacedRow[] = [];
+function rowsOf(node: NodePage): LeafRow[] {
+  const rows: LeafRow[] = [];
   for (let i = 0; i < node.count; i++) {
     rows.push({ key: node.key(i), value: node.value(i), isBucket: node.isBucket(i) });
   }

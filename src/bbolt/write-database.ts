@@ -25,7 +25,7 @@ import { BranchLevels, type Child, LeafFill, pagesFor } from "./tree-shape.ts";
  * The transaction ID in page 0. It is even, so that bbolt's next transaction overwrites page 1, the older
  * meta page.
  */
-const newestTxid = 2n;
+const latestTxid = 2n;
 
 /**
  * Yields the file in 64 KiB chunks, interleaved with pauses.
@@ -67,7 +67,7 @@ function writeFirstPages(file: PageWriter, plan: DatabasePlan): void {
   for (const id of [0, 1]) {
     const { view, at } = file.chunks.target;
     writePageHeader(view, at, { id, flags: PageFlag.meta, count: 0, overflow: 0 });
-    const txid = newestTxid - BigInt(id);
+    const txid = latestTxid - BigInt(id);
     writeMeta(view, at + pageHeaderBytes, { pageBytes, rootPage, freelistPage, pageCount, txid });
     file.chunks.skip(pageBytes);
   }
@@ -96,23 +96,23 @@ class PageWriter {
     const { bytes: target, view, at } = chunks.target;
     const id = this.#header(view, at, PageFlag.leaf, rows.length, bytes);
     let element = at + pageHeaderBytes;
-    let place = element + rows.length * elementBytes;
+    let offset = element + rows.length * elementBytes;
     for (const { key, value } of rows) {
       view.setUint32(element, rowFlags, true);
       // The offset is relative to the element header.
-      view.setUint32(element + 4, place - element, true);
+      view.setUint32(element + 4, offset - element, true);
       view.setUint32(element + 8, key.length, true);
       view.setUint32(element + 12, value.length, true);
       if (bytes <= pageBytes) {
-        target.set(key, place);
-        target.set(value, place + key.length);
+        target.set(key, offset);
+        target.set(value, offset + key.length);
       }
-      place += key.length + value.length;
+      offset += key.length + value.length;
       element += elementBytes;
     }
     if (bytes <= pageBytes) chunks.skip(pageBytes);
     else
-      this.#overflowing(
+      this.#writeOverflow(
         element - at,
         rows.flatMap(({ key, value }) => [key, value]),
       );
@@ -124,18 +124,18 @@ class PageWriter {
     const { bytes: target, view, at } = chunks.target;
     const id = this.#header(view, at, PageFlag.branch, children.length, bytes);
     let element = at + pageHeaderBytes;
-    let place = element + children.length * elementBytes;
+    let offset = element + children.length * elementBytes;
     for (const { key, page } of children) {
-      view.setUint32(element, place - element, true);
+      view.setUint32(element, offset - element, true);
       view.setUint32(element + 4, key.length, true);
       view.setBigUint64(element + 8, BigInt(page), true);
-      if (bytes <= pageBytes) target.set(key, place);
-      place += key.length;
+      if (bytes <= pageBytes) target.set(key, offset);
+      offset += key.length;
       element += elementBytes;
     }
     if (bytes <= pageBytes) chunks.skip(pageBytes);
     else
-      this.#overflowing(
+      this.#writeOverflow(
         element - at,
         children.map(({ key }) => key),
       );
@@ -154,7 +154,7 @@ class PageWriter {
    * Writes the data of a node with overflow pages, which may span chunks. Its element headers (at most three)
    * are in the first chunk.
    */
-  #overflowing(headBytes: number, data: readonly Uint8Array[]): void {
+  #writeOverflow(headBytes: number, data: readonly Uint8Array[]): void {
     this.chunks.skip(headBytes);
     for (const bytes of data) this.chunks.append(bytes);
     this.chunks.padToPage();
