@@ -1,4 +1,7 @@
-/** From single values to a `Config`: defaults, rules that tie settings together, checks, and what it all means. */
+/**
+ * Builds a `Config` from individual values: applies defaults and cross-setting rules, validates, and computes
+ * derived fields.
+ */
 
 import { type EtcdUrl, parseEtcdUrl } from "../lib/etcd-url.ts";
 import { formatGoDuration } from "../lib/go-duration.ts";
@@ -21,21 +24,24 @@ import type { Option } from "./option.ts";
 const caller = "config/assemble.ts";
 
 export interface Ingredients {
-  /** Finished values (see `finishValue`) of the settings that somebody has set. */
+  /** Final values (see `finishValue`) of the explicitly set options. */
   readonly values: ReadonlyMap<FieldName, unknown>;
-  /** Flags that somebody has set; more than `values` if a value was empty. */
+  /** Names of the explicitly set flags. Unlike `values`, includes flags whose value was empty. */
   readonly explicit: ReadonlySet<string>;
   readonly configFile?: string;
   readonly places?: Places;
-  /** The address under which the machine is known to others, if it has one. Asked for only when it matters. */
+  /** Returns the host's default address, if it has one. Called only when needed. */
   readonly defaultHost?: () => string | undefined;
-  /** Hears of the log's settings once they are known to be good, before the rest is checked. */
+  /** Called with the logging settings once they are validated, before the other settings are checked. */
   readonly onLogging?: (logging: LoggingSettings) => void;
-  /** Takes what is worth a line in the log, also when the rest is refused. */
+  /** Collects messages to log, even if validation fails later. */
   readonly notices: Notice[];
 }
 
-/** Throws a `ConfigError`. The answer is frozen. */
+/**
+ * Returns a frozen `Config`.
+ * @throws ConfigError if the settings are invalid.
+ */
 export function assembleConfig(ingredients: Ingredients): Config {
   const { explicit, notices } = ingredients;
   const settings = withRules(settingsOf(ingredients.values), ingredients);
@@ -67,7 +73,10 @@ function settingsOf(values: ReadonlyMap<FieldName, unknown>): Settings {
   return settings as unknown as Settings;
 }
 
-/** Defaults that depend on what else is set. A file is trusted to mean what it says; etcd makes this difference. */
+/**
+ * Applies defaults that depend on other settings. As in etcd, fewer of these rules apply to a configuration
+ * file than to flags.
+ */
 function withRules(settings: Settings, { explicit, configFile }: Ingredients): Settings {
   const changed: { -readonly [Field in FieldName]?: Settings[Field] } = {};
   const fromFile = configFile !== undefined;
@@ -101,7 +110,7 @@ function raiseTimeouts(settings: Settings, explicit: ReadonlySet<string>): Notic
     });
 }
 
-/** One warning for each setting that was changed and does nothing. */
+/** Returns a warning for each setting that differs from its default but has no effect. */
 function withoutEffect(settings: Settings): Notice[] {
   return entries.flatMap(([field, option]): Notice[] => {
     const { status } = option;
@@ -137,8 +146,8 @@ function deprecations(explicit: ReadonlySet<string>): Notice[] {
 }
 
 /**
- * Who listens on every address and says nothing of how to be reached is reached under the machine's own address; and
- * who gives only a name is a cluster of one under that name.
+ * Advertises the host's default address if the member listens on 0.0.0.0 with default advertise URLs. If only
+ * `--name` is set, derives a single-member initial cluster from it.
  */
 function withDefaultHost(settings: Settings, { defaultHost, notices }: Ingredients): Settings {
   const peer = wildcard(
@@ -165,7 +174,7 @@ function withDefaultHost(settings: Settings, { defaultHost, notices }: Ingredien
   return { ...settings, ...changed };
 }
 
-/** The URL that listens on 0.0.0.0 while the advertised one is the default. */
+/** Returns the first listen URL if it is on 0.0.0.0 and the advertise URLs have their default value. */
 function wildcard(
   listen: readonly EtcdUrl[],
   advertised: readonly EtcdUrl[],
@@ -178,7 +187,7 @@ function wildcard(
 
 const bracketed = (host: string): string => (host.includes(":") ? `[${host}]` : host);
 
-/** The last touches, which nobody has to be told to expect. */
+/** Fills in the default data directory and clamps values to their limits. */
 function settle(settings: Settings, notices: Notice[]): Settings {
   let { dataDir } = settings;
   if (dataDir === "") {

@@ -1,21 +1,24 @@
 /**
- * Checks for a member that has no data yet: what it is told about the cluster has to fit together. A member that has
- * data never asks, as in etcd: `--initial-cluster` may then say what it likes.
+ * Validates the initial cluster configuration of a member that has no data yet. As in etcd, a member with
+ * data skips these checks and ignores `--initial-cluster`.
  */
 import { type EtcdUrl, normalizeEtcdUrls, parseEtcdUrl } from "../lib/etcd-url.ts";
 import { goQuote } from "../lib/go-quote.ts";
 import type { HostNames } from "../lib/host-names.ts";
 import { type Config, ConfigError } from "./config.ts";
 
-/** The members' peer URLs by name; each list sorted. */
+/** Sorted peer URLs by member name. */
 export type InitialCluster = ReadonlyMap<string, readonly EtcdUrl[]>;
 
-/** What the checks look at. */
+/** The settings that these checks need. */
 export type ClusterSettings = Pick<Config, "name" | "initialCluster" | "initialAdvertisePeerUrls">;
 
 const wrong = (message: string): ConfigError => new ConfigError(message, { settings: ["initialCluster"] });
 
-/** Reads `--initial-cluster`. Throws a `ConfigError`. */
+/**
+ * Parses `--initial-cluster`.
+ * @throws ConfigError if a URL is invalid.
+ */
 export function parseInitialCluster(text: string): InitialCluster {
   const byName = new Map<string, EtcdUrl[]>();
   for (const pair of text.split(",")) {
@@ -34,13 +37,16 @@ export function parseInitialCluster(text: string): InitialCluster {
   return byName;
 }
 
-/** `name=URL` pairs, sorted: how etcd shows and compares a cluster. */
+/** Formats a cluster as sorted `name=URL` pairs, the form that etcd displays and compares. */
 export function formatInitialCluster(cluster: InitialCluster): string {
   const pairs = [...cluster].flatMap(([name, urls]) => urls.map((url) => `${name}=${url.href}`));
   return pairs.sort().join(",");
 }
 
-/** A member that begins a cluster. Rejects with a `ConfigError`. */
+/**
+ * Validates the settings of a member that bootstraps a new cluster.
+ * @throws ConfigError
+ */
 export async function checkNewCluster(config: ClusterSettings, names: HostNames): Promise<InitialCluster> {
   const cluster = parseInitialCluster(config.initialCluster);
   const own = ownUrls(config, cluster);
@@ -49,7 +55,10 @@ export async function checkNewCluster(config: ClusterSettings, names: HostNames)
   return cluster;
 }
 
-/** A member that joins one. Throws a `ConfigError`. */
+/**
+ * Validates the settings of a member that joins an existing cluster.
+ * @throws ConfigError
+ */
 export function checkExistingCluster(
   config: ClusterSettings & Pick<Config, "discoveryEndpoints">,
 ): InitialCluster {
@@ -74,7 +83,10 @@ function checkDuplicates(cluster: InitialCluster): void {
   throw wrong(`initial cluster ${formatInitialCluster(cluster)} has duplicate url`);
 }
 
-/** The URLs given for this member in the cluster are the ones it advertises; perhaps under other names of the host. */
+/**
+ * Checks that this member's URLs in `--initial-cluster` match its advertised peer URLs, possibly after DNS
+ * resolution.
+ */
 async function checkAdvertised(
   config: ClusterSettings,
   own: readonly EtcdUrl[],

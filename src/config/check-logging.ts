@@ -1,4 +1,6 @@
-/** What the settings of the log mean together. The first thing to be checked, so that the rest can be logged. */
+/**
+ * Validates and resolves the logging settings. They are checked first, so that later errors can be logged.
+ */
 import { goQuote, goQuoteList } from "../lib/go-quote.ts";
 import { logLevels, parseLogLevel } from "../lib/logger.ts";
 import type { LogRotation } from "../runtime/rotating-file.ts";
@@ -19,7 +21,7 @@ export function checkLogging(settings: Settings): { logging: LoggingSettings; no
     ? { rotation: readRotation(outputs, settings.logRotationConfigJson) }
     : {};
   const level = parseLogLevel(settings.logLevel);
-  // etcd panics here; the status is a panic's.
+  // etcd panics here, so the exit status is that of a Go panic.
   if (!level) {
     const known = logLevels.join(", ");
     throw wrong(
@@ -90,7 +92,7 @@ function readRotation(outputs: readonly string[], json: string): LogRotation {
   });
 }
 
-/** When `maxsize` is 0 or left out. */
+/** Used when `maxsize` is 0 or omitted. */
 const defaultMaxMegabytes = 100;
 
 const rotationTypes: Readonly<Record<string, "number" | "boolean">> = {

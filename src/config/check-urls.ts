@@ -1,4 +1,4 @@
-/** Which URLs may be listened on, and which advertised. */
+/** Validates listen URLs and advertise URLs. */
 import { isIP } from "node:net";
 import type { EtcdUrl } from "../lib/etcd-url.ts";
 import { goQuote } from "../lib/go-quote.ts";
@@ -29,11 +29,13 @@ export function checkUrls(settings: Settings): void {
   );
 }
 
-/** A name may stand for other addresses tomorrow, so only addresses are listened on; and localhost. */
+/**
+ * Only IP addresses and localhost can be bound, because a hostname may later resolve to different addresses.
+ */
 function checkBind(url: EtcdUrl, field: FieldName): void {
   const wrong = (message: string) => new ConfigError(message, { settings: [field] });
   if (isSocket(url)) {
-    // etcd would listen on a name nobody knows.
+    // etcd would listen on an unnamed socket that no client can reach.
     if (url.socketPath === "") throw wrong(`expected the path of a socket in ${url.href}`);
     return;
   }

@@ -1,6 +1,6 @@
 /**
- * Checks what no single setting can tell, in etcd's order and words: who has two faults hears of the one that etcd
- * would name. What needs the data folder (is this member new?) is in bootstrap.ts.
+ * Validation across settings, in etcd's order and with its messages, so that a configuration with two errors
+ * reports the same one as etcd. Checks that apply only to a member without data are in bootstrap.ts.
  */
 import { formatGoDuration, parseGoDuration } from "../lib/go-duration.ts";
 import { goQuote } from "../lib/go-quote.ts";
@@ -20,15 +20,18 @@ import { toSafe } from "./parse-value.ts";
 const caller = "config/check.ts";
 const electionTimeoutMsMax = 50_000;
 const recommendedRequestBytes = 10 * 1024 * 1024;
-/** A gRPC message is counted in 32 bits, and etcd allows 512 KiB of wrapping. */
+/** The length of a gRPC message is a 32-bit integer, and etcd allows 512 KiB of overhead. */
 export const maxRequestBytesMax = 2 ** 31 - 1 - 512 * 1024;
 
 export interface CheckContext {
-  /** Settings that somebody has set, by flag. */
+  /** Names of the explicitly set flags. */
   readonly explicit: ReadonlySet<string>;
 }
 
-/** Throws a `ConfigError`, or answers with what is worth a line in the log. */
+/**
+ * Returns the warnings to log.
+ * @throws ConfigError if the settings are invalid.
+ */
 export function checkSettings(settings: Settings, context: CheckContext): Notice[] {
   const notices: Notice[] = [];
   const warn = (message: string, fields?: Notice["fields"]) =>
@@ -74,7 +77,7 @@ export function checkSettings(settings: Settings, context: CheckContext): Notice
   return notices;
 }
 
-/** etcd follows this one with a line of its own. */
+/** Exported because etcd logs an additional line after this error. */
 export const unsetAdvertiseClientUrls =
   "--advertise-client-urls is required when --listen-client-urls is set explicitly";
 
@@ -222,8 +225,9 @@ function checkRequestSize({ maxRequestBytes }: Settings, warn: Warn): void {
 }
 
 /**
- * What `--auto-compaction-mode` and `--auto-compaction-retention` mean together: a bare number is hours or revisions.
- * Throws a `ConfigError`.
+ * Combines `--auto-compaction-mode` and `--auto-compaction-retention`. A bare number means hours or
+ * revisions, depending on the mode.
+ * @throws ConfigError if the retention is invalid.
  */
 export function autoCompactionOf(settings: Settings): AutoCompaction | undefined {
   const { autoCompactionMode: mode, autoCompactionRetention: text } = settings;
@@ -235,7 +239,8 @@ export function autoCompactionOf(settings: Settings): AutoCompaction | undefined
       settings: ["autoCompactionRetention"],
     });
   }
-  // A duration in revision mode is as many revisions as it has nanoseconds: etcd's meaning, if hardly anybody's.
+  // As in etcd, a duration in revision mode counts one revision per nanosecond, although that is rarely
+  // intended.
   if (mode === "revision") return { mode, retentionRevisions: count ?? Math.round(retentionMs * 1e6) };
   return { mode: "periodic", retentionMs };
 }

@@ -1,7 +1,6 @@
 /**
- * The cipher suites that `--cipher-suites` may name: those of Go's crypto/tls for TLS 1.2 and before, with OpenSSL's
- * names for them, because that is what Node, Bun and Deno take. Suites of TLS 1.3 cannot be chosen in Go; their names
- * are accepted and map to themselves.
+ * Maps the Go crypto/tls names accepted by `--cipher-suites` to the OpenSSL names that Node, Bun and Deno
+ * expect. Go does not allow TLS 1.3 suites to be configured; their names are accepted and map to themselves.
  */
 export const cipherSuites: Readonly<Record<string, string>> = {
   TLS_AES_128_GCM_SHA256: "TLS_AES_128_GCM_SHA256",

@@ -1,4 +1,4 @@
-/** The command line as settings. */
+/** Parses the command line into settings. */
 import { nearMiss } from "../lib/near-miss.ts";
 import { entries, type FieldName, fieldOfFlag, options } from "./config.ts";
 import { type GoFlag, readGoFlags, type UsageError } from "./go-flags.ts";
@@ -8,21 +8,24 @@ import { adviceFor, ignoredFlags, type OldSetting, replacementOf } from "./remov
 
 export interface CommandLine {
   readonly values: ReadonlyMap<FieldName, Plain>;
-  /** Flags of older etcds that are taken as their replacement, by name with dashes. */
+  /** Flags from older etcd versions that map to a replacement, keyed by `--name`. */
   readonly old: ReadonlyMap<string, OldSetting>;
-  /** Names of the flags that were there, also those that are no settings. */
+  /** Names of all flags on the command line, including those that are not settings. */
   readonly given: ReadonlySet<string>;
   readonly configFile: string;
   readonly version: boolean;
   readonly help: boolean;
-  /** What is left behind the flags. */
+  /** The arguments after the flags. */
   readonly rest: readonly string[];
 }
 
 const fileKind: Kind = { type: "text" };
 const switchKind: Kind = { type: "bool" };
 
-/** Throws a `UsageError`; `adviceOn` may have something to add to it. */
+/**
+ * Parses the arguments.
+ * @throws UsageError, for which `adviceOn` may provide a hint.
+ */
 export function readCommandLine(args: readonly string[]): CommandLine {
   const values = new Map<FieldName, Plain>();
   const old = new Map<string, OldSetting>();
@@ -53,14 +56,14 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   return { values, old, given, configFile: own["config-file"], version: own.version, help, rest };
 }
 
-/** The last one counts, but feature gates add up. */
+/** Stores a value. The last value wins, except that feature gates accumulate. */
 export function put(values: Map<FieldName, Plain>, field: FieldName, value: Plain): void {
   const before = values.get(field);
   const addsUp = options[field].kind.type === "gates" && typeof before === "string";
   values.set(field, addsUp ? `${before},${value}` : value);
 }
 
-/** What to say beside Go's text, if there is something to say. */
+/** Returns a hint to print after Go's error message, if there is one. */
 export function adviceOn(error: UsageError, args: readonly string[]): string | undefined {
   if (error.flag === undefined) return undefined;
   if (error.unknown) {
@@ -76,7 +79,7 @@ export function adviceOn(error: UsageError, args: readonly string[]): string | u
   return undefined;
 }
 
-/** All of them at once, so that nobody has to start the program again for each. */
+/** Lists all removed flags at once, so that the operator does not need one restart per flag. */
 function adviceOnRemoved(args: readonly string[]): string {
   const flags = new Set(args.map((arg) => /^--?([^=]+)/.exec(arg)?.[1] ?? ""));
   return [...flags]
@@ -85,7 +88,7 @@ function adviceOnRemoved(args: readonly string[]): string {
     .join("\n");
 }
 
-/** "standby" was a state of etcd 0.4; what people want with it now is a learner. */
+/** "standby" was a cluster state in etcd 0.4. Its modern equivalent is a learner. */
 export const standby =
   "a member that follows the log without a vote is a learner: add it with 'etcdctl member add --learner' " +
   "and start it with --initial-cluster-state=existing";

@@ -1,6 +1,6 @@
 /**
- * The one frozen object that says how a member is to run. Its fields are the entries of the tables in `options/`; what
- * several of them mean together is worked out once, in `Derived`.
+ * The frozen configuration of a member. Its fields are the entries of the tables in `options/`, plus the
+ * values in `Derived`, which are computed once from several settings.
  */
 
 import type { LogFormat, LogLevel } from "../lib/logger.ts";
@@ -18,7 +18,7 @@ import { storageOptions } from "./options/storage.ts";
 import { tracingOptions } from "./options/tracing.ts";
 import { unsafeOptions } from "./options/unsafe.ts";
 
-/** The tables by theme, in the order of --help. */
+/** The option tables by section, in --help order. */
 export const themes = {
   Member: memberOptions,
   Storage: storageOptions,
@@ -33,7 +33,7 @@ export const themes = {
   Unsafe: unsafeOptions,
 } as const;
 
-/** All entries by field. */
+/** All options by field name. */
 export const options = {
   ...memberOptions,
   ...storageOptions,
@@ -50,21 +50,21 @@ export const options = {
 
 export type FieldName = keyof typeof options;
 
-/** What each entry stands for, by field. Names say the unit. */
+/** The value of each option, by field name. Field names include the unit. */
 export type Settings = { readonly [Field in FieldName]: (typeof options)[Field]["default"] };
 
-/** What the settings mean together. */
+/** Values computed from the settings. */
 export interface Derived {
-  /** Undefined: history is kept for ever. */
+  /** Undefined if auto-compaction is disabled. */
   readonly autoCompaction: AutoCompaction | undefined;
   readonly logging: LoggingSettings;
-  /** Election timeout in ticks, as Raft wants it: electionTimeoutMs / heartbeatIntervalMs, rounded down. */
+  /** Election timeout in Raft ticks: electionTimeoutMs / heartbeatIntervalMs, rounded down. */
   readonly electionTicks: number;
-  /** Flags (by name) that somebody has set, on the command line, in the environment, or in the file. Sorted. */
+  /** Sorted names of the flags set on the command line, in the environment or in the configuration file. */
   readonly explicit: readonly string[];
-  /** The YAML file that the settings come from. */
+  /** Path of the configuration file, if one was used. */
   readonly configFile: string | undefined;
-  /** Where in that file each of its settings is. */
+  /** The location of each setting in the configuration file. */
   readonly places: Places;
 }
 
@@ -75,28 +75,28 @@ export type AutoCompaction =
 export interface LoggingSettings {
   readonly level: LogLevel;
   readonly format: LogFormat;
-  /** "stderr", "stdout", or the path of a file: sorted, each once. "/dev/null" alone drops everything. */
+  /** "stderr", "stdout" or file paths, sorted and deduplicated. A sole "/dev/null" discards all output. */
   readonly outputs: readonly string[];
-  /** Of the one file among the outputs. */
+  /** Rotation settings for the single file in `outputs`. */
   readonly rotation?: LogRotation;
 }
 
 export type Config = Settings & Derived;
 
-/** Something to log once there is a logger. */
+/** A message to log once the logger exists. */
 export interface Notice {
   readonly level: "debug" | "info" | "warn" | "fatal";
-  /** The file that has something to say. */
+  /** The source file to report as the caller. */
   readonly caller: string;
   readonly message: string;
   readonly fields?: Readonly<Record<string, string | number | boolean | readonly string[]>>;
 }
 
-/** Settings that a member cannot run with. `message` is etcd's where etcd has one. */
+/** An invalid configuration. `message` is etcd's, if etcd has one for the error. */
 export class ConfigError extends Error {
-  /** What the program ends with: 1, or 2 where etcd would crash. */
+  /** Process exit status: 1, or 2 where etcd would panic. */
   readonly exitStatus: number;
-  /** The settings that are at fault, where the text alone does not say in which line of a file they are. */
+  /** The offending settings, used to add the location in the configuration file to the message. */
   readonly settings: readonly FieldName[];
 
   constructor(message: string, { exitStatus = 1, settings = [] }: ConfigErrorOptions = {}) {
@@ -112,10 +112,13 @@ export interface ConfigErrorOptions {
   readonly settings?: readonly FieldName[];
 }
 
-/** Where the settings of a file are, and under which key: "c.yml:6:18: log-level". */
+/** The location and key of each setting in a configuration file, such as "c.yml:6:18: log-level". */
 export type Places = Readonly<Partial<Record<FieldName, string>>>;
 
-/** What is wrong, and in which line of the configuration file, if that is known. */
+/**
+ * Prefixes a `ConfigError` with its location in the configuration file, if known. Returns other errors
+ * unchanged.
+ */
 export function withPlace(cause: unknown, places: Places): unknown {
   if (!(cause instanceof ConfigError)) return cause;
   const { exitStatus, settings, message } = cause;
@@ -123,7 +126,7 @@ export function withPlace(cause: unknown, places: Places): unknown {
   return place === undefined ? cause : new ConfigError(`${place}: ${message}`, { exitStatus });
 }
 
-/** The entries as a list, each with its field. */
+/** All options as [field, option] pairs. */
 export const entries: readonly (readonly [FieldName, Option])[] = Object.entries(options) as [
   FieldName,
   Option,

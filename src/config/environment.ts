@@ -1,4 +1,4 @@
-/** `ETCD_*` variables as settings. */
+/** Parses `ETCD_*` environment variables into settings. */
 import { goQuote } from "../lib/go-quote.ts";
 import { put } from "./command-line.ts";
 import { ConfigError, entries, type FieldName, fieldOfFlag, type Notice, options } from "./config.ts";
@@ -11,9 +11,9 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface FromEnvironment {
   readonly values: ReadonlyMap<FieldName, Plain>;
-  /** Variables of older etcds that are taken as their replacement, by name. */
+  /** Variables from older etcd versions that map to a replacement, by name. */
   readonly old: ReadonlyMap<string, OldSetting>;
-  /** Flags that variables have set. */
+  /** Names of the flags set through variables. */
   readonly given: readonly string[];
   readonly notices: readonly Notice[];
 }
@@ -24,8 +24,9 @@ export const configFileVariable = variableOf("config-file");
 const versionVariable = variableOf("version");
 
 /**
- * Variables for flags that the command line does not have. A variable whose flag it does have stops the start: etcd
- * refuses to guess which of the two is meant, and a script that relies on either is wrong half of the time.
+ * Reads the variables. As in etcd, setting both a flag and its variable is an error, because the intent is
+ * ambiguous.
+ * @throws ConfigError if a value is invalid or a variable is shadowed by a flag.
  */
 export function readEnvironment(env: Environment, onCommandLine: ReadonlySet<string>): FromEnvironment {
   const values = new Map<FieldName, Plain>();
@@ -66,7 +67,7 @@ export function readEnvironment(env: Environment, onCommandLine: ReadonlySet<str
   return { values, old, given, notices };
 }
 
-/** A flag and its variable are both there. etcd ends at once with this line. */
+/** Both a flag and its environment variable are set. etcd exits immediately with this message. */
 export class ShadowedVariable extends ConfigError {
   readonly variable: string;
   readonly notices: readonly Notice[];
@@ -85,7 +86,10 @@ export class ShadowedVariable extends ConfigError {
 const flagNames = (): string[] =>
   [...entries.map(([, option]) => option.flag), ...replacedFlags, ...ignoredFlags].sort();
 
-/** Variables of images that others have made of etcd, and that leave the server open if nobody says so. */
+/**
+ * Warnings for variables of third-party etcd images. Ignoring these silently would leave the server
+ * unprotected.
+ */
 const foreignAdvice: Readonly<Record<string, string>> = {
   ETCD_ROOT_PASSWORD:
     "no password is set: use `etcdctl user add root` and `etcdctl auth enable`, or anyone who reaches the port gets in",
@@ -106,7 +110,10 @@ function unknownVariables(env: Environment, known: ReadonlySet<string>): Notice[
     });
 }
 
-/** Variables of settings that are there and not empty: those that a configuration file makes be ignored. */
+/**
+ * Returns the non-empty variables that correspond to settings. A configuration file causes them to be
+ * ignored.
+ */
 export function variablesInUse(env: Environment): string[] {
   return flagNames()
     .map(variableOf)

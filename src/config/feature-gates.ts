@@ -1,4 +1,4 @@
-/** `--feature-gates`: etcd's switches for what is not finished, or was not always there. */
+/** `--feature-gates`: etcd's switches for experimental and recently added features. */
 
 import { parseGoBool } from "../lib/go-number.ts";
 import { goQuote } from "../lib/go-quote.ts";
@@ -9,7 +9,7 @@ export interface Gate {
   readonly default: boolean;
   readonly stage: Stage;
   readonly help: string;
-  /** Why it has no effect and needs none. */
+  /** If set, the gate is accepted but has no effect, for this reason. */
   readonly accepted?: string;
 }
 
@@ -75,8 +75,9 @@ export type FeatureGates = { readonly [Name in GateName]: boolean };
 const groups: Readonly<Record<string, Stage>> = { AllAlpha: "ALPHA", AllBeta: "BETA" };
 
 /**
- * `A=true,B=false` over the defaults. AllAlpha and AllBeta switch the gates of a stage that are not named themselves.
- * Throws an `Error` with etcd's text.
+ * Applies `A=true,B=false` to the defaults. AllAlpha and AllBeta set the gates of their stage that are not
+ * named explicitly.
+ * @throws Error with etcd's message.
  */
 export function parseFeatureGates(text: string): FeatureGates {
   const named = new Map<string, boolean>();
@@ -107,7 +108,7 @@ export function parseFeatureGates(text: string): FeatureGates {
   return Object.freeze(result) as FeatureGates;
 }
 
-/** What differs from the defaults, as one would type it: `A=true,B=false`. */
+/** Formats the gates that differ from their defaults as `A=true,B=false`. */
 export function changedGates(gates: FeatureGates): string {
   return gateEntries
     .filter(([name, gate]) => gates[name] !== gate.default)

@@ -1,10 +1,10 @@
-/** Settings given by a program: what `new Etcd({ ... })` takes. */
+/** Configuration for an embedded server: the argument of `new Etcd({ ... })`. */
 import { nearMiss } from "../lib/near-miss.ts";
 import { assembleConfig } from "./assemble.ts";
 import { type Config, ConfigError, entries, type FieldName, type Notice, options } from "./config.ts";
 import { finishValue } from "./schema.ts";
 
-/** Any of the settings, by field; URLs and lists as texts with commas or lists of texts. */
+/** Settings by field name. URLs and lists are arrays of strings or comma-separated strings. */
 export type SettingsInput = {
   readonly [Field in FieldName]?:
     | (Config[Field] extends string | number | boolean ? Config[Field] : never)
@@ -12,7 +12,10 @@ export type SettingsInput = {
     | (Field extends "featureGates" ? string : never);
 };
 
-/** Throws a `ConfigError` that names the field. */
+/**
+ * Builds a `Config` from an object.
+ * @throws ConfigError that names the invalid field.
+ */
 export function configFromObject(input: SettingsInput, notices: Notice[] = []): Config {
   const values = new Map<FieldName, unknown>();
   const explicit = new Set<string>();

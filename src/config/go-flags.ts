@@ -1,32 +1,33 @@
 /**
- * The command line as Go's `flag` package reads it, because scripts, unit files and charts are written for that:
- * `-name v`, `--name v`, `--name=v`; a boolean takes a value only with `=`; `--`, or the first word that is no flag,
- * ends the flags. (`node:util`'s parseArgs cannot do it: to it, `-name` is five flags of one letter.)
+ * Parses the command line like Go's `flag` package, which existing scripts, unit files and charts rely on:
+ * `-name v`, `--name v` or `--name=v`. A boolean takes a value only with `=`. Parsing stops at `--` or at the
+ * first non-flag argument. (`parseArgs` from `node:util` is unsuitable: it treats `-name` as a group of
+ * single-letter flags.)
  *
- * This file knows nothing of etcd's flags; the caller says which there are.
+ * The caller defines the flags; this file is independent of etcd's.
  */
 import { goQuote } from "../lib/go-quote.ts";
 
 export interface GoFlag {
   readonly name: string;
-  /** Has a value only with "=". */
+  /** A boolean flag takes a value only with "=". */
   readonly isBool: boolean;
-  /** Throws an `Error` to refuse the value. */
+  /** Throws an `Error` to reject the value. */
   readonly set: (value: string) => void;
 }
 
 export interface GoFlags {
-  /** What stands behind the flags. */
+  /** The arguments after the flags. */
   readonly rest: readonly string[];
-  /** `-h`, `-help` or `--help` was there; what stands behind it was not read. */
+  /** Whether `-h`, `-help` or `--help` was given. Later arguments are not parsed. */
   readonly help: boolean;
 }
 
-/** The command line cannot be read. `message` is Go's text; etcd ends with status 2. */
+/** An invalid command line. `message` is Go's; etcd exits with status 2. */
 export class UsageError extends Error {
-  /** The flag that is meant, without its dashes, if one is. */
+  /** The offending flag without its dashes, if any. */
   readonly flag: string | undefined;
-  /** There is no such flag. */
+  /** Whether the flag is undefined. */
   readonly unknown: boolean;
 
   constructor(message: string, flag?: string, unknown = false) {
@@ -37,7 +38,10 @@ export class UsageError extends Error {
   }
 }
 
-/** Reads `args` from left to right and calls `set` for each flag. Throws a `UsageError` at the first fault. */
+/**
+ * Parses `args` from left to right and calls `set` for each flag.
+ * @throws UsageError at the first error.
+ */
 export function readGoFlags(args: readonly string[], find: (name: string) => GoFlag | undefined): GoFlags {
   let at = 0;
   while (at < args.length) {
@@ -67,7 +71,7 @@ export function readGoFlags(args: readonly string[], find: (name: string) => GoF
   return { rest: args.slice(at), help: false };
 }
 
-/** `-name`, `--name`, `-name=value` or `--name=value` without dashes and value. */
+/** Extracts the name from `-name`, `--name`, `-name=value` or `--name=value`. */
 function nameOf(word: string): string {
   const name = word.slice(word.startsWith("--") ? 2 : 1);
   if (name === "" || name.startsWith("-") || name.startsWith("=")) {
@@ -81,7 +85,8 @@ function setBool(flag: GoFlag, value: string | undefined): void {
   try {
     flag.set(value ?? "true");
   } catch (cause) {
-    // Go words it differently when there is no value; a boolean never refuses "true", but another kind may.
+    // Go uses a different message when no value was given. A plain boolean never rejects "true", but other
+    // flag types may.
     if (value === undefined)
       throw new UsageError(`invalid boolean flag ${flag.name}: ${reason(cause)}`, flag.name);
     throw new UsageError(

@@ -1,9 +1,9 @@
-/** What --help prints, and the lines that follow a command line that cannot be read. */
+/** The --help output and the usage text. */
 import { themes } from "./config.ts";
 import { gateEntries } from "./feature-gates.ts";
 import type { Option, Status } from "./option.ts";
 
-/** Goes to stderr, after an error and before --help's list. */
+/** Printed to stderr after a usage error and before the --help output. */
 export const usage = `Usage:
 
   etclite [flags]
@@ -25,7 +25,7 @@ export const usage = `Usage:
     Run the offline tools. Equivalent to invoking the binary as "etcdutl".
 `;
 
-/** Goes to stdout. */
+/** Returns the --help output, which is printed to stdout. */
 export function helpText(): string {
   const parts = [
     "Every flag has an environment variable, such as ETCD_LISTEN_CLIENT_URLS for --listen-client-urls.\n",

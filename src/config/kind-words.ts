@@ -1,8 +1,8 @@
-/** What the kinds of values are called: for errors, for --help and for docs/. */
+/** Descriptions of value types for error messages, --help and the documentation. */
 import type { Kind } from "./option.ts";
 import { goRanges, toSafe } from "./parse-value.ts";
 
-/** "expected ..." with an example or the limits. */
+/** Returns an "expected ..." message with an example or the limits. */
 export function expectation(kind: Kind): string {
   switch (kind.type) {
     case "text":
@@ -34,7 +34,7 @@ export function expectation(kind: Kind): string {
   }
 }
 
-/** For the tables in docs/. */
+/** Returns the type name used in the documentation's tables. */
 export function typeName(kind: Kind): string {
   switch (kind.type) {
     case "text":

@@ -1,6 +1,7 @@
 /**
- * From what the program was started with to a `Config`. Flags come before the environment; a file comes instead of
- * both. Nothing here reads a clock or prints: what is to be said comes back as notices.
+ * Loads a `Config` from arguments, environment and configuration file. Flags take precedence over the
+ * environment, and a file replaces both. This module neither reads a clock nor prints: messages are returned
+ * as notices.
  */
 
 import { errnoMessage } from "../lib/errno-message.ts";
@@ -30,7 +31,7 @@ import { redactArgs, redactMessage } from "./redact.ts";
 import { flagOfToday, type OldSetting, replacedFlags, replacedMessage } from "./removed-flags.ts";
 
 export interface ConfigSources {
-  /** Without the program's own name. */
+  /** Excludes the executable's name. */
   readonly args: readonly string[];
   readonly env: Environment;
   /** Throws what `fs.readFileSync` throws. */
@@ -41,9 +42,9 @@ export interface ConfigSources {
 export type Loaded =
   | { readonly kind: "help" }
   | { readonly kind: "version" }
-  /** The command line cannot be read: text and usage go to stderr, and the program ends with 2. */
+  /** The command line is invalid: print the message and the usage to stderr, and exit with status 2. */
   | { readonly kind: "usage"; readonly message: string; readonly advice: string | undefined }
-  /** Log the notices and end. */
+  /** The configuration is invalid: log the notices and exit. */
   | {
       readonly kind: "refused";
       readonly exitStatus: number;
@@ -95,7 +96,7 @@ async function fromSources(
   const shared = { notices, onLogging, ...(defaultHost && { defaultHost }) };
   const configFile = line.configFile === "" ? (env[configFileVariable] ?? "") : line.configFile;
   if (configFile !== "") {
-    // Loaded only now: most members run without a file, and reading YAML takes a while to load.
+    // Imported lazily: most members run without a file, and the YAML parser is slow to load.
     const { readYamlSettings } = await import("./yaml-file.ts");
     const file = readYamlSettings(readConfigFile(sources, configFile), configFile);
     notices.push(...aboutFile(configFile, line, env), ...file.notices);
@@ -117,7 +118,10 @@ async function fromSources(
   return assembleConfig({ ...shared, values, explicit });
 }
 
-/** Old flags come first, so that a flag of today counts more than the one that it replaces. Feature gates add up. */
+/**
+ * Legacy flags are applied first, so that a current flag overrides the one it replaces. Feature gates
+ * accumulate.
+ */
 function withOld(
   old: Iterable<OldSetting>,
   ofToday: readonly (readonly [FieldName, Plain])[],
@@ -141,7 +145,7 @@ function readConfigFile({ readFile }: ConfigSources, path: string): string {
   }
 }
 
-/** What a file makes of no effect is named, because it is easy to overlook. */
+/** Lists the flags and variables that the file causes to be ignored, because that is easy to overlook. */
 function aboutFile(path: string, line: CommandLine, env: Environment): Notice[] {
   const message =
     "loaded server configuration, other configuration command line flags and environment variables " +

@@ -1,32 +1,32 @@
 /**
- * What the tables in `options/` are made of. An entry says all there is to know about one setting; parsing, checking,
- * --help, the example file and the tables in docs/ are all derived from the entries. The name of an entry in its table
- * is the field of `Config`, with its unit at the end.
+ * Types and constructors for the tables in `options/`. An entry fully describes one setting: parsing,
+ * validation, --help, the example file and the documentation's tables are all derived from it. An entry's key
+ * is its `Config` field, with the unit as a suffix.
  */
 import { type EtcdUrl, parseEtcdUrls } from "../lib/etcd-url.ts";
 import { type FeatureGates, parseFeatureGates } from "./feature-gates.ts";
 
-/** How a value is written and read. */
+/** The type and syntax of a value. */
 export type Kind =
   | { readonly type: "text" }
   | { readonly type: "bool" }
   | { readonly type: "integer"; readonly go: GoInteger; readonly max?: number }
-  /** Milliseconds in `Config`; Go's syntax outside. */
+  /** Written in Go's duration syntax; milliseconds in `Config`. */
   | { readonly type: "duration" }
   /** http, https, unix or unixs, separated by commas. */
   | { readonly type: "urls" }
   /** "*" or URLs, separated by commas. */
   | { readonly type: "origins" }
-  /** Separated by commas, in the order given. */
+  /** Comma-separated; order is preserved. */
   | { readonly type: "list" }
-  /** Separated by commas; sorted, each once. */
+  /** Comma-separated; sorted and deduplicated. */
   | { readonly type: "set" }
   | { readonly type: "choice"; readonly of: readonly string[] }
-  /** Some of these, separated by commas. */
+  /** A comma-separated subset of `of`. */
   | { readonly type: "choices"; readonly of: readonly string[] }
   /** `Name=true,Other=false`. */
   | { readonly type: "gates" }
-  /** A duration, or a whole number. */
+  /** A duration or an integer. */
   | { readonly type: "retention" };
 
 /** Go's integer types. */
@@ -34,47 +34,50 @@ export type GoInteger = "int" | "int64" | "uint" | "uint32" | "uint64";
 
 export type Status =
   | { readonly is: "works" }
-  /** Read and checked; has no effect here, and never will. */
+  /** Parsed and validated for compatibility, but has no effect in etclite. */
   | { readonly is: "accepted"; readonly why: string }
-  /** etcd itself is about to remove it; `message` is what etcd warns with. */
+  /** Deprecated in etcd; `message` is etcd's warning. */
   | { readonly is: "deprecated"; readonly message: string };
 
 export interface Option<Value = unknown> {
-  /** etcd's name. The environment variable is derived from it. */
+  /** The flag name. The environment variable is derived from it. */
   readonly flag: string;
-  /** Where YAML has it; dots go into sections. Undefined: nowhere. */
+  /** The YAML key, with dots between sections. Undefined if the option has none. */
   readonly yaml: string | undefined;
-  /** YAML of etcd has no key for this: `yaml` is ours. */
+  /** Whether the YAML key is an etclite extension for a flag that etcd accepts only outside the file. */
   readonly yamlIsOurs: boolean;
   readonly kind: Kind;
   readonly default: Value;
-  /** The default as one would type it. */
+  /** The default as it would be written on the command line. */
   readonly defaultText: string;
-  /** One line of --help, in our words. */
+  /** One line of --help text. */
   readonly help: string;
   readonly status: Status;
-  /** Not etcd's: ours alone. */
+  /** Whether the option is an etclite extension. */
   readonly ours: boolean;
   /** The value is a credential: logs, error messages and debug endpoints never show it (redact.ts). */
   readonly secret: boolean;
-  /** 0 stands for the default. */
+  /** Whether a value of 0 selects the default. */
   readonly zeroIsDefault: boolean;
 }
 
 export type OptionTable = Readonly<Record<string, Option>>;
 
-/** What an entry may leave out is as with most: the key is the flag, it works, it is etcd's. */
+/**
+ * The declaration of an option. By default, the YAML key equals the flag, and the option is supported and
+ * exists in etcd.
+ */
 interface Spec<Default> {
   readonly default: Default;
   readonly help: string;
-  /** "none": YAML has no key for it. */
+  /** "none" if the option has no YAML key. */
   readonly yaml?: string;
   readonly yamlIsOurs?: boolean;
   readonly status?: Status;
   readonly ours?: boolean;
   readonly secret?: boolean;
   readonly zeroIsDefault?: boolean;
-  /** If the default prints otherwise. */
+  /** Overrides how the default is displayed. */
   readonly defaultText?: string;
 }
 
@@ -100,7 +103,7 @@ export const text = (flag: string, spec: Spec<string>): Option<string> =>
 export const bool = (flag: string, spec: Spec<boolean>): Option<boolean> =>
   option(flag, { type: "bool" }, spec, String(spec.default));
 
-/** A whole number. Numbers above 2^53-1 become 2^53-1. */
+/** An integer option. Values above 2^53-1 are clamped. */
 export const integer = (flag: string, go: GoInteger, spec: Spec<number>): Option<number> =>
   option(flag, { type: "integer", go }, spec, String(spec.default));
 
@@ -161,5 +164,5 @@ export const works: Status = { is: "works" };
 export const accepted = (why: string): Status => ({ is: "accepted", why });
 export const deprecated = (message: string): Status => ({ is: "deprecated", message });
 
-/** `ETCD_` and the flag in capitals. */
+/** Returns a flag's environment variable: `ETCD_` followed by the name in upper snake case. */
 export const variableOf = (flag: string): string => `ETCD_${flag.toUpperCase().replaceAll("-", "_")}`;

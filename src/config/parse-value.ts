@@ -1,4 +1,7 @@
-/** A flag's or variable's text as a plain value: what a person would write in JSON. `schema.ts` checks and finishes it. */
+/**
+ * Parses the text of a flag or variable into a plain, JSON-like value. `schema.ts` validates and converts the
+ * result.
+ */
 import { parseEtcdUrl } from "../lib/etcd-url.ts";
 import { parseGoDuration } from "../lib/go-duration.ts";
 import {
@@ -24,8 +27,8 @@ export const goRanges: Readonly<Record<GoInteger, GoIntegerRange>> = {
 };
 
 /**
- * `text` as a plain value; undefined leaves what was there before. Throws an `Error` with the text that Go's `flag`
- * package, or etcd's own flag types, give.
+ * Parses `text`. Returns undefined if the previous value should be kept.
+ * @throws Error with the message of Go's `flag` package or of etcd's custom flag types.
  */
 export function parseValue(kind: Kind, text: string): Plain | undefined {
   switch (kind.type) {
@@ -64,14 +67,14 @@ function parseInteger(go: GoInteger, text: string): number {
   const value = parseGoInteger(text, goRanges[go]);
   if (typeof value === "bigint") return toSafe(value);
   if (go === "uint32") {
-    // etcd's own flag type: it does not shorten what strconv says.
+    // etcd uses a custom flag type here, which reports strconv's full error.
     const why = value === "syntax" ? "invalid syntax" : "value out of range";
     throw new Error(`strconv.ParseUint: parsing ${goQuote(text)}: ${why}`);
   }
   throw new Error(value === "syntax" ? "parse error" : "value out of range");
 }
 
-/** Beyond 2^53 nobody counts: such numbers mean "no limit". */
+/** Clamps to the safe integer range. Values beyond 2^53 effectively mean "no limit". */
 export function toSafe(value: bigint): number {
   const max = BigInt(Number.MAX_SAFE_INTEGER);
   if (value > max) return Number.MAX_SAFE_INTEGER;

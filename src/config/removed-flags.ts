@@ -1,20 +1,20 @@
 /**
- * What older etcds had and 3.7 has not. A flag whose replacement means the same is taken as that, with a warning, because
- * people put the program in the place of an older etcd and leave its flags as they are. The others come with what to write
- * now. On the command line they are refused, as in etcd; in a file or in the environment etcd passes over them in silence,
- * and we say what became of them.
+ * Flags of older etcd versions that 3.7 has removed. A flag with an equivalent replacement is accepted with a
+ * warning, because operators replace an older etcd with etclite without changing its flags. The others come
+ * with migration advice. On the command line they are rejected, as in etcd. In a file or the environment,
+ * where etcd ignores them silently, etclite logs the advice.
  */
 import { type FieldName, options } from "./config.ts";
 import type { GateName } from "./feature-gates.ts";
 import type { Kind } from "./option.ts";
 import type { Plain } from "./parse-value.ts";
 
-/** The setting of today that an old flag stands for. */
+/** The current setting that a legacy flag maps to. */
 export interface Replacement {
   readonly field: FieldName;
-  /** How the old flag's value is written. */
+  /** The type of the legacy flag's value. */
   readonly kind: Kind;
-  /** The old flag's value as the setting has it. */
+  /** Converts the legacy flag's value to a value of the current setting. */
   readonly translate: (value: Plain) => Plain;
 }
 
@@ -34,7 +34,7 @@ const v2Proxy = gone("the v2 proxy is no more (a gRPC proxy or a load balancer t
 const v2Discovery =
   "v2 discovery is no more: use --discovery-token and --discovery-endpoints, or --discovery-srv";
 
-/** Replacement or advice by flag, which is the YAML key as well. */
+/** Replacement or advice by flag name, which is also the YAML key. */
 export const removedFlags: Readonly<Record<string, Replacement | string>> = {
   "enable-v2": gone("the v2 API is no more"),
   "experimental-enable-v2v3": gone("the v2 API is no more"),
@@ -90,39 +90,39 @@ export function replacementOf(flag: string): Replacement | undefined {
   return typeof found === "string" ? undefined : found;
 }
 
-/** What to write instead of a flag that nothing replaces as it is. */
+/** Returns migration advice for a removed flag that has no direct replacement. */
 export function adviceFor(flag: string): string | undefined {
   const found = removed(flag);
   return typeof found === "string" ? found : undefined;
 }
 
-/** Old flags that are taken as their replacement. */
+/** Legacy flags that map to a replacement. */
 export const replacedFlags: readonly string[] = Object.keys(removedFlags).filter(replacementOf);
 
-/** The name of today, if an old flag has one. */
+/** Returns the current name of a legacy flag. Other flags are returned unchanged. */
 export function flagOfToday(flag: string): string {
   const replacement = replacementOf(flag);
   return replacement ? options[replacement.field].flag : flag;
 }
 
-/** An old flag that somebody has set. */
+/** A legacy flag that was set. */
 export interface OldSetting {
   readonly replacement: Replacement;
-  /** Of the old flag's kind. */
+  /** The value, in the legacy flag's type. */
   readonly value: Plain;
 }
 
-/** What to write now for an old flag with this value. */
+/** Returns the current flag to use for a legacy flag with this value. */
 export function formOfToday({ field, translate }: Replacement, value: Plain): string {
   const flag = `--${options[field].flag}`;
   return field === "featureGates" ? `${flag}=${translate(value)}` : flag;
 }
 
-/** What the log says of an old flag; `name` is the flag, variable or key as it was written. */
+/** The warning for a legacy flag. `name` is the flag, variable or key as it was written. */
 export const replacedMessage = (name: string, { replacement, value }: OldSetting): string =>
   `${name} is not in etcd 3.7: it is taken as ${formOfToday(replacement, value)}, unless the new form is there too`;
 
-/** Flags of the first etcds that 3.7 still takes without a word, as booleans. */
+/** Flags of early etcd versions that 3.7 still parses as booleans and silently ignores. */
 export const ignoredFlags: readonly string[] = [
   "cluster-active-size",
   "cluster-remove-delay",
@@ -141,7 +141,7 @@ export const ignoredFlags: readonly string[] = [
   "test.outputdir",
 ];
 
-/** Keys that a file of etcd's may have without a flag of that name, with why they do nothing here. */
+/** Keys that etcd's configuration file accepts but etclite ignores, with the reason. */
 export const ignoredKeys: Readonly<Record<string, string>> = {
   "discovery-fallback": "only 'exit' is left",
   "grpc-additional-server-options": "it is meant for programs that embed etcd",

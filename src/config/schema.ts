@@ -1,7 +1,7 @@
 /**
- * The only file that knows zod. Each kind of value has a schema that checks a plain value and makes of it what `Config`
- * holds. Schemas are made when first asked for: a start looks at the few settings that somebody has set, and the
- * defaults need no check.
+ * The only module that imports zod. Each value type has a schema that validates a plain value and converts it
+ * to its `Config` representation. Schemas are created lazily, because only explicitly set values need
+ * validation.
  */
 import * as z from "zod/mini";
 import { type EtcdUrl, normalizeEtcdUrls, parseEtcdUrl } from "../lib/etcd-url.ts";
@@ -10,11 +10,15 @@ import { expectation } from "./kind-words.ts";
 import type { Kind } from "./option.ts";
 import { goRanges, toSafe } from "./parse-value.ts";
 
-/** What `plain` stands for. Throws an `Error` that says what is wrong with it, in a line. */
+/**
+ * Validates `plain` and converts it to its frozen `Config` representation.
+ * @throws Error with a one-line description of the problem.
+ */
 export function finishValue(kind: Kind, plain: unknown): unknown {
   const result = schemaOf(kind).safeParse(plain);
   if (result.success) return freeze(result.data);
-  // Our own transformations say what is wrong; for the rest, what is right says more than zod's "Invalid input".
+  // Custom transforms have specific messages. Otherwise, stating the expected type is more useful than zod's
+  // "Invalid input".
   const own = result.error.issues.find((issue) => issue.code === "custom");
   throw new Error(own ? own.message : expectation(kind));
 }
@@ -64,7 +68,7 @@ function makeSchema(kind: Kind): z.ZodMiniType {
   }
 }
 
-/** A list, or one text with commas. */
+/** An array of strings, or one comma-separated string. */
 const strings = () =>
   z.union([
     z.array(z.string()),
@@ -79,7 +83,7 @@ const toUrls = (texts: string[]): EtcdUrl[] => normalizeEtcdUrls(texts.map(parse
 const toOrigins = (texts: string[]): string[] =>
   texts.includes("*") ? ["*"] : toUrls(texts).map((url) => url.href);
 
-/** A transformation that may throw, which zod's own may not. */
+/** Wraps a function that may throw, which a zod transform must not do. */
 const transformed = <From, To>(make: (from: From) => To) =>
   z.transform((from: From, context): To => {
     try {

@@ -1,6 +1,6 @@
 /**
- * What is written out of the tables: the tables of docs/configuration.md, and etcd-config.example.yml. A test compares
- * both with these functions, and writes them anew when WRITE_TABLES=1.
+ * Generates the tables in docs/configuration.md and etcd-config.example.yml from the option tables. A test
+ * checks that both are up to date, and regenerates them when WRITE_TABLES=1.
  */
 import { themes } from "./config.ts";
 import { type Gate, gateEntries } from "./feature-gates.ts";
@@ -17,7 +17,7 @@ import {
 
 type Table = Readonly<Record<string, Option>>;
 
-/** Markdown. */
+/** Returns the settings reference as Markdown. */
 export function settingsTables(): string {
   const parts = Object.entries<Table>(themes).map(([theme, table]) => {
     const rows = Object.values(table).map(settingRow);
@@ -67,7 +67,7 @@ function gateState(gate: Gate): string {
   return gate.accepted === undefined ? "supported" : `no effect: ${gate.accepted}`;
 }
 
-/** What to do about an old flag, and what it does as long as it is there. */
+/** Returns the "Migration" and "Current behaviour" cells for a removed flag. */
 function fateOf(flag: string): string[] {
   const replacement = replacementOf(flag);
   if (!replacement) return [adviceFor(flag) ?? "", "rejected"];
@@ -80,7 +80,10 @@ function markdownTable(head: readonly string[], rows: readonly (readonly string[
   return line(head) + line(head.map(() => "---")) + rows.map(line).join("");
 }
 
-/** The example file: every key with its default. Loading it is the same as having no file. */
+/**
+ * Returns the example file, which lists every key with its default. Loading it is equivalent to using no
+ * file.
+ */
 export function exampleFile(): string {
   let file = exampleHead;
   for (const [theme, table] of Object.entries<Table>(themes)) {
@@ -100,7 +103,7 @@ const exampleHead = `# Example etclite configuration file, listing every key wit
 # See docs/configuration.md for the full reference.
 `;
 
-/** The options of one section: those with keys of their own first, then the sections inside. */
+/** Formats one section: its own keys first, then its subsections. */
 function sectionText(all: readonly Option[], section: string, depth: number): string {
   const indent = "  ".repeat(depth);
   const restOf = (option: Option): string => (option.yaml as string).slice(section.length);

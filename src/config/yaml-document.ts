@@ -1,11 +1,12 @@
 /**
- * The only file that knows the `yaml` package. It gives a file's first document as a plain tree with positions, and
- * leaves open what an unquoted word means: etcd's answer (yaml-scalar.ts) is an older one than the package's.
+ * The only module that imports the `yaml` package. Parses a file's first document into a plain tree with
+ * positions. Unquoted scalars are left uninterpreted, because etcd follows an older YAML version than the
+ * package (see yaml-scalar.ts).
  */
 import { isAlias, isMap, isScalar, isSeq, LineCounter, type Node, type Pair, parseAllDocuments } from "yaml";
 
 export interface Position {
-  /** Both from 1. */
+  /** Line and column are 1-based. */
   readonly line: number;
   readonly column: number;
 }
@@ -14,9 +15,9 @@ export interface YamlScalar {
   readonly kind: "scalar";
   readonly at: Position;
   readonly text: string;
-  /** Neither quoted nor a block: the word may be a number, a boolean or nothing. */
+  /** True for an unquoted, non-block scalar, which may be a number, a boolean or null. */
   readonly plain: boolean;
-  /** An explicit tag in full, such as "tag:yaml.org,2002:int". */
+  /** The explicit tag in its full form, such as "tag:yaml.org,2002:int". */
   readonly tag: string | undefined;
 }
 
@@ -29,7 +30,7 @@ export interface YamlList {
 export interface YamlMap {
   readonly kind: "map";
   readonly at: Position;
-  /** Each key once: of two the last. */
+  /** Keys are unique: the last duplicate wins. */
   readonly pairs: readonly YamlPair[];
 }
 
@@ -42,9 +43,9 @@ export interface YamlPair {
 export type YamlNode = YamlScalar | YamlList | YamlMap;
 
 export interface YamlDocument {
-  /** Undefined: there is nothing in it. */
+  /** Undefined if the document is empty. */
   readonly root: YamlNode | undefined;
-  /** What is odd but no fault. */
+  /** Non-fatal problems. */
   readonly oddities: readonly YamlFault[];
 }
 
@@ -63,12 +64,15 @@ export class YamlError extends Error {
   }
 }
 
-/** Far more than a configuration has; aliases of aliases would get there quickly. */
+/** Far more than any configuration needs. Guards against exponential expansion of nested aliases. */
 const nodesMax = 10_000;
 const depthMax = 50;
 const tooDeep = `values more than ${depthMax} deep`;
 
-/** Throws a `YamlError`. */
+/**
+ * Parses the first document in `text`.
+ * @throws YamlError
+ */
 export function parseYaml(text: string): YamlDocument {
   const lines = new LineCounter();
   const documents = documentsIn(text, lines);
@@ -105,7 +109,7 @@ function documentsIn(text: string, lineCounter: LineCounter) {
       }),
     ];
   } catch (cause) {
-    // The package calls itself for each level, until the stack is full. It does not always say where.
+    // The parser recurses once per nesting level and can overflow the stack without reporting a position.
     if (!(cause instanceof RangeError)) throw cause;
     throw new YamlError({ at: { line: 1, column: 1 }, message: tooDeep });
   }
@@ -133,7 +137,7 @@ class TreeReader {
   node(node: Node): YamlNode {
     const at = this.#at(node);
     if (++this.#count > nodesMax) throw new YamlError({ at, message: `more than ${nodesMax} values` });
-    // An alias may lead into itself.
+    // An alias can refer to its own ancestor.
     if (++this.#depth > depthMax) throw new YamlError({ at, message: tooDeep });
     const read = this.#read(node, at);
     this.#depth--;
@@ -159,7 +163,7 @@ class TreeReader {
     return this.#position(node.range?.[0] ?? 0);
   }
 
-  /** Keys in order, with `<<` taken in: what it brings counts less than what is written here. */
+  /** Returns the pairs in order, with `<<` merge keys expanded. Explicit keys override merged ones. */
   #pairs(items: readonly Pair<Node, Node | null>[]): YamlPair[] {
     const merged = new Map<string, YamlPair>();
     const own = new Map<string, YamlPair>();

@@ -1,4 +1,7 @@
-/** `--config-file`: a YAML (or JSON) file as settings. All that is wrong with it is said at once, with its place. */
+/**
+ * Parses `--config-file` (YAML or JSON) into settings. All errors are reported together, each with its
+ * location.
+ */
 import { nanosToMs, parseGoDuration } from "../lib/go-duration.ts";
 import { nearMiss } from "../lib/near-miss.ts";
 import { put, standby } from "./command-line.ts";
@@ -20,9 +23,9 @@ import { type Position, parseYaml, YamlError, type YamlNode, type YamlPair } fro
 import { scalarValue } from "./yaml-scalar.ts";
 
 export interface FromFile {
-  /** Finished values. */
+  /** Final values (see `finishValue`). */
   readonly values: ReadonlyMap<FieldName, unknown>;
-  /** Flags whose keys are there. */
+  /** Names of the flags whose keys are present. */
   readonly given: readonly string[];
   readonly notices: readonly Notice[];
   readonly places: Places;
@@ -31,7 +34,7 @@ export interface FromFile {
 const caller = "config/yaml-file.ts";
 const faultsMax = 10;
 
-/** Fields by key, and the names of sections, both with dots. */
+/** Fields by dotted key, and the dotted names of all sections. */
 const fields = new Map<string, FieldName>();
 const sections = new Set<string>();
 for (const [field, { yaml }] of entries) {
@@ -43,7 +46,10 @@ for (const [field, { yaml }] of entries) {
 
 const secretKeys = entries.flatMap(([, { yaml, secret }]) => (secret && yaml !== undefined ? [yaml] : []));
 
-/** Throws a `ConfigError` whose text says where: `name:line:column: ...`. */
+/**
+ * Parses the contents of the file `name`.
+ * @throws ConfigError with messages of the form `name:line:column: ...`.
+ */
 export function readYamlSettings(text: string, name: string): FromFile {
   const reader = new SettingsReader(name);
   try {
@@ -66,7 +72,7 @@ export function readYamlSettings(text: string, name: string): FromFile {
 
 class SettingsReader {
   readonly #name: string;
-  /** As they were before they were finished: feature gates of several keys add up. */
+  /** Values before `finishValue`, kept because feature gates from several keys accumulate. */
   readonly #plain = new Map<FieldName, Plain>();
   readonly #values = new Map<FieldName, unknown>();
   readonly #given: string[] = [];
@@ -133,7 +139,7 @@ class SettingsReader {
     const kind = replacement?.kind ?? kindOfToday;
     this.#given.push(flag);
     this.#places[field] = `${this.#place(value.at)}: ${key}`;
-    // A key without a value leaves the default, and so does an empty text where a text means nothing.
+    // A null value keeps the default, as does an empty string for types where it has no meaning.
     if (isNothing(value) || (emptyIsDefault(kind) && isEmptyText(value))) return;
     try {
       const plain = plainValue(kind, value);
@@ -164,19 +170,19 @@ class SettingsReader {
 const isKnown = (key: string): boolean =>
   fields.has(key) || sections.has(key) || replacementOf(key) !== undefined;
 
-/** Go's JSON takes keys in any case. */
+/** Go's JSON decoder matches keys case-insensitively. */
 function canonical(key: string): string {
   const lower = key.toLowerCase();
   return !isKnown(key) && isKnown(lower) ? lower : key;
 }
 
-/** Keys of older etcds before the others, so that a key of today counts more than the one that it replaces. */
+/** Orders legacy keys first, so that a current key overrides the one it replaces. */
 function oldFirst(pairs: readonly YamlPair[]): YamlPair[] {
   const isOld = ({ key }: YamlPair): boolean => replacementOf(canonical(key)) !== undefined;
   return [...pairs.filter(isOld), ...pairs.filter((pair) => !isOld(pair))];
 }
 
-/** A value is of another kind than the setting. */
+/** A value does not have the setting's type. */
 class Mismatch extends Error {
   readonly node: YamlNode;
 
@@ -220,17 +226,20 @@ function textOf(node: YamlNode): string {
   return scalar.value;
 }
 
-/** The schema checks the limits; it must not be given a number that was rounded into them. */
+/**
+ * Whether the value fits in 64 bits. Larger values must be rejected here, because clamping would let them
+ * pass the schema's range check.
+ */
 const isExact = (value: bigint): boolean => value < 2n ** 64n && value >= -(2n ** 63n);
 
 const isNothing = (node: YamlNode): boolean => node.kind === "scalar" && scalarValue(node).type === "nothing";
 const isEmptyText = (node: YamlNode): boolean => node.kind === "scalar" && node.text === "";
 
-/** Kinds for which etcd's file takes "" as "not set". */
+/** Types for which etcd's configuration file treats "" as unset. */
 const emptyIsDefault = ({ type }: Kind): boolean =>
   type === "urls" || type === "origins" || type === "set" || type === "choice" || type === "gates";
 
-/** Describes a value for an error message; a secret one only by its type. */
+/** Describes a value for an error message. A secret value is described only by its type. */
 function found(node: YamlNode, isSecret: boolean): string {
   if (node.kind !== "scalar") return `a ${node.kind}`;
   const scalar = scalarValue(node);

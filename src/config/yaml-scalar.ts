@@ -1,4 +1,4 @@
-/** What an unquoted word of YAML means to etcd (go-yaml v2): YAML 1.1 without numbers of base 60. */
+/** Interprets unquoted YAML scalars as etcd does (go-yaml v2): YAML 1.1 without base-60 numbers. */
 import { type GoIntegerRange, parseGoInteger } from "../lib/go-number.ts";
 import type { YamlScalar } from "./yaml-document.ts";
 
@@ -36,6 +36,6 @@ function numberOf(digits: string): ScalarValue | undefined {
   if (typeof integer === "bigint") return { type: "integer", value: integer };
   if (!float.test(digits)) return undefined;
   const value = Number(digits);
-  // JSON, through which etcd sends all of this, writes 5.0 and 1e3 as whole numbers.
+  // etcd converts YAML to JSON, which encodes 5.0 and 1e3 as integers.
   return Number.isSafeInteger(value) ? { type: "integer", value: BigInt(value) } : { type: "float", value };
 }

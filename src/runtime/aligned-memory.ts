@@ -1,22 +1,24 @@
-/** Memory from which the kernel writes past its cache. */
+/** Sector-aligned memory for direct I/O (O_DIRECT). */
 
 /**
- * Whether large arrays begin at a multiple of a page, as Bun's allocator has it. Should that end, the kernel refuses to write from
- * them past its cache, and the caller goes through it.
+ * Whether large arrays are page-aligned, as they are with Bun's allocator. If that changes, the kernel
+ * rejects direct writes from them and the caller falls back to buffered I/O.
  */
 export const largeArraysAreAligned: boolean = process.versions["bun"] !== undefined;
 
-/** Of the types that come with Node, this one is not. */
+/** Node's type definitions do not declare this. */
 declare const WebAssembly: { readonly Memory: new (pages: object) => { readonly buffer: ArrayBuffer } };
 
-/** Of WebAssembly. */
+/** The WebAssembly page size. */
 export const pageBytes = 64 * 1024;
 
 /**
- * The kernel takes memory that begins at a multiple of a sector. An engine promises that for none of its arrays, but gives
- * WebAssembly whole pages, of 64 KiB. Undefined where it was told to do without WebAssembly (`--jitless`).
+ * Allocates `pages` × 64 KiB of aligned memory. Direct I/O needs sector-aligned buffers. JavaScript engines
+ * do not guarantee that for arrays, but WebAssembly memory is page-aligned. Returns undefined if WebAssembly
+ * is disabled (`--jitless`).
  *
- * Not on Bun: it copies what is written from there, on the event loop, 0.2 ms for a megabyte.
+ * Bun uses a plain array instead: it copies WebAssembly memory on the event loop before writing it, at 0.2 ms
+ * per MB.
  */
 export function alignedMemory(pages: number): Uint8Array | undefined {
   if (largeArraysAreAligned) return new Uint8Array(pages * pageBytes);

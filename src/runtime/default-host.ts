@@ -1,6 +1,6 @@
 /**
- * The address under which others reach this machine: that of the interface with the default route. Linux only, as in
- * etcd; elsewhere, and without such a route, undefined.
+ * Finds the host's default address: the IPv4 address of the interface with the default route. Linux only, as
+ * in etcd; undefined on other systems or without a default route.
  */
 import { readFileSync } from "node:fs";
 import { networkInterfaces } from "node:os";
@@ -11,11 +11,11 @@ export function defaultHost(): string | undefined {
     const addresses = name === undefined ? [] : (networkInterfaces()[name] ?? []);
     return addresses.find((one) => one.family === "IPv4")?.address;
   } catch {
-    return undefined; // no such file, or no right to read it: the same as no route
+    return undefined; // a missing or unreadable file means no route
   }
 }
 
-/** The interface of the best default route in the text of /proc/net/route. */
+/** Returns the interface of the lowest-metric default route, given the contents of /proc/net/route. */
 export function defaultInterface(routes: string): string | undefined {
   let best: string | undefined;
   let bestMetric = Number.POSITIVE_INFINITY;

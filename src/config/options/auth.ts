@@ -1,11 +1,11 @@
-/** Users' passwords and tokens. */
+/** Authentication options: passwords and tokens. */
 import { bool, integer, type OptionTable, text } from "../option.ts";
 
 export const authOptions = {
   authToken: text("auth-token", {
     default: "simple",
     help: "Auth token type: 'simple', 'jwt,pub-key=...,priv-key=...,sign-method=...', or a pre-shared token (see docs/tokens.md).",
-    // It may be a token itself, and that of root.
+    // The value may be a pre-shared token for root.
     secret: true,
   }),
   bcryptCost: integer("bcrypt-cost", "uint", {

@@ -1,8 +1,8 @@
-/** Ours alone: etcd has no backups by itself. */
+/** Continuous backup options, an etclite extension. */
 import { duration, integer, type OptionTable, text } from "../option.ts";
 
 export const backupOptions = {
-  /** Empty: no backups. */
+  /** Empty disables backups. */
   backupTo: text("backup-to", {
     default: "",
     ours: true,

@@ -1,4 +1,4 @@
-/** How members find each other, and what they agree on. */
+/** Cluster bootstrap, discovery and cluster-wide options. */
 import {
   bool,
   choice,
@@ -19,7 +19,7 @@ export const clusteringOptions = {
     default: "http://localhost:2380",
     help: "Peer URLs of this member to advertise to the rest of the cluster.",
   }),
-  /** As given, or made of the name and the advertised URLs. `parseInitialCluster` reads it. */
+  /** As given, or derived from the name and the advertised peer URLs. Parsed by `parseInitialCluster`. */
   initialCluster: text("initial-cluster", {
     default: "default=http://localhost:2380",
     help: "Initial members for bootstrapping a cluster, as name=URL,name=URL. Once a member has data, it uses the stored membership.",
@@ -133,7 +133,7 @@ export const clusteringOptions = {
     default: true,
     help: "Enable Raft's pre-vote phase, which prevents a rejoining member from disrupting the cluster.",
   }),
-  /** As given; `Config.autoCompaction` is what it means. */
+  /** The raw value; `Config.autoCompaction` is the parsed form. */
   autoCompactionRetention: retention("auto-compaction-retention", {
     default: "0",
     help: "History retained by auto-compaction: a duration (a bare number means hours) or a number of revisions. 0 disables it.",

@@ -1,4 +1,4 @@
-/** Work in the background, and when it is worth a word. */
+/** Options for background tasks and warning thresholds. */
 import { duration, integer, type OptionTable } from "../option.ts";
 
 export const featureOptions = {

@@ -1,4 +1,4 @@
-/** What is logged, how, and where to. `Config.logging` is what these mean. */
+/** Logging options. `Config.logging` is their resolved form. */
 import { bool, duration, integer, type OptionTable, set, text } from "../option.ts";
 
 export const loggingOptions = {

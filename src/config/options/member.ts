@@ -1,4 +1,4 @@
-/** The member itself: its name and folders, its clock, where it listens, and its limits. */
+/** Member options: name, directories, timing, listeners and limits. */
 import {
   accepted,
   bool,
@@ -18,13 +18,13 @@ export const memberOptions = {
     default: "default",
     help: "Human-readable name of this member, as used in --initial-cluster.",
   }),
-  /** Never empty in a `Config`: without one it is the name with ".etcd" behind it. */
+  /** Never empty in a `Config`: defaults to the member name followed by ".etcd". */
   dataDir: text("data-dir", {
     default: "",
     defaultText: "<name>.etcd",
     help: "Path to the data directory.",
   }),
-  /** Empty: inside `dataDir`. */
+  /** If empty, the WAL is stored in `dataDir`. */
   walDir: text("wal-dir", {
     default: "",
     help: "Path to a dedicated WAL directory, for example on a separate disk.",

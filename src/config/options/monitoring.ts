@@ -1,4 +1,4 @@
-/** Looking at a running member. */
+/** Profiling and metrics options. */
 import { bool, type OptionTable, text, urls } from "../option.ts";
 
 export const monitoringOptions = {
@@ -6,7 +6,7 @@ export const monitoringOptions = {
     default: false,
     help: "Serve runtime profiles at /debug/pprof/.",
   }),
-  /** "extensive" or anything else, as in etcd. */
+  /** As in etcd, any value other than "extensive" means basic. */
   metrics: text("metrics", {
     default: "basic",
     help: "Level of detail of the metrics: 'basic', or 'extensive' to add gRPC latency histograms.",

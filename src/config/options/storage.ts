@@ -1,4 +1,4 @@
-/** Ours alone: etcd has no such flags. */
+/** Storage options, an etclite extension. */
 import { choice, integer, type OptionTable } from "../option.ts";
 
 export const storageOptions = {

@@ -1,4 +1,4 @@
-/** OpenTelemetry. */
+/** OpenTelemetry tracing options. */
 import { bool, integer, type OptionTable, text } from "../option.ts";
 
 export const tracingOptions = {

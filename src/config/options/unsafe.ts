@@ -1,4 +1,4 @@
-/** What may break the promises that a cluster makes. */
+/** Options that can break the cluster's consistency or durability guarantees. */
 import { bool, type OptionTable } from "../option.ts";
 
 export const unsafeOptions = {
