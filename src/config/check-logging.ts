@@ -55,8 +55,7 @@ function journalNotice(outputs: readonly string[]): Notice {
         "with 'default'; override 'default' value with something else",
     );
   }
-  const message =
-    "the log goes to stderr: systemd passes it on to the journal when the unit says so, as by default";
+  const message = "logging to stderr, which systemd forwards to the journal by default";
   return { level: "warn", caller, message, fields: { "log-outputs": [journal] } };
 }
 
@@ -110,7 +109,7 @@ function wrongRotation(rotation: unknown): string | undefined {
     const type = rotationTypes[key.toLowerCase()];
     const right = type === undefined || typeof value === type;
     if (!right || (type === "number" && !Number.isInteger(value))) {
-      return `${key}: expected ${type === "number" ? "a whole number" : "true or false"}`;
+      return `${key}: expected ${type === "number" ? "an integer" : "true or false"}`;
     }
   }
   return undefined;

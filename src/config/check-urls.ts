@@ -36,7 +36,7 @@ function checkBind(url: EtcdUrl, field: FieldName): void {
   const wrong = (message: string) => new ConfigError(message, { settings: [field] });
   if (isSocket(url)) {
     // etcd would listen on an unnamed socket that no client can reach.
-    if (url.socketPath === "") throw wrong(`expected the path of a socket in ${url.href}`);
+    if (url.socketPath === "") throw wrong(`expected a socket path in ${url.href}`);
     return;
   }
   if (url.hostname === "localhost" || (isIP(url.hostname) !== 0 && !url.hostname.includes("%"))) return;

@@ -72,7 +72,7 @@ export function checkSettings(settings: Settings, context: CheckContext): Notice
     });
   }
   if (settings.unsafeNoFsync && context.explicit.has("unsafe-no-fsync")) {
-    warn("--unsafe-no-fsync: acknowledged writes are lost when the machine stops");
+    warn("--unsafe-no-fsync: acknowledged writes can be lost if the host crashes or loses power");
   }
   return notices;
 }
@@ -168,7 +168,7 @@ function checkBackup(settings: Settings): void {
   const wrong = (message: string, ...fields: FieldName[]) => new ConfigError(message, { settings: fields });
   if (settings.backupTo !== "" && settings.storageBackend === "memory") {
     throw wrong(
-      "--backup-to needs a server that keeps its log: --storage-backend=memory has none",
+      "--backup-to requires a WAL, which --storage-backend=memory does not have",
       "backupTo",
       "storageBackend",
     );
@@ -210,7 +210,7 @@ function checkTls(settings: Settings): void {
 
 function checkRequestSize({ maxRequestBytes }: Settings, warn: Warn): void {
   if (maxRequestBytes > maxRequestBytesMax) {
-    warn("requests cannot be that large; taking the largest possible", {
+    warn("--max-request-bytes is too large; using the maximum", {
       "max-request-bytes": maxRequestBytes,
       "largest-possible": maxRequestBytesMax,
     });

@@ -90,5 +90,5 @@ function adviceOnRemoved(args: readonly string[]): string {
 
 /** "standby" was a cluster state in etcd 0.4. Its modern equivalent is a learner. */
 export const standby =
-  "a member that follows the log without a vote is a learner: add it with 'etcdctl member add --learner' " +
+  "for a non-voting member, use a learner: add it with 'etcdctl member add --learner' " +
   "and start it with --initial-cluster-state=existing";

@@ -92,7 +92,7 @@ const flagNames = (): string[] =>
  */
 const foreignAdvice: Readonly<Record<string, string>> = {
   ETCD_ROOT_PASSWORD:
-    "no password is set: use `etcdctl user add root` and `etcdctl auth enable`, or anyone who reaches the port gets in",
+    "no password is set, so anyone who can reach the port has full access: use `etcdctl user add root` and `etcdctl auth enable`",
 };
 
 function unknownVariables(env: Environment, known: ReadonlySet<string>): Notice[] {

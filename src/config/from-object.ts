@@ -25,7 +25,7 @@ export function configFromObject(input: SettingsInput, notices: Notice[] = []): 
     const field = names.find((known) => known === name);
     if (!field) {
       const near = nearMiss(name, names);
-      throw new ConfigError(`there is no setting "${name}"${near ? `; did you mean "${near}"?` : ""}`);
+      throw new ConfigError(`unknown setting "${name}"${near ? `; did you mean "${near}"?` : ""}`);
     }
     try {
       values.set(field, finishValue(options[field].kind, plain));

@@ -6,31 +6,31 @@ import { goRanges, toSafe } from "./parse-value.ts";
 export function expectation(kind: Kind): string {
   switch (kind.type) {
     case "text":
-      return "expected a text";
+      return "expected a string";
     case "bool":
       return "expected true or false";
     case "integer": {
       const { min, max } = goRanges[kind.go];
       const least = min === 0n ? ", 0 or more" : "";
-      return `expected a whole number${least}${toSafe(max) < Number.MAX_SAFE_INTEGER ? `, at most ${max}` : ""}`;
+      return `expected an integer${least}${toSafe(max) < Number.MAX_SAFE_INTEGER ? `, at most ${max}` : ""}`;
     }
     case "duration":
-      return 'expected a duration, such as "5s" or "1h30m", or a whole number of nanoseconds';
+      return 'expected a duration, such as "5s" or "1h30m", or an integer number of nanoseconds';
     case "urls":
       return 'expected URLs separated by commas, such as "http://10.0.0.1:2379"';
     case "origins":
       return 'expected "*", or URLs separated by commas';
     case "list":
     case "set":
-      return "expected a list of texts";
+      return "expected a list of strings";
     case "choice":
       return `expected ${kind.of.map((word) => `"${word}"`).join(" or ")}`;
     case "choices":
-      return `expected some of ${kind.of.map((word) => `"${word}"`).join(", ")}`;
+      return `expected one or more of ${kind.of.map((word) => `"${word}"`).join(", ")}`;
     case "gates":
-      return 'expected a text such as "LeaseCheckpoint=true,AllBeta=false"';
+      return 'expected a string such as "LeaseCheckpoint=true,AllBeta=false"';
     case "retention":
-      return 'expected a duration such as "1h", or a whole number';
+      return 'expected a duration such as "1h", or an integer';
   }
 }
 

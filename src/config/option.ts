@@ -45,7 +45,7 @@ export interface Option<Value = unknown> {
   /** The YAML key, with dots between sections. Undefined if the option has none. */
   readonly yaml: string | undefined;
   /** Whether the YAML key is an etclite extension for a flag that etcd accepts only outside the file. */
-  readonly yamlIsOurs: boolean;
+  readonly yamlIsExtension: boolean;
   readonly kind: Kind;
   readonly default: Value;
   /** The default as it would be written on the command line. */
@@ -54,7 +54,7 @@ export interface Option<Value = unknown> {
   readonly help: string;
   readonly status: Status;
   /** Whether the option is an etclite extension. */
-  readonly ours: boolean;
+  readonly isExtension: boolean;
   /** The value is a credential: logs, error messages and debug endpoints never show it (redact.ts). */
   readonly secret: boolean;
   /** Whether a value of 0 selects the default. */
@@ -72,9 +72,9 @@ interface Spec<Default> {
   readonly help: string;
   /** "none" if the option has no YAML key. */
   readonly yaml?: string;
-  readonly yamlIsOurs?: boolean;
+  readonly yamlIsExtension?: boolean;
   readonly status?: Status;
-  readonly ours?: boolean;
+  readonly isExtension?: boolean;
   readonly secret?: boolean;
   readonly zeroIsDefault?: boolean;
   /** Overrides how the default is displayed. */
@@ -85,13 +85,13 @@ function option<Value>(flag: string, kind: Kind, spec: Spec<Value>, defaultText:
   return {
     flag,
     yaml: spec.yaml === "none" ? undefined : (spec.yaml ?? flag),
-    yamlIsOurs: spec.yamlIsOurs ?? false,
+    yamlIsExtension: spec.yamlIsExtension ?? false,
     kind,
     default: spec.default,
     defaultText: spec.defaultText ?? defaultText,
     help: spec.help,
     status: spec.status ?? works,
-    ours: spec.ours ?? false,
+    isExtension: spec.isExtension ?? false,
     secret: spec.secret ?? false,
     zeroIsDefault: spec.zeroIsDefault ?? false,
   };

@@ -30,14 +30,14 @@ const gate = (name: GateName): Replacement => ({
 });
 const gone = (what: string): string => `${what}; remove it`;
 
-const v2Proxy = gone("the v2 proxy is no more (a gRPC proxy or a load balancer takes its place)");
+const v2Proxy = gone("the v2 proxy was removed (use a gRPC proxy or a load balancer instead)");
 const v2Discovery =
-  "v2 discovery is no more: use --discovery-token and --discovery-endpoints, or --discovery-srv";
+  "v2 discovery was removed: use --discovery-token and --discovery-endpoints, or --discovery-srv";
 
 /** Replacement or advice by flag name, which is also the YAML key. */
 export const removedFlags: Readonly<Record<string, Replacement | string>> = {
-  "enable-v2": gone("the v2 API is no more"),
-  "experimental-enable-v2v3": gone("the v2 API is no more"),
+  "enable-v2": gone("the v2 API was removed"),
+  "experimental-enable-v2v3": gone("the v2 API was removed"),
   "next-cluster-version-compatible": gone("only etcd 3.4 needs it"),
   proxy: v2Proxy,
   "proxy-failure-wait": v2Proxy,
@@ -74,7 +74,7 @@ export const removedFlags: Readonly<Record<string, Replacement | string>> = {
   "experimental-snapshot-catch-up-entries": renamed("snapshotCatchupEntries"),
   "experimental-stop-grpc-service-on-defrag": gate("StopGRPCServiceOnDefrag"),
   "experimental-txn-mode-write-with-shared-buffer": gate("TxnModeWriteWithSharedBuffer"),
-  "experimental-wait-cluster-ready-timeout": gone("starting does not wait for the cluster any more"),
+  "experimental-wait-cluster-ready-timeout": gone("startup no longer waits for the cluster"),
   "experimental-warning-apply-duration": renamed("warningApplyDurationMs"),
   "experimental-warning-unary-request-duration": renamed("warningUnaryRequestDurationMs"),
   "experimental-watch-progress-notify-interval": renamed("watchProgressNotifyIntervalMs"),
@@ -120,7 +120,7 @@ export function formOfToday({ field, translate }: Replacement, value: Plain): st
 
 /** The warning for a legacy flag. `name` is the flag, variable or key as it was written. */
 export const replacedMessage = (name: string, { replacement, value }: OldSetting): string =>
-  `${name} is not in etcd 3.7: it is taken as ${formOfToday(replacement, value)}, unless the new form is there too`;
+  `${name} is not in etcd 3.7: it is treated as ${formOfToday(replacement, value)}, unless that is also set`;
 
 /** Flags of early etcd versions that 3.7 still parses as booleans and silently ignores. */
 export const ignoredFlags: readonly string[] = [
@@ -143,10 +143,10 @@ export const ignoredFlags: readonly string[] = [
 
 /** Keys that etcd's configuration file accepts but etclite ignores, with the reason. */
 export const ignoredKeys: Readonly<Record<string, string>> = {
-  "discovery-fallback": "only 'exit' is left",
-  "grpc-additional-server-options": "it is meant for programs that embed etcd",
-  "discovery-config.client.max-request-bytes": "discovery's requests are small",
-  "discovery-config.client.max-recv-bytes": "discovery's answers are small",
-  "discovery-config.client.secure.server-name": "the endpoint's own name is checked",
-  "discovery-config.client.auth.token": "discovery logs in by name and password",
+  "discovery-fallback": "only 'exit' is supported",
+  "grpc-additional-server-options": "it applies only to applications that embed etcd",
+  "discovery-config.client.max-request-bytes": "discovery requests are small",
+  "discovery-config.client.max-recv-bytes": "discovery responses are small",
+  "discovery-config.client.secure.server-name": "the certificate is verified against the endpoint's hostname",
+  "discovery-config.client.auth.token": "discovery authenticates with a user name and password",
 };

@@ -46,9 +46,11 @@ export function settingsTables(): string {
 
 function settingRow(option: Option): string[] {
   const key =
-    option.yaml === undefined ? "none" : `\`${option.yaml}\`${option.yamlIsOurs ? " (etclite only)" : ""}`;
+    option.yaml === undefined
+      ? "none"
+      : `\`${option.yaml}\`${option.yamlIsExtension ? " (etclite only)" : ""}`;
   const shown = option.defaultText === "" ? "empty" : `\`${option.defaultText}\``;
-  const help = option.ours ? `${option.help} (etclite only)` : option.help;
+  const help = option.isExtension ? `${option.help} (etclite only)` : option.help;
   return [`\`--${option.flag}\``, key, typeName(option.kind), shown, help, stateOf(option.status)];
 }
 
@@ -126,7 +128,7 @@ function sectionText(all: readonly Option[], section: string, depth: number): st
 
 function comment(option: Option, indent: string): string {
   const state = option.status.is === "works" ? "" : ` [${stateOf(option.status)}]`;
-  const ours = option.ours || option.yamlIsOurs ? " (etclite only)" : "";
+  const ours = option.isExtension || option.yamlIsExtension ? " (etclite only)" : "";
   const other = option.yaml === option.flag ? "" : ` Flag: --${option.flag}.`;
   const words = `${option.help}${ours}${state}${other}`.split(" ");
   let lines = "";

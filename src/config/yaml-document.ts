@@ -67,7 +67,7 @@ export class YamlError extends Error {
 /** Far more than any configuration needs. Guards against exponential expansion of nested aliases. */
 const nodesMax = 10_000;
 const depthMax = 50;
-const tooDeep = `values more than ${depthMax} deep`;
+const tooDeep = `values are nested more than ${depthMax} levels deep`;
 
 /**
  * Parses the first document in `text`.
@@ -90,7 +90,7 @@ export function parseYaml(text: string): YamlDocument {
   const second = documents[1];
   if (second) {
     const at = position(second.range[0]);
-    oddities.push({ at, message: "only the first document of the file counts" });
+    oddities.push({ at, message: "only the first document in the file is used" });
   }
   if (!first?.contents) return { root: undefined, oddities };
   const reader = new TreeReader(position, (alias) => alias.resolve(first), oddities);
@@ -147,14 +147,14 @@ class TreeReader {
   #read(node: Node, at: Position): YamlNode {
     if (isAlias(node)) {
       const target = this.#resolve(node as AliasNode);
-      if (!target) throw new YamlError({ at, message: `there is no anchor "${node.source}"` });
+      if (!target) throw new YamlError({ at, message: `unknown anchor "${node.source}"` });
       return { ...this.node(target), at };
     }
     if (isMap(node)) return { kind: "map", at, pairs: this.#pairs(node.items as Pair<Node, Node | null>[]) };
     if (isSeq(node)) {
       return { kind: "list", at, items: (node.items as Node[]).map((item) => this.node(item)) };
     }
-    if (!isScalar(node)) throw new YamlError({ at, message: "neither a text, a list nor a map" });
+    if (!isScalar(node)) throw new YamlError({ at, message: "expected a scalar, a list or a map" });
     const plain = node.type === "PLAIN" || node.type === undefined;
     return { kind: "scalar", at, text: String(node.value ?? ""), plain, tag: node.tag };
   }
@@ -169,7 +169,7 @@ class TreeReader {
     const own = new Map<string, YamlPair>();
     for (const { key: keyNode, value: valueNode } of items) {
       const key = this.node(keyNode);
-      if (key.kind !== "scalar") throw new YamlError({ at: key.at, message: "a key has to be a text" });
+      if (key.kind !== "scalar") throw new YamlError({ at: key.at, message: "a key must be a string" });
       const value: YamlNode = valueNode
         ? this.node(valueNode)
         : { kind: "scalar", at: key.at, text: "", plain: true, tag: undefined };
@@ -178,7 +178,7 @@ class TreeReader {
         continue;
       }
       if (own.has(key.text)) {
-        this.#oddities.push({ at: key.at, message: `"${key.text}" is there twice, and the last one counts` });
+        this.#oddities.push({ at: key.at, message: `duplicate key "${key.text}"; the last value is used` });
       }
       own.set(key.text, { key: key.text, at: key.at, value });
     }
@@ -189,5 +189,5 @@ class TreeReader {
 function mergedPairs(value: YamlNode): readonly YamlPair[] {
   if (value.kind === "map") return value.pairs;
   if (value.kind === "list") return value.items.flatMap(mergedPairs);
-  throw new YamlError({ at: value.at, message: 'expected a map, or a list of maps, behind "<<"' });
+  throw new YamlError({ at: value.at, message: 'expected a map or a list of maps after "<<"' });
 }

@@ -104,7 +104,8 @@ class SettingsReader {
 
   root(root: YamlNode): void {
     if (root.kind === "map") for (const pair of oldFirst(root.pairs)) this.#pair(pair, "");
-    else if (!isNothing(root)) this.fault(root.at, `expected keys with values, found ${found(root, true)}`);
+    else if (!isNothing(root))
+      this.fault(root.at, `expected a map of keys to values, found ${found(root, true)}`);
   }
 
   #place(at: Position): string {
@@ -127,10 +128,7 @@ class SettingsReader {
     if (value.kind === "map") for (const pair of value.pairs) this.#pair(pair, key);
     else if (!isNothing(value)) {
       const isSecret = secretKeys.some((secret) => secret.startsWith(`${key}.`));
-      this.fault(
-        value.at,
-        `${key}: expected a section with keys of its own, found ${found(value, isSecret)}`,
-      );
+      this.fault(value.at, `${key}: expected a section with nested keys, found ${found(value, isSecret)}`);
     }
   }
 
@@ -243,7 +241,7 @@ const emptyIsDefault = ({ type }: Kind): boolean =>
 function found(node: YamlNode, isSecret: boolean): string {
   if (node.kind !== "scalar") return `a ${node.kind}`;
   const scalar = scalarValue(node);
-  if (isSecret && scalar.type === "text") return "a text";
+  if (isSecret && scalar.type === "text") return "a string";
   if (isSecret && (scalar.type === "integer" || scalar.type === "float")) return "a number";
   switch (scalar.type) {
     case "nothing":
@@ -254,7 +252,7 @@ function found(node: YamlNode, isSecret: boolean): string {
     case "float":
       return `the number ${node.text}`;
     case "text":
-      return `the text ${JSON.stringify(node.text)}`;
+      return `the string ${JSON.stringify(node.text)}`;
   }
 }
 

@@ -18,17 +18,17 @@ export const authOptions = {
   }),
   authTokenPersistent: bool("auth-token-persistent", {
     default: false,
-    ours: true,
+    isExtension: true,
     help: "Keep auth tokens valid across restarts and changes to roles or other users. Requires --auth-token=jwt,... (docs/tokens.md).",
   }),
   enableAuthorization: bool("enable-authorization", {
     default: false,
-    ours: true,
+    isExtension: true,
     help: "Enable authentication at startup. A generated root password is printed once or written to a file (see docs/tokens.md).",
   }),
   rootPasswordFile: text("root-password-file", {
     default: "",
-    ours: true,
+    isExtension: true,
     help: "File containing the password for the root user that --enable-authorization creates.",
   }),
 } satisfies OptionTable;

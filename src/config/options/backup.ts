@@ -5,35 +5,35 @@ export const backupOptions = {
   /** Empty disables backups. */
   backupTo: text("backup-to", {
     default: "",
-    ours: true,
+    isExtension: true,
     help: "Target of the continuous backup, which the leader writes: a directory or s3://bucket/prefix.",
   }),
   backupDelayMs: duration("backup-delay", {
     default: 10_000,
     defaultText: "10s",
-    ours: true,
+    isExtension: true,
     help: "Maximum backup lag (RPO) while the target is reachable.",
   }),
   backupSnapshotIntervalMs: duration("backup-snapshot-interval", {
     default: 24 * 3_600_000,
     defaultText: "24h0m0s",
-    ours: true,
+    isExtension: true,
     help: "Interval between full snapshots. In between, only changes are backed up, and a restore replays them.",
   }),
   backupRetentionMs: duration("backup-retention", {
     default: 7 * 24 * 3_600_000,
     defaultText: "168h0m0s",
-    ours: true,
+    isExtension: true,
     help: "How long recovery points are retained (0: forever).",
   }),
   backupKeep: integer("backup-keep", "uint", {
     default: 0,
-    ours: true,
+    isExtension: true,
     help: "Maximum number of snapshots to retain per cluster, each with the changes that follow it (0: unlimited).",
   }),
   backupBacklogBytes: integer("backup-backlog-bytes", "uint64", {
     default: 268_435_456,
-    ours: true,
+    isExtension: true,
     help: "Maximum bytes of WAL retained while the backup is failing. Beyond this, the backup has a gap and resumes with a new snapshot.",
   }),
 } satisfies OptionTable;

@@ -30,7 +30,7 @@ export const clusteringOptions = {
   }),
   replaceDamagedData: bool("replace-damaged-data", {
     default: true,
-    ours: true,
+    isExtension: true,
     help: "With --initial-cluster-state auto, replace corrupt data with a snapshot from a peer. The corrupt data is quarantined.",
   }),
   initialClusterToken: text("initial-cluster-token", {
@@ -144,7 +144,7 @@ export const clusteringOptions = {
   }),
   autoCompactionNearQuota: bool("auto-compaction-near-quota", {
     default: false,
-    ours: true,
+    isExtension: true,
     help: "Compact the oldest history when the quota or the disk is nearly full, and clear the NOSPACE alarm once space is available.",
   }),
   v2Deprecation: choices("v2-deprecation", v2Stages, {

@@ -34,23 +34,23 @@ export const loggingOptions = {
   }),
   auditLog: text("audit-log", {
     default: "",
-    ours: true,
+    isExtension: true,
     help: "Audit log file, with one JSON line per change: time, user, address and keys. Denied requests are logged to NAME.denied.EXT.",
   }),
   auditLogMaxMegabytes: integer("audit-log-maxsize", "uint32", {
     default: 100,
-    ours: true,
+    isExtension: true,
     zeroIsDefault: true,
     help: "Size in MB at which the audit log is rotated.",
   }),
   auditLogMaxBackups: integer("audit-log-maxbackup", "uint32", {
     default: 10,
-    ours: true,
+    isExtension: true,
     help: "Maximum number of rotated audit log files to retain (0: unlimited).",
   }),
   auditLogMaxAgeDays: integer("audit-log-maxage", "uint32", {
     default: 0,
-    ours: true,
+    isExtension: true,
     help: "Delete rotated audit log files older than this many days (0: no age limit).",
   }),
 } satisfies OptionTable;

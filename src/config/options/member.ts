@@ -140,19 +140,19 @@ export const memberOptions = {
   raftReadTimeoutMs: duration("raft-read-timeout", {
     default: 5_000,
     defaultText: "5s",
-    yamlIsOurs: true,
+    yamlIsExtension: true,
     help: "Close a peer connection that receives no data for this long. At least 5s.",
   }),
   /** At least 5000. */
   raftWriteTimeoutMs: duration("raft-write-timeout", {
     default: 5_000,
     defaultText: "5s",
-    yamlIsOurs: true,
+    yamlIsExtension: true,
     help: "Close a peer connection on which writes are blocked for this long. At least 5s.",
   }),
   enableConsole: bool("enable-console", {
     default: true,
-    ours: true,
+    isExtension: true,
     help: "Serve the web console at /console on the client HTTP listeners.",
   }),
   featureGates: gates("feature-gates", {

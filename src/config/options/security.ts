@@ -34,7 +34,7 @@ export const securityOptions = {
   clientCrlFile: text("client-crl-file", {
     default: "",
     yaml: client("crl-file"),
-    yamlIsOurs: true,
+    yamlIsExtension: true,
     help: "Certificate revocation list (CRL) file for client certificates.",
   }),
   clientCertAllowedHostname: list("client-cert-allowed-hostname", {
@@ -100,7 +100,7 @@ export const securityOptions = {
   peerCrlFile: text("peer-crl-file", {
     default: "",
     yaml: peer("crl-file"),
-    yamlIsOurs: true,
+    yamlIsExtension: true,
     help: "Certificate revocation list (CRL) file for peer certificates.",
   }),
   peerSkipClientSanVerification: bool("peer-skip-client-san-verification", {
