@@ -2,7 +2,7 @@
 
 import { join, resolve } from "node:path";
 import { BackendCopyError } from "../backend/errors.ts";
-import { type Config, ConfigError, withPlace } from "../config/config.ts";
+import { type Config, ConfigError, withLocation } from "../config/config.ts";
 import { isCorruption } from "../errors/etcd-error.ts";
 import type { Logger } from "../lib/logger.ts";
 import { formatId } from "../membership/member.ts";
@@ -40,7 +40,7 @@ export async function serve(
       return await stop.requested;
     }
   } catch (cause) {
-    const error = withPlace(cause, config.places);
+    const error = withLocation(cause, config.places);
     const message = error instanceof Error ? error.message : String(error);
     logger.at("cmd/serve.ts").fatal("failed to start etcd", { error: message });
     return error instanceof ConfigError ? error.exitStatus : 1;

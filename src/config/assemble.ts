@@ -15,7 +15,7 @@ import {
   type LoggingSettings,
   type Notice,
   options,
-  type Places,
+  type SettingLocations,
   type Settings,
 } from "./config.ts";
 import { gateEntries } from "./feature-gates.ts";
@@ -23,13 +23,13 @@ import type { Option } from "./option.ts";
 
 const caller = "config/assemble.ts";
 
-export interface Ingredients {
+export interface AssembleOptions {
   /** Final values (see `finishValue`) of the explicitly set options. */
   readonly values: ReadonlyMap<FieldName, unknown>;
   /** Names of the explicitly set flags. Unlike `values`, includes flags whose value was empty. */
   readonly explicit: ReadonlySet<string>;
   readonly configFile?: string;
-  readonly places?: Places;
+  readonly places?: SettingLocations;
   /** Returns the host's default address, if it has one. Called only when needed. */
   readonly defaultHost?: () => string | undefined;
   /** Called with the logging settings once they are validated, before the other settings are checked. */
@@ -42,25 +42,25 @@ export interface Ingredients {
  * Returns a frozen `Config`.
  * @throws ConfigError if the settings are invalid.
  */
-export function assembleConfig(ingredients: Ingredients): Config {
-  const { explicit, notices } = ingredients;
-  const settings = withRules(settingsOf(ingredients.values), ingredients);
-  const { logging, notices: aboutLogging } = checkLogging(settings);
-  ingredients.onLogging?.(logging);
-  notices.push(...aboutLogging, ...raiseTimeouts(settings, explicit));
-  notices.push(...checkSettings(settings, ingredients));
-  notices.push(...withoutEffect(settings), ...gatesWithoutEffect(settings));
+export function assembleConfig(input: AssembleOptions): Config {
+  const { explicit, notices } = input;
+  const settings = withRules(settingsOf(input.values), input);
+  const { logging, notices: loggingNotices } = checkLogging(settings);
+  input.onLogging?.(logging);
+  notices.push(...loggingNotices, ...raiseTimeouts(settings, explicit));
+  notices.push(...checkSettings(settings, input));
+  notices.push(...noEffectWarnings(settings), ...noEffectGateWarnings(settings));
   notices.push(...deprecations(explicit));
-  const advertised = withDefaultHost(settings, ingredients);
-  const settled = settle(advertised, notices);
+  const advertised = withDefaultHost(settings, input);
+  const resolved = applyFinalDefaults(advertised, notices);
   return Object.freeze({
-    ...settled,
-    autoCompaction: Object.freeze(autoCompactionOf(settled)),
+    ...resolved,
+    autoCompaction: Object.freeze(autoCompactionOf(resolved)),
     logging: Object.freeze(logging),
-    electionTicks: Math.floor(settled.electionTimeoutMs / settled.heartbeatIntervalMs),
+    electionTicks: Math.floor(resolved.electionTimeoutMs / resolved.heartbeatIntervalMs),
     explicit: Object.freeze([...explicit].sort()),
-    configFile: ingredients.configFile,
-    places: Object.freeze(ingredients.places ?? {}),
+    configFile: input.configFile,
+    places: Object.freeze(input.places ?? {}),
   });
 }
 
@@ -77,7 +77,7 @@ function settingsOf(values: ReadonlyMap<FieldName, unknown>): Settings {
  * Applies defaults that depend on other settings. As in etcd, fewer of these rules apply to a configuration
  * file than to flags.
  */
-function withRules(settings: Settings, { explicit, configFile }: Ingredients): Settings {
+function withRules(settings: Settings, { explicit, configFile }: AssembleOptions): Settings {
   const changed: { -readonly [Field in FieldName]?: Settings[Field] } = {};
   const fromFile = configFile !== undefined;
   if (!fromFile && explicit.has("listen-client-urls") && !explicit.has("advertise-client-urls")) {
@@ -111,7 +111,7 @@ function raiseTimeouts(settings: Settings, explicit: ReadonlySet<string>): Notic
 }
 
 /** Returns a warning for each setting that differs from its default but has no effect. */
-function withoutEffect(settings: Settings): Notice[] {
+function noEffectWarnings(settings: Settings): Notice[] {
   return entries.flatMap(([field, option]): Notice[] => {
     const { status } = option;
     if (sameValue(settings[field], option.default)) return [];
@@ -123,7 +123,7 @@ function withoutEffect(settings: Settings): Notice[] {
   });
 }
 
-function gatesWithoutEffect({ featureGates }: Settings): Notice[] {
+function noEffectGateWarnings({ featureGates }: Settings): Notice[] {
   return gateEntries.flatMap(([name, gate]): Notice[] => {
     if (featureGates[name] === gate.default) return [];
     const setting = `${name}=${featureGates[name]}`;
@@ -149,7 +149,7 @@ function deprecations(explicit: ReadonlySet<string>): Notice[] {
  * Advertises the host's default address if the member listens on 0.0.0.0 with default advertise URLs. If only
  * `--name` is set, derives a single-member initial cluster from it.
  */
-function withDefaultHost(settings: Settings, { defaultHost, notices }: Ingredients): Settings {
+function withDefaultHost(settings: Settings, { defaultHost, notices }: AssembleOptions): Settings {
   const peer = wildcard(
     settings.listenPeerUrls,
     settings.initialAdvertisePeerUrls,
@@ -188,7 +188,7 @@ function wildcard(
 const bracketed = (host: string): string => (host.includes(":") ? `[${host}]` : host);
 
 /** Fills in the default data directory and clamps values to their limits. */
-function settle(settings: Settings, notices: Notice[]): Settings {
+function applyFinalDefaults(settings: Settings, notices: Notice[]): Settings {
   let { dataDir } = settings;
   if (dataDir === "") {
     dataDir = `${settings.name}.etcd`;

@@ -13,7 +13,8 @@ export type InitialCluster = ReadonlyMap<string, readonly EtcdUrl[]>;
 /** The settings that these checks need. */
 export type ClusterSettings = Pick<Config, "name" | "initialCluster" | "initialAdvertisePeerUrls">;
 
-const wrong = (message: string): ConfigError => new ConfigError(message, { settings: ["initialCluster"] });
+const configError = (message: string): ConfigError =>
+  new ConfigError(message, { settings: ["initialCluster"] });
 
 /**
  * Parses `--initial-cluster`.
@@ -30,7 +31,7 @@ export function parseInitialCluster(text: string): InitialCluster {
     try {
       urls.push(parseEtcdUrl(equals < 0 ? "" : pair.slice(equals + 1)));
     } catch (cause) {
-      throw wrong(`error setting up initial cluster: ${(cause as Error).message}`);
+      throw configError(`error setting up initial cluster: ${(cause as Error).message}`);
     }
   }
   for (const urls of byName.values()) urls.sort(byHref);
@@ -74,13 +75,13 @@ export function checkExistingCluster(
 function ownUrls(config: ClusterSettings, cluster: InitialCluster): readonly EtcdUrl[] {
   const urls = cluster.get(config.name);
   if (urls) return urls;
-  throw wrong(`couldn't find local name ${goQuote(config.name)} in the initial cluster configuration`);
+  throw configError(`couldn't find local name ${goQuote(config.name)} in the initial cluster configuration`);
 }
 
 function checkDuplicates(cluster: InitialCluster): void {
   const all = [...cluster.values()].flat().map((url) => url.href);
   if (new Set(all).size === all.length) return;
-  throw wrong(`initial cluster ${formatInitialCluster(cluster)} has duplicate url`);
+  throw configError(`initial cluster ${formatInitialCluster(cluster)} has duplicate url`);
 }
 
 /**
@@ -98,18 +99,20 @@ async function checkAdvertised(
   const missing = own.filter((url) => !advertised.some((other) => other.href === url.href));
   if (missing.length > 0) {
     const pairs = missing.map((url) => `${config.name}=${url.href}`).join(",");
-    throw wrong(
+    throw configError(
       `--initial-cluster has ${pairs} but missing from --initial-advertise-peer-urls=${hrefs(advertised)} (${why})`,
     );
   }
   const extra = advertised.filter((url) => !own.some((other) => other.href === url.href));
-  const whole = formatInitialCluster(new Map([[config.name, advertised]]));
+  const formatted = formatInitialCluster(new Map([[config.name, advertised]]));
   if (extra.length > 0) {
-    throw wrong(
-      `--initial-advertise-peer-urls has ${hrefs(extra)} but missing from --initial-cluster=${whole}`,
+    throw configError(
+      `--initial-advertise-peer-urls has ${hrefs(extra)} but missing from --initial-cluster=${formatted}`,
     );
   }
-  throw wrong(`failed to resolve ${hrefs(advertised)} to match --initial-cluster=${whole} (${why})`);
+  throw configError(
+    `failed to resolve ${hrefs(advertised)} to match --initial-cluster=${formatted} (${why})`,
+  );
 }
 
 const byHref = (a: EtcdUrl, b: EtcdUrl): number => (a.href < b.href ? -1 : a.href > b.href ? 1 : 0);

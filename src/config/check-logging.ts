@@ -11,11 +11,12 @@ const journal = "systemd/journal";
 const streams = ["default", "stderr", "stdout"];
 
 export function checkLogging(settings: Settings): { logging: LoggingSettings; notices: Notice[] } {
-  if (settings.logger === "capnslog") throw wrong("logger", "--logger=capnslog is removed in v3.5");
-  if (settings.logger !== "zap") throw wrong("logger", `unknown logger option ${goQuote(settings.logger)}`);
+  if (settings.logger === "capnslog") throw configError("logger", "--logger=capnslog is removed in v3.5");
+  if (settings.logger !== "zap")
+    throw configError("logger", `unknown logger option ${goQuote(settings.logger)}`);
   const outputs = settings.logOutputs.length === 0 ? ["default"] : settings.logOutputs;
   if (outputs.length > 1 && outputs.includes("default")) {
-    throw wrong("logOutputs", 'multi logoutput for "default" is not supported yet');
+    throw configError("logOutputs", 'multi logoutput for "default" is not supported yet');
   }
   const rotation = settings.enableLogRotation
     ? { rotation: readRotation(outputs, settings.logRotationConfigJson) }
@@ -24,7 +25,7 @@ export function checkLogging(settings: Settings): { logging: LoggingSettings; no
   // etcd panics here, so the exit status is that of a Go panic.
   if (!level) {
     const known = logLevels.join(", ");
-    throw wrong(
+    throw configError(
       "logLevel",
       `unrecognized level: ${goQuote(settings.logLevel)} (must be one of: ${known})`,
       2,
@@ -32,24 +33,24 @@ export function checkLogging(settings: Settings): { logging: LoggingSettings; no
   }
   const format = settings.logFormat === "" ? "json" : settings.logFormat;
   if (format !== "json" && format !== "console") {
-    throw wrong("logFormat", `unknown log format: ${format}, supported values json, console`);
+    throw configError("logFormat", `unknown log format: ${format}, supported values json, console`);
   }
   const notices = outputs.includes(journal) ? [journalNotice(outputs)] : [];
   return { logging: { level, format, outputs: destinations(outputs), ...rotation }, notices };
 }
 
-const wrong = (field: FieldName, message: string, exitStatus = 1): ConfigError =>
+const configError = (field: FieldName, message: string, exitStatus = 1): ConfigError =>
   new ConfigError(message, { exitStatus, settings: [field] });
 
 function destinations(outputs: readonly string[]): readonly string[] {
   if (outputs.includes("/dev/null")) return Object.freeze(["/dev/null"]);
-  const places = outputs.map((output) => (output === "default" || output === journal ? "stderr" : output));
-  return Object.freeze([...new Set(places)].sort());
+  const targets = outputs.map((output) => (output === "default" || output === journal ? "stderr" : output));
+  return Object.freeze([...new Set(targets)].sort());
 }
 
 function journalNotice(outputs: readonly string[]): Notice {
   if (outputs.length > 1) {
-    throw wrong(
+    throw configError(
       "logOutputs",
       `running with systemd/journal but other '--log-outputs' values (${goQuoteList(outputs)}) are configured ` +
         "with 'default'; override 'default' value with something else",
@@ -62,7 +63,7 @@ function journalNotice(outputs: readonly string[]): Notice {
 function readRotation(outputs: readonly string[], json: string): LogRotation {
   const files = outputs.filter((output) => !streams.includes(output));
   if (files.length > 1 || (outputs.length === 1 && files.length === 0)) {
-    throw wrong(
+    throw configError(
       "logOutputs",
       "--log-outputs requires a single file path when --log-rotate-config-json is defined",
     );
@@ -71,13 +72,13 @@ function readRotation(outputs: readonly string[], json: string): LogRotation {
   try {
     rotation = JSON.parse(json);
   } catch (cause) {
-    throw wrong(
+    throw configError(
       "logRotationConfigJson",
       `improperly formatted log rotation config: ${(cause as Error).message}`,
     );
   }
-  const why = wrongRotation(rotation);
-  if (why) throw wrong("logRotationConfigJson", `invalid log rotation config: ${why}`);
+  const why = rotationError(rotation);
+  if (why) throw configError("logRotationConfigJson", `invalid log rotation config: ${why}`);
   const fields: Readonly<Record<string, unknown>> = Object.fromEntries(
     Object.entries(rotation as object).map(([key, value]) => [key.toLowerCase(), value]),
   );
@@ -102,7 +103,7 @@ const rotationTypes: Readonly<Record<string, "number" | "boolean">> = {
   compress: "boolean",
 };
 
-function wrongRotation(rotation: unknown): string | undefined {
+function rotationError(rotation: unknown): string | undefined {
   if (typeof rotation !== "object" || rotation === null || Array.isArray(rotation))
     return "expected an object";
   for (const [key, value] of Object.entries(rotation)) {

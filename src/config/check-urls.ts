@@ -33,14 +33,14 @@ export function checkUrls(settings: Settings): void {
  * Only IP addresses and localhost can be bound, because a hostname may later resolve to different addresses.
  */
 function checkBind(url: EtcdUrl, field: FieldName): void {
-  const wrong = (message: string) => new ConfigError(message, { settings: [field] });
+  const configError = (message: string) => new ConfigError(message, { settings: [field] });
   if (isSocket(url)) {
     // etcd would listen on an unnamed socket that no client can reach.
-    if (url.socketPath === "") throw wrong(`expected a socket path in ${url.href}`);
+    if (url.socketPath === "") throw configError(`expected a socket path in ${url.href}`);
     return;
   }
   if (url.hostname === "localhost" || (isIP(url.hostname) !== 0 && !url.hostname.includes("%"))) return;
-  throw wrong(`expected IP in URL for binding (${url.href})`);
+  throw configError(`expected IP in URL for binding (${url.href})`);
 }
 
 function checkAdvertised(

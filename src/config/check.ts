@@ -46,8 +46,8 @@ export function checkSettings(settings: Settings, context: CheckContext): Notice
   checkTracing(settings);
   checkGates(settings, warn);
   if (settings.compactHashCheckTimeMs <= 0) {
-    const shown = formatGoDuration(settings.compactHashCheckTimeMs);
-    throw new ConfigError(`--compact-hash-check-time must be >0 (set to ${shown})`, {
+    const displayed = formatGoDuration(settings.compactHashCheckTimeMs);
+    throw new ConfigError(`--compact-hash-check-time must be >0 (set to ${displayed})`, {
       settings: ["compactHashCheckTimeMs"],
     });
   }
@@ -109,19 +109,20 @@ function checkBootstrapSources(settings: Settings): void {
 }
 
 function checkTimes({ heartbeatIntervalMs: tick, electionTimeoutMs: election }: Settings): void {
-  const wrong = (message: string, ...settings: FieldName[]) => new ConfigError(message, { settings });
-  if (tick === 0) throw wrong(`--heartbeat-interval must be >0 (set to ${tick}ms)`, "heartbeatIntervalMs");
+  const configError = (message: string, ...settings: FieldName[]) => new ConfigError(message, { settings });
+  if (tick === 0)
+    throw configError(`--heartbeat-interval must be >0 (set to ${tick}ms)`, "heartbeatIntervalMs");
   if (election === 0)
-    throw wrong(`--election-timeout must be >0 (set to ${election}ms)`, "electionTimeoutMs");
+    throw configError(`--election-timeout must be >0 (set to ${election}ms)`, "electionTimeoutMs");
   if (5 * tick > election) {
-    throw wrong(
+    throw configError(
       `--election-timeout[${election}ms] should be at least as 5 times as --heartbeat-interval[${tick}ms]`,
       "electionTimeoutMs",
       "heartbeatIntervalMs",
     );
   }
   if (election > electionTimeoutMsMax) {
-    throw wrong(
+    throw configError(
       `--election-timeout[${election}ms] is too long, and should be set less than ${electionTimeoutMsMax}ms`,
       "electionTimeoutMs",
     );
@@ -141,12 +142,12 @@ function checkCompactionMode(mode: string): void {
 function checkTracing(settings: Settings): void {
   if (!settings.enableDistributedTracing) return;
   const rate = settings.distributedTracingSamplingRatePerMillion;
-  const wrong = (why: string) =>
+  const configError = (why: string) =>
     new ConfigError(`distributed tracing configurition is not valid: (${why})`, {
       settings: ["distributedTracingSamplingRatePerMillion"],
     });
-  if (rate < 0) throw wrong("tracing sampling rate must be positive");
-  if (rate > 1_000_000) throw wrong("tracing sampling rate must be less than 1000000");
+  if (rate < 0) throw configError("tracing sampling rate must be positive");
+  if (rate > 1_000_000) throw configError("tracing sampling rate must be less than 1000000");
 }
 
 function checkGates({ featureGates }: Settings, warn: Warn): void {
@@ -165,9 +166,10 @@ function checkGates({ featureGates }: Settings, warn: Warn): void {
 }
 
 function checkBackup(settings: Settings): void {
-  const wrong = (message: string, ...fields: FieldName[]) => new ConfigError(message, { settings: fields });
+  const configError = (message: string, ...fields: FieldName[]) =>
+    new ConfigError(message, { settings: fields });
   if (settings.backupTo !== "" && settings.storageBackend === "memory") {
-    throw wrong(
+    throw configError(
       "--backup-to requires a WAL, which --storage-backend=memory does not have",
       "backupTo",
       "storageBackend",
@@ -176,13 +178,13 @@ function checkBackup(settings: Settings): void {
   const intervals = ["backupDelayMs", "backupSnapshotIntervalMs", "backupRetentionMs"] as const;
   const negative = intervals.find((field) => settings[field] < 0);
   if (negative !== undefined) {
-    throw wrong(
+    throw configError(
       `--${options[negative].flag} must not be negative (set to ${formatGoDuration(settings[negative])})`,
       negative,
     );
   }
   if (settings.backupSnapshotIntervalMs === 0) {
-    throw wrong("--backup-snapshot-interval must be >0 (set to 0s)", "backupSnapshotIntervalMs");
+    throw configError("--backup-snapshot-interval must be >0 (set to 0s)", "backupSnapshotIntervalMs");
   }
 }
 
@@ -190,21 +192,21 @@ const tlsVersions = ["TLS1.2", "TLS1.3"];
 
 function checkTls(settings: Settings): void {
   const { tlsMinVersion: min, tlsMaxVersion: max } = settings;
-  const wrong = (field: FieldName, message: string) => new ConfigError(message, { settings: [field] });
+  const configError = (field: FieldName, message: string) => new ConfigError(message, { settings: [field] });
   for (const field of ["tlsMinVersion", "tlsMaxVersion"] as const) {
     const version = settings[field];
     if (version === "" || tlsVersions.includes(version)) continue;
-    throw wrong(field, `unexpected TLS version ${goQuote(version)} (must be one of: TLS1.2, TLS1.3)`);
+    throw configError(field, `unexpected TLS version ${goQuote(version)} (must be one of: TLS1.2, TLS1.3)`);
   }
   if (max !== "" && min > max) {
-    throw wrong("tlsMinVersion", `min version (${min}) is greater than max version (${max})`);
+    throw configError("tlsMinVersion", `min version (${min}) is greater than max version (${max})`);
   }
   if (min === "TLS1.3" && settings.cipherSuites.length > 0) {
-    throw wrong("cipherSuites", "cipher suites cannot be configured when only TLS1.3 is enabled");
+    throw configError("cipherSuites", "cipher suites cannot be configured when only TLS1.3 is enabled");
   }
   const unknown = settings.cipherSuites.find((suite) => !Object.hasOwn(cipherSuites, suite));
   if (unknown !== undefined) {
-    throw wrong("cipherSuites", `unexpected TLS cipher suite ${goQuote(unknown)}`);
+    throw configError("cipherSuites", `unexpected TLS cipher suite ${goQuote(unknown)}`);
   }
 }
 

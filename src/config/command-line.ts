@@ -4,12 +4,12 @@ import { entries, type FieldName, fieldOfFlag, options } from "./config.ts";
 import { type GoFlag, readGoFlags, type UsageError } from "./go-flags.ts";
 import type { Kind } from "./option.ts";
 import { type Plain, parseValue } from "./parse-value.ts";
-import { adviceFor, ignoredFlags, type OldSetting, replacementOf } from "./removed-flags.ts";
+import { adviceFor, ignoredFlags, type LegacySetting, replacementOf } from "./removed-flags.ts";
 
 export interface CommandLine {
   readonly values: ReadonlyMap<FieldName, Plain>;
   /** Flags from older etcd versions that map to a replacement, keyed by `--name`. */
-  readonly old: ReadonlyMap<string, OldSetting>;
+  readonly old: ReadonlyMap<string, LegacySetting>;
   /** Names of all flags on the command line, including those that are not settings. */
   readonly given: ReadonlySet<string>;
   readonly configFile: string;
@@ -28,7 +28,7 @@ const switchKind: Kind = { type: "bool" };
  */
 export function readCommandLine(args: readonly string[]): CommandLine {
   const values = new Map<FieldName, Plain>();
-  const old = new Map<string, OldSetting>();
+  const old = new Map<string, LegacySetting>();
   const given = new Set<string>();
   const own = { "config-file": "", version: false };
   const find = (name: string): GoFlag | undefined => {
@@ -59,8 +59,8 @@ export function readCommandLine(args: readonly string[]): CommandLine {
 /** Stores a value. The last value wins, except that feature gates accumulate. */
 export function put(values: Map<FieldName, Plain>, field: FieldName, value: Plain): void {
   const before = values.get(field);
-  const addsUp = options[field].kind.type === "gates" && typeof before === "string";
-  values.set(field, addsUp ? `${before},${value}` : value);
+  const accumulates = options[field].kind.type === "gates" && typeof before === "string";
+  values.set(field, accumulates ? `${before},${value}` : value);
 }
 
 /** Returns a hint to print after Go's error message, if there is one. */

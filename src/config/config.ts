@@ -19,7 +19,7 @@ import { tracingOptions } from "./options/tracing.ts";
 import { unsafeOptions } from "./options/unsafe.ts";
 
 /** The option tables by section, in --help order. */
-export const themes = {
+export const optionSections = {
   Member: memberOptions,
   Storage: storageOptions,
   Backup: backupOptions,
@@ -65,7 +65,7 @@ export interface Derived {
   /** Path of the configuration file, if one was used. */
   readonly configFile: string | undefined;
   /** The location of each setting in the configuration file. */
-  readonly places: Places;
+  readonly places: SettingLocations;
 }
 
 export type AutoCompaction =
@@ -113,17 +113,17 @@ export interface ConfigErrorOptions {
 }
 
 /** The location and key of each setting in a configuration file, such as "c.yml:6:18: log-level". */
-export type Places = Readonly<Partial<Record<FieldName, string>>>;
+export type SettingLocations = Readonly<Partial<Record<FieldName, string>>>;
 
 /**
  * Prefixes a `ConfigError` with its location in the configuration file, if known. Returns other errors
  * unchanged.
  */
-export function withPlace(cause: unknown, places: Places): unknown {
+export function withLocation(cause: unknown, places: SettingLocations): unknown {
   if (!(cause instanceof ConfigError)) return cause;
   const { exitStatus, settings, message } = cause;
-  const place = settings.map((field) => places[field]).find((known) => known !== undefined);
-  return place === undefined ? cause : new ConfigError(`${place}: ${message}`, { exitStatus });
+  const location = settings.map((field) => places[field]).find((known) => known !== undefined);
+  return location === undefined ? cause : new ConfigError(`${location}: ${message}`, { exitStatus });
 }
 
 /** All options as [field, option] pairs. */

@@ -5,14 +5,20 @@ import { ConfigError, entries, type FieldName, fieldOfFlag, type Notice, options
 import { variableOf } from "./option.ts";
 import { type Plain, parseValue } from "./parse-value.ts";
 import { redacted, redactValue } from "./redact.ts";
-import { adviceFor, ignoredFlags, type OldSetting, replacedFlags, replacementOf } from "./removed-flags.ts";
+import {
+  adviceFor,
+  ignoredFlags,
+  type LegacySetting,
+  replacedFlags,
+  replacementOf,
+} from "./removed-flags.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface FromEnvironment {
   readonly values: ReadonlyMap<FieldName, Plain>;
   /** Variables from older etcd versions that map to a replacement, by name. */
-  readonly old: ReadonlyMap<string, OldSetting>;
+  readonly old: ReadonlyMap<string, LegacySetting>;
   /** Names of the flags set through variables. */
   readonly given: readonly string[];
   readonly notices: readonly Notice[];
@@ -30,10 +36,10 @@ const versionVariable = variableOf("version");
  */
 export function readEnvironment(env: Environment, onCommandLine: ReadonlySet<string>): FromEnvironment {
   const values = new Map<FieldName, Plain>();
-  const old = new Map<string, OldSetting>();
+  const old = new Map<string, LegacySetting>();
   const notices: Notice[] = [];
   const given: string[] = [];
-  const faults: string[] = [];
+  const errors: string[] = [];
   const known = new Set<string>([versionVariable, configFileVariable]);
   if (env[versionVariable]) {
     const fields = { key: versionVariable, value: env[versionVariable] };
@@ -56,14 +62,14 @@ export function readEnvironment(env: Environment, onCommandLine: ReadonlySet<str
       if (replacement && value !== undefined) old.set(variable, { replacement, value });
     } catch (cause) {
       const quoted = goQuote(redactValue(flag, text));
-      faults.push(`invalid value ${quoted} for ${variable}: ${(cause as Error).message}`);
+      errors.push(`invalid value ${quoted} for ${variable}: ${(cause as Error).message}`);
       continue;
     }
     given.push(flag);
     notices.push({ level: "info", caller, message: "recognized and used environment variable", fields });
   }
   notices.push(...unknownVariables(env, known));
-  if (faults.length > 0) throw new ConfigError(faults.join("; "));
+  if (errors.length > 0) throw new ConfigError(errors.join("; "));
   return { values, old, given, notices };
 }
 

@@ -61,7 +61,7 @@ describe("readGoFlags", () => {
   });
 
   // The texts are those of Go's flag package.
-  const faults: [string[], string][] = [
+  const errors: [string[], string][] = [
     [["--nope"], "flag provided but not defined: -nope"],
     [["-nope=1"], "flag provided but not defined: -nope"],
     [["--name"], "flag needs an argument: -name"],
@@ -72,7 +72,7 @@ describe("readGoFlags", () => {
     [["--name=bad"], 'invalid value "bad" for flag -name: parse error'],
     [["--on=bad"], 'invalid boolean value "bad" for -on: parse error'],
   ];
-  for (const [args, message] of faults) {
+  for (const [args, message] of errors) {
     it(`refuses ${args.join(" ")}`, () => {
       assert.throws(() => read(...args), { name: "UsageError", message });
     });

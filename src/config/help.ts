@@ -1,5 +1,5 @@
 /** The --help output and the usage text. */
-import { themes } from "./config.ts";
+import { optionSections } from "./config.ts";
 import { gateEntries } from "./feature-gates.ts";
 import type { Option, Status } from "./option.ts";
 
@@ -31,8 +31,8 @@ export function helpText(): string {
     "Every flag has an environment variable, such as ETCD_LISTEN_CLIENT_URLS for --listen-client-urls.\n",
     `  --config-file ''\n    Path to a YAML or JSON configuration file. If set, other flags and variables are ignored.\n`,
   ];
-  for (const [theme, table] of Object.entries<Readonly<Record<string, Option>>>(themes)) {
-    parts.push(`${theme}:\n${Object.values(table).map(flagText).join("")}`);
+  for (const [title, table] of Object.entries<Readonly<Record<string, Option>>>(optionSections)) {
+    parts.push(`${title}:\n${Object.values(table).map(flagText).join("")}`);
   }
   parts.push(`Feature gates (--feature-gates Name=true,Other=false):\n${gateTexts()}`);
   return parts.join("\n");

@@ -16,7 +16,7 @@ import {
   type LoggingSettings,
   type Notice,
   options,
-  withPlace,
+  withLocation,
 } from "./config.ts";
 import {
   configFileVariable,
@@ -28,7 +28,7 @@ import {
 import { UsageError } from "./go-flags.ts";
 import type { Plain } from "./parse-value.ts";
 import { redactArgs, redactMessage } from "./redact.ts";
-import { flagOfToday, type OldSetting, replacedFlags, replacedMessage } from "./removed-flags.ts";
+import { currentFlagName, type LegacySetting, replacedFlags, replacedMessage } from "./removed-flags.ts";
 
 export interface ConfigSources {
   /** Excludes the executable's name. */
@@ -76,13 +76,18 @@ export async function loadConfig(sources: ConfigSources): Promise<Loaded> {
       throw new ConfigError(`${JSON.stringify(stray)} is not a valid flag`);
     }
     if (line.version) return { kind: "version" };
-    const config = await fromSources(sources, line, notices, (settled) => {
-      logging = settled;
+    const config = await fromSources(sources, line, notices, (resolved) => {
+      logging = resolved;
     });
     return { kind: "config", config, notices };
   } catch (cause) {
     if (!(cause instanceof ConfigError)) throw cause;
-    return { kind: "refused", exitStatus: cause.exitStatus, notices: lastWords(cause, notices), logging };
+    return {
+      kind: "refused",
+      exitStatus: cause.exitStatus,
+      notices: failureNotices(cause, notices),
+      logging,
+    };
   }
 }
 
@@ -99,12 +104,12 @@ async function fromSources(
     // Imported lazily: most members run without a file, and the YAML parser is slow to load.
     const { readYamlSettings } = await import("./yaml-file.ts");
     const file = readYamlSettings(readConfigFile(sources, configFile), configFile);
-    notices.push(...aboutFile(configFile, line, env), ...file.notices);
+    notices.push(...configFileNotices(configFile, line, env), ...file.notices);
     const { values, given, places } = file;
     try {
       return assembleConfig({ ...shared, values, explicit: new Set(given), configFile, places });
     } catch (cause) {
-      throw withPlace(cause, places);
+      throw withLocation(cause, places);
     }
   }
   const fromEnv = readEnvironment(env, line.given);
@@ -113,8 +118,8 @@ async function fromSources(
   for (const [name, setting] of old) {
     notices.push({ level: "warn", caller, message: replacedMessage(name, setting) });
   }
-  const values = await finishAll(withOld(old.values(), [...fromEnv.values, ...line.values]));
-  const explicit = new Set([...line.given, ...fromEnv.given].map(flagOfToday));
+  const values = await finishAll(withLegacy(old.values(), [...fromEnv.values, ...line.values]));
+  const explicit = new Set([...line.given, ...fromEnv.given].map(currentFlagName));
   return assembleConfig({ ...shared, values, explicit });
 }
 
@@ -122,13 +127,13 @@ async function fromSources(
  * Legacy flags are applied first, so that a current flag overrides the one it replaces. Feature gates
  * accumulate.
  */
-function withOld(
-  old: Iterable<OldSetting>,
-  ofToday: readonly (readonly [FieldName, Plain])[],
+function withLegacy(
+  old: Iterable<LegacySetting>,
+  current: readonly (readonly [FieldName, Plain])[],
 ): Map<FieldName, Plain> {
   const values = new Map<FieldName, Plain>();
   for (const { replacement, value } of old) put(values, replacement.field, replacement.translate(value));
-  for (const [field, value] of ofToday) put(values, field, value);
+  for (const [field, value] of current) put(values, field, value);
   return values;
 }
 
@@ -146,7 +151,7 @@ function readConfigFile({ readFile }: ConfigSources, path: string): string {
 }
 
 /** Lists the flags and variables that the file causes to be ignored, because that is easy to overlook. */
-function aboutFile(path: string, line: CommandLine, env: Environment): Notice[] {
+function configFileNotices(path: string, line: CommandLine, env: Environment): Notice[] {
   const message =
     "loaded server configuration, other configuration command line flags and environment variables " +
     "will be ignored if provided";
@@ -164,7 +169,7 @@ function aboutFile(path: string, line: CommandLine, env: Environment): Notice[] 
   return [loaded, ignored];
 }
 
-function lastWords(cause: ConfigError, notices: readonly Notice[]): Notice[] {
+function failureNotices(cause: ConfigError, notices: readonly Notice[]): Notice[] {
   if (cause instanceof ShadowedVariable) return [...cause.notices];
   const fields = { error: cause.message };
   const words: Notice[] = [{ level: "warn", caller, message: "failed to verify flags", fields }];

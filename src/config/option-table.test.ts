@@ -44,8 +44,10 @@ describe("the tables of settings", () => {
 
   it("have every flag of etcd, and of others only those marked as ours", () => {
     const etcd = [...facts.map(([name]) => name), ...addedElsewhere].sort();
-    const ours = entries.filter(([, option]) => !option.isExtension).map(([, option]) => option.flag);
-    assert.deepEqual(ours.sort(), etcd);
+    const extensionNote = entries
+      .filter(([, option]) => !option.isExtension)
+      .map(([, option]) => option.flag);
+    assert.deepEqual(extensionNote.sort(), etcd);
     assert.equal(byFlag.size, entries.length, "a flag is there twice");
   });
 

@@ -38,7 +38,7 @@ export function redactArgs(args: readonly string[]): string[] {
 /** Redacts an error message that may quote any of `args`. */
 export function redactMessage(message: string, args: readonly string[]): string {
   return redactArgs(args).reduce(
-    (text, shown, at) => text.replaceAll(args[at]!, () => shown),
+    (text, displayed, at) => text.replaceAll(args[at]!, () => displayed),
     redactValue("", message),
   );
 }

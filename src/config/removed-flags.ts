@@ -28,17 +28,17 @@ const gate = (name: GateName): Replacement => ({
   kind: { type: "bool" },
   translate: (on) => `${name}=${on}`,
 });
-const gone = (what: string): string => `${what}; remove it`;
+const obsolete = (what: string): string => `${what}; remove it`;
 
-const v2Proxy = gone("the v2 proxy was removed (use a gRPC proxy or a load balancer instead)");
+const v2Proxy = obsolete("the v2 proxy was removed (use a gRPC proxy or a load balancer instead)");
 const v2Discovery =
   "v2 discovery was removed: use --discovery-token and --discovery-endpoints, or --discovery-srv";
 
 /** Replacement or advice by flag name, which is also the YAML key. */
 export const removedFlags: Readonly<Record<string, Replacement | string>> = {
-  "enable-v2": gone("the v2 API was removed"),
-  "experimental-enable-v2v3": gone("the v2 API was removed"),
-  "next-cluster-version-compatible": gone("only etcd 3.4 needs it"),
+  "enable-v2": obsolete("the v2 API was removed"),
+  "experimental-enable-v2v3": obsolete("the v2 API was removed"),
+  "next-cluster-version-compatible": obsolete("only etcd 3.4 needs it"),
   proxy: v2Proxy,
   "proxy-failure-wait": v2Proxy,
   "proxy-refresh-interval": v2Proxy,
@@ -74,7 +74,7 @@ export const removedFlags: Readonly<Record<string, Replacement | string>> = {
   "experimental-snapshot-catch-up-entries": renamed("snapshotCatchupEntries"),
   "experimental-stop-grpc-service-on-defrag": gate("StopGRPCServiceOnDefrag"),
   "experimental-txn-mode-write-with-shared-buffer": gate("TxnModeWriteWithSharedBuffer"),
-  "experimental-wait-cluster-ready-timeout": gone("startup no longer waits for the cluster"),
+  "experimental-wait-cluster-ready-timeout": obsolete("startup no longer waits for the cluster"),
   "experimental-warning-apply-duration": renamed("warningApplyDurationMs"),
   "experimental-warning-unary-request-duration": renamed("warningUnaryRequestDurationMs"),
   "experimental-watch-progress-notify-interval": renamed("watchProgressNotifyIntervalMs"),
@@ -100,27 +100,27 @@ export function adviceFor(flag: string): string | undefined {
 export const replacedFlags: readonly string[] = Object.keys(removedFlags).filter(replacementOf);
 
 /** Returns the current name of a legacy flag. Other flags are returned unchanged. */
-export function flagOfToday(flag: string): string {
+export function currentFlagName(flag: string): string {
   const replacement = replacementOf(flag);
   return replacement ? options[replacement.field].flag : flag;
 }
 
 /** A legacy flag that was set. */
-export interface OldSetting {
+export interface LegacySetting {
   readonly replacement: Replacement;
   /** The value, in the legacy flag's type. */
   readonly value: Plain;
 }
 
 /** Returns the current flag to use for a legacy flag with this value. */
-export function formOfToday({ field, translate }: Replacement, value: Plain): string {
+export function currentForm({ field, translate }: Replacement, value: Plain): string {
   const flag = `--${options[field].flag}`;
   return field === "featureGates" ? `${flag}=${translate(value)}` : flag;
 }
 
 /** The warning for a legacy flag. `name` is the flag, variable or key as it was written. */
-export const replacedMessage = (name: string, { replacement, value }: OldSetting): string =>
-  `${name} is not in etcd 3.7: it is treated as ${formOfToday(replacement, value)}, unless that is also set`;
+export const replacedMessage = (name: string, { replacement, value }: LegacySetting): string =>
+  `${name} is not in etcd 3.7: it is treated as ${currentForm(replacement, value)}, unless that is also set`;
 
 /** Flags of early etcd versions that 3.7 still parses as booleans and silently ignores. */
 export const ignoredFlags: readonly string[] = [

@@ -115,8 +115,8 @@ function yamlOf(values: readonly (readonly [string, string])[], depth = 0): stri
   const heads = new Set(values.map(([key]) => key.split(".")[0] as string));
   return [...heads]
     .map((head) => {
-      const whole = values.find(([key]) => key === head);
-      if (whole) return `${"  ".repeat(depth)}${head}: ${whole[1]}\n`;
+      const formatted = values.find(([key]) => key === head);
+      if (formatted) return `${"  ".repeat(depth)}${head}: ${formatted[1]}\n`;
       const inner = values.filter(([key]) => key.startsWith(`${head}.`));
       const rest = inner.map(([key, value]) => [key.slice(head.length + 1), value] as const);
       return `${"  ".repeat(depth)}${head}:\n${yamlOf(rest, depth + 1)}`;

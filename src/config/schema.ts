@@ -6,7 +6,7 @@
 import * as z from "zod/mini";
 import { type EtcdUrl, normalizeEtcdUrls, parseEtcdUrl } from "../lib/etcd-url.ts";
 import { parseFeatureGates } from "./feature-gates.ts";
-import { expectation } from "./kind-words.ts";
+import { expectation } from "./kind-descriptions.ts";
 import type { Kind } from "./option.ts";
 import { goRanges, toSafe } from "./parse-value.ts";
 
@@ -23,18 +23,18 @@ export function finishValue(kind: Kind, plain: unknown): unknown {
   throw new Error(own ? own.message : expectation(kind));
 }
 
-const made = new Map<string, z.ZodMiniType>();
+const schemaCache = new Map<string, z.ZodMiniType>();
 
 function schemaOf(kind: Kind): z.ZodMiniType {
   const key = JSON.stringify(kind);
-  const known = made.get(key);
+  const known = schemaCache.get(key);
   if (known) return known;
-  const schema = makeSchema(kind);
-  made.set(key, schema);
+  const schema = createSchema(kind);
+  schemaCache.set(key, schema);
   return schema;
 }
 
-function makeSchema(kind: Kind): z.ZodMiniType {
+function createSchema(kind: Kind): z.ZodMiniType {
   switch (kind.type) {
     case "text":
       return z.string();

@@ -46,10 +46,10 @@ export interface YamlDocument {
   /** Undefined if the document is empty. */
   readonly root: YamlNode | undefined;
   /** Non-fatal problems. */
-  readonly oddities: readonly YamlFault[];
+  readonly warnings: readonly YamlProblem[];
 }
 
-export interface YamlFault {
+export interface YamlProblem {
   readonly at: Position;
   readonly message: string;
 }
@@ -57,10 +57,10 @@ export interface YamlFault {
 export class YamlError extends Error {
   readonly at: Position;
 
-  constructor(fault: YamlFault) {
-    super(fault.message);
+  constructor(problem: YamlProblem) {
+    super(problem.message);
     this.name = "YamlError";
-    this.at = fault.at;
+    this.at = problem.at;
   }
 }
 
@@ -86,15 +86,15 @@ export function parseYaml(text: string): YamlDocument {
     const message = error.code === "RESOURCE_EXHAUSTION" ? tooDeep : error.message;
     throw new YamlError({ at: position(error.pos[0]), message });
   }
-  const oddities: YamlFault[] = [];
+  const warnings: YamlProblem[] = [];
   const second = documents[1];
   if (second) {
     const at = position(second.range[0]);
-    oddities.push({ at, message: "only the first document in the file is used" });
+    warnings.push({ at, message: "only the first document in the file is used" });
   }
-  if (!first?.contents) return { root: undefined, oddities };
-  const reader = new TreeReader(position, (alias) => alias.resolve(first), oddities);
-  return { root: reader.node(first.contents), oddities };
+  if (!first?.contents) return { root: undefined, warnings };
+  const reader = new TreeReader(position, (alias) => alias.resolve(first), warnings);
+  return { root: reader.node(first.contents), warnings };
 }
 
 function documentsIn(text: string, lineCounter: LineCounter) {
@@ -120,18 +120,18 @@ type AliasNode = Extract<Node, { source: string; resolve: unknown }>;
 class TreeReader {
   readonly #position: (offset: number) => Position;
   readonly #resolve: (alias: AliasNode) => Node | undefined;
-  readonly #oddities: YamlFault[];
+  readonly #warnings: YamlProblem[];
   #count = 0;
   #depth = 0;
 
   constructor(
     position: (offset: number) => Position,
     resolve: (alias: AliasNode) => Node | undefined,
-    oddities: YamlFault[],
+    warnings: YamlProblem[],
   ) {
     this.#position = position;
     this.#resolve = resolve;
-    this.#oddities = oddities;
+    this.#warnings = warnings;
   }
 
   node(node: Node): YamlNode {
@@ -178,7 +178,7 @@ class TreeReader {
         continue;
       }
       if (own.has(key.text)) {
-        this.#oddities.push({ at: key.at, message: `duplicate key "${key.text}"; the last value is used` });
+        this.#warnings.push({ at: key.at, message: `duplicate key "${key.text}"; the last value is used` });
       }
       own.set(key.text, { key: key.text, at: key.at, value });
     }

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { entries } from "./config.ts";
+import { exampleFile } from "./generate-docs.ts";
 import { load, loadGood, loadYaml, warnings, yamlRefusal } from "./testing/load.ts";
-import { exampleFile } from "./written-tables.ts";
 
 const error = async (text: string) => (await yamlRefusal(text)).error;
 

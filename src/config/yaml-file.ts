@@ -12,9 +12,9 @@ import {
   fieldOfFlag,
   type Notice,
   options,
-  type Places,
+  type SettingLocations,
 } from "./config.ts";
-import { expectation } from "./kind-words.ts";
+import { expectation } from "./kind-descriptions.ts";
 import type { Kind } from "./option.ts";
 import { type Plain, toSafe } from "./parse-value.ts";
 import { adviceFor, ignoredKeys, type Replacement, replacedMessage, replacementOf } from "./removed-flags.ts";
@@ -28,11 +28,11 @@ export interface FromFile {
   /** Names of the flags whose keys are present. */
   readonly given: readonly string[];
   readonly notices: readonly Notice[];
-  readonly places: Places;
+  readonly places: SettingLocations;
 }
 
 const caller = "config/yaml-file.ts";
-const faultsMax = 10;
+const errorsMax = 10;
 
 /** Fields by dotted key, and the dotted names of all sections. */
 const fields = new Map<string, FieldName>();
@@ -53,8 +53,8 @@ const secretKeys = entries.flatMap(([, { yaml, secret }]) => (secret && yaml !==
 export function readYamlSettings(text: string, name: string): FromFile {
   const reader = new SettingsReader(name);
   try {
-    const { root, oddities } = parseYaml(text);
-    for (const { at, message } of oddities) reader.remark(at, message);
+    const { root, warnings } = parseYaml(text);
+    for (const { at, message } of warnings) reader.addWarning(at, message);
     if (root) reader.root(root);
   } catch (cause) {
     if (!(cause instanceof YamlError)) throw cause;
@@ -62,7 +62,7 @@ export function readYamlSettings(text: string, name: string): FromFile {
     const lines = text.split("\n").slice(0, cause.at.line);
     const line = lines.findLast((candidate) => /^[^#]*[\w-]:/.test(candidate)) ?? "";
     const secret = secretKeys.find((key) => line.includes(`${key.split(".").at(-1)}:`));
-    reader.fault(
+    reader.addError(
       cause.at,
       secret === undefined ? cause.message : `${secret}: invalid YAML; put the value in quotes`,
     );
@@ -76,39 +76,39 @@ class SettingsReader {
   readonly #plain = new Map<FieldName, Plain>();
   readonly #values = new Map<FieldName, unknown>();
   readonly #given: string[] = [];
-  readonly #places: Partial<Record<FieldName, string>> = {};
+  readonly #locations: Partial<Record<FieldName, string>> = {};
   readonly #notices: Notice[] = [];
-  readonly #faults: string[] = [];
+  readonly #errors: string[] = [];
 
   constructor(name: string) {
     this.#name = name;
   }
 
-  remark(at: Position, message: string): void {
-    const fields = { at: this.#place(at) };
+  addWarning(at: Position, message: string): void {
+    const fields = { at: this.#location(at) };
     this.#notices.push({ level: "warn", caller, message, fields });
   }
 
-  fault(at: Position, message: string): void {
-    this.#faults.push(`${this.#place(at)}: ${message}`);
+  addError(at: Position, message: string): void {
+    this.#errors.push(`${this.#location(at)}: ${message}`);
   }
 
   result(): FromFile {
-    if (this.#faults.length > 0) {
-      const more = this.#faults.length - faultsMax;
-      const shown = this.#faults.slice(0, faultsMax);
-      throw new ConfigError([...shown, ...(more > 0 ? [`and ${more} more`] : [])].join("; "));
+    if (this.#errors.length > 0) {
+      const more = this.#errors.length - errorsMax;
+      const displayed = this.#errors.slice(0, errorsMax);
+      throw new ConfigError([...displayed, ...(more > 0 ? [`and ${more} more`] : [])].join("; "));
     }
-    return { values: this.#values, given: this.#given, notices: this.#notices, places: this.#places };
+    return { values: this.#values, given: this.#given, notices: this.#notices, places: this.#locations };
   }
 
   root(root: YamlNode): void {
-    if (root.kind === "map") for (const pair of oldFirst(root.pairs)) this.#pair(pair, "");
-    else if (!isNothing(root))
-      this.fault(root.at, `expected a map of keys to values, found ${found(root, true)}`);
+    if (root.kind === "map") for (const pair of legacyFirst(root.pairs)) this.#pair(pair, "");
+    else if (!isNull(root))
+      this.addError(root.at, `expected a map of keys to values, found ${describeValue(root, true)}`);
   }
 
-  #place(at: Position): string {
+  #location(at: Position): string {
     return `${this.#name}:${at.line}:${at.column}`;
   }
 
@@ -120,48 +120,51 @@ class SettingsReader {
     else if (replacement) this.#setting(replacement.field, key, pair, replacement);
     else if (sections.has(key)) this.#section(key, pair);
     else if (Object.hasOwn(ignoredKeys, key)) {
-      this.remark(pair.at, `${key} has no effect: ${ignoredKeys[key]}`);
+      this.addWarning(pair.at, `${key} has no effect: ${ignoredKeys[key]}`);
     } else this.#unknown(key, pair);
   }
 
   #section(key: string, { value }: YamlPair): void {
     if (value.kind === "map") for (const pair of value.pairs) this.#pair(pair, key);
-    else if (!isNothing(value)) {
+    else if (!isNull(value)) {
       const isSecret = secretKeys.some((secret) => secret.startsWith(`${key}.`));
-      this.fault(value.at, `${key}: expected a section with nested keys, found ${found(value, isSecret)}`);
+      this.addError(
+        value.at,
+        `${key}: expected a section with nested keys, found ${describeValue(value, isSecret)}`,
+      );
     }
   }
 
   #setting(field: FieldName, key: string, { at, value }: YamlPair, replacement?: Replacement): void {
-    const { flag, kind: kindOfToday, secret } = options[field];
-    const kind = replacement?.kind ?? kindOfToday;
+    const { flag, kind: currentKind, secret } = options[field];
+    const kind = replacement?.kind ?? currentKind;
     this.#given.push(flag);
-    this.#places[field] = `${this.#place(value.at)}: ${key}`;
+    this.#locations[field] = `${this.#location(value.at)}: ${key}`;
     // A null value keeps the default, as does an empty string for types where it has no meaning.
-    if (isNothing(value) || (emptyIsDefault(kind) && isEmptyText(value))) return;
+    if (isNull(value) || (emptyIsDefault(kind) && isEmptyText(value))) return;
     try {
       const plain = plainValue(kind, value);
-      if (replacement) this.remark(at, replacedMessage(`"${key}"`, { replacement, value: plain }));
+      if (replacement) this.addWarning(at, replacedMessage(`"${key}"`, { replacement, value: plain }));
       put(this.#plain, field, replacement ? replacement.translate(plain) : plain);
-      this.#values.set(field, finishValue(kindOfToday, this.#plain.get(field)));
+      this.#values.set(field, finishValue(currentKind, this.#plain.get(field)));
     } catch (cause) {
       const why =
         cause instanceof Mismatch
-          ? `${expectation(kind)}, found ${found(cause.node, secret)}`
+          ? `${expectation(kind)}, found ${describeValue(cause.node, secret)}`
           : reason(cause);
-      this.fault(value.at, `${key}: ${why}${hintFor(field, value)}`);
+      this.addError(value.at, `${key}: ${why}${hintFor(field, value)}`);
     }
   }
 
   #unknown(key: string, { at, value }: YamlPair): void {
     const advice = adviceFor(key);
     if (advice) {
-      if (!isNothing(value)) this.remark(at, `"${key}" is not in etcd 3.7 and has no effect: ${advice}`);
+      if (!isNull(value)) this.addWarning(at, `"${key}" is not in etcd 3.7 and has no effect: ${advice}`);
       return;
     }
     const flag = fieldOfFlag(key);
-    const meant = (flag && options[flag].yaml) ?? nearMiss(key, [...fields.keys(), ...sections]);
-    this.fault(at, `unknown key "${key}"${meant ? `; did you mean "${meant}"?` : ""}`);
+    const suggestion = (flag && options[flag].yaml) ?? nearMiss(key, [...fields.keys(), ...sections]);
+    this.addError(at, `unknown key "${key}"${suggestion ? `; did you mean "${suggestion}"?` : ""}`);
   }
 }
 
@@ -175,9 +178,9 @@ function canonical(key: string): string {
 }
 
 /** Orders legacy keys first, so that a current key overrides the one it replaces. */
-function oldFirst(pairs: readonly YamlPair[]): YamlPair[] {
-  const isOld = ({ key }: YamlPair): boolean => replacementOf(canonical(key)) !== undefined;
-  return [...pairs.filter(isOld), ...pairs.filter((pair) => !isOld(pair))];
+function legacyFirst(pairs: readonly YamlPair[]): YamlPair[] {
+  const isLegacy = ({ key }: YamlPair): boolean => replacementOf(canonical(key)) !== undefined;
+  return [...pairs.filter(isLegacy), ...pairs.filter((pair) => !isLegacy(pair))];
 }
 
 /** A value does not have the setting's type. */
@@ -230,7 +233,7 @@ function textOf(node: YamlNode): string {
  */
 const isExact = (value: bigint): boolean => value < 2n ** 64n && value >= -(2n ** 63n);
 
-const isNothing = (node: YamlNode): boolean => node.kind === "scalar" && scalarValue(node).type === "nothing";
+const isNull = (node: YamlNode): boolean => node.kind === "scalar" && scalarValue(node).type === "nothing";
 const isEmptyText = (node: YamlNode): boolean => node.kind === "scalar" && node.text === "";
 
 /** Types for which etcd's configuration file treats "" as unset. */
@@ -238,7 +241,7 @@ const emptyIsDefault = ({ type }: Kind): boolean =>
   type === "urls" || type === "origins" || type === "set" || type === "choice" || type === "gates";
 
 /** Describes a value for an error message. A secret value is described only by its type. */
-function found(node: YamlNode, isSecret: boolean): string {
+function describeValue(node: YamlNode, isSecret: boolean): string {
   if (node.kind !== "scalar") return `a ${node.kind}`;
   const scalar = scalarValue(node);
   if (isSecret && scalar.type === "text") return "a string";

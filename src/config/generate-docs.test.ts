@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { entries } from "./config.ts";
+import { exampleFile, settingsTables } from "./generate-docs.ts";
 import { helpText } from "./help.ts";
-import { exampleFile, settingsTables } from "./written-tables.ts";
 
 const example = new URL("../../etcd-config.example.yml", import.meta.url);
 const docs = new URL("../../docs/configuration.md", import.meta.url);

@@ -2,13 +2,13 @@
  * Generates the tables in docs/configuration.md and etcd-config.example.yml from the option tables. A test
  * checks that both are up to date, and regenerates them when WRITE_TABLES=1.
  */
-import { themes } from "./config.ts";
+import { optionSections } from "./config.ts";
 import { type Gate, gateEntries } from "./feature-gates.ts";
-import { typeName } from "./kind-words.ts";
+import { typeName } from "./kind-descriptions.ts";
 import type { Option, Status } from "./option.ts";
 import {
   adviceFor,
-  formOfToday,
+  currentForm,
   ignoredFlags,
   ignoredKeys,
   removedFlags,
@@ -19,9 +19,9 @@ type Table = Readonly<Record<string, Option>>;
 
 /** Returns the settings reference as Markdown. */
 export function settingsTables(): string {
-  const parts = Object.entries<Table>(themes).map(([theme, table]) => {
+  const parts = Object.entries<Table>(optionSections).map(([title, table]) => {
     const rows = Object.values(table).map(settingRow);
-    return `### ${theme}\n\n${markdownTable(["Flag", "YAML key", "Type", "Default", "Description", "Status"], rows)}`;
+    return `### ${title}\n\n${markdownTable(["Flag", "YAML key", "Type", "Default", "Description", "Status"], rows)}`;
   });
   const gates = gateEntries.map(([name, gate]) => [
     `\`${name}\``,
@@ -33,7 +33,7 @@ export function settingsTables(): string {
   parts.push(
     `### Feature gates\n\n${markdownTable(["Gate", "Stage", "Default", "Description", "Status"], gates)}`,
   );
-  const removed = Object.keys(removedFlags).map((flag) => [`\`--${flag}\``, ...fateOf(flag)]);
+  const removed = Object.keys(removedFlags).map((flag) => [`\`--${flag}\``, ...migrationCells(flag)]);
   parts.push(
     `### Removed and renamed flags\n\n${markdownTable(["Flag", "Migration", "Current behaviour"], removed)}`,
   );
@@ -49,9 +49,9 @@ function settingRow(option: Option): string[] {
     option.yaml === undefined
       ? "none"
       : `\`${option.yaml}\`${option.yamlIsExtension ? " (etclite only)" : ""}`;
-  const shown = option.defaultText === "" ? "empty" : `\`${option.defaultText}\``;
+  const displayed = option.defaultText === "" ? "empty" : `\`${option.defaultText}\``;
   const help = option.isExtension ? `${option.help} (etclite only)` : option.help;
-  return [`\`--${option.flag}\``, key, typeName(option.kind), shown, help, stateOf(option.status)];
+  return [`\`--${option.flag}\``, key, typeName(option.kind), displayed, help, stateOf(option.status)];
 }
 
 function stateOf(status: Status): string {
@@ -70,10 +70,10 @@ function gateState(gate: Gate): string {
 }
 
 /** Returns the "Migration" and "Current behaviour" cells for a removed flag. */
-function fateOf(flag: string): string[] {
+function migrationCells(flag: string): string[] {
   const replacement = replacementOf(flag);
   if (!replacement) return [adviceFor(flag) ?? "", "rejected"];
-  return [`use ${formOfToday(replacement, true)}`, "accepted with a warning"];
+  return [`use ${currentForm(replacement, true)}`, "accepted with a warning"];
 }
 
 function markdownTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -88,9 +88,9 @@ function markdownTable(head: readonly string[], rows: readonly (readonly string[
  */
 export function exampleFile(): string {
   let file = exampleHead;
-  for (const [theme, table] of Object.entries<Table>(themes)) {
+  for (const [title, table] of Object.entries<Table>(optionSections)) {
     const written = Object.values(table).filter((option) => option.yaml !== undefined);
-    file += `\n# ${"-".repeat(8)} ${theme} ${"-".repeat(8)}\n${sectionText(written, "", 0)}`;
+    file += `\n# ${"-".repeat(8)} ${title} ${"-".repeat(8)}\n${sectionText(written, "", 0)}`;
   }
   return file;
 }
@@ -128,9 +128,9 @@ function sectionText(all: readonly Option[], section: string, depth: number): st
 
 function comment(option: Option, indent: string): string {
   const state = option.status.is === "works" ? "" : ` [${stateOf(option.status)}]`;
-  const ours = option.isExtension || option.yamlIsExtension ? " (etclite only)" : "";
+  const extensionNote = option.isExtension || option.yamlIsExtension ? " (etclite only)" : "";
   const other = option.yaml === option.flag ? "" : ` Flag: --${option.flag}.`;
-  const words = `${option.help}${ours}${state}${other}`.split(" ");
+  const words = `${option.help}${extensionNote}${state}${other}`.split(" ");
   let lines = "";
   let line = `${indent}#`;
   for (const word of words) {
