@@ -1,4 +1,4 @@
-/** What Helm makes of values, good ones and bad ones. */
+/** Renders the chart with valid and invalid values. */
 import assert from "node:assert/strict";
 import type { KubeObject } from "../../kubernetes/kube-client.ts";
 import type { Report } from "../../support/report.ts";
@@ -8,7 +8,7 @@ const image = { repository: "registry.example.com/etclite" };
 const budget = "PodDisruptionBudget etclite";
 const generated = "Secret etclite-members-generated-tls";
 
-/** Ways to install it, each with the objects that it makes besides those of all. */
+/** Valid configurations. `more` lists the objects that each renders in addition to `commonObjects`. */
 export const valueSets: Readonly<
   Record<string, { readonly values: Values; readonly more: readonly string[] }>
 > = {
@@ -85,7 +85,7 @@ const ofAll = [
   "StatefulSet etclite",
 ];
 
-/** Values, and what the refusal says. */
+/** Invalid values and a substring of the expected error. */
 const rejectsUnsafeUpgrades: readonly (readonly [Values, string])[] = [
   [{}, "at '/image': missing property 'repository'"],
   [{ image, replica: 1 }, "additional properties 'replica' not allowed"],
@@ -133,7 +133,7 @@ export async function valueChecks(helm: Helm, report: Report): Promise<void> {
   }
 }
 
-/** A Service picks the Pods by their labels, and ports of theirs by name. */
+/** Asserts that a Service's selector matches the Pods' labels and that its target ports exist. */
 function assertLeads({ spec }: KubeObject, objects: readonly KubeObject[]): void {
   const { metadata, spec: pod } = find(objects, "StatefulSet", "etclite")["spec"].template;
   for (const [key, value] of Object.entries(spec.selector)) assert.equal(metadata.labels[key], value);

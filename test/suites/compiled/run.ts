@@ -1,4 +1,4 @@
-/** Tries the compiled program as a user would: `npm run suite -- compiled [--server PATH]`. Part of `.ci/run`. */
+/** `npm run suite -- compiled [--server PATH]`: smoke test of the compiled binary. Part of `.ci/run`. */
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import {
@@ -37,7 +37,7 @@ await report.check("says that it is ready in its log", () => server.logged(/read
 await report.check("/version", async () => {
   const ask = async () => JSON.parse((await httpGet(server.clientPort, "/version")).body);
   let versions = await ask();
-  // The leader decides on the cluster's version just after it is ready.
+  // The leader sets the cluster version shortly after it becomes ready.
   while (versions.etcdcluster === "not_decided") versions = await ask();
   assert.deepEqual(versions, { etcdserver: "3.7.5", etcdcluster: "3.7.0", storage: "3.7.0" });
 });

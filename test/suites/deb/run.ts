@@ -24,7 +24,7 @@ const endpoint = `--endpoints=127.0.0.1:${clientPort}`;
 copyFileSync(file, inside("etclite.deb"));
 const install = ["dpkg", "--install", "/etclite.deb"];
 
-/** Runs the server as systemd would, by the unit's user and command, while `body` runs. */
+/** Runs the server with the systemd unit's user and command for the duration of `body`. */
 async function whileServing(body: () => Promise<void>): Promise<void> {
   const unit = readFileSync(inside("usr/lib/systemd/system/etclite.service"), "utf8");
   const setting = (name: string) => new RegExp(`^${name}=(.*)$`, "m").exec(unit)?.[1] ?? assert.fail(name);
@@ -54,7 +54,7 @@ await report.check("its service starts with the machine", () => {
   assert.ok(lstatSync(inside(wants)).isSymbolicLink());
 });
 await report.check("the service works under a user of its own", async () => {
-  // Whatever else runs on this machine may have the usual ports.
+  // The default ports may be in use on this host.
   const peer = `http://localhost:${peerPort}`;
   const ports = `listen-peer-urls: ${peer}\ninitial-advertise-peer-urls: ${peer}\n`;
   writeFileSync(settings, readFileSync(settings, "utf8").replaceAll("2379", `${clientPort}`) + ports);

@@ -1,13 +1,15 @@
-/** What is asked of both gateways, in this order: each request finds what those before it have left. */
+/**
+ * The requests sent to both gateways. Order matters: each request sees the state left by the earlier ones.
+ */
 
 export interface Case {
   readonly path: string;
   readonly body: string;
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Of a stream that does not end by itself: how many lines to read. */
+  /** For an endless stream, the number of lines to read. */
   readonly lines?: number;
-  /** etcd itself sends these lines now in one order and now in another. */
+  /** Set if etcd itself sends the lines in a nondeterministic order. */
   readonly anyOrder?: boolean;
 }
 
@@ -185,7 +187,7 @@ const watches: readonly Case[] = [
   post("kv/put", { key: key("w/1"), value: key("one") }),
   post("kv/put", { key: key("w/2"), value: key("two") }),
   post("kv/deleterange", { key: key("w/1") }),
-  // One event each: how many come in one message is for chance to say.
+  // One event per watch, because the batching of events into messages is nondeterministic.
   post("watch", { create_request: { key: key("w/2"), start_revision: "4" } }, { lines: 2 }),
   post(
     "watch",
@@ -231,7 +233,7 @@ const routes: readonly Case[] = [
   post("kv/put", { key: key("big"), value: "A".repeat(3 * 2 ** 20) }),
 ];
 
-/** What a client calls the server: any text of the right characters. */
+/** Host header values. Any string of valid characters is accepted. */
 const hosts: readonly Case[] = [
   ...["[fe80::1%eth0]:1", "[fe80::1%25eth0]:1", "::1", ":1", "a:b:c", "[::1", "a%zz", "a,b", "a:99999", "A."],
   ...["x/v3/kv/put?", "x?", "x#", "x\\", "x y", "me@x", '"x"', "<x>", "x|y"],
@@ -291,7 +293,7 @@ const locks: readonly Case[] = [
   post("election/resign", { leader: { name: key("boss"), key: key("boss/1f4"), lease: "500" } }),
 ];
 
-/** Those that need users, roles, locks and elections are apart. */
+/** The cases that need users, roles, locks or elections are in `laterCases`. */
 export const cases: readonly Case[] = [
   ...keyValues,
   ...refusals,

@@ -1,4 +1,4 @@
-/** Random requests of key-value pairs: few keys, so that they meet. */
+/** Random KV requests over a small key set, so that they interact. */
 import type { Random } from "../../support/random.ts";
 import type { Case } from "./cases.ts";
 

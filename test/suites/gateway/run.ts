@@ -1,7 +1,7 @@
 /**
- * `npm run suite -- gateway`: asks the JSON gateways of etclite and of etcd the same, and compares what they answer: status,
- * content type and body. What differs between any two clusters (ids, ports, sizes) is left out, as are blanks between
- * tokens, which etcd puts in or not as its executable's hash falls.
+ * `npm run suite -- gateway`: sends the same requests to the JSON gateways of etclite and etcd and compares
+ * the status, content type and body. Ignores values that differ between any two clusters (IDs, ports, sizes)
+ * and whitespace between tokens, which etcd varies with the hash of its executable.
  */
 import { join } from "node:path";
 import { Random, seedFrom } from "../../support/random.ts";
@@ -50,7 +50,7 @@ async function ask(server: ServerProcess, one: Case): Promise<Answer> {
   return { status: response.status, type: response.headers.get("content-type") ?? "", body };
 }
 
-/** What any two clusters differ in is taken out. */
+/** Formats a response without the values that differ between any two clusters. */
 export function normalized({ status, type, body }: Answer, server: ServerProcess): string {
   const plain = body
     .replaceAll("\u00a0", " ")

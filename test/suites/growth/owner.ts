@@ -1,6 +1,6 @@
 /**
- * A client with keys that nobody else writes. So it knows what each answer has to be, to the last revision, however many others
- * make the store grow meanwhile.
+ * A client that is the only writer of its keys. It can therefore predict every response, including revisions,
+ * while other clients grow the store.
  */
 import assert from "node:assert/strict";
 import type { Client } from "../../../src/client/client.ts";
@@ -17,10 +17,10 @@ interface Row {
   readonly modRevision: bigint;
 }
 
-/** What one transaction makes at most. */
+/** Maximum number of keys created by one transaction. */
 const madeAtOnce = 30;
 const valueBytesMax = 300;
-/** How many of the newest keys are asked for more often than others. */
+/** Number of recently created keys that are accessed more often than the rest. */
 const newest = 50;
 
 export class Owner {
@@ -28,9 +28,9 @@ export class Owner {
   readonly #random: Random;
   readonly #prefix: string;
   readonly #rows = new Map<string, Row>();
-  /** The keys of `#rows` in order. */
+  /** The keys of `#rows`, sorted. */
   readonly #ordered: string[] = [];
-  /** In the order in which they were made, with those that were deleted. */
+  /** All keys in creation order, including deleted ones. */
   readonly #made: string[] = [];
 
   constructor(client: Client, random: Random, number: number) {
@@ -43,7 +43,7 @@ export class Owner {
     return this.#rows.size;
   }
 
-  /** Asks for one thing, and rejects if the answer is wrong. */
+  /** Performs one random operation. Rejects if the response is wrong. */
   async step(): Promise<void> {
     const random = this.#random;
     const chance = random.below(100);
@@ -56,7 +56,7 @@ export class Owner {
     else await this.#range(random.chance(0.4));
   }
 
-  /** Compares all keys. */
+  /** Compares all of this client's keys with the model. */
   async checkAll(): Promise<void> {
     const { kvs } = await this.#client.unary(range, {
       key: bytesOf(this.#prefix),
@@ -79,7 +79,7 @@ export class Owner {
     return `${this.#random.next()}`.padEnd(this.#random.below(valueBytesMax), "=");
   }
 
-  /** As Kubernetes does: only if there are no such keys. */
+  /** Creates keys in a transaction that requires them to be absent, as Kubernetes does. */
   async #create(): Promise<void> {
     const keys = Array.from({ length: 1 + this.#random.below(madeAtOnce) }, () => this.#newKey());
     const values = keys.map(() => this.#newValue());
@@ -102,7 +102,7 @@ export class Owner {
     });
   }
 
-  /** Whoever loses such a race gets the key as it is. */
+  /** Tries to create a key that may exist. If it does, the transaction returns its current state. */
   async #createAgain(key: string): Promise<void> {
     const value = this.#newValue();
     const answer = await this.#client.unary(txn, {
@@ -191,7 +191,7 @@ export class Owner {
 
 const isMissing = (key: string) => createdAt(bytesOf(key), 0n);
 
-/** Where a key is among others that are in order, or would be. */
+/** Binary search: the index of `key` in `ordered`, or its insertion point. */
 function placeOf(key: string, ordered: readonly string[]): number {
   let [low, high] = [0, ordered.length];
   while (low < high) {

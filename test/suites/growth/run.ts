@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- growth`: a store grows to a million keys as fast as it can, and each answer meanwhile is compared with what it has to
- * be. What a server does only for many keys, it does here.
+ * `npm run suite -- growth`: grows a store to a million keys at full speed and checks every response against
+ * a model. Covers the code paths that only large stores reach.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { Client } from "../../../src/client/client.ts";

@@ -1,6 +1,7 @@
 /**
- * Containers without a container engine: `umoci` unpacks an image, `runc` runs it. Each has a network of its own with
- * nothing but a loopback interface, so the ports are always the image's own; whoever asks the server does it from inside.
+ * Runs containers without a container engine: `umoci` unpacks an image and `runc` runs it. Each container has
+ * a private network with only a loopback interface, so the image's default ports are always free and clients
+ * must run inside the container.
  */
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,13 +9,13 @@ import { type ExecResult, exec, mustExec } from "../../support/exec.ts";
 import { eventually } from "../../support/report.ts";
 
 export interface ContainerOptions {
-  /** Stands in for the image's command. */
+  /** Overrides the image's command. */
   readonly command?: readonly string[];
-  /** Comes on top of the image's environment. */
+  /** Added to the image's environment. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** Stands in for the image's user. */
+  /** Overrides the image's user. */
   readonly user?: number;
-  /** Paths in the container that get a volume; its files stay for the next container with the same `volumes` folder. */
+  /** Container paths at which a volume is mounted. Volumes persist across containers of the same bundle. */
   readonly mounts: readonly string[];
 }
 
@@ -35,13 +36,13 @@ export class Bundle {
     this.#original = readFileSync(join(dir, "config.json"), "utf8");
   }
 
-  /** `image` is a folder in OCI's layout and a tag in it: `FOLDER:TAG`. */
+  /** `image` is an OCI layout directory and a tag: `DIR:TAG`. */
   static async unpack(image: string, dir: string): Promise<Bundle> {
     await mustExec("umoci", ["unpack", "--image", image, dir]);
     return new Bundle(dir);
   }
 
-  /** Starts a container whose root cannot be written to. */
+  /** Starts a container with a read-only root file system. */
   async run(options: ContainerOptions): Promise<Container> {
     const config = JSON.parse(this.#original) as RuntimeConfig;
     config.root.readonly = true;
@@ -53,7 +54,7 @@ export class Bundle {
     for (const destination of options.mounts) {
       const source = join(this.#dir, "volumes", destination);
       mkdirSync(source, { recursive: true });
-      // Engines give a new volume the mode that the folder has in the image.
+      // Container engines give a new volume the mode of the directory in the image.
       chmodSync(source, 0o1777);
       config.mounts.push({ destination, type: "bind", source, options: ["rbind", "rw"] });
     }
@@ -76,12 +77,15 @@ export class Container {
     });
   }
 
-  /** Runs a program inside, as an engine does for a health check. */
+  /** Runs a command in the container, as an engine does for a health check. */
   exec(words: readonly string[]): Promise<ExecResult> {
     return exec("runc", ["exec", this.#id, ...words]);
   }
 
-  /** Waits until `words` end well in the container. Throws with its log if it ends before. */
+  /**
+   * Retries a command in the container until it succeeds. Throws with the container's log if the container
+   * exits first.
+   */
   async passes(words: readonly string[]): Promise<void> {
     await eventually(`${words.join(" ")} ends well`, async () => {
       if (this.#result) throw new Error(`the container ended:\n${this.#result.stdout}${this.#result.stderr}`);
@@ -89,13 +93,13 @@ export class Container {
     });
   }
 
-  /** Sends a signal and waits for the end; its log is in the result. */
+  /** Sends a signal and waits for the container to exit. The result contains its log. */
   async stop(signal: string): Promise<ExecResult> {
     await mustExec("runc", ["kill", this.#id, signal]);
     return this.#ended;
   }
 
-  /** For the end of a check, however it went. */
+  /** Force-removes the container, whether or not it is still running. */
   async remove(): Promise<void> {
     await exec("runc", ["delete", "--force", this.#id]);
     await this.#ended;

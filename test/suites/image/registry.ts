@@ -1,4 +1,4 @@
-/** An image registry on this machine, with all it has in a folder: the reference one, Debian's `docker-registry`. */
+/** A local image registry backed by a directory: the reference implementation, Debian's `docker-registry`. */
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,7 @@ import { httpGet } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually } from "../../support/report.ts";
 
-/** Starts one that ends with this process. Resolves to its `host:port`. */
+/** Starts a registry that exits with this process. Resolves to its `host:port`. */
 export async function startRegistry(dir: string): Promise<string> {
   const port = await freePort();
   const settings = {
@@ -16,7 +16,7 @@ export async function startRegistry(dir: string): Promise<string> {
     http: { addr: `127.0.0.1:${port}` },
   };
   const file = join(dir, "registry.yml");
-  writeFileSync(file, JSON.stringify(settings)); // JSON is YAML
+  writeFileSync(file, JSON.stringify(settings)); // JSON is valid YAML
   killOnExit(spawn("docker-registry", ["serve", file], { stdio: "ignore" }));
   const isUp = () =>
     httpGet(port, "/v2/").then(

@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- image`: pushes the container image of a release to a registry, pulls it from there by its digest, and
- * runs it as a container with a root that cannot be written to.
+ * `npm run suite -- image`: pushes a release's container image to a registry, pulls it by digest, and runs it
+ * with a read-only root file system.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -36,7 +36,7 @@ await report.check("names a health check", async () => {
 });
 const bundle = await Bundle.unpack(`${pulled}:latest`, join(dir, "bundle"));
 
-/** Runs a container until `body` is done with it, then ends it as engines do. */
+/** Runs a container for the duration of `body`, then stops it with SIGTERM as container engines do. */
 async function inContainer(options: ContainerOptions, body: (container: Container) => Promise<void>) {
   const container = await bundle.run(options);
   try {

@@ -1,4 +1,7 @@
-/** Members that lose their data, come, go and move while clients use the cluster (`--initial-cluster-state auto`). */
+/**
+ * A nemesis that wipes, corrupts, adds, removes and readdresses members (`--initial-cluster-state auto`)
+ * while clients use the cluster.
+ */
 import { rmSync } from "node:fs";
 import { hashKv, status } from "../../support/cluster/calls.ts";
 import type { ClusterMember } from "../../support/cluster/process-cluster.ts";
@@ -8,9 +11,9 @@ import { eventually } from "../../support/report.ts";
 import type { Nemesis, NemesisContext, QuorumTime } from "../faults/faults.ts";
 import { damage } from "./damage.ts";
 
-/** Clients write for so long between two steps. */
+/** Time between two steps, during which clients write. */
 const pauseMs = 500;
-/** For a machine that has much else to do. */
+/** Time allowed for recovery on a heavily loaded host. */
 const backMs = 120_000;
 
 export const steps = ["lost", "damaged", "joins", "moves"] as const;
@@ -39,7 +42,7 @@ export class Comings implements Nemesis {
     for (let round = 0; round < this.#rounds && !this.#isStopped; round++) {
       const step = this.#steps[round % this.#steps.length]!;
       await pause(pauseMs);
-      // When all addresses change, all members are away for a moment.
+      // When all addresses change, the whole cluster is briefly down, so no quorum is expected.
       const quorum = { fromMs: performance.now(), toMs: Number.POSITIVE_INFINITY };
       if (step !== "moves") this.quorumTimes.push(quorum);
       await this.#take(step, random.pick(this.#stage.cluster.members));
@@ -70,7 +73,9 @@ export class Comings implements Nemesis {
     await this.#allVote();
   }
 
-  /** Files are changed under a running server. It is started again, since it reads its log only then. */
+  /**
+   * Corrupts a file of a running member, then restarts the member, because it reads its WAL only at startup.
+   */
   async #damage(member: ClusterMember): Promise<void> {
     const { cluster, log, random } = this.#stage;
     log(`${member.name}: ${damage(member.dataDir, random)}`);
@@ -78,7 +83,8 @@ export class Comings implements Nemesis {
     await member.kill();
     await cluster.startMember(member);
     await this.#allVote();
-    // Reads all there is: what nobody finds now would be found when another member is damaged too.
+    // Reads all data, so that latent corruption is detected now and not after a second member has been
+    // corrupted.
     await hashKv(member.url, 0).catch(() => {});
     await this.#allVote();
     if (/requests a copy from its peers/.test(member.server!.log())) this.#count("copies");
@@ -106,7 +112,10 @@ export class Comings implements Nemesis {
     cluster.members.splice(cluster.members.indexOf(member), 1);
   }
 
-  /** All get other addresses at once. Clients know the old ones, so only members' ports change. */
+  /**
+   * Changes all members' addresses at once. Only the peer ports change, because the clients keep their
+   * endpoints.
+   */
   async #move(): Promise<void> {
     const { cluster, log } = this.#stage;
     log("all members move");

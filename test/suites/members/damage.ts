@@ -1,9 +1,9 @@
-/** Damages a member's files at a random place, as a bad disk does. */
+/** Corrupts a member's files at a random offset, like a failing disk. */
 import { closeSync, openSync, readdirSync, statSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import type { Random } from "../../support/random.ts";
 
-/** Overwrites up to 64 bytes of a file in log or store, and says where. */
+/** Overwrites up to 64 bytes of a WAL or backend file and returns a description of the change. */
 export function damage(dataDir: string, random: Random): string {
   const member = join(dataDir, "member");
   const dirs = readdirSync(member).filter((name) => name === "log" || name.startsWith("store"));

@@ -1,6 +1,7 @@
 /**
- * `npm run suite -- members`: three members that look after themselves (`--initial-cluster-state auto`), whose data is lost and
- * damaged, and who come, go and move, while clients write and watch. The checks are those of a fault run (../faults/DESIGN.md).
+ * `npm run suite -- members`: runs three self-healing members (`--initial-cluster-state auto`) through data
+ * loss, corruption, joins, leaves and address changes while clients write and watch. The checks are those of
+ * the faults suite (../faults/DESIGN.md).
  */
 import { join } from "node:path";
 import { seedFrom } from "../../support/random.ts";
