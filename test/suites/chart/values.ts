@@ -38,7 +38,7 @@ export const valueSets: Readonly<
     },
     more: [budget, "Certificate etclite-clients", "Certificate etclite-members", "ServiceMonitor etclite"],
   },
-  "everything that is passed on": {
+  "all pass-through values": {
     values: {
       image: { ...image, tag: "1", pullPolicy: "Always", pullSecrets: [{ name: "registry" }] },
       extraArgs: ["--quota-backend-bytes=8589934592"],
@@ -125,7 +125,7 @@ export async function valueChecks(helm: Helm, report: Report): Promise<void> {
     });
   }
   for (const [values, args] of rejectsUnsafeUpgrades) {
-    await report.check(`refuses ${JSON.stringify({ ...values, image: undefined })}`, async () => {
+    await report.check(`rejects ${JSON.stringify({ ...values, image: undefined })}`, async () => {
       const { status, stderr } = await helm.run(["template", "etclite", chartDir], values);
       assert.notEqual(status, 0);
       assert.ok(stderr.includes(args), stderr);

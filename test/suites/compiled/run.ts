@@ -20,12 +20,12 @@ const report = new Report({ prefix: "compiled" });
 const [key, value] = [new TextEncoder().encode("compiled/a"), new TextEncoder().encode("from gRPC")];
 const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString("base64");
 
-await report.check("--version names etcd's version", async () => {
+await report.check("--version prints the etcd version", async () => {
   const { stdout, status } = await exec(program, ["--version"]);
   assert.equal(status, 0);
   assert.match(stdout, /^etcd Version: 3\.7\.5$/m);
 });
-await report.check("an unknown flag is refused", async () => {
+await report.check("an unknown flag is rejected", async () => {
   const { status, stderr, stdout } = await exec(program, ["--no-such-flag"]);
   assert.notEqual(status, 0);
   assert.match(stderr + stdout, /no-such-flag/);
@@ -33,7 +33,7 @@ await report.check("an unknown flag is refused", async () => {
 
 let server = await ServerProcess.start({ program, dir });
 await report.check("starts and is healthy", () => server.ready());
-await report.check("says that it is ready in its log", () => server.logged(/ready to serve client requests/));
+await report.check("logs that it is ready", () => server.logged(/ready to serve client requests/));
 await report.check("/version", async () => {
   const ask = async () => JSON.parse((await httpGet(server.clientPort, "/version")).body);
   let versions = await ask();
@@ -62,26 +62,26 @@ await report.check("put and get through JSON", async () => {
   });
   assert.equal(found.kvs[0]?.value, base64(value));
 });
-await report.check("a second server on the same data is refused", async () => {
+await report.check("a second server on the same data directory fails to start", async () => {
   const second = await ServerProcess.start({ program, dir });
   const exit = await second.exited;
   assert.notEqual(exit.status, 0);
   assert.equal(exit.signal, null);
 });
-await report.check("SIGTERM ends it within two seconds", async () => {
+await report.check("exits within two seconds of SIGTERM", async () => {
   const stopwatch = new Stopwatch();
   await server.stop();
   const ms = stopwatch.stop();
   assert.ok(ms < 2_000, `${Math.round(ms)} ms`);
 });
-await report.check("the data is there after a start", async () => {
+await report.check("data survives a restart", async () => {
   server = await ServerProcess.ready({ program, dir });
   const found = await postJson<{ kvs: { value: string }[] }>(server.clientPort, "/v3/kv/range", {
     key: base64(key),
   });
   assert.equal(found.kvs[0]?.value, base64(value));
 });
-await report.check("SIGINT ends it too", async () => {
+await report.check("exits on SIGINT", async () => {
   server.signal("SIGINT");
   await server.exited;
 });

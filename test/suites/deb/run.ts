@@ -34,7 +34,7 @@ async function whileServing(body: () => Promise<void>): Promise<void> {
   const service = debian.start([...user, ...setting("ExecStart").split(" ")]);
   try {
     await eventually("the server is healthy", async () => {
-      if (service.exitCode !== null) throw new Error(`the server ended with status ${service.exitCode}`);
+      if (service.exitCode !== null) throw new Error(`the server exited with status ${service.exitCode}`);
       return (await debian.run(["etcdctl", endpoint, "endpoint", "health"])).status === 0;
     });
     await body();
@@ -44,16 +44,16 @@ async function whileServing(body: () => Promise<void>): Promise<void> {
   assert.equal(service.exitCode, 0);
 }
 
-await report.check("is installed in a fresh Debian", async () => {
+await report.check("installs on a fresh Debian system", async () => {
   await debian.must(install);
   assert.equal(await debian.must(["dpkg", "--verify", "etclite"]), "");
   assert.match(await debian.must(["etclite", "--version"]), /^etclite Version: /m);
 });
-await report.check("its service starts with the machine", () => {
+await report.check("the service is enabled at boot", () => {
   const wants = "etc/systemd/system/multi-user.target.wants/etclite.service";
   assert.ok(lstatSync(inside(wants)).isSymbolicLink());
 });
-await report.check("the service works under a user of its own", async () => {
+await report.check("the service runs as a dedicated user", async () => {
   // The default ports may be in use on this host.
   const peer = `http://localhost:${peerPort}`;
   const ports = `listen-peer-urls: ${peer}\ninitial-advertise-peer-urls: ${peer}\n`;
@@ -63,7 +63,7 @@ await report.check("the service works under a user of its own", async () => {
   });
   assert.equal((await debian.must(["stat", "-c", "%U", "/var/lib/etclite/data"])).trim(), "etclite");
 });
-await report.check("a newer package keeps settings and data", async () => {
+await report.check("reinstalling keeps the configuration and data", async () => {
   const before = readFileSync(settings, "utf8");
   await debian.must(install);
   assert.equal(readFileSync(settings, "utf8"), before);
@@ -72,12 +72,12 @@ await report.check("a newer package keeps settings and data", async () => {
   });
 });
 await checkRunbook(debian, report, `127.0.0.1:${clientPort}`);
-await report.check("goes when it is removed, but for settings and data", async () => {
+await report.check("removal deletes the binary but keeps the configuration and data", async () => {
   await debian.must(["dpkg", "--remove", "etclite"]);
   assert.ok(!existsSync(inside("usr/bin/etclite")));
   assert.ok(existsSync(settings));
 });
-await report.check("leaves nothing but data when it is purged", async () => {
+await report.check("purging leaves only the data", async () => {
   await debian.must(["dpkg", "--purge", "etclite"]);
   const found = await debian.must(["find", "/etc", "/usr", "/var/lib/systemd", "-name", "*etclite*"]);
   assert.equal(found, "");

@@ -15,8 +15,8 @@ const { options, program, dir } = setUpSuite(
   "gateway",
   { etcd: { type: "string" }, seed: { type: "string" }, random: { type: "string", default: "2000" } },
   `  --etcd PATH     the etcd to compare with (default: built from test/tools/etcd)
-  --random N      so many random requests more (default: 2000)
-  --seed N        of the random requests`,
+  --random N      number of additional random requests (default: 2000)
+  --seed N        seed for the random requests`,
 );
 
 interface Answer {
@@ -79,7 +79,7 @@ for (const one of [...cases, ...random, ...laterCases]) {
     [ours, theirs].map(async (server) =>
       ask(server, one).then(
         (answer) => normalized(answer, server),
-        (error: unknown) => `no answer: ${error}`,
+        (error: unknown) => `no response: ${error}`,
       ),
     ),
   )) as [string, string];
@@ -91,5 +91,5 @@ for (const one of [...cases, ...random, ...laterCases]) {
   console.log(`  etclite: ${mine.slice(0, 600)}`);
 }
 await Promise.all([ours.stop(), theirs.stop()]);
-console.log(`${asked} requests, ${different} answered differently (seed ${seed})`);
+console.log(`${asked} requests, ${different} responses differ (seed ${seed})`);
 process.exitCode = different === 0 ? 0 : 1;

@@ -89,7 +89,7 @@ export class Owner {
         request_put: { key: bytesOf(key), value: bytesOf(values[at]!) },
       })),
     });
-    assert.ok(answer.succeeded, `new keys were there already: ${keys.join()}`);
+    assert.ok(answer.succeeded, `new keys already existed: ${keys.join()}`);
     const { revision } = answer.header!;
     keys.forEach((key, at) => {
       this.#made.push(key);
@@ -111,7 +111,7 @@ export class Owner {
       failure: [{ request_range: { key: bytesOf(key) } }],
     });
     const row = this.#rows.get(key);
-    assert.equal(answer.succeeded, row === undefined, `whether ${key} could be made`);
+    assert.equal(answer.succeeded, row === undefined, `whether ${key} was created`);
     if (row === undefined) {
       const { revision } = answer.header!;
       this.#keep(key, { value, version: 1n, createRevision: revision, modRevision: revision });
@@ -143,7 +143,7 @@ export class Owner {
   async #delete(key: string): Promise<void> {
     const { deleted, prev_kvs } = await this.#client.unary(deleteRange, { key: bytesOf(key), prev_kv: true });
     const expected = this.#rows.has(key) ? [key] : [];
-    assert.equal(deleted, BigInt(expected.length), `how many keys were deleted with ${key}`);
+    assert.equal(deleted, BigInt(expected.length), `number of keys deleted for ${key}`);
     this.#compareRows(prev_kvs, expected);
     if (expected.length === 0) return;
     this.#rows.delete(key);

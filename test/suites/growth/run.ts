@@ -15,8 +15,8 @@ import { Owner } from "./owner.ts";
 const { options, program, dir } = setUpSuite(
   "growth",
   { keys: { type: "string", default: "1000000" }, seed: { type: "string" } },
-  `  --keys N        up to how many keys (1,000,000)
-  --seed S        repeats what each client asks, though not the order among them`,
+  `  --keys N        number of keys to create (1,000,000)
+  --seed S        repeat each client's requests, but not their interleaving`,
 );
 
 const connections = 8;
@@ -38,9 +38,13 @@ const all = Array.from(
 );
 const keys = (): number => all.reduce((sum, owner) => sum + owner.keys, 0);
 
-await report.check(`${keysMax.toLocaleString("en")} keys are made, and no answer is wrong`, grow, timeoutMs);
+await report.check(
+  `all responses are correct while ${keysMax.toLocaleString("en")} keys are created`,
+  grow,
+  timeoutMs,
+);
 if (report.failures.length === 0) {
-  await report.check("all of them are there after a kill", afterKill, timeoutMs);
+  await report.check("all keys survive SIGKILL", afterKill, timeoutMs);
 }
 for (const client of clients) client.close();
 report.finish();
@@ -71,9 +75,7 @@ async function grow(): Promise<void> {
     isOver = true;
   }
   await Promise.all(work);
-  console.log(
-    `  ${steps} answers compared, ${keys()} keys; the longest wait was ${Math.round(longestMs)} ms`,
-  );
+  console.log(`  ${steps} responses compared, ${keys()} keys; maximum latency ${Math.round(longestMs)} ms`);
 }
 
 async function afterKill(): Promise<void> {

@@ -87,8 +87,9 @@ export class Container {
    * exits first.
    */
   async passes(words: readonly string[]): Promise<void> {
-    await eventually(`${words.join(" ")} ends well`, async () => {
-      if (this.#result) throw new Error(`the container ended:\n${this.#result.stdout}${this.#result.stderr}`);
+    await eventually(`${words.join(" ")} succeeds`, async () => {
+      if (this.#result)
+        throw new Error(`the container exited:\n${this.#result.stdout}${this.#result.stderr}`);
       return (await this.exec(words)).status === 0;
     });
   }

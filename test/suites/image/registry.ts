@@ -23,6 +23,6 @@ export async function startRegistry(dir: string): Promise<string> {
       ({ status }) => status === 200,
       () => false,
     );
-  await eventually("the registry answers", isUp);
+  await eventually("the registry responds", isUp);
   return `127.0.0.1:${port}`;
 }

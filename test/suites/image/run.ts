@@ -28,7 +28,7 @@ await report.check("is pushed to a registry and pulled by its digest", async () 
   const digest = (await mustExec("cat", [digestFile])).stdout.trim();
   await mustExec("skopeo", ["copy", "--src-tls-verify=false", `${name}@${digest}`, `oci:${pulled}:latest`]);
 });
-await report.check("names a health check", async () => {
+await report.check("declares a health check", async () => {
   const { stdout } = await mustExec("skopeo", ["inspect", "--raw", "--config", `oci:${pulled}:latest`]);
   const [kind, ...words] = JSON.parse(stdout).config.Healthcheck.Test as string[];
   assert.equal(kind, "CMD");
@@ -43,7 +43,7 @@ async function inContainer(options: ContainerOptions, body: (container: Containe
     await container.passes(healthCheck);
     await body(container);
     const { status, stdout, stderr } = await container.stop("TERM");
-    assert.equal(status, 0, `ended with status ${status}\n${stdout}${stderr}`);
+    assert.equal(status, 0, `exited with status ${status}\n${stdout}${stderr}`);
   } finally {
     await container.remove();
   }
@@ -55,13 +55,13 @@ async function says(container: Container, words: readonly string[], expected: st
 }
 
 const home = "/var/lib/etcd";
-await report.check("serves as it is, under a user who is not root", () =>
+await report.check("serves with the default configuration as a non-root user", () =>
   inContainer({ mounts: [home] }, (container) => says(container, [etcdctl, "put", "a", "1"], "OK\n")),
 );
-await report.check("has its data in the volume", () =>
+await report.check("stores its data in the volume", () =>
   inContainer({ mounts: [home] }, (container) => says(container, [etcdctl, "get", "a"], "a\n1\n")),
 );
-await report.check("takes a command written for etcd's image, and any user", async () => {
+await report.check("accepts a command written for etcd's image and runs as any user", async () => {
   const url = (port: number) => `http://127.0.0.1:${port}`;
   const command = [
     ...["/usr/local/bin/etcd", "--name", "s1", "--data-dir", "/etcd-data"],
@@ -82,7 +82,7 @@ await report.check("takes a command written for etcd's image, and any user", asy
     assert.match(stdout, /^etcdutl version: 3\./);
   });
 });
-await report.check("takes its settings from the environment alone", async () => {
+await report.check("can be configured through environment variables only", async () => {
   const environment = {
     ETCD_LISTEN_CLIENT_URLS: "http://0.0.0.0:2379",
     ETCD_ADVERTISE_CLIENT_URLS: "http://etcd:2379",
@@ -92,7 +92,7 @@ await report.check("takes its settings from the environment alone", async () => 
     assert.match(stdout, /http:\/\/etcd:2379/);
   });
 });
-await report.check("the health check fails when nothing listens where it looks", async () => {
+await report.check("the health check fails when nothing listens on the default port", async () => {
   const command = [
     "etcd",
     "--listen-client-urls=http://127.0.0.1:4001",

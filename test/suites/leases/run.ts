@@ -40,7 +40,7 @@ const { options, program, dir } = setUpSuite(
     ttl: { type: "string", default: "10" },
     etcd: { type: "string" },
   },
-  `  --only LIST     of ${Object.keys(scenarios).join()}
+  `  --only LIST     any of ${Object.keys(scenarios).join()}
   --ttl SECONDS   the TTL of the leases (default 10)
   --etcd PATH     the etcd binary for mixed clusters (default: built from source)`,
 );

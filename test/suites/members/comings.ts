@@ -118,7 +118,7 @@ export class Comings implements Nemesis {
    */
   async #move(): Promise<void> {
     const { cluster, log } = this.#stage;
-    log("all members move");
+    log("all members change their peer addresses");
     await Promise.all(cluster.members.map((member) => member.kill()));
     for (const member of cluster.members) {
       const peerPort = await freePort();

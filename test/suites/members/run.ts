@@ -21,10 +21,10 @@ const { options, program, dir } = setUpSuite(
     seed: { type: "string" },
     verbose: { type: "boolean", short: "v", default: false },
   },
-  `  --only LIST     of ${steps.join()}
-  --rounds N      how many of these there are, in turn (default 40)
-  --seed S        repeats the choices of a run, though not its timing
-  --verbose, -v   shows each step`,
+  `  --only LIST     any of ${steps.join()}
+  --rounds N      number of steps, cycling through the list (default 40)
+  --seed S        repeat the random choices of a run, but not its timing
+  --verbose, -v   log each step`,
 );
 
 const seed = seedFrom(options.seed);
@@ -37,7 +37,7 @@ const chosen = options.only.split(",") as Step[];
 const report = new Report();
 console.log(`seed ${seed}`);
 await report.check(
-  "members come and go by themselves, and nothing is lost",
+  "membership recovers automatically and no data is lost",
   async () => {
     const nemesis = (stage: NemesisContext) => new Comings(stage, chosen, rounds);
     const settings = { "initial-cluster-state": "auto" };
