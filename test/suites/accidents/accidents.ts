@@ -4,7 +4,7 @@
  */
 import { renameSync, rmSync, writeFileSync } from "node:fs";
 import type { Random } from "../../support/random.ts";
-import { damage } from "../members/damage.ts";
+import { corruptFile } from "../members/corrupt-file.ts";
 import { pause } from "./host.ts";
 import type { World } from "./world.ts";
 
@@ -41,7 +41,7 @@ export const accidents: Readonly<Record<string, Accident>> = {
 
   "a file is corrupted on disk": async ({ hosts }, random) => {
     const host = random.pick(hosts);
-    damage(host.dataDir, random);
+    corruptFile(host.dataDir, random);
     await host.server?.kill();
   },
 

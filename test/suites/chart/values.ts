@@ -76,7 +76,7 @@ export const valueSets: Readonly<
   },
 };
 
-const ofAll = [
+const commonObjects = [
   "ConfigMap etclite-cluster",
   "NetworkPolicy etclite",
   "ServiceAccount etclite",
@@ -119,22 +119,23 @@ export async function valueChecks(helm: Helm, report: Report): Promise<void> {
       assert.equal(linted.status, 0, linted.stdout + linted.stderr);
       const objects = await helm.objects(values);
       const names = objects.map(({ kind, metadata }) => `${kind} ${metadata.name}`);
-      assert.deepEqual(names.toSorted(), [...ofAll, ...more].toSorted());
+      assert.deepEqual(names.toSorted(), [...commonObjects, ...more].toSorted());
       for (const { metadata } of objects) assert.equal(metadata.namespace, "default", metadata.name);
-      for (const service of objects.filter(({ kind }) => kind === "Service")) assertLeads(service, objects);
+      for (const service of objects.filter(({ kind }) => kind === "Service"))
+        assertSelectsPods(service, objects);
     });
   }
-  for (const [values, args] of rejectsUnsafeUpgrades) {
+  for (const [values, expectedError] of rejectsUnsafeUpgrades) {
     await report.check(`rejects ${JSON.stringify({ ...values, image: undefined })}`, async () => {
       const { status, stderr } = await helm.run(["template", "etclite", chartDir], values);
       assert.notEqual(status, 0);
-      assert.ok(stderr.includes(args), stderr);
+      assert.ok(stderr.includes(expectedError), stderr);
     });
   }
 }
 
 /** Asserts that a Service's selector matches the Pods' labels and that its target ports exist. */
-function assertLeads({ spec }: KubeObject, objects: readonly KubeObject[]): void {
+function assertSelectsPods({ spec }: KubeObject, objects: readonly KubeObject[]): void {
   const { metadata, spec: pod } = find(objects, "StatefulSet", "etclite")["spec"].template;
   for (const [key, value] of Object.entries(spec.selector)) assert.equal(metadata.labels[key], value);
   const ports = pod.containers[0].ports.map(({ name }: KubeObject) => name);

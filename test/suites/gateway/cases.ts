@@ -78,7 +78,7 @@ const keyValues: readonly Case[] = [
   post("kv/range", { key: key("a"), revision: "2" }),
 ];
 
-const refusals: readonly Case[] = raw("kv/range", [
+const malformedRequests: readonly Case[] = raw("kv/range", [
   "",
   " \n",
   "{",
@@ -152,7 +152,7 @@ const refusals: readonly Case[] = raw("kv/range", [
   '{"key":"YQ=="}garbage',
 ]);
 
-const txnRefusals: readonly Case[] = raw("kv/txn", [
+const malformedTxns: readonly Case[] = raw("kv/txn", [
   '{"compare":{}}',
   '{"compare":[null]}',
   '{"compare":null}',
@@ -296,8 +296,8 @@ const locks: readonly Case[] = [
 /** The cases that need users, roles, locks or elections are in `laterCases`. */
 export const cases: readonly Case[] = [
   ...keyValues,
-  ...refusals,
-  ...txnRefusals,
+  ...malformedRequests,
+  ...malformedTxns,
   ...leases,
   ...watches,
   ...routes,

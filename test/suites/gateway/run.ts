@@ -11,7 +11,11 @@ import { tool } from "../../support/tools.ts";
 import { type Case, cases, laterCases } from "./cases.ts";
 import { randomCases } from "./random-cases.ts";
 
-const { options, program, dir } = setUpSuite(
+const {
+  options,
+  program: binary,
+  dir,
+} = setUpSuite(
   "gateway",
   { etcd: { type: "string" }, seed: { type: "string" }, random: { type: "string", default: "2000" } },
   `  --etcd PATH     the etcd to compare with (default: built from test/tools/etcd)
@@ -19,42 +23,42 @@ const { options, program, dir } = setUpSuite(
   --seed N        seed for the random requests`,
 );
 
-interface Answer {
+interface GatewayResponse {
   readonly status: number;
   readonly type: string;
   readonly body: string;
 }
 
-async function ask(server: ServerProcess, one: Case): Promise<Answer> {
+async function send(server: ServerProcess, testCase: Case): Promise<GatewayResponse> {
   const controller = new AbortController();
   const timer = setTimeout(() => controller.abort(), 10_000);
-  const method = one.method ?? "POST";
-  const response = await fetch(server.url + one.path, {
+  const method = testCase.method ?? "POST";
+  const response = await fetch(server.url + testCase.path, {
     method,
-    headers: { "Content-Type": "application/json", ...one.headers },
-    ...(method === "GET" ? {} : { body: one.body }),
+    headers: { "Content-Type": "application/json", ...testCase.headers },
+    ...(method === "GET" ? {} : { body: testCase.body }),
     signal: controller.signal,
   });
   let body = "";
-  if (one.lines === undefined) body = await response.text();
+  if (testCase.lines === undefined) body = await response.text();
   else {
     const decoder = new TextDecoder();
     for await (const chunk of response.body!) {
       body += decoder.decode(chunk as Uint8Array, { stream: true });
-      if (body.split("\n").length > one.lines) break;
+      if (body.split("\n").length > testCase.lines) break;
     }
     controller.abort();
   }
   clearTimeout(timer);
-  if (one.anyOrder) body = body.split("\n").sort().join("\n");
+  if (testCase.anyOrder) body = body.split("\n").sort().join("\n");
   return { status: response.status, type: response.headers.get("content-type") ?? "", body };
 }
 
 /** Formats a response without the values that differ between any two clusters. */
-export function normalized({ status, type, body }: Answer, server: ServerProcess): string {
+export function normalized({ status, type, body }: GatewayResponse, server: ServerProcess): string {
   const plain = body
     .replaceAll("\u00a0", " ")
-    .replaceAll(/("(?:[^"\\]|\\.)*")|[ ]+/g, (whole, text?: string) => text ?? (whole === "" ? "" : ""))
+    .replaceAll(/("(?:[^"\\]|\\.)*")|[ ]+/g, (match, text?: string) => text ?? (match === "" ? "" : ""))
     .replaceAll(/"(cluster_id|member_id|leader|ID|memberID)":"\d{17,20}"/g, '"$1":"id"')
     .replaceAll(/"(raft_term|raftTerm)":"\d+"/g, '"$1":"term"')
     .replaceAll(String(server.clientPort), "PORT")
@@ -63,33 +67,33 @@ export function normalized({ status, type, body }: Answer, server: ServerProcess
 }
 
 const seed = seedFrom(options.seed);
-const ours = await ServerProcess.ready({
-  program,
+const etclite = await ServerProcess.ready({
+  program: binary,
   dir: join(dir, "ours"),
 });
-const theirs = await ServerProcess.ready({
+const etcd = await ServerProcess.ready({
   program: options.etcd ?? (await tool("etcd")),
   dir: join(dir, "theirs"),
 });
 let different = 0;
-let asked = 0;
+let requestCount = 0;
 const random = randomCases(new Random(seed), Number(options.random));
-for (const one of [...cases, ...random, ...laterCases]) {
-  const [mine, real] = (await Promise.all(
-    [ours, theirs].map(async (server) =>
-      ask(server, one).then(
-        (answer) => normalized(answer, server),
+for (const testCase of [...cases, ...random, ...laterCases]) {
+  const [actual, expected] = (await Promise.all(
+    [etclite, etcd].map(async (server) =>
+      send(server, testCase).then(
+        (response) => normalized(response, server),
         (error: unknown) => `no response: ${error}`,
       ),
     ),
   )) as [string, string];
-  asked++;
-  if (mine === real) continue;
+  requestCount++;
+  if (actual === expected) continue;
   different++;
-  console.log(`${one.method ?? "POST"} ${one.path} ${one.body.slice(0, 300)}`);
-  console.log(`  etcd:    ${real.slice(0, 600)}`);
-  console.log(`  etclite: ${mine.slice(0, 600)}`);
+  console.log(`${testCase.method ?? "POST"} ${testCase.path} ${testCase.body.slice(0, 300)}`);
+  console.log(`  etcd:    ${expected.slice(0, 600)}`);
+  console.log(`  etclite: ${actual.slice(0, 600)}`);
 }
-await Promise.all([ours.stop(), theirs.stop()]);
-console.log(`${asked} requests, ${different} responses differ (seed ${seed})`);
+await Promise.all([etclite.stop(), etcd.stop()]);
+console.log(`${requestCount} requests, ${different} responses differ (seed ${seed})`);
 process.exitCode = different === 0 ? 0 : 1;

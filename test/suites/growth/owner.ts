@@ -18,10 +18,10 @@ interface Row {
 }
 
 /** Maximum number of keys created by one transaction. */
-const madeAtOnce = 30;
+const keysPerTxnMax = 30;
 const valueBytesMax = 300;
 /** Number of recently created keys that are accessed more often than the rest. */
-const newest = 50;
+const hotKeys = 50;
 
 export class Owner {
   readonly #client: Client;
@@ -31,7 +31,7 @@ export class Owner {
   /** The keys of `#rows`, sorted. */
   readonly #ordered: string[] = [];
   /** All keys in creation order, including deleted ones. */
-  readonly #made: string[] = [];
+  readonly #created: string[] = [];
 
   constructor(client: Client, random: Random, number: number) {
     this.#client = client;
@@ -47,7 +47,7 @@ export class Owner {
   async step(): Promise<void> {
     const random = this.#random;
     const chance = random.below(100);
-    if (chance < 35 || this.#made.length === 0) await this.#create();
+    if (chance < 35 || this.#created.length === 0) await this.#create();
     else if (chance < 60) await this.#get(this.#someKey());
     else if (chance < 65) await this.#get(this.#newKey());
     else if (chance < 75) await this.#createAgain(this.#someKey());
@@ -70,9 +70,9 @@ export class Owner {
   }
 
   #someKey(): string {
-    const { length } = this.#made;
-    const from = this.#random.chance(0.5) ? Math.max(0, length - newest) : 0;
-    return this.#made[from + this.#random.below(length - from)]!;
+    const { length } = this.#created;
+    const from = this.#random.chance(0.5) ? Math.max(0, length - hotKeys) : 0;
+    return this.#created[from + this.#random.below(length - from)]!;
   }
 
   #newValue(): string {
@@ -81,19 +81,19 @@ export class Owner {
 
   /** Creates keys in a transaction that requires them to be absent, as Kubernetes does. */
   async #create(): Promise<void> {
-    const keys = Array.from({ length: 1 + this.#random.below(madeAtOnce) }, () => this.#newKey());
+    const keys = Array.from({ length: 1 + this.#random.below(keysPerTxnMax) }, () => this.#newKey());
     const values = keys.map(() => this.#newValue());
-    const answer = await this.#client.unary(txn, {
+    const response = await this.#client.unary(txn, {
       compare: keys.map((key) => isMissing(key)),
       success: keys.map((key, at) => ({
         request_put: { key: bytesOf(key), value: bytesOf(values[at]!) },
       })),
     });
-    assert.ok(answer.succeeded, `new keys already existed: ${keys.join()}`);
-    const { revision } = answer.header!;
+    assert.ok(response.succeeded, `new keys already existed: ${keys.join()}`);
+    const { revision } = response.header!;
     keys.forEach((key, at) => {
-      this.#made.push(key);
-      this.#keep(key, {
+      this.#created.push(key);
+      this.#record(key, {
         value: values[at]!,
         version: 1n,
         createRevision: revision,
@@ -105,19 +105,19 @@ export class Owner {
   /** Tries to create a key that may exist. If it does, the transaction returns its current state. */
   async #createAgain(key: string): Promise<void> {
     const value = this.#newValue();
-    const answer = await this.#client.unary(txn, {
+    const response = await this.#client.unary(txn, {
       compare: [isMissing(key)],
       success: [{ request_put: { key: bytesOf(key), value: bytesOf(value) } }],
       failure: [{ request_range: { key: bytesOf(key) } }],
     });
     const row = this.#rows.get(key);
-    assert.equal(answer.succeeded, row === undefined, `whether ${key} was created`);
+    assert.equal(response.succeeded, row === undefined, `whether ${key} was created`);
     if (row === undefined) {
-      const { revision } = answer.header!;
-      this.#keep(key, { value, version: 1n, createRevision: revision, modRevision: revision });
+      const { revision } = response.header!;
+      this.#record(key, { value, version: 1n, createRevision: revision, modRevision: revision });
       return;
     }
-    this.#compareRows(answer.responses[0]!.response_range!.kvs, [key]);
+    this.#compareRows(response.responses[0]!.response_range!.kvs, [key]);
   }
 
   async #get(key: string): Promise<void> {
@@ -132,7 +132,7 @@ export class Owner {
     const before = this.#rows.get(key);
     this.#compareRows(prev_kv === undefined ? [] : [prev_kv], before === undefined ? [] : [key]);
     const { revision } = header!;
-    this.#keep(key, {
+    this.#record(key, {
       value,
       version: (before?.version ?? 0n) + 1n,
       createRevision: before?.createRevision ?? revision,
@@ -147,7 +147,7 @@ export class Owner {
     this.#compareRows(prev_kvs, expected);
     if (expected.length === 0) return;
     this.#rows.delete(key);
-    this.#ordered.splice(placeOf(key, this.#ordered), 1);
+    this.#ordered.splice(lowerBound(key, this.#ordered), 1);
   }
 
   async #range(countOnly: boolean): Promise<void> {
@@ -160,15 +160,15 @@ export class Owner {
       count_only: countOnly,
     };
     const { kvs, count, more } = await this.#client.unary(range, request);
-    const expected = this.#ordered.slice(placeOf(from, this.#ordered), placeOf(to, this.#ordered));
+    const expected = this.#ordered.slice(lowerBound(from, this.#ordered), lowerBound(to, this.#ordered));
     assert.equal(count, BigInt(expected.length), `the count from ${from} to ${to}`);
     if (countOnly) return;
     assert.equal(more, limit > 0 && expected.length > limit);
     this.#compareRows(kvs, limit > 0 ? expected.slice(0, limit) : expected);
   }
 
-  #keep(key: string, row: Row): void {
-    if (!this.#rows.has(key)) this.#ordered.splice(placeOf(key, this.#ordered), 0, key);
+  #record(key: string, row: Row): void {
+    if (!this.#rows.has(key)) this.#ordered.splice(lowerBound(key, this.#ordered), 0, key);
     this.#rows.set(key, row);
   }
 
@@ -192,7 +192,7 @@ export class Owner {
 const isMissing = (key: string) => createdAt(bytesOf(key), 0n);
 
 /** Binary search: the index of `key` in `ordered`, or its insertion point. */
-function placeOf(key: string, ordered: readonly string[]): number {
+function lowerBound(key: string, ordered: readonly string[]): number {
   let [low, high] = [0, ordered.length];
   while (low < high) {
     const middle = (low + high) >>> 1;

@@ -12,7 +12,11 @@ import { setUpSuite } from "../../support/suite.ts";
 import { bytesOf } from "../faults/requests.ts";
 import { Owner } from "./owner.ts";
 
-const { options, program, dir } = setUpSuite(
+const {
+  options,
+  program: binary,
+  dir,
+} = setUpSuite(
   "growth",
   { keys: { type: "string", default: "1000000" }, seed: { type: "string" } },
   `  --keys N        number of keys to create (1,000,000)
@@ -30,7 +34,7 @@ const random = new Random(seed);
 const report = new Report();
 console.log(`seed ${seed}`);
 
-let server = await ServerProcess.ready({ program, dir });
+let server = await ServerProcess.ready({ program: binary, dir });
 const clients = Array.from({ length: connections }, () => new Client({ endpoints: [server.url] }));
 const all = Array.from(
   { length: owners },
@@ -51,19 +55,19 @@ report.finish();
 process.exit();
 
 async function grow(): Promise<void> {
-  let isOver = false;
+  let isDone = false;
   let steps = 0;
   let longestMs = 0;
   const work = all.map(async (owner) => {
-    while (!isOver) {
-      const beginMs = performance.now();
+    while (!isDone) {
+      const startMs = performance.now();
       await owner.step();
-      longestMs = Math.max(longestMs, performance.now() - beginMs);
+      longestMs = Math.max(longestMs, performance.now() - startMs);
       steps++;
     }
   });
   const watch = async () => {
-    for (let made = keys(); made < keysMax && !isOver; made = keys()) {
+    for (let created = keys(); created < keysMax && !isDone; created = keys()) {
       await delay(compactionMs);
       const { header } = await clients[0]!.unary(range, { key: bytesOf("x") });
       await clients[0]!.unary(compact, { revision: header!.revision });
@@ -72,7 +76,7 @@ async function grow(): Promise<void> {
   try {
     await Promise.race([watch(), Promise.all(work)]);
   } finally {
-    isOver = true;
+    isDone = true;
   }
   await Promise.all(work);
   console.log(`  ${steps} responses compared, ${keys()} keys; maximum latency ${Math.round(longestMs)} ms`);
@@ -81,6 +85,6 @@ async function grow(): Promise<void> {
 async function afterKill(): Promise<void> {
   await server.kill();
   const { clientPort, peerPort } = server;
-  server = await ServerProcess.ready({ program, dir, clientPort, peerPort });
+  server = await ServerProcess.ready({ program: binary, dir, clientPort, peerPort });
   for (const owner of all) await owner.checkAll();
 }

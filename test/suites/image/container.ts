@@ -66,43 +66,43 @@ export class Bundle {
 
 export class Container {
   readonly #id: string;
-  readonly #ended: Promise<ExecResult>;
+  readonly #exited: Promise<ExecResult>;
   #result: ExecResult | undefined;
 
-  constructor(id: string, ended: Promise<ExecResult>) {
+  constructor(id: string, exited: Promise<ExecResult>) {
     this.#id = id;
-    this.#ended = ended;
-    void ended.then((result) => {
+    this.#exited = exited;
+    void exited.then((result) => {
       this.#result = result;
     });
   }
 
   /** Runs a command in the container, as an engine does for a health check. */
-  exec(words: readonly string[]): Promise<ExecResult> {
-    return exec("runc", ["exec", this.#id, ...words]);
+  exec(args: readonly string[]): Promise<ExecResult> {
+    return exec("runc", ["exec", this.#id, ...args]);
   }
 
   /**
    * Retries a command in the container until it succeeds. Throws with the container's log if the container
    * exits first.
    */
-  async passes(words: readonly string[]): Promise<void> {
-    await eventually(`${words.join(" ")} succeeds`, async () => {
+  async waitForSuccess(args: readonly string[]): Promise<void> {
+    await eventually(`${args.join(" ")} succeeds`, async () => {
       if (this.#result)
         throw new Error(`the container exited:\n${this.#result.stdout}${this.#result.stderr}`);
-      return (await this.exec(words)).status === 0;
+      return (await this.exec(args)).status === 0;
     });
   }
 
   /** Sends a signal and waits for the container to exit. The result contains its log. */
   async stop(signal: string): Promise<ExecResult> {
     await mustExec("runc", ["kill", this.#id, signal]);
-    return this.#ended;
+    return this.#exited;
   }
 
   /** Force-removes the container, whether or not it is still running. */
   async remove(): Promise<void> {
     await exec("runc", ["delete", "--force", this.#id]);
-    await this.#ended;
+    await this.#exited;
   }
 }

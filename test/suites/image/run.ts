@@ -30,9 +30,9 @@ await report.check("is pushed to a registry and pulled by its digest", async () 
 });
 await report.check("declares a health check", async () => {
   const { stdout } = await mustExec("skopeo", ["inspect", "--raw", "--config", `oci:${pulled}:latest`]);
-  const [kind, ...words] = JSON.parse(stdout).config.Healthcheck.Test as string[];
+  const [kind, ...args] = JSON.parse(stdout).config.Healthcheck.Test as string[];
   assert.equal(kind, "CMD");
-  healthCheck = words;
+  healthCheck = args;
 });
 const bundle = await Bundle.unpack(`${pulled}:latest`, join(dir, "bundle"));
 
@@ -40,7 +40,7 @@ const bundle = await Bundle.unpack(`${pulled}:latest`, join(dir, "bundle"));
 async function inContainer(options: ContainerOptions, body: (container: Container) => Promise<void>) {
   const container = await bundle.run(options);
   try {
-    await container.passes(healthCheck);
+    await container.waitForSuccess(healthCheck);
     await body(container);
     const { status, stdout, stderr } = await container.stop("TERM");
     assert.equal(status, 0, `exited with status ${status}\n${stdout}${stderr}`);
@@ -49,17 +49,17 @@ async function inContainer(options: ContainerOptions, body: (container: Containe
   }
 }
 
-async function says(container: Container, words: readonly string[], expected: string): Promise<void> {
-  const { stdout, stderr } = await container.exec(words);
+async function assertOutput(container: Container, args: readonly string[], expected: string): Promise<void> {
+  const { stdout, stderr } = await container.exec(args);
   assert.equal(stdout, expected, stderr);
 }
 
 const home = "/var/lib/etcd";
 await report.check("serves with the default configuration as a non-root user", () =>
-  inContainer({ mounts: [home] }, (container) => says(container, [etcdctl, "put", "a", "1"], "OK\n")),
+  inContainer({ mounts: [home] }, (container) => assertOutput(container, [etcdctl, "put", "a", "1"], "OK\n")),
 );
 await report.check("stores its data in the volume", () =>
-  inContainer({ mounts: [home] }, (container) => says(container, [etcdctl, "get", "a"], "a\n1\n")),
+  inContainer({ mounts: [home] }, (container) => assertOutput(container, [etcdctl, "get", "a"], "a\n1\n")),
 );
 await report.check("accepts a command written for etcd's image and runs as any user", async () => {
   const url = (port: number) => `http://127.0.0.1:${port}`;
@@ -77,7 +77,7 @@ await report.check("accepts a command written for etcd's image and runs as any u
     ],
   ];
   await inContainer({ command, user: 12_345, mounts: ["/etcd-data"] }, async (container) => {
-    await says(container, ["etcdctl", "put", "b", "2"], "OK\n");
+    await assertOutput(container, ["etcdctl", "put", "b", "2"], "OK\n");
     const { stdout } = await container.exec(["etcdutl", "version"]);
     assert.match(stdout, /^etcdutl version: 3\./);
   });
@@ -100,7 +100,7 @@ await report.check("the health check fails when nothing listens on the default p
   ];
   const container = await bundle.run({ command, mounts: [home] });
   try {
-    await container.passes([etcdctl, "--endpoints=127.0.0.1:4001", "endpoint", "health"]);
+    await container.waitForSuccess([etcdctl, "--endpoints=127.0.0.1:4001", "endpoint", "health"]);
     assert.notEqual((await container.exec(healthCheck)).status, 0);
   } finally {
     await container.remove();

@@ -33,7 +33,11 @@ const scenarios: Readonly<Record<string, Scenario>> = {
   "etcd-follower": { leases: 200, streams: 20, etcdMember: "n2", restarts: false },
 };
 
-const { options, program, dir } = setUpSuite(
+const {
+  options,
+  program: binary,
+  dir,
+} = setUpSuite(
   "leases",
   {
     only: { type: "string", default: Object.keys(scenarios).join() },
@@ -61,7 +65,7 @@ async function rollingRestart(cluster: ProcessCluster): Promise<void> {
 async function startProxy(kind: string, target: ClusterMember, children: ChildProcess[]): Promise<string> {
   const address = `127.0.0.1:${await freePort()}`;
   const args = [kind, "start", `--endpoints=${new URL(target.url).host}`, `--listen-addr=${address}`];
-  children.push(spawn(program, args, { stdio: "ignore" }));
+  children.push(spawn(binary, args, { stdio: "ignore" }));
   return address;
 }
 
@@ -71,7 +75,7 @@ async function run(name: string, scenario: Scenario): Promise<void> {
   if (etcdMember) otherPrograms.set(etcdMember, options.etcd ?? (await tool("etcd")));
   const network = new PeerNetwork(25);
   const cluster = await ProcessCluster.start({
-    program,
+    program: binary,
     dir: join(dir, name),
     size: 3,
     network,

@@ -16,7 +16,11 @@ import { Fixture, methods } from "./fixture.ts";
 import type { Sample } from "./probe.ts";
 import { type Protocol, protocols } from "./protocols.ts";
 
-const { options, program, dir } = setUpSuite(
+const {
+  options,
+  program: binary,
+  dir,
+} = setUpSuite(
   "limits",
   {
     only: { type: "string" },
@@ -40,7 +44,7 @@ await report.check("every method has a case", () => {
 });
 
 const flags = ["--bcrypt-cost=4", "--auth-token-ttl=86400", `--audit-log=${join(dir, "audit.log")}`];
-const server = await ServerProcess.ready({ program, dir, flags });
+const server = await ServerProcess.ready({ program: binary, dir, flags });
 const fixture = new Fixture(server.url);
 await fixture.populate();
 console.log(`populated after ${Math.round(performance.now() - server.startedAt)} ms`);

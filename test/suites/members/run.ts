@@ -11,9 +11,13 @@ import { setUpSuite } from "../../support/suite.ts";
 import { FaultRun } from "../faults/fault-run.ts";
 import type { NemesisContext } from "../faults/faults.ts";
 import { printReport } from "../faults/print-report.ts";
-import { Comings, type Step, steps } from "./comings.ts";
+import { MembershipChurn, type Step, steps } from "./membership-churn.ts";
 
-const { options, program, dir } = setUpSuite(
+const {
+  options,
+  program: binary,
+  dir,
+} = setUpSuite(
   "members",
   {
     only: { type: "string", default: steps.join() },
@@ -39,10 +43,10 @@ console.log(`seed ${seed}`);
 await report.check(
   "membership recovers automatically and no data is lost",
   async () => {
-    const nemesis = (stage: NemesisContext) => new Comings(stage, chosen, rounds);
+    const nemesis = (context: NemesisContext) => new MembershipChurn(context, chosen, rounds);
     const settings = { "initial-cluster-state": "auto" };
     const run = {
-      program,
+      program: binary,
       folder: join(dir, "cluster"),
       seed,
       nemesis,

@@ -9,26 +9,26 @@ import { mustExec } from "../../support/exec.ts";
 import { freePort } from "../../support/ports.ts";
 import { eventually } from "../../support/report.ts";
 import type { Nemesis, NemesisContext, QuorumTime } from "../faults/faults.ts";
-import { damage } from "./damage.ts";
+import { corruptFile } from "./corrupt-file.ts";
 
 /** Time between two steps, during which clients write. */
 const pauseMs = 500;
 /** Time allowed for recovery on a heavily loaded host. */
-const backMs = 120_000;
+const recoveryTimeoutMs = 120_000;
 
 export const steps = ["lost", "damaged", "joins", "moves"] as const;
 export type Step = (typeof steps)[number];
 
-export class Comings implements Nemesis {
+export class MembershipChurn implements Nemesis {
   readonly counts = new Map<string, number>();
   readonly quorumTimes: QuorumTime[] = [];
-  readonly #stage: NemesisContext;
+  readonly #context: NemesisContext;
   readonly #steps: readonly Step[];
   readonly #rounds: number;
   #isStopped = false;
 
-  constructor(stage: NemesisContext, kinds: readonly Step[], rounds: number) {
-    this.#stage = stage;
+  constructor(context: NemesisContext, kinds: readonly Step[], rounds: number) {
+    this.#context = context;
     this.#steps = kinds;
     this.#rounds = rounds;
   }
@@ -38,25 +38,25 @@ export class Comings implements Nemesis {
   }
 
   async run(): Promise<void> {
-    const { random } = this.#stage;
+    const { random } = this.#context;
     for (let round = 0; round < this.#rounds && !this.#isStopped; round++) {
       const step = this.#steps[round % this.#steps.length]!;
       await pause(pauseMs);
       // When all addresses change, the whole cluster is briefly down, so no quorum is expected.
       const quorum = { fromMs: performance.now(), toMs: Number.POSITIVE_INFINITY };
       if (step !== "moves") this.quorumTimes.push(quorum);
-      await this.#take(step, random.pick(this.#stage.cluster.members));
+      await this.#runStep(step, random.pick(this.#context.cluster.members));
       quorum.toMs = performance.now();
       this.#count(step);
     }
   }
 
-  #take(step: Step, member: ClusterMember): Promise<void> {
+  #runStep(step: Step, member: ClusterMember): Promise<void> {
     switch (step) {
       case "lost":
         return this.#loseDir(member);
       case "damaged":
-        return this.#damage(member);
+        return this.#corrupt(member);
       case "joins":
         return this.#joinAndLeave();
       case "moves":
@@ -65,38 +65,38 @@ export class Comings implements Nemesis {
   }
 
   async #loseDir(member: ClusterMember): Promise<void> {
-    const { cluster, log } = this.#stage;
+    const { cluster, log } = this.#context;
     log(`${member.name} loses its data`);
     await member.kill();
     rmSync(member.dataDir, { recursive: true });
     await cluster.startMember(member);
-    await this.#allVote();
+    await this.#waitForVoters();
   }
 
   /**
    * Corrupts a file of a running member, then restarts the member, because it reads its WAL only at startup.
    */
-  async #damage(member: ClusterMember): Promise<void> {
-    const { cluster, log, random } = this.#stage;
-    log(`${member.name}: ${damage(member.dataDir, random)}`);
+  async #corrupt(member: ClusterMember): Promise<void> {
+    const { cluster, log, random } = this.#context;
+    log(`${member.name}: ${corruptFile(member.dataDir, random)}`);
     await pause(random.below(1_000));
     await member.kill();
     await cluster.startMember(member);
-    await this.#allVote();
+    await this.#waitForVoters();
     // Reads all data, so that latent corruption is detected now and not after a second member has been
     // corrupted.
     await hashKv(member.url, 0).catch(() => {});
-    await this.#allVote();
+    await this.#waitForVoters();
     if (/requests a copy from its peers/.test(member.server!.log())) this.#count("copies");
   }
 
   async #joinAndLeave(): Promise<void> {
-    const { cluster, log } = this.#stage;
+    const { cluster, log } = this.#context;
     const member = await cluster.newMember();
     cluster.members.push(member);
     log(`${member.name} joins`);
     await cluster.startMember(member);
-    await this.#allVote();
+    await this.#waitForVoters();
     log(`${member.name} leaves`);
     const leave = ["ctl", "--endpoints", member.url, "member", "leave"];
     await eventually(
@@ -106,7 +106,7 @@ export class Comings implements Nemesis {
           () => true,
           () => false,
         ),
-      { timeoutMs: backMs, intervalMs: 500 },
+      { timeoutMs: recoveryTimeoutMs, intervalMs: 500 },
     );
     await member.server!.exited;
     cluster.members.splice(cluster.members.indexOf(member), 1);
@@ -117,7 +117,7 @@ export class Comings implements Nemesis {
    * endpoints.
    */
   async #move(): Promise<void> {
-    const { cluster, log } = this.#stage;
+    const { cluster, log } = this.#context;
     log("all members change their peer addresses");
     await Promise.all(cluster.members.map((member) => member.kill()));
     for (const member of cluster.members) {
@@ -125,19 +125,19 @@ export class Comings implements Nemesis {
       member.address = { ...member.address, peerPort, advertisedPort: peerPort };
     }
     await Promise.all(cluster.members.map((member) => cluster.startMember(member)));
-    await this.#allVote();
+    await this.#waitForVoters();
   }
 
-  async #allVote(): Promise<void> {
-    const { cluster } = this.#stage;
-    await cluster.ready(backMs);
+  async #waitForVoters(): Promise<void> {
+    const { cluster } = this.#context;
+    await cluster.ready(recoveryTimeoutMs);
     for (const { name, url } of cluster.members) {
-      const votes = () =>
+      const isVoter = () =>
         status(url).then(
           ({ isLearner }) => !isLearner,
           () => false,
         );
-      await eventually(`${name} votes`, votes, { timeoutMs: backMs, intervalMs: 50 });
+      await eventually(`${name} votes`, isVoter, { timeoutMs: recoveryTimeoutMs, intervalMs: 50 });
     }
   }
 

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Random } from "../../support/random.ts";
 
 /** Overwrites up to 64 bytes of a WAL or backend file and returns a description of the change. */
-export function damage(dataDir: string, random: Random): string {
+export function corruptFile(dataDir: string, random: Random): string {
   const member = join(dataDir, "member");
   const dirs = readdirSync(member).filter((name) => name === "log" || name.startsWith("store"));
   const files = dirs
