@@ -1,4 +1,4 @@
-/** The key-value store: puts the pieces of overlay/, read/ and write/ behind the contract of types.ts. */
+/** The MVCC store. Implements the interface in types.ts with the modules in overlay/, read/ and write/. */
 import type { BackendPosition, BinaryKey, Generation, MetaChange } from "../backend/backend.ts";
 import type {
   DeleteRangeRequest,
@@ -97,7 +97,7 @@ export class MvccStore implements KeyValueStore {
     return oldest === undefined || oldest > baseRevision ? baseRevision : oldest;
   }
 
-  /** For the watch part, which holds the revision up to which all its watchers have their events. */
+  /** Exposed for the watch hub, which pins the revision up to which it has delivered all events. */
   get pins(): ReadPins {
     return this.#pins;
   }
@@ -158,7 +158,7 @@ export class MvccStore implements KeyValueStore {
     return { ...sums, revision: current };
   }
 
-  /** Bytes kept of ranges. */
+  /** The size of the row cache in bytes. */
   get rowBytes(): number {
     return this.#layers.rows.bytes;
   }
@@ -294,7 +294,7 @@ export class MvccStore implements KeyValueStore {
       failure = error;
       throw error;
     } finally {
-      // Whoever drives the steps may also give them up.
+      // The caller may also abandon the generator with `return()`.
       if (isFinished) layers.commit(index, term);
       else layers.cancel(index, term, failure);
     }
@@ -333,12 +333,15 @@ export class MvccStore implements KeyValueStore {
     return readMeta(this.#layers, bucket);
   }
 
-  /** The first row of a bucket after a key. */
+  /** Returns the first row of a bucket after a key. */
   metaRowAfter(bucket: string, after: BinaryKey): { key: BinaryKey; value: Uint8Array } | undefined {
     return metaRowAfter(this.#layers, bucket, after);
   }
 
-  /** Rows that come from this member and not from the log. They go to the backend with what is applied now. */
+  /**
+   * Writes a member-local metadata row that does not come from the log. It is flushed with the active
+   * generation.
+   */
   noteMeta(change: MetaChange): void {
     this.#layers.active.setMeta(change);
   }
@@ -354,7 +357,7 @@ export class MvccStore implements KeyValueStore {
       appliedIndex,
       appliedTerm,
       revision,
-      // To backends, "never compacted" is 0.
+      // Backends represent "never compacted" as 0.
       compactRevision: Math.max(compactRevision, 0) as Revision,
     });
   }

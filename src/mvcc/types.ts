@@ -1,8 +1,9 @@
 /**
- * What `mvcc` offers to `server` and `rpc`. DESIGN.md beside this file explains overlay, generations and watchers.
+ * The interface that `mvcc` provides to `server` and `rpc`. DESIGN.md explains the overlay, generations and
+ * watchers.
  *
- * Nothing here has a clock, a file or a promise. Reads and writes that may touch many keys are `Steps` (see
- * lib/steps.ts); those that touch one key are plain calls.
+ * The module uses no clocks, files or promises. Operations that may touch many keys return `Steps` (see
+ * lib/steps.ts); single-key operations are plain calls.
  */
 
 import type { BackendPosition, BinaryKey, Generation, MetaChange, Version } from "../backend/backend.ts";
@@ -25,82 +26,94 @@ import type { FindRequest, FoundKeys } from "./read/find-keys.ts";
 import type { Level, LevelRequest } from "./read/level.ts";
 import type { Meter } from "./read/range.ts";
 
-/** What the store asks of the lessor while it applies puts and deletes. */
+/** The part of the lessor that the store needs to apply writes. */
 export interface LeaseBook {
   has(lease: LeaseId): boolean;
 }
 
-/** One change of a revision, in the order of its transaction. */
+/** One change within a revision. Changes are ordered as in their transaction. */
 export interface StoreEvent {
   readonly kind: "put" | "delete";
   readonly modRevision: Revision;
   /** The key as a binary string. */
   readonly binaryKey: BinaryKey;
-  /** The new version; for a delete the key and the revision, and nothing else. */
+  /** The new version. For a delete, only the key and the revision are set. */
   readonly kv: KeyValue;
   /**
-   * The key as it was before this revision, if it lived then and that revision is not compacted. A put that creates
-   * its key has none. Looked up only when somebody asks for it.
+   * The key-value pair at the previous revision, if the key was live then and that revision is not compacted.
+   * Undefined for a put that creates its key. Looked up lazily.
    */
   readonly prevKv: KeyValue | undefined;
-  /** The event as it stands in a WatchResponse, tag included. Encoded once for all watchers that want the same. */
+  /**
+   * Returns the event encoded as a WatchResponse field, including the tag. Each form is encoded once and
+   * shared by all watchers.
+   */
   bytes(withPrevKv: boolean): Uint8Array;
 }
 
-/** The answer to a Range, with the revision for its header: the store's when the read began (not the one asked for). */
+/**
+ * A Range response with its header revision: the store's revision when the read started, not the requested
+ * one.
+ */
 export interface RangeResult extends RangeResponse {
   readonly revision: Revision;
 }
 
-/** What HashKV answers. */
+/** The result of HashKV. */
 export interface RevisionHash {
   readonly hash: number;
   readonly hashRevision: Revision;
   readonly compactRevision: Revision;
-  /** The store's revision when the hash was begun: for the header. */
+  /** The store's revision when hashing started, for the response header. */
   readonly revision: Revision;
 }
 
-/** Changes in order, whole revisions only. */
+/** Changes in order. Contains only complete revisions. */
 export interface ChangeSlice {
   /** Set if the revision `upTo` is unreadable; `versions` is then empty. A corrupt value alone yields a `CorruptVersion`. */
   readonly corruption?: BackendCorruptError;
   readonly versions: readonly Version[];
-  /** All changes up to and including this revision are in, or came before. */
+  /** All changes up to and including this revision are in this slice or precede it. */
   readonly upTo: Revision;
 }
 
 /**
- * The transactional key-value part. Reads see `revision`; a write in progress is invisible until its end.
+ * The transactional key-value store. Reads see `revision`; a write is invisible until it commits.
  *
- * Rules for whoever drives it. Entries are applied one after the other: an `apply…` that returns Steps is driven to its
- * end before the next one is called. A refused entry (an EtcdError thrown) counts as applied. All calls for one entry
- * happen without a `seal` between them. A read that is given up has to be ended with `return()`, or it holds its
- * revision (see `oldestReadRevision`) for good.
+ * Callers must follow these rules:
+ * - Apply entries sequentially. Run an `apply…` method that returns Steps to completion before calling the
+ *   next.
+ * - A rejected entry (one that throws an EtcdError) counts as applied.
+ * - Do not call `seal` between the calls for one entry.
+ * - End an abandoned read with `return()`. Otherwise it pins its revision forever (see `oldestReadRevision`).
  */
 export interface KeyValueStore {
-  /** The revision that reads see now. */
+  /** The current revision, which is the one that reads see. */
   readonly revision: Revision;
   /** Reads before this revision fail with ErrCompacted. -1 before the first compaction. */
   readonly compactRevision: Revision;
-  /** How many keys live at `revision`; undefined in a store that `countKeys` has to go over first. */
+  /** The number of live keys at `revision`. Undefined if `countKeys` must run first. */
   readonly keyCount: number | undefined;
-  /** Throws ErrCompacted if a compaction could not wait for it. */
+  /**
+   * Computes `keyCount` if it is unknown.
+   * @throws EtcdError ErrCompacted if a compaction expired the read.
+   */
   countKeys(): Steps<void>;
-  /** A transaction is between two of its steps: `seal` has to wait for its end. */
+  /** A transaction is paused between two steps. `seal` must wait until it finishes. */
   readonly writeInProgress: boolean;
 
-  /**
-   * The answer to a Range for one key when it can be given at once (no revision, filters or sorting to consider):
-   * what most gets are.
-   */
+  /** The fast path for most gets: a Range for one key with no revision, filters or sorting. */
   get(key: Uint8Array): KeyValue | undefined;
-  /** A Range in full. Throws etcd's errors (ErrCompacted, ErrFutureRev). Safe against writes and compactions that
-   * happen between its steps. */
+  /**
+   * Evaluates a complete Range. Safe against writes and compactions between its steps.
+   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   */
   range(request: RangeRequest): Steps<RangeResult>;
-  /** The rows of a range in batches of at most `batchRows` rows or about `batchBytes` bytes, for RangeStream and
-   * for answers that are encoded while they are read. Undefined is a pause. `meter` is told of the bytes of rows that
-   * have to be kept until all are there, as sorting needs it. */
+  /**
+   * Yields the rows of a range in batches of at most `batchRows` rows or about `batchBytes` bytes, or
+   * undefined for a pause. Used for RangeStream and for responses that are encoded as they are read. `meter`
+   * receives the size of rows that must be buffered for sorting.
+   */
   rangeBatches(
     request: RangeRequest,
     batchRows: number,
@@ -108,7 +121,10 @@ export interface KeyValueStore {
     meter?: Meter,
   ): Generator<KeyValue[] | undefined, { count: number; more: boolean; revision: Revision }, undefined>;
 
-  /** The same as they stand in a RangeResponse. What is read of many keys is kept for a while (see `forgetUnusedRows`). */
+  /**
+   * Like `rangeBatches`, but in RangeResponse wire format. The rows of large ranges are cached (see
+   * `evictUnusedRows`).
+   */
   encodedRange(
     request: RangeRequest,
     batchRows: number,
@@ -116,37 +132,55 @@ export interface KeyValueStore {
     meter?: Meter,
     isStreamed?: boolean,
   ): EncodedRangeBatches;
-  /** Forgets rows that no `encodedRange` read since the last call. True if none are left. */
+  /**
+   * Evicts cached rows that no `encodedRange` has read since the last call. Returns true if the cache is now
+   * empty.
+   */
   forgetUnusedRows(): boolean;
 
-  /** One level of the tree that a separator makes of the keys, at a revision (0 or less: the newest). Throws
-   * ErrCompacted and ErrFutureRev. */
+  /**
+   * Lists one level of the tree that a separator defines over the keys, at `revision` (0 or less: the
+   * latest).
+   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   */
   listLevel(request: LevelRequest, revision: number): Steps<Level & { readonly revision: Revision }>;
 
-  /** Keys that have some bytes anywhere in them. */
+  /** Finds keys that contain a substring. */
   findKeys(request: FindRequest): Steps<FoundKeys & { readonly revision: Revision }>;
 
-  /** A key as it was at `revision`; undefined if it did not live then, or if that revision is compacted or in the
-   * future. */
+  /**
+   * Returns a key's state at `revision`. Undefined if the key was not live then, or if that revision is
+   * compacted or in the future.
+   */
   keyValueAt(key: BinaryKey, revision: Revision): KeyValue | undefined;
-  /** Changes after `after`, about `limitRows` of them or `limitBytes` bytes of values (but at least one revision). */
+  /**
+   * Returns the changes after revision `after`, up to about `limitRows` rows or `limitBytes` bytes of values,
+   * but at least one revision.
+   */
   changes(after: Revision, limitRows: number, limitBytes: number): Steps<ChangeSlice>;
 
-  /** etcd's HashKV: over all versions up to `revision` (0 or less: the newest) that a compaction would leave. Throws
-   * ErrCompacted or ErrFutureRev. With `compacted` it is counted as if that had been the last compaction: what etcd
-   * keeps of a compaction is the hash at its revision since the compaction before, taken before versions go. */
+  /**
+   * etcd's HashKV: hashes all versions up to `revision` (0 or less: the latest) that compaction would retain.
+   * If `compacted` is given, it replaces the compact revision. That reproduces the hash that etcd records for
+   * a compaction, which it computes relative to the previous compaction before it removes any version.
+   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   */
   hashByRevision(revision: number, compacted?: Revision): DiskSteps<RevisionHash>;
-  /** A hash over everything: all versions that are left, and the rows of the given buckets. */
+  /** Hashes all retained versions and the rows of the given buckets. */
   hash(buckets: readonly string[]): DiskSteps<number>;
 
   /**
-   * The oldest revision that a read, a watcher or the overlay itself needs of the backend now. The backend must not be
-   * compacted (physically) beyond it. Without reads it is the last revision whose generation was dropped.
+   * The oldest revision that a read, a watcher or the overlay currently needs from the backend. The backend
+   * must not be physically compacted beyond it. With no reads in progress, it is the last revision of the
+   * last dropped generation.
    */
   readonly oldestReadRevision: Revision;
-  /** Gives up reads that hold a revision before `before`: they fail with ErrCompacted at their next step. */
+  /** Expires reads pinned below revision `before`. They fail with ErrCompacted at their next step. */
   expireReads(before: Revision): void;
-  /** The same for streamed reads, and for reads that have not advanced since the previous call. */
+  /**
+   * Like `expireReads`, but only for streamed reads and for reads that have not advanced since the previous
+   * call.
+   */
   expireSlowReads(before: Revision): void;
 
   /** Applies one request as one revision. `index` and `term` are those of its log entry. */
@@ -155,39 +189,48 @@ export interface KeyValueStore {
   /** With `skipRanges` (InternalRaftRequest's skip_range_execution) ranges, and the previous values of deletes, are
    * returned empty: only the member that responds to the client needs them. */
   applyTxn(request: TxnRequest, index: RaftIndex, term: Term, skipRanges?: boolean): Steps<TxnResponse>;
-  /** Runs a transaction that only reads, which takes no entry and no revision. May be driven while
-   * writes are applied between its steps: it sees one revision throughout. `meter` is told of the bytes of its rows. */
+  /**
+   * Runs a read-only transaction, which needs no log entry and creates no revision. It sees one revision
+   * throughout, even if writes are applied between its steps. `meter` receives the size of its rows in bytes.
+   */
   readTxn(request: TxnRequest, meter?: Meter): Steps<TxnResponse>;
   /**
    * Estimates the response that a transaction would have now, and writes nothing.
    * @throws EtcdError ResourceExhausted above `txnResponseBytesMax`, as `readTxn` does; ErrCompacted; ErrFutureRev.
    */
   checkTxnResponseSize(request: TxnRequest, meter?: Meter): Steps<void>;
-  /** Deletes the keys attached to a lease, in one revision (none if there are no keys). Gives them as binary strings. */
+  /**
+   * Deletes the keys attached to a lease in one revision, and returns them as binary strings. Creates no
+   * revision if there are no keys.
+   */
   applyLeaseRevoke(lease: LeaseId, index: RaftIndex, term: Term): Steps<readonly string[]>;
-  /** Sets the compact revision. Throws ErrCompacted or ErrFutureRev. The physical part is the backend's. */
+  /**
+   * Sets the compact revision. The backend performs the physical compaction.
+   * @throws EtcdError ErrCompacted or ErrFutureRev.
+   */
   applyCompaction(revision: Revision, index: RaftIndex, term: Term): void;
-  /** Durable rows of other modules; they enter the same generation as the keys of the same entry. */
+  /** Writes other modules' metadata rows. They go into the same generation as the keys of the same entry. */
   applyMeta(changes: readonly MetaChange[], index: RaftIndex, term: Term): void;
-  /** An entry without effect on the store still moves the applied index. */
+  /** Advances the applied index for an entry that has no effect on the store. */
   applyNothing(index: RaftIndex, term: Term): void;
 
-  /** Keys attached to a lease, in key order. */
+  /** Returns the keys attached to a lease, in key order. */
   keysOfLease(lease: LeaseId): Steps<Uint8Array[]>;
   readMeta(bucket: string): Steps<Map<string, Uint8Array>>;
 
   /**
-   * Bytes held by the overlay (both generations). Above its limit the server stops proposing until a write ends. Never 0
-   * while `seal` has something to give, even if that is only an applied index or a compact revision.
+   * Bytes held by both overlay generations. Above the limit, the server stops proposing until a flush
+   * completes. Never 0 while there is something to seal, even if that is only an applied index or a compact
+   * revision.
    */
   readonly overlayBytes: number;
   /**
-   * Closes the active generation so that it can be handed to the backend, or undefined if nothing was applied since
-   * the last one, another one is still being written, or a transaction is in progress (`writeInProgress`: try again
-   * when it has ended). After the backend has it, call `dropSealed`.
+   * Seals the active generation and returns it for writing to the backend; call `dropSealed` after that
+   * write. Returns undefined if nothing was applied since the last seal, if another generation is still being
+   * written, or if a transaction is in progress (`writeInProgress`; retry when it has finished).
    */
   seal(): Generation | undefined;
   dropSealed(): void;
-  /** Where overlay and backend together stand. */
+  /** The combined position of overlay and backend. */
   readonly position: BackendPosition;
 }

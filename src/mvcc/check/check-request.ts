@@ -1,14 +1,14 @@
-/** What can be refused by looking at a request alone, as etcd does before it proposes anything. */
+/** Stateless request validation, which etcd also performs before it proposes a request. */
 import type { DeleteRangeRequest, PutRequest, RangeRequest } from "../../codec/kv.ts";
 import { SortOrder, SortTarget } from "../../codec/kv.ts";
 import { errors } from "../../errors/table.ts";
 import { noLease } from "../../lib/ids.ts";
 
-/** The largest values of the two enumerations: anything between 0 and these has a name. */
+/** The largest values of the two enums. Every value from 0 up to these is defined. */
 const lastSortOrder = SortOrder.descend;
 const lastSortTarget = SortTarget.value;
 
-/** Throws ErrEmptyKey or ErrInvalidSortOption. */
+/** @throws EtcdError ErrEmptyKey or ErrInvalidSortOption. */
 export function checkRange(request: RangeRequest): void {
   if (request.key.length === 0) throw errors.emptyKey();
   const { sortOrder, sortTarget } = request;
@@ -16,7 +16,10 @@ export function checkRange(request: RangeRequest): void {
   if (!(sortTarget >= 0 && sortTarget <= lastSortTarget)) throw errors.invalidSortOption();
 }
 
-/** As `checkRange`; RangeStream gives rows in key order and knows no revision filters. */
+/**
+ * Like `checkRange`, but also rejects what RangeStream does not support: any order but ascending by key, and
+ * revision filters.
+ */
 export function checkRangeStream(request: RangeRequest): void {
   checkRange(request);
   const { sortOrder, sortTarget } = request;
@@ -28,14 +31,14 @@ export function checkRangeStream(request: RangeRequest): void {
   }
 }
 
-/** Throws ErrEmptyKey, ErrValueProvided or ErrLeaseProvided. */
+/** @throws EtcdError ErrEmptyKey, ErrValueProvided or ErrLeaseProvided. */
 export function checkPutRequest(request: PutRequest): void {
   if (request.key.length === 0) throw errors.emptyKey();
   if (request.ignoreValue && request.value.length !== 0) throw errors.valueProvided();
   if (request.ignoreLease && request.lease !== noLease) throw errors.leaseProvided();
 }
 
-/** Throws ErrEmptyKey. */
+/** @throws EtcdError ErrEmptyKey. */
 export function checkDeleteRange(request: DeleteRangeRequest): void {
   if (request.key.length === 0) throw errors.emptyKey();
 }

@@ -1,6 +1,6 @@
 /**
- * What is refused in a transaction before it is proposed: too many operations, empty keys, bad options, and keys that
- * would be written twice.
+ * Validates a transaction before it is proposed. Rejects too many operations, empty keys, invalid options and
+ * duplicate writes to a key.
  */
 import type { RequestOp, TxnRequest } from "../../codec/kv.ts";
 import { errors } from "../../errors/table.ts";
@@ -10,18 +10,22 @@ import { finish, type Steps } from "../../lib/steps.ts";
 import { checkDeleteRange, checkPutRequest, checkRange } from "./check-request.ts";
 
 /**
- * Throws ErrTooManyOps, ErrEmptyKey, ErrInvalidSortOption, ErrValueProvided, ErrLeaseProvided, ErrKeyNotFound (for
- * an empty operation) or ErrDuplicateKey. `maxOps` is `--max-txn-ops`: no list of the transaction may be longer. For the lists
- * of a nested transaction the limit is smaller by the length of the longest list of the transaction around it.
+ * Validates a transaction. No list in it may be longer than `maxOps` (`--max-txn-ops`). For a nested
+ * transaction, the limit is reduced by the length of the enclosing transaction's longest list.
+ * @throws EtcdError ErrTooManyOps, ErrEmptyKey, ErrInvalidSortOption, ErrValueProvided, ErrLeaseProvided,
+ *   ErrKeyNotFound (for an empty operation) or ErrDuplicateKey.
  */
 export function checkTxn(request: TxnRequest, maxOps: number): void {
   finish(checkTxnInSteps(request, maxOps));
 }
 
-/** The same in steps. Nested transactions can hold about 100,000 operations; a transaction without any takes one step. */
+/**
+ * Like `checkTxn`, but in steps, because nested transactions can hold about 100,000 operations. Without
+ * nesting it takes one step.
+ */
 export function* checkTxnInSteps(request: TxnRequest, maxOps: number): Steps<void> {
   checkShape(request, maxOps);
-  // Only after the shape is known to be bounded.
+  // The duplicate check runs only after the size is known to be bounded.
   yield* writesOf(request.success);
   yield* writesOf(request.failure);
 }
@@ -55,7 +59,7 @@ function checkOp(op: RequestOp, maxOps: number): void {
   }
 }
 
-/** What a list of operations may write, whichever branches its nested transactions take. */
+/** The keys that a list of operations may write, whichever branches its nested transactions take. */
 interface Writes {
   readonly puts: ReadonlySet<string>;
   readonly deletes: readonly Deletion[];
@@ -69,9 +73,10 @@ interface Deletion {
 }
 
 /**
- * Puts of the same key clash, unless they are in the two branches of one nested transaction, of which only one runs. A
- * put clashes with a deletion of its key in the same list, in a list around it, or in a nested transaction that
- * comes earlier. (A nested put before a nested deletion passes: it is etcd's order of looking that decides.)
+ * Two puts of the same key conflict, unless they are in opposite branches of one nested transaction. A put
+ * conflicts with a delete of its key in the same list, in an enclosing list, or in an earlier nested
+ * transaction. A nested put that precedes a nested delete is accepted, because of the order in which etcd
+ * checks them.
  */
 function* writesOf(ops: readonly RequestOp[]): Steps<Writes> {
   if (ops.length === 0) return noWrites;
@@ -113,8 +118,10 @@ function* forEachInSteps<T>(items: Iterable<T>, visit: (item: T) => void): Steps
   }
 }
 
-/** A deletion up to the end of all keys (range_end "\0") is not among them: etcd's interval for it is empty, so it
- * clashes with nothing, and clients may have come to rely on that. */
+/**
+ * Omits deletes that extend to the end of the key space (range_end "\0"). etcd builds an empty interval for
+ * them, so they conflict with nothing, and clients may rely on that.
+ */
 function deletionsIn(ops: readonly RequestOp[]): Deletion[] {
   const deletions: Deletion[] = [];
   for (const op of ops) {

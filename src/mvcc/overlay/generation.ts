@@ -1,7 +1,7 @@
 /**
- * One generation of the overlay: the changes of some consecutive log entries, not yet in the backend. It only ever
- * grows, and versions newer than the store's revision (those of a transaction that is still being written) are at its
- * end, so whoever holds a generation and a revision holds a snapshot.
+ * One generation of the overlay: the changes of consecutive log entries that are not yet in the backend. A
+ * generation is append-only, and uncommitted versions (those above the store's revision) are at its end. A
+ * generation and a revision therefore form a snapshot.
  */
 import type { BinaryKey, Generation, MetaChange, Version } from "../../backend/backend.ts";
 import type { KeyValue } from "../../codec/kv.ts";
@@ -10,12 +10,12 @@ import type { LeaseId, RaftIndex, Revision, Term } from "../../lib/ids.ts";
 import { noLease } from "../../lib/ids.ts";
 import { OrderedMap } from "../../lib/ordered-map.ts";
 
-/** What a version costs in the overlay beside its key and value: objects, links and index, in bytes. */
+/** Memory used by an overlay version in addition to its key and value: objects, links and index. */
 export const versionOverheadBytes = 200;
-/** The same for a row of metadata. */
+/** Memory used by a metadata row in addition to its key and value. */
 export const metaOverheadBytes = 100;
 
-/** A version in the overlay, linked to the versions of its key before it in the same generation. */
+/** A version in the overlay, linked to the earlier versions of its key in the same generation. */
 export class OverlayVersion implements Version {
   readonly key: BinaryKey;
   readonly keyBytes: Uint8Array;
@@ -27,8 +27,8 @@ export class OverlayVersion implements Version {
   readonly value: Uint8Array;
   readonly older: OverlayVersion | undefined;
   /**
-   * A link further back. With one such link a version (chosen as in Myers' skew-binary lists) an old version of a key
-   * that was overwritten n times is found in O(log n) moves, for a few nanoseconds a put.
+   * A skip link, chosen as in Myers' skew-binary lists. It finds an old version of a key that was overwritten
+   * n times in O(log n) steps, and costs a few nanoseconds per put.
    */
   readonly jump: OverlayVersion | undefined;
   readonly depth: number;
@@ -59,18 +59,22 @@ export class OverlayVersion implements Version {
 }
 
 /**
- * Keys and values are views into the message they came in. A small view into a large buffer (many messages read from a
- * socket at once) would hold on to all of it for as long as the overlay lives, uncounted: that one is copied.
+ * Copies `view` if it is a small part of a large buffer. Keys and values are views into the buffer that they
+ * arrived in, which may hold many messages. Such a view would retain the entire buffer, unaccounted for, for
+ * the lifetime of the generation.
  */
 export function ownBytes(view: Uint8Array): Uint8Array {
   if (view.byteOffset === 0 || view.buffer.byteLength <= 2 * view.length + viewSlackBytes) return view;
   return view.slice();
 }
 
-/** What the rest of a message may be larger than twice the view. */
+/** A view is not copied if its buffer is at most twice its size plus this many bytes. */
 const viewSlackBytes = 1024;
 
-/** What a put or a delete decides about a version; the rest follows from its place. */
+/**
+ * The fields of a version that a put or delete determines. The others follow from its position in the
+ * history.
+ */
 export interface VersionContent {
   readonly createRevision: Revision;
   readonly version: number;
@@ -80,7 +84,7 @@ export interface VersionContent {
 
 const emptyBytes = new Uint8Array(0);
 
-/** What a deletion leaves. */
+/** The content of a deletion. */
 export const tombstone: VersionContent = {
   createRevision: 0 as Revision,
   version: 0,
@@ -88,14 +92,15 @@ export const tombstone: VersionContent = {
   value: emptyBytes,
 };
 
-/** A key of a generation with its versions in it. */
+/** A key and its versions within one generation. */
 export class KeyChain {
   readonly key: BinaryKey;
-  /** The bytes of the first request that named the key: shared by all versions, so that a key overwritten often
-   * holds on to one copy. */
+  /** The key's bytes from the first request that wrote it. All versions share this copy. */
   readonly keyBytes: Uint8Array;
-  /** Whether the key lived right before this generation: lets a count add up overlay and backend without asking the
-   * backend for each key. */
+  /**
+   * Whether the key was live just before this generation. Lets a count combine overlay and backend without a
+   * backend lookup per key.
+   */
   readonly livedBefore: boolean;
   newest: OverlayVersion | undefined = undefined;
 
@@ -105,7 +110,7 @@ export class KeyChain {
     this.livedBefore = livedBefore;
   }
 
-  /** The newest version with modRevision <= revision. */
+  /** Returns the latest version with modRevision <= revision. */
   at(revision: Revision): OverlayVersion | undefined {
     let version = this.newest;
     while (version !== undefined && version.modRevision > revision) {
@@ -117,17 +122,23 @@ export class KeyChain {
 }
 
 export class OverlayGeneration {
-  /** The newest revision of all that lies below. */
+  /** The latest revision of the layers below this generation. */
   readonly baseRevision: Revision;
   readonly chains = new Map<BinaryKey, KeyChain>();
   readonly ordered = new OrderedMap<KeyChain>();
-  /** In order of (modRevision, sub): the history. */
+  /** The history, ordered by (modRevision, sub). */
   readonly versions: OverlayVersion[] = [];
-  /** Bucket to key to newest value; undefined is a deletion. */
+  /** The latest value by bucket and key. Undefined marks a deletion. */
   readonly meta = new Map<string, Map<BinaryKey, Uint8Array | undefined>>();
-  /** Keys that were attached to a lease at some time in this generation; they may have left it since. */
+  /**
+   * Keys that were attached to each lease at some point in this generation. They may have been detached
+   * since.
+   */
   readonly leaseKeys = new Map<LeaseId, Set<BinaryKey>>();
-  /** Keys that the cache had when they entered: they are read, and it gets them back when the generation is dropped. */
+  /**
+   * Keys that were in the hot cache when they entered this generation. They return to the cache when the
+   * generation is dropped.
+   */
   readonly readKeys = new Set<BinaryKey>();
   bytes = 0;
 
@@ -172,7 +183,7 @@ export class OverlayGeneration {
     bucket.set(change.key, change.value);
   }
 
-  /** Where the versions after `revision` begin in `versions`. */
+  /** Returns the index in `versions` of the first version after `revision`. */
   firstAfter(revision: Revision): number {
     const { versions } = this;
     let low = 0;
@@ -185,7 +196,7 @@ export class OverlayGeneration {
     return low;
   }
 
-  /** This generation in the form in which a backend takes it. */
+  /** Returns this generation in the form that `Backend.write` accepts. */
   handOver(at: {
     readonly appliedIndex: RaftIndex;
     readonly appliedTerm: Term;
@@ -206,14 +217,14 @@ export class OverlayGeneration {
   }
 }
 
-/** A version by itself, without those before it and without the rest of the message that its value came in. */
+/** Copies a version so that it retains neither older versions nor the buffer that its value arrived in. */
 export function detached(version: Version): Version {
   const { key, modRevision, sub, createRevision, lease } = version;
   const value = version.value.slice();
   return { key, modRevision, sub, createRevision, version: version.version, lease, value };
 }
 
-/** A live version as clients see it. */
+/** Converts a live version to the KeyValue that clients see. */
 export function toKeyValue(version: Version, keyBytes: Uint8Array): KeyValue {
   return {
     key: keyBytes,
@@ -225,7 +236,7 @@ export function toKeyValue(version: Version, keyBytes: Uint8Array): KeyValue {
   };
 }
 
-/** The bytes of a row's key; rows of the overlay have them, those of the backend do not. */
+/** Returns a row's key as bytes. Overlay rows already have them; the keys of backend rows are converted. */
 export function keyBytesOf(row: Version): Uint8Array {
   return row instanceof OverlayVersion ? row.keyBytes : fromBinaryKey(row.key);
 }

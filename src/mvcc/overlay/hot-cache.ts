@@ -1,19 +1,19 @@
 /**
- * Newest versions of keys that are read often and lie in the backend, so that a hot get is a Map look-up and not a
- * query. Bounded in bytes; a key without any version is remembered too, as that is a query like any other.
+ * Caches the latest backend versions of frequently read keys, so that a hot get costs a Map lookup instead of
+ * a query. The size is bounded in bytes. Absent keys are cached too, because looking them up also costs a
+ * query.
  *
- * Never holds a key that is in the overlay (the store removes it when the key enters): so what it holds stays true
- * whichever generation reaches the backend meanwhile.
+ * The cache never holds a key that is in the overlay: the store removes the key when it is written. Flushing
+ * a generation to the backend therefore cannot make an entry stale.
  */
 import type { BinaryKey, Version } from "../../backend/backend.ts";
 
-/** Default limit in bytes. */
 export const hotCacheBytesDefault = 4 * 1024 * 1024;
-/** What an entry costs beside key and value. */
+/** Memory used by an entry in addition to its key and value. */
 const entryOverheadBytes = 160;
 
 interface Entry {
-  /** Undefined: the backend has no version of the key. */
+  /** Undefined if the backend has no version of the key. */
   readonly version: Version | undefined;
   readonly bytes: number;
   /** The key was read since it entered the cache, or since an eviction last spared it. */
@@ -33,7 +33,7 @@ export class HotCache {
     return this.#bytes;
   }
 
-  /** Undefined when the cache does not know; otherwise an entry whose `version` may be undefined. */
+  /** Returns undefined on a miss. On a hit, `version` is undefined if the key is known to be absent. */
   get(key: BinaryKey): { readonly version: Version | undefined } | undefined {
     const entry = this.#entries.get(key);
     if (entry !== undefined) entry.used = true;
@@ -42,7 +42,7 @@ export class HotCache {
 
   set(key: BinaryKey, version: Version | undefined): void {
     const bytes = entryOverheadBytes + key.length + (version?.value.length ?? 0);
-    // One value must not push out all the others.
+    // One large value must not evict all other entries.
     if (bytes > this.#limitBytes / 4) return;
     this.delete(key);
     this.#entries.set(key, { version, bytes, used: false });
@@ -55,7 +55,7 @@ export class HotCache {
     this.#bytes = 0;
   }
 
-  /** Whether there was a version of it. */
+  /** Removes the key, and returns whether a version of it was cached. */
   delete(key: BinaryKey): boolean {
     const entry = this.#entries.get(key);
     if (entry === undefined) return false;
@@ -64,8 +64,10 @@ export class HotCache {
     return entry.version !== undefined;
   }
 
-  /** The oldest go first, but those that were read are spared once (second chance): nearly as good as strict LRU, and
-   * a hit writes one flag instead of moving an entry. */
+  /**
+   * Second-chance eviction: evicts the oldest entries, but spares once those that were read. This is nearly
+   * as effective as strict LRU, and a hit only sets a flag instead of moving an entry.
+   */
   #evict(): void {
     for (const [key, entry] of this.#entries) {
       if (this.#bytes <= this.#limitBytes) return;

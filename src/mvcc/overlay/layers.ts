@@ -1,9 +1,9 @@
 /**
- * The store's state: an active generation that takes changes, at most one sealed generation on its way to the backend,
- * and the backend below. The newest layer that knows a key wins.
+ * The store's state: an active generation that receives changes, at most one sealed generation that is being
+ * flushed, and the backend below them. The topmost layer that contains a key wins.
  *
- * One transaction is written at a time. Its versions go straight into the active generation with the revision after
- * the current one, so no reader at `revision` sees them; `commit` makes them visible by moving `revision`.
+ * One transaction is written at a time. Its versions go directly into the active generation at `revision +
+ * 1`, so readers at `revision` do not see them. `commit` makes them visible by incrementing `revision`.
  */
 
 import type { Backend, BinaryKey, Version, VersionHead } from "../../backend/backend.ts";
@@ -30,13 +30,13 @@ export type ReadableBackend = Pick<
   | "meta"
 >;
 
-/** What is kept to answer sooner. */
+/** Size limits of the store's caches. */
 export interface CacheLimits {
-  /** Bytes of the cache of hot backend values. Default 4 MiB. */
+  /** Size of the cache of hot backend values. Default: 4 MiB. */
   readonly cacheBytes?: number;
-  /** Bytes of the cache of rows for large ranges. Default 0: none. */
+  /** Size of the row cache for large ranges. Default: 0 (disabled). */
   readonly rowCacheBytes?: number;
-  /** How many numbers of keys are kept at most, for counts. Default 16,384. */
+  /** Maximum number of key ranges whose key count is cached. Default: 16,384. */
   readonly countedStretches?: number;
 }
 
@@ -44,32 +44,35 @@ export class Layers {
   readonly backend: ReadableBackend;
   readonly cache: HotCache;
   readonly rows: RowCache;
-  /** Of the newest state, with the changes of the transaction in progress. */
+  /** Key counts of the latest state, including the changes of the transaction in progress. */
   readonly liveCounts: LiveCounts;
   readonly pastCounts = new PastCounts();
   active: OverlayGeneration;
   sealed: OverlayGeneration | undefined = undefined;
-  /** What reads see. */
+  /** The latest committed revision, which is the one that reads see. */
   revision: Revision;
   /** -1 before the first compaction, as in etcd. */
   compactRevision: Revision;
   appliedIndex: RaftIndex;
   appliedTerm: Term;
-  /** Changes that the transaction in progress has made: the sub revision of its next one. */
+  /**
+   * The number of changes made by the transaction in progress, which is also the sub revision of its next
+   * change.
+   */
   pending = 0;
   /** True from `begin` to `commit` or `cancel`. */
   writing = false;
-  /** Keys that were created since the store was opened, less those that were deleted. */
+  /** Keys created minus keys deleted since the store was opened. */
   keysAdded = 0;
-  /** The same of the transaction in progress. */
+  /** Keys created minus keys deleted by the transaction in progress. */
   #pendingKeys = 0;
   /**
-   * No key after this one lives in the backend (undefined: unknown). Keys that come in order, as in a bulk load or from
-   * a client that puts the time into its keys, are new without a look into the backend: that look is most of the price
-   * of their put.
+   * No key greater than this one is live in the backend; undefined if unknown. Ascending keys, as in a bulk
+   * load or with timestamps in keys, are thus known to be new without a backend lookup, which is most of the
+   * cost of their put.
    */
   #lastKey: BinaryKey | undefined;
-  /** A transaction was given up after some of its changes were made: nothing can be believed any more. */
+  /** A transaction was aborted after making some of its changes, so the state is inconsistent. */
   #broken = false;
 
   constructor(backend: ReadableBackend, limits: CacheLimits = {}) {
@@ -86,17 +89,20 @@ export class Layers {
     this.#lastKey = unlessCorrupt(() => lastLivingKey(backend, position.revision));
   }
 
-  /** The newest revision that the backend answers for; what is after it is in the generations. */
+  /** The latest revision that is read from the backend. Later revisions are in the generations. */
   get baseRevision(): Revision {
     return (this.sealed ?? this.active).baseRevision;
   }
 
-  /** The revision that reads inside the transaction in progress see: with its own changes, if it made any. */
+  /**
+   * The revision that reads inside the transaction in progress see. It includes the transaction's own
+   * changes, if any.
+   */
   get writeRevision(): Revision {
     return (this.pending > 0 ? this.revision + 1 : this.revision) as Revision;
   }
 
-  /** The newest committed version of a key, tombstones included. */
+  /** Returns the latest committed version of a key, which may be a tombstone. */
   newest(key: BinaryKey): Version | undefined {
     const chain = this.active.chains.get(key);
     if (chain !== undefined) {
@@ -106,13 +112,13 @@ export class Layers {
     return this.#newestBelowActive(key, chain === undefined);
   }
 
-  /** The same as the transaction in progress sees it: its own changes count. */
+  /** Like `latest`, but includes the changes of the transaction in progress. */
   newestWritten(key: BinaryKey): Version | undefined {
     const chain = this.active.chains.get(key);
     return chain?.newest ?? this.#newestBelowActive(key, chain === undefined);
   }
 
-  /** Like `newestWritten`, but does not read the value. */
+  /** Like `latestWritten`, but does not read the value. */
   headWritten(key: BinaryKey): VersionHead | undefined {
     return this.active.chains.get(key)?.newest ?? this.#headBelowActive(key);
   }
@@ -135,7 +141,7 @@ export class Layers {
     return cached === undefined ? this.backend.newestHead(key) : cached.version;
   }
 
-  /** Starts the one transaction. */
+  /** Starts a transaction. Only one may be in progress. */
   begin(index: RaftIndex): void {
     if (this.#broken) throw new Error("mvcc: the store is unusable: a transaction was given up half-way");
     if (this.writing) throw new Error("mvcc: a transaction is already being applied");
@@ -169,7 +175,7 @@ export class Layers {
     this.rows.note(version);
   }
 
-  /** Adds the deletion of a key that lives to the transaction in progress. */
+  /** Adds the deletion of a live key to the transaction in progress. */
   remove(key: BinaryKey, keyBytes: Uint8Array): void {
     const { active } = this;
     let chain = active.chains.get(key);
@@ -182,12 +188,14 @@ export class Layers {
     this.rows.note(active.append(chain, (this.revision + 1) as Revision, this.pending++, tombstone));
   }
 
-  /** For a key that enters the active generation. */
+  /**
+   * Removes a key from the hot cache when it enters the active generation, and records whether it was hot.
+   */
   #leaveCache(key: BinaryKey): void {
     if (this.cache.delete(key) || this.sealed?.readKeys.has(key)) this.active.readKeys.add(key);
   }
 
-  /** Ends the transaction: its changes, if it made any, become visible as one revision. */
+  /** Commits the transaction. Its changes, if any, become visible as one revision. */
   commit(index: RaftIndex, term: Term): void {
     if (this.pending > 0) {
       this.revision = (this.revision + 1) as Revision;
@@ -251,7 +259,10 @@ export class Layers {
   }
 }
 
-/** The last key that lives, "" if there is none, undefined if it lies behind too many dead ones to look for. */
+/**
+ * Returns the last live key, "" if there is none, or undefined if too many deleted keys would have to be
+ * skipped to find it.
+ */
 function lastLivingKey(backend: ReadableBackend, revision: Revision): BinaryKey | undefined {
   const everything = { from: "", to: undefined };
   const { rows, rest } = backend.scanPart(everything, {

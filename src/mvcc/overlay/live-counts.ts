@@ -1,22 +1,23 @@
 /**
- * How many keys live in each stretch of the key space, so that a count adds up stretches instead of going over keys.
+ * Caches the number of live keys in each segment of the key space, so that a count sums segments instead of
+ * scanning keys.
  *
- * The stretches come from what is asked: nothing is known at the start, a count leaves what it found, and the ends of its
- * span stay as borders. So a span that is counted again costs no look at its keys, and any other span the keys from its
- * two ends to the next borders. Every key that is created or deleted changes the number of its stretch at once, also
- * within a transaction that is not committed yet.
+ * Segments are created on demand. The cache starts empty, each count stores its results, and the ends of its
+ * span become segment boundaries. Counting the same span again scans no keys; any other span scans only the
+ * keys between its ends and the nearest boundaries. Creating or deleting a key updates its segment
+ * immediately, even before the transaction commits.
  */
 import type { BinaryKey, KeySpan } from "../../backend/backend.ts";
 
-/** A stretch takes about 60 bytes and its first key: one or two megabytes in all, however many keys there are. */
+/** A segment uses about 60 bytes plus its first key: 1 to 2 MB in total, regardless of the number of keys. */
 const stretchesMaxDefault = 16_384;
-/** What the first keys may take in all. */
+/** Limit on the total size of the segments' first keys. */
 const keyBytesMax = 4 * 1024 * 1024;
 const stretchesPerBlockMax = 128;
 
-/** Some stretches that follow each other. A number that is not known is NaN, and so is every sum with it. */
+/** Consecutive segments. An unknown count is NaN, which propagates to every sum that includes it. */
 interface Block {
-  /** The first key of each. It ends where the next one begins. */
+  /** The first key of each segment. A segment ends where the next one starts. */
   firsts: BinaryKey[];
   live: number[];
   total: number;
@@ -27,7 +28,7 @@ export class LiveCounts {
   #blocks: Block[] = [];
   #size = 0;
   #keyBytes = 0;
-  /** Nothing was counted yet: who never counts pays nothing. */
+  /** True until the first count, so that writes cost nothing extra in workloads that never count. */
   #isBlank = true;
 
   constructor(stretchesMax = stretchesMaxDefault) {
@@ -35,17 +36,17 @@ export class LiveCounts {
     this.#forget();
   }
 
-  /** How many stretches there are. */
+  /** The number of segments. */
   get size(): number {
     return this.#size;
   }
 
-  /** What their first keys take. */
+  /** The total size of the segments' first keys. */
   get keyBytes(): number {
     return this.#keyBytes;
   }
 
-  /** A key was created (1) or deleted (-1). */
+  /** Records that a key was created (1) or deleted (-1). */
   add(key: BinaryKey, change: 1 | -1): void {
     if (this.#isBlank) return;
     const block = this.#blocks[this.#blockOf(key)]!;
@@ -53,7 +54,10 @@ export class LiveCounts {
     block.total += change;
   }
 
-  /** How many keys of `span` live, or a part that has to be counted (with `learn`) before that is known. */
+  /**
+   * Returns the number of live keys in the span, or a sub-span that the caller must first count and pass to
+   * `record`.
+   */
   sum({ from, to }: KeySpan): number | KeySpan {
     const before = this.#borderAt(from);
     if (before !== undefined) return before;
@@ -79,14 +83,17 @@ export class LiveCounts {
     return sum;
   }
 
-  /** What has to be counted so that a known stretch can be cut at `key`; undefined if there is nothing to cut. */
+  /**
+   * Returns the span that must be counted to split a known segment at `key`, or undefined if no split is
+   * needed.
+   */
   #borderAt(key: BinaryKey): KeySpan | undefined {
     const { firsts, live } = this.#blocks[this.#blockOf(key)]!;
     const at = lastUpTo(firsts, key);
     return firsts[at] === key || Number.isNaN(live[at]!) ? undefined : { from: firsts[at]!, to: key };
   }
 
-  /** `live` keys live in a part that `sum` asked for, or in the beginning of it. */
+  /** Records the number of live keys in a span that `sum` returned, or in an initial part of that span. */
   learn({ from, to }: KeySpan, live: number): void {
     this.#isBlank = false;
     const index = this.#blockOf(from);
@@ -101,7 +108,7 @@ export class LiveCounts {
       this.#insert(from, live);
     }
     if (!isToEnd) this.#insert(to!, rest);
-    // Only damage to the backend's pages makes two counts of the same keys differ.
+    // Two counts of the same keys can differ only if the backend's pages are corrupt.
     if (rest < 0 || this.#keyBytes > keyBytesMax) this.#forget();
     else if (this.#size > this.#stretchesMax) this.#merge();
   }
@@ -138,7 +145,7 @@ export class LiveCounts {
     return this.#blocks[index]!.firsts[at + 1] ?? this.#blocks[index + 1]?.firsts[0];
   }
 
-  /** Makes one stretch of every two. */
+  /** Merges adjacent segments in pairs. */
   #merge(): void {
     for (const block of this.#blocks) {
       const { firsts, live } = block;
@@ -161,7 +168,7 @@ export class LiveCounts {
   }
 }
 
-/** The last of some sorted keys that is not above `key`; -1 if all are. */
+/** Returns the index of the last of the sorted `keys` that is <= `key`, or -1 if there is none. */
 function lastUpTo(keys: readonly BinaryKey[], key: BinaryKey): number {
   let low = 0;
   let high = keys.length;

@@ -1,16 +1,16 @@
-/** Rows that follow each other, as they stand in a RangeResponse. */
+/** Consecutive rows, encoded as in a RangeResponse. */
 import type { BinaryKey } from "../../backend/backend.ts";
 import { keyValueSize, writeKeyValueField } from "../../codec/key-value.ts";
 import type { KeyValue } from "../../codec/kv.ts";
 import { checkFilled, lengthFieldSize, varintSize } from "../../codec/protowire-write.ts";
 import { toBinaryKey } from "../../lib/binary-key.ts";
 
-/** The field `kvs`. */
+/** The protobuf tag of the `kvs` field. */
 const kvsTag = 0x12;
-/** Numbers in `places` for each row: where the row begins, and where its key begins and ends. */
+/** `offsets` has three entries per row: the start of the row, and the start and end of its key. */
 const perRow = 3;
 
-/** A row of a block that was replaced; without `kv` it was deleted. */
+/** A change to one row of a block. An undefined `kv` is a deletion. */
 export interface RowChange {
   readonly key: BinaryKey;
   readonly kv: KeyValue | undefined;
@@ -44,7 +44,7 @@ export class RowBlock {
     return this.#places.length / perRow;
   }
 
-  /** The first row whose key is not below `key`. */
+  /** Returns the index of the first row whose key is >= `key`. */
   rowAt(key: BinaryKey): number {
     let low = 0;
     let high = this.rows;
@@ -56,12 +56,11 @@ export class RowBlock {
     return low;
   }
 
-  /** The bytes of some rows. They are this block's own. */
+  /** Returns the encoded rows as a view into this block, without copying. */
   slice(fromRow: number, toRow: number): Uint8Array {
     return this.bytes.subarray(this.#startOf(fromRow), this.#startOf(toRow));
   }
 
-  /** The key of a row. */
   #keyOf(row: number): BinaryKey {
     const places = this.#places;
     return toBinaryKey(this.bytes.subarray(places[perRow * row + 1]!, places[perRow * row + 2]!));
@@ -71,7 +70,10 @@ export class RowBlock {
     return row === this.rows ? this.bytes.length : this.#places[perRow * row]!;
   }
 
-  /** The same block after some changes, of which each is of another key, in order. */
+  /**
+   * Returns a copy of this block with `changes` applied. They must be sorted by key, with at most one per
+   * key.
+   */
   with(changes: readonly RowChange[]): RowBlock {
     const pieces: RowBlock[] = [];
     let next = 0;
@@ -107,7 +109,7 @@ export class RowBlock {
 
 function notePlace(places: Uint32Array, row: number, start: number, kv: KeyValue): void {
   const size = keyValueSize(kv);
-  // Tag and length of the row, then tag and length of its first field, the key.
+  // Skip the tag and length of the row, then the tag and length of its first field, the key.
   const keyStart = start + 1 + varintSize(size) + 1 + varintSize(kv.key.length);
   places[perRow * row] = start;
   places[perRow * row + 1] = keyStart;

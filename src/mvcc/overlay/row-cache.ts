@@ -1,10 +1,10 @@
 /**
- * Rows of the newest state in the form in which clients get them, so that a range over keys that were read before takes no
- * look into the backend: a row that lies there costs 3 us, and one from here next to nothing.
+ * Caches rows of the latest state in wire format, so that a range over recently read keys does not query the
+ * backend. A backend row costs 3 us; a cached row is almost free.
  *
- * A block has all rows of a span of keys. A change of one of its keys is noted beside it and worked in when the block is
- * read next; until then it costs the write a look for the block. `changed` is the revision of a block's last change, so it
- * is right for every revision from there on, also for a read that began some changes ago.
+ * A block holds all rows of a key span. A write only looks up the block and records a pending change, which
+ * is applied when the block is next read. `changed` is the revision of a block's last change. The block is
+ * valid for every revision from there on, so it can also serve a read that started a few revisions ago.
  */
 import type { BinaryKey, KeySpan } from "../../backend/backend.ts";
 import type { KeyValue } from "../../codec/kv.ts";
@@ -13,53 +13,59 @@ import { OrderedMap } from "../../lib/ordered-map.ts";
 import { type OverlayVersion, toKeyValue, versionOverheadBytes } from "./generation.ts";
 import type { RowBlock } from "./row-block.ts";
 
-/** What a block costs beside its rows: objects and the first and last key, in bytes. */
+/** Memory used by a block in addition to its rows: objects, and the first and last key. */
 const blockOverheadBytes = 600;
 const rowOverheadBytes = 12;
-/** So that a look at all of them is short. */
+/** Bounds the duration of a pass over all blocks. */
 const blocksMax = 16_384;
-/** A block with more changes than this is forgotten: it is written more than read. */
+/**
+ * A block with more pending changes than this is evicted, because it is written more often than it is read.
+ */
 const changesMax = 64;
-/** Changes that are remembered to tell whether rows that were read a moment ago are still right. */
+/** The number of recent changes kept to check whether rows that were just read are still current. */
 const recentMax = 4096;
-/** When there is no room, one of so many blocks takes the place of an old one. If every block did, a walk over more rows than
- * there is room for would find none of them the next time. */
+/**
+ * When the cache is full, only one in this many new blocks replaces an old one. If every block did, repeated
+ * scans over more rows than the cache holds would never hit.
+ */
 const replaceEvery = 8;
 
 interface Entry {
   readonly from: BinaryKey;
-  /** Undefined: to the end of all keys. */
+  /** Undefined means the end of the key space. */
   readonly to: BinaryKey | undefined;
   block: RowBlock;
-  /** The revision of its last change, worked in or not. */
+  /** The revision of the block's last change, pending or applied. */
   changed: Revision;
-  /** Newest rows of keys whose rows in the block are old; undefined for deleted keys. */
+  /**
+   * Pending changes: the latest row of each key that is stale in the block, or undefined for a deleted key.
+   */
   changes: Map<BinaryKey, KeyValue | undefined>;
   bytes: number;
-  /** It was read since the last look for blocks to forget. */
+  /** The block was read since the last eviction pass. */
   used: boolean;
 }
 
-/** What there is from some key on. */
+/** The result of a lookup at a key. */
 export interface CachedRows {
-  /** All rows of a span that the key lies in. Undefined: they have to be read. */
+  /** All rows of a span that contains the key. Undefined on a miss. */
   readonly block: RowBlock | undefined;
-  /** Where that span ends, or what has to be read; undefined is the end of all keys. */
+  /** The end of that span or, on a miss, of the span to read. Undefined means the end of the key space. */
   readonly to: BinaryKey | undefined;
 }
 
 export class RowCache {
   readonly #limitBytes: number;
-  /** By the first key of their spans, which do not overlap. */
+  /** Indexed by the first key of each span. Spans do not overlap. */
   readonly #entries = new OrderedMap<Entry>();
   readonly #cursor = this.#entries.cursor();
-  /** In the order in which they came or were spared. */
+  /** The second-chance eviction queue, oldest first. */
   readonly #queue = new Set<Entry>();
   #bytes = 0;
   #refused = 0;
-  /** Nobody reads: writes need not be noted. */
+  /** There have been no recent range reads, so writes need not be recorded. */
   #isIdle = true;
-  /** The last changes by their revisions, all after `recentAfter`. */
+  /** All changes after `#recentAfter`, in revision order. */
   #recentKeys: BinaryKey[] = [];
   #recentRevisions: Revision[] = [];
   #recentAfter = 0 as Revision;
@@ -72,14 +78,17 @@ export class RowCache {
     return this.#bytes;
   }
 
-  /** To be called before a read whose rows may be added. From now on changes are noted; there were some at `newest` and before. */
+  /**
+   * Starts recording changes. Call it before a read whose rows may be added. Changes up to revision `latest`
+   * may be unrecorded.
+   */
   begin(newest: Revision): void {
     if (!this.#isIdle || this.#limitBytes === 0) return;
     this.#isIdle = false;
     this.#recentAfter = newest;
   }
 
-  /** A key was put or deleted, perhaps in a transaction that is not committed yet. */
+  /** Records a put or delete, which may still be uncommitted. */
   note(version: OverlayVersion): void {
     if (this.#isIdle) return;
     const { key, modRevision } = version;
@@ -89,7 +98,7 @@ export class RowCache {
     const entry = this.#entryOf(key);
     if (entry === undefined) return;
     const { changes } = entry;
-    // Not the version itself: it leads to all older ones of its key.
+    // Do not keep the version itself: it would retain all older versions of its key.
     const kv = version.version === 0 ? undefined : toKeyValue(version, version.keyBytes);
     const bytes = changes.has(key) ? -sizeOf(changes.get(key)) : key.length + versionOverheadBytes;
     changes.set(key, kv);
@@ -98,7 +107,7 @@ export class RowCache {
     if (changes.size > changesMax || this.#bytes > this.#limitBytes) this.#remove(entry);
   }
 
-  /** What there is from `key` on, as it was at `revision`. */
+  /** Looks up the rows from `key` onward at `revision`. */
   find(key: BinaryKey, revision: Revision): CachedRows {
     const entry = this.#entryOf(key);
     if (entry === undefined) {
@@ -110,7 +119,9 @@ export class RowCache {
     return { block: entry.block, to: entry.to };
   }
 
-  /** Keeps all the rows of a span, as they were at `revision`, if there is room and none has changed since. */
+  /**
+   * Caches all rows of a span as read at `revision`, if there is capacity and none of them has changed since.
+   */
   add({ from, to }: KeySpan, block: RowBlock, revision: Revision): void {
     if (from === to) return;
     const bytes = bytesOf(block);
@@ -126,7 +137,7 @@ export class RowCache {
     for (const entry of this.#queue) this.#remove(entry);
   }
 
-  /** Forgets what was not read since the last call. True if nothing is left. */
+  /** Evicts the blocks that were not read since the last call. Returns true if the cache is now empty. */
   forgetUnused(): boolean {
     for (const entry of this.#queue) {
       if (!entry.used) this.#remove(entry);
@@ -145,7 +156,6 @@ export class RowCache {
     return entry.to === undefined || key < entry.to ? entry : undefined;
   }
 
-  /** Works the changes in. */
   #settle(entry: Entry): void {
     const changes = [...entry.changes].sort(([a], [b]) => (a < b ? -1 : 1));
     entry.changes = new Map();
@@ -153,7 +163,7 @@ export class RowCache {
     this.#resize(entry, bytesOf(entry.block));
   }
 
-  /** Whether somebody else has added rows of the span. */
+  /** Whether another read has already cached part of the span. */
   #overlaps({ from, to }: KeySpan): boolean {
     if (this.#entryOf(from) !== undefined) return true;
     return this.#cursor.seekAbove(from) && (to === undefined || this.#cursor.key < to);

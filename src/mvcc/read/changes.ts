@@ -1,6 +1,6 @@
 /**
- * The history in order, from wherever it lies: backend, sealed generation, active generation. A revision is never cut
- * in two, because watchers get whole revisions.
+ * Reads the history in order across the backend, the sealed generation and the active generation. A revision
+ * is never split, because watchers receive complete revisions.
  */
 
 import type { Version } from "../../backend/backend.ts";
@@ -16,11 +16,13 @@ export interface ChangeLimits {
   readonly bytes: number;
 }
 
-/** Behind every change of a revision. */
+/** Sorts after every change of a revision. */
 const lastSub = Number.MAX_SAFE_INTEGER;
 
-/** The changes after `after`, at least one whole revision of them if there is one. A slice does not reach over the
- * border between two layers, so a short one does not mean that the end was reached: `upTo` tells. */
+/**
+ * Returns the changes after revision `after`: at least one complete revision, if there is one. A slice never
+ * spans two layers, so a short slice does not mean that the end was reached; check `upTo`.
+ */
 export function* changesAfter(layers: Layers, after: Revision, limits: ChangeLimits): Steps<ChangeSlice> {
   if (after < layers.baseRevision) {
     const slice = yield* fromBackend(layers, after, limits);
@@ -47,7 +49,7 @@ function fromGeneration(
   let end = start;
   let bytes = 0;
   let revision = after;
-  // What lies beyond `last` belongs to a transaction that is still being written.
+  // Versions after `last` belong to an uncommitted transaction.
   while (end < versions.length && versions[end]!.modRevision <= last) {
     const version = versions[end]!;
     const full = end - start >= limits.rows || bytes >= limits.bytes;
@@ -85,7 +87,8 @@ function* readBackend(
   let place = { revision: after, sub: lastSub };
   for (;;) {
     const page = backend.history(place, limits.rows, limits.bytes, true);
-    // The generation on its way to the backend may be visible there already; it is read from the overlay.
+    // The sealed generation may already be visible in the backend. Its versions are read from the overlay
+    // instead.
     while (page.length > 0 && page[page.length - 1]!.modRevision > baseRevision) page.pop();
     if (page.length === 0) return { versions, upTo: baseRevision };
     for (const version of page) versions.push(version);

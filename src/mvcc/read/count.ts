@@ -1,4 +1,4 @@
-/** How many keys of a span live at a view's revision. */
+/** Counts the live keys of a span at a view's revision. */
 import type { BinaryKey, KeySpan } from "../../backend/backend.ts";
 import type { OrderedMap } from "../../lib/ordered-map.ts";
 import type { Steps } from "../../lib/steps.ts";
@@ -6,20 +6,23 @@ import type { KeyChain, OverlayGeneration } from "../overlay/generation.ts";
 import type { Layers } from "../overlay/layers.ts";
 import { isEmpty, ReadView } from "./read-view.ts";
 
-/** Rows that a backend counts between two pauses. */
+/** Backend rows counted per step. */
 const rowsPerStep = 8192;
-/** The same when LiveCounts keeps the number: more numbers make the next counts cheaper. */
+/** Backend rows counted per segment of LiveCounts. Smaller segments make later counts cheaper. */
 const rowsPerLearning = 1024;
-/** Parts without a number that are counted between two pauses. */
+/** Segments with an unknown count that are counted per step. */
 const partsPerStep = 8;
-/** Keys of the overlay that are looked at between two pauses. */
+/** Overlay keys examined per step. */
 const overlayKeysPerStep = 1024;
-/** The most changes since the view's revision that are looked at, to tell what lived then from what lives now. */
+/**
+ * Maximum number of changes since the view's revision that are examined to derive its count from the current
+ * one.
+ */
 const changesMax = 1024;
 
 /**
- * Nearly all counts are of the newest revision, or of one a few changes ago: for them the numbers of LiveCounts are
- * corrected by these changes. Others go through `countPast`.
+ * Returns the number of live keys in `span`. Nearly all counts are at or just before the latest revision;
+ * they use LiveCounts, adjusted for the changes since. Other counts use `countPast`.
  */
 export function* countLive(view: ReadView, span: KeySpan): Steps<number> {
   if (isEmpty(span)) return 0;
@@ -30,12 +33,16 @@ export function* countLive(view: ReadView, span: KeySpan): Steps<number> {
     const sum = layers.liveCounts.sum(span);
     if (typeof sum === "number") return sum - since;
     const isWhole = learnPart(layers, sum);
-    // A short count is over in its first step: the next may have to wait until somebody reads his large answers.
+    // A short count finishes in its first step, because a second step may have to wait for a client to read
+    // its large responses.
     if (!isWhole || parts % partsPerStep === 0) yield;
   }
 }
 
-/** Keys that were created after the view's revision, less those that were deleted; undefined if that is much to look at. */
+/**
+ * Returns keys created minus keys deleted after the view's revision, or undefined if there are too many
+ * changes to examine.
+ */
 function keysSince({ revision, layers }: ReadView, { from, to }: KeySpan): number | undefined {
   if (revision < layers.baseRevision) return undefined;
   const { active, sealed } = layers;
@@ -55,7 +62,10 @@ function keysSince({ revision, layers }: ReadView, { from, to }: KeySpan): numbe
   return looked > changesMax ? undefined : sum;
 }
 
-/** Counts a part whose number is not known, or as much of its beginning as fits into a step. Says whether it was all of it. */
+/**
+ * Counts as much of `part` as fits into one step and records the result. Returns whether all of it was
+ * counted.
+ */
 function learnPart(layers: Layers, part: KeySpan): boolean {
   const { live, end } = countPart(new ReadView(layers, layers.writeRevision), part, rowsPerLearning);
   layers.liveCounts.learn({ from: part.from, to: end }, live);
@@ -84,15 +94,15 @@ function* countRows(view: ReadView, { from, to }: KeySpan): Steps<number> {
   }
 }
 
-/** What was counted: from the beginning of a span to `end`. */
+/** The number of live keys from the start of a span up to `end`. */
 interface Counted {
   readonly live: number;
   readonly end: BinaryKey | undefined;
 }
 
 /**
- * The backend counts its rows, and the overlay corrects the sum by the keys it knows better. A chain remembers
- * whether its key lived before the generation, so that no key has to be looked up in the backend.
+ * Counts the backend's rows and adjusts the result for keys that changed in the overlay. Each chain records
+ * whether its key was live before the generation, so no key needs a backend lookup.
  */
 function countPart(view: ReadView, { from, to }: KeySpan, rowsMax: number): Counted {
   const inOverlay = correction(view, { from, to });
@@ -114,8 +124,10 @@ function correction(view: ReadView, { from, to }: KeySpan): Counted {
   return { live, end: to };
 }
 
-/** What the keys of one generation add to the count of the backend, or take from it. A key that is in both
- * generations is counted with the sealed one: that one knows whether the key lived in the backend. */
+/**
+ * Returns one generation's adjustment to the backend's count. A key that is in both generations is counted
+ * with the sealed one, whose chain records whether the key is live in the backend.
+ */
 function correctionBy(view: ReadView, chains: OrderedMap<KeyChain>, { from, to }: KeySpan): Counted {
   const isActive = chains === view.active.ordered;
   const cursor = chains.cursor();

@@ -1,6 +1,6 @@
 /**
- * A range as it stands in a RangeResponse. One in key order goes through the cache of rows: what is there is given out as it
- * is, and what is not is read, given out and kept.
+ * Reads a range in RangeResponse wire format. A range in key order uses the row cache: cached rows are
+ * returned without copying, and missing rows are read, returned and cached.
  */
 import type { BinaryKey, KeySpan, Version } from "../../backend/backend.ts";
 import type { KeyValue, RangeRequest } from "../../codec/kv.ts";
@@ -23,14 +23,14 @@ import { type BatchLimits, rangeInBatches, type Sums } from "./range-batches.ts"
 import type { ReadView } from "./read-view.ts";
 import { isEmpty } from "./read-view.ts";
 
-/** Some rows as `kvs` fields of a RangeResponse. */
+/** Rows encoded as `kvs` fields of a RangeResponse. */
 export interface EncodedRows {
   readonly rows: number;
-  /** Must not be changed. */
+  /** Must not be modified. */
   readonly bytes: Uint8Array;
 }
 
-/** Undefined is a pause; at the end the sums. */
+/** Yields a batch, or undefined for a pause. Returns the totals. */
 type EncodedBatches = Generator<EncodedRows | undefined, Sums, undefined>;
 export type EncodedRangeBatches = Generator<
   EncodedRows | undefined,
@@ -38,7 +38,7 @@ export type EncodedRangeBatches = Generator<
   undefined
 >;
 
-/** Fewer rows are not worth a block of their own. */
+/** Fewer rows than this are not worth a cache block. */
 const rowsKeptMin = 32;
 
 export function encodedRange(
@@ -67,7 +67,7 @@ function* encodedBatches(
   for (;;) {
     const batch = batches.next();
     if (batch.done) return batch.value;
-    // Whoever has read enough with that need not have it encoded.
+    // Yield before encoding, so that a caller that stops here does not pay for it.
     yield undefined;
     if (batch.value) yield { rows: batch.value.length, bytes: encodeRangeRows(batch.value) };
   }
@@ -105,7 +105,7 @@ function* plainRange(view: ReadView, request: RangeRequest, limits: BatchLimits)
   return { count, more: count > rows };
 }
 
-/** Reads rows that are not in the cache, and adds them to it. Returns how many there were. */
+/** Reads rows that are not cached and adds them to the cache. Returns the number of rows. */
 function* readRows(
   view: ReadView,
   { from, to }: KeySpan,
@@ -126,7 +126,7 @@ function* readRows(
       if (scan.done || found.length === wanted || sizeOfRows(found) >= limits.bytes) break;
       yield undefined;
     }
-    // Whoever has read enough with that need not have it encoded.
+    // Yield before encoding, so that a caller that stops here does not pay for it.
     yield undefined;
     let first = 0;
     do {
@@ -135,7 +135,7 @@ function* readRows(
       const end: BinaryKey | undefined = isEnd ? to : `${found[behind - 1]!.key}\0`;
       const block = RowBlock.of(found.slice(first, behind).map(toKeyValue));
       rows += block.rows;
-      // A few rows between others are worth it too, and so is that there are no more behind many.
+      // Also cache a short block if it fills a gap before cached rows, or if it completes a long range.
       if (block.rows >= keptMin || (isEnd && (isGap || rows >= keptMin))) {
         view.layers.rows.add({ from, to: end }, block, view.revision);
       }
@@ -148,7 +148,10 @@ function* readRows(
   return rows;
 }
 
-/** How many rows from `first` on take about `bytes` bytes: at least one, if there is one. */
+/**
+ * Returns how many rows, starting at `first`, make up about `bytes` bytes. Includes at least one row, if
+ * there is one.
+ */
 function rowsWithin(rows: readonly Version[], first: number, bytes: number): number {
   let size = 0;
   let at = first;

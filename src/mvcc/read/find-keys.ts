@@ -8,17 +8,17 @@ import { isEmpty, type ReadView } from "./read-view.ts";
 
 export interface FindRequest {
   readonly span: KeySpan;
-  /** At least one byte. Letters of ASCII are found in either case. */
+  /** The substring to find, at least one byte long. ASCII letters match case-insensitively. */
   readonly part: BinaryKey;
-  /** The most keys to give. */
+  /** Maximum number of keys to return. */
   readonly limit: number;
-  /** After so many keys the search ends, whatever it has found. */
+  /** Maximum number of keys to scan, regardless of the number of matches. */
   readonly lookedAtMax: number;
 }
 
 export interface FoundKeys {
   readonly keys: readonly BinaryKey[];
-  /** Where the search goes on; undefined if all keys were looked at. */
+  /** The key at which to resume the search, or undefined if all keys were scanned. */
   readonly next: BinaryKey | undefined;
   readonly lookedAt: number;
 }

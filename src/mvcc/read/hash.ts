@@ -1,9 +1,10 @@
 /**
- * HashKV: a CRC-32C over what etcd keeps in its bucket "key", so that members of both kinds can compare. The key of a
- * row there is its revision (main and sub, big-endian, "_" between them, "t" behind for a tombstone), the value a
- * KeyValue message, which for a tombstone has nothing but the key.
+ * HashKV: a CRC-32C over the content of etcd's "key" bucket, so that etcd and etclite members can compare
+ * hashes. A row's key in that bucket is its revision: main and sub in big-endian, separated by "_", with a
+ * "t" suffix for a tombstone. Its value is a KeyValue message, which for a tombstone has only the key.
  *
- * Which versions count must not depend on how far a member's physical compaction has got: see `counts`.
+ * The set of hashed versions must not depend on the progress of a member's physical compaction; see
+ * `#isIncluded`.
  */
 import type { BinaryKey, Version } from "../../backend/backend.ts";
 import { keyValueSize, writeKeyValue } from "../../codec/key-value.ts";
@@ -26,12 +27,17 @@ const rowsPerStep = 128;
 const bytesPerStep = 1024 * 1024;
 const batchBytes = 128 * 1024;
 
-/** How many changed keys a hash keeps in memory; with more of them it asks the backend about each version instead, which
- * takes several times as long. */
+/**
+ * Maximum number of changed keys that a hash keeps in memory. With more, it queries the backend for each
+ * version, which is several times slower.
+ */
 const changedKeysMax = 65_536;
 
-/** With `compacted` the hash is that of a compaction at the requested revision, as if `compacted` were the compact revision
- * before it. The versions between `compacted` and the real compact revision have to be there still. */
+/**
+ * Computes HashKV at revision `requested`. If `compacted` is given, computes the hash of a compaction at
+ * `requested`, with `compacted` as the previous compact revision. The versions between `compacted` and the
+ * actual compact revision must still exist.
+ */
 export function* hashByRevision(
   layers: Layers,
   pins: ReadPins,
@@ -43,7 +49,7 @@ export function* hashByRevision(
   if (requested > 0 && requested < compactRevision) throw errors.compacted();
   if (requested > revision) throw errors.futureRev();
   const hashRevision = (requested > 0 ? requested : revision) as Revision;
-  // A compaction further on would remove versions that this hash counts.
+  // A later compaction would remove versions that this hash includes.
   const pin = pins.hold(Math.max(compactRevision, 0) as Revision);
   try {
     const view = new ReadView(layers, hashRevision);
@@ -59,7 +65,7 @@ export function* hashByRevision(
   }
 }
 
-/** Everything: the versions as in HashKV, then the rows of the buckets, in order. */
+/** Hashes the entire store: the versions as in HashKV, then the rows of `buckets` in order. */
 export function* hashAll(
   layers: Layers,
   versions: DiskSteps<RevisionHash>,
@@ -70,7 +76,7 @@ export function* hashAll(
     hash = crc32c(asciiBytes(bucket), hash);
     const rows = yield* readMeta(layers, bucket);
     let hashed = 0;
-    // There may be a million leases.
+    // Sort in steps, because there may be a million leases.
     for (const key of yield* sortInSteps([...rows.keys()])) {
       hash = crc32c(asciiBytes(key), hash);
       hash = crc32c(rows.get(key)!, hash);
@@ -93,9 +99,9 @@ class Hasher {
   #batch = new Uint8Array(batchBytes);
   #batchView = new DataView(this.#batch.buffer);
   #batchEnd = 0;
-  /** What lives at the compact revision; only asked when nothing lives at the view's revision. */
+  /** The view at the compact revision. Set only if no key is live at the view's revision. */
   #atCompaction: ReadView | undefined;
-  /** Keys with versions after the compact revision; undefined if the backend has to be asked. */
+  /** Keys with versions after the compact revision. If undefined, the backend is queried for each version. */
   #changed: Set<BinaryKey> | undefined;
 
   readonly #isOfCompaction: boolean;
@@ -143,7 +149,10 @@ class Hasher {
     }
   }
 
-  /** etcd's rule has an exception: with no living key at all, nothing counts as superseded. */
+  /**
+   * Handles an exception in etcd's rule: if no key is live at all, changes after the compact revision
+   * supersede nothing.
+   */
   *#lookForLife(): Steps<void> {
     if (this.#compactRevision <= 0) return;
     const scan = new MergedScan(this.#view, { from: "", to: undefined }, { keysOnly: true, expectedRows: 1 });
@@ -156,11 +165,14 @@ class Hasher {
     this.#atCompaction = this.#view.at(this.#compactRevision);
   }
 
-  /** A compaction of etcd's keeps the tombstones of its own revision: then there is something, though nothing lives. */
+  /**
+   * Whether the view's revision has a tombstone. etcd's compaction keeps the tombstones of its own revision,
+   * so the exception does not apply even though no key is live.
+   */
   #deletesAtEnd(): boolean {
     const { backend, revision, sealed, active } = this.#view;
     const place = { revision: (revision - 1) as Revision, sub: Number.MAX_SAFE_INTEGER };
-    // One row tells: what a revision writes and does not delete would live.
+    // The first row is enough: a key that the revision wrote and did not delete would be live.
     const rows: readonly (Version | undefined)[] = [
       backend.history(place, 1, bytesPerStep)[0],
       ...[sealed, active].map((generation) => generation?.versions[generation.firstAfter(place.revision)]),
@@ -169,8 +181,9 @@ class Hasher {
   }
 
   /**
-   * After a finished compaction a key has at most one living version at or before the compact revision. That one has been
-   * superseded if the key changed since: so a look at what came after spares one for each version that came before.
+   * After a completed compaction, each key has at most one live version at or before the compact revision,
+   * and that version is superseded exactly if the key has changed since. Collecting the changed keys
+   * therefore saves a lookup for each older version.
    */
   *#lookForChanges(): Steps<void> {
     const view = this.#view;
@@ -203,7 +216,7 @@ class Hasher {
     if (!this.#counts(version)) return;
     const isTombstone = version.version === 0;
     const keyBytes = keyBytesOf(version);
-    // No client can write the empty key: it marks a revision that was bumped, and etcd keeps nothing for it.
+    // No client can write the empty key. It marks a bumped revision, for which etcd stores an empty KeyValue.
     const isBare = isTombstone || keyBytes.length === 0;
     const kv = isBare ? bareKeyValue(keyBytes) : toKeyValue(version, keyBytes);
     const size = revisionBytesMax + keyValueSize(kv);
@@ -217,8 +230,9 @@ class Hasher {
   }
 
   /**
-   * All versions after the compact revision. Of the others those that are still the newest of their key at the view's
-   * revision, and alive: a version that was superseded is gone, or will be.
+   * The hash includes all versions after the compact revision. It includes an older version only if that is
+   * live and still the latest of its key at the view's revision, because superseded versions have been or
+   * will be removed.
    */
   #counts(version: Version): boolean {
     if (version.modRevision > this.#compactRevision) return true;
@@ -243,7 +257,7 @@ function bareKeyValue(key: Uint8Array) {
   return { key, createRevision: 0, modRevision: 0, version: 0, value: new Uint8Array(0), lease: noLease };
 }
 
-/** With the mark of a tombstone. */
+/** Includes the tombstone marker. */
 const revisionBytesMax = 18;
 
 /** Writes the row's key in etcd's bucket at `at` and returns the offset after it. */

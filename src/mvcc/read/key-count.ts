@@ -1,7 +1,7 @@
 /**
- * How many keys there are now, for who asks often: counting them goes over each. The number is kept in a row of this
- * member's own beside etcd's data, with the revision that it belongs to, and follows what is written. A store without the
- * right row (it was restored, or came from a leader) is counted once.
+ * Maintains the total number of keys, so that frequent queries need no full scan. The count is updated on
+ * every write and persisted, with its revision, in a member-local row outside etcd's data. A store without a
+ * matching row (restored from a backup or received from a leader) is counted once.
  */
 
 import type { MetaChange } from "../../backend/backend.ts";
@@ -18,27 +18,30 @@ export const keyCountBucket = "etclite_keys";
 
 export class KeyCount {
   readonly #layers: Layers;
-  /** How many there were when the store was opened. */
+  /** The number of keys when the store was opened. */
   #atStart: number | undefined;
-  /** Of the newest row. */
+  /** The revision of the last persisted row. */
   #notedRevision: number | undefined;
 
   constructor(layers: Layers) {
     this.#layers = layers;
     const row = unlessCorrupt(() => metaRowAfter(layers, keyCountBucket, ""));
     const [count, revision] = row === undefined ? [0, 1] : decodeRow(row.value);
-    // A program that does not keep the row may have written since.
+    // The row is stale if a binary that does not maintain it has written since.
     if (revision !== layers.revision) return;
     this.#atStart = count;
     this.#notedRevision = revision;
   }
 
-  /** Undefined until the keys were counted. */
+  /** Undefined until the keys have been counted. */
   get value(): number | undefined {
     return this.#atStart === undefined ? undefined : this.#atStart + this.#layers.keysAdded;
   }
 
-  /** What the generation that is about to be closed has to say; undefined if that is known. */
+  /**
+   * Returns the row to add to the generation that is about to be sealed, or undefined if there is nothing new
+   * to persist.
+   */
   row(): MetaChange | undefined {
     const { value } = this;
     const { revision } = this.#layers;
@@ -47,7 +50,10 @@ export class KeyCount {
     return { bucket: keyCountBucket, key: "count", value: encodeRow(value, revision) };
   }
 
-  /** Counts the keys if that is needed. Throws an EtcdError if a compaction could not wait for it. */
+  /**
+   * Counts the keys unless the count is already known.
+   * @throws EtcdError ErrCompacted if a compaction expired the read.
+   */
   *count(pins: ReadPins): Steps<void> {
     if (this.#atStart !== undefined) return;
     const { keysAdded, revision } = this.#layers;

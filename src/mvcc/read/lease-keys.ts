@@ -1,4 +1,7 @@
-/** Which keys are attached to a lease. Nothing keeps a list: overlay and backend each know, and the newer wins. */
+/**
+ * Finds the keys attached to a lease by merging the overlay's and the backend's indexes. The newer layer
+ * wins.
+ */
 import type { BinaryKey } from "../../backend/backend.ts";
 import type { LeaseId } from "../../lib/ids.ts";
 import { sortInSteps } from "../../lib/sort-in-steps.ts";
@@ -8,7 +11,7 @@ import type { ReadView } from "./read-view.ts";
 
 const keysPerStep = 256;
 
-/** In key order, as the view sees it. */
+/** Returns the keys attached to `lease` in `view`, in key order. */
 export function* leaseKeys(view: ReadView, lease: LeaseId): Steps<BinaryKey[]> {
   const fromOverlay: BinaryKey[] = [];
   if (view.touchesOverlay) {
@@ -48,7 +51,7 @@ function* mergeWithBackend(
     const page = view.backend.keysOfLease(lease, after, keysPerStep);
     for (const key of page) {
       while (next < overlay.length && overlay[next]! < key) merged.push(overlay[next++]!);
-      // What the overlay knows of a key was asked above.
+      // Keys that are in the overlay were handled by `attachedIn`.
       if (view.overlayVersionAt(key) === undefined) merged.push(key);
     }
     if (page.length < keysPerStep) break;

@@ -1,6 +1,6 @@
 /**
- * One level of the tree that a separator makes of the keys. Whatever lies below a branch is passed over in one look: the
- * search goes on at the end of the branch's prefix.
+ * Lists one level of the tree that a separator defines over the keys. The keys below a branch are skipped
+ * with a single seek to the end of the branch's prefix.
  */
 import type { BinaryKey, KeySpan, Version } from "../../backend/backend.ts";
 import type { Steps } from "../../lib/steps.ts";
@@ -12,18 +12,18 @@ import { isEmpty } from "./read-view.ts";
 
 export interface LevelRequest {
   readonly span: KeySpan;
-  /** The length in bytes of the prefix that is left out of the names of entries. */
+  /** The length in bytes of the common prefix. The separator is searched for after it. */
   readonly prefixLength: number;
   /** At least one byte. */
   readonly separator: BinaryKey;
-  /** The most entries to give. */
+  /** Maximum number of entries to return. */
   readonly limit: number;
-  /** Count the keys below each branch, which does cost time for each of them. */
+  /** Whether to count the keys below each branch, which takes time for each of those keys. */
   readonly count: boolean;
 }
 
 export interface LevelEntry {
-  /** The key, or for a branch what its keys begin with, separator included. */
+  /** The key or, for a branch, the common prefix of its keys including the separator. */
   readonly key: BinaryKey;
   readonly isBranch: boolean;
   /** 1 for a key, 0 for a branch that is not counted. */
@@ -32,17 +32,17 @@ export interface LevelEntry {
 
 export interface Level {
   readonly entries: readonly LevelEntry[];
-  /** The key that the rest begins with. */
+  /** The first key of the next page, if there is one. */
   readonly next: BinaryKey | undefined;
 }
 
 /** A page of keys ends before it exceeds this size, unless it would be empty. With `next` it stays below gRPC's default 4 MiB. */
 export const pageBytesMax = 1024 * 1024;
-/** Rows that are read at a time: few, for most of them may be passed over. */
+/** Rows per read. Kept small, because most of them may be skipped. */
 const rowsPerReadMin = 2;
 const rowsPerReadMax = 64;
 
-/** The first key after all that begin with `prefix`; undefined if there can be none. */
+/** Returns the smallest key after all keys that start with `prefix`, or undefined if there is none. */
 export function prefixSuccessor(prefix: BinaryKey): BinaryKey | undefined {
   for (let at = prefix.length - 1; at >= 0; at--) {
     const unit = prefix.charCodeAt(at);
@@ -63,7 +63,7 @@ export function* readLevel(view: ReadView, request: LevelRequest): Steps<Level> 
   return { entries, next: found.next };
 }
 
-/** The part of the span that lies below a branch: a span may begin or end within one. */
+/** Intersects the span with the keys below `branch`. A span may start or end inside a branch. */
 function within({ from, to }: KeySpan, branch: BinaryKey): KeySpan {
   const end = prefixSuccessor(branch);
   const isEndEarlier = to === undefined || (end !== undefined && end < to);
@@ -95,7 +95,7 @@ function* namesOf(view: ReadView, { span, prefixLength, separator, limit }: Leve
       if (branchEnd === undefined) return { entries, next: undefined };
       break;
     }
-    // Keys that follow each other are read in growing portions; after a branch there may be another.
+    // Grow the reads while they return plain keys. Reset after a branch, because another branch may follow.
     rowsPerRead = branchEnd === undefined ? Math.min(4 * rowsPerRead, rowsPerReadMax) : rowsPerReadMin;
     rest = { from: branchEnd ?? `${rows.at(-1)!.key}\0`, to: span.to };
     yield;
@@ -103,7 +103,7 @@ function* namesOf(view: ReadView, { span, prefixLength, separator, limit }: Leve
   return { entries, next: undefined };
 }
 
-/** The first rows of a span: at least one, if there is any. */
+/** Returns the first rows of a span: at least one, unless the span has none. */
 function* someRows(view: ReadView, span: KeySpan, wanted: number): Steps<Version[]> {
   const scan = new MergedScan(view, span, { keysOnly: true, expectedRows: wanted });
   const rows: Version[] = [];

@@ -1,15 +1,15 @@
 /**
- * The live rows of a span in key order, overlay and backend merged. The scan goes on where it was however much was
- * written between two calls.
+ * Scans the live rows of a span in key order, merging overlay and backend. Writes between two calls do not
+ * affect the scan.
  */
 import type { BinaryKey, KeySpan, Version } from "../../backend/backend.ts";
 import type { Cursor, OrderedMap } from "../../lib/ordered-map.ts";
 import type { KeyChain } from "../overlay/generation.ts";
 import type { ReadView } from "./read-view.ts";
 
-/** How many keys one call of `fill` looks at, at most: what fits between two looks at the clock. */
+/** Maximum number of keys that one call of `fill` examines, sized to fit between two clock checks. */
 export const keysPerStep = 256;
-/** What one read of the backend may bring and look at, and how many of them fit into a step. */
+/** Limits on the bytes returned and rows visited by one backend read, and on the number of reads per step. */
 const backendReadBytes = 512 * 1024;
 const backendVisits = 2048;
 const readsPerStep = 2;
@@ -17,9 +17,9 @@ const longKeyBytes = 64 * 1024;
 
 export interface MergedScanOptions {
   readonly descending?: boolean;
-  /** Values are not needed (rows of the overlay have theirs all the same). */
+  /** Values are not needed. Overlay rows include theirs regardless. */
   readonly keysOnly?: boolean;
-  /** How many rows will be wanted, as far as is known. */
+  /** The number of rows that the caller expects to need, if known. */
   readonly expectedRows?: number;
 }
 
@@ -30,7 +30,7 @@ export class MergedScan {
   readonly #descending: boolean;
   readonly #keysOnly: boolean;
   readonly #span: KeySpan;
-  /** What of the span the backend has not been asked for. */
+  /** The part of the span that has not been read from the backend yet. */
   #rest: KeySpan | undefined;
   #active: Cursor<KeyChain> | undefined;
   #sealed: Cursor<KeyChain> | undefined;
@@ -51,7 +51,10 @@ export class MergedScan {
     }
   }
 
-  /** Adds rows to `into` until it holds `maxRows`, the span is exhausted, or enough keys were looked at for one step. */
+  /**
+   * Appends rows to `into` until it holds `maxRows`, the span is exhausted, or one step's worth of keys has
+   * been examined.
+   */
   fill(into: Version[], maxRows: number): void {
     const { revision } = this.#view;
     let reads = 0;
@@ -86,7 +89,7 @@ export class MergedScan {
     }
   }
 
-  /** The key that comes first of the three heads. */
+  /** Returns the first, in scan order, of the three layers' next keys. */
   #nearest(row: BinaryKey | undefined): BinaryKey | undefined {
     let key = row;
     const active = this.#active?.key;

@@ -1,4 +1,4 @@
-/** The durable tables of other modules: overlay over backend, row by row. */
+/** Reads the metadata buckets that other modules persist. Overlay rows override backend rows. */
 import type { BinaryKey } from "../../backend/backend.ts";
 import type { Steps } from "../../lib/steps.ts";
 import type { OverlayGeneration } from "../overlay/generation.ts";
@@ -6,8 +6,10 @@ import type { Layers } from "../overlay/layers.ts";
 
 const rowsPerStep = 512;
 
-/** All rows of a bucket. Changes applied between its steps may or may not be in the answer; modules read their
- * buckets when the server starts, before anything is applied. */
+/**
+ * Returns all rows of a bucket. Changes applied between steps may or may not be included; modules read their
+ * buckets at startup, before any entry is applied.
+ */
 export function* readMeta(layers: Layers, bucket: string): Steps<Map<BinaryKey, Uint8Array>> {
   const rows = new Map<BinaryKey, Uint8Array>();
   const { sealed, active } = layers;
@@ -32,7 +34,10 @@ function overlay(rows: Map<BinaryKey, Uint8Array>, generation: OverlayGeneration
   }
 }
 
-/** The first row of a bucket after a key. For buckets that change while they are read, row by row. */
+/**
+ * Returns the first row of a bucket after a key. Use it to iterate over a bucket that changes while it is
+ * read.
+ */
 export function metaRowAfter(
   layers: Layers,
   bucket: string,

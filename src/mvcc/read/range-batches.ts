@@ -1,4 +1,7 @@
-/** A range given out while it is read, for RangeStream and for answers too large to be one array. */
+/**
+ * Returns a range in batches as it is read, for RangeStream and for responses that are too large for one
+ * array.
+ */
 import type { KeyValue, RangeRequest } from "../../codec/kv.ts";
 import { SortOrder } from "../../codec/kv.ts";
 import type { Revision } from "../../lib/ids.ts";
@@ -25,14 +28,14 @@ export interface Sums {
   readonly more: boolean;
 }
 
-/** A batch, or undefined for a pause; at the end the sums. */
+/** Yields a batch, or undefined for a pause. Returns the totals. */
 export type Batches = Generator<KeyValue[] | undefined, Sums, undefined>;
 export type RangeBatches = Generator<KeyValue[] | undefined, Sums & { revision: Revision }, undefined>;
 
-/** What a key-value pair takes in a message beside key and value, about. */
+/** Approximate size of a key-value pair in a message, excluding key and value. */
 const kvOverheadBytes = 32;
 
-/** `meter` is told of rows that are kept until all are there, as sorting needs it. */
+/** Reads a range in batches. `meter` receives the size of rows that must be buffered for sorting. */
 export function* rangeInBatches(
   view: ReadView,
   request: RangeRequest,
@@ -60,7 +63,7 @@ function* whileReading(view: ReadView, request: RangeRequest, limits: BatchLimit
   let more = false;
   const batch = new Batch(limits);
   while (!collector.done && !more) {
-    // One row more than may be given out, to know whether there are more.
+    // Read one row beyond the limit to determine `more`.
     collector.step(left + 1);
     for (const row of collector.rows) {
       if (left === 0) {
@@ -77,7 +80,7 @@ function* whileReading(view: ReadView, request: RangeRequest, limits: BatchLimit
   return { count: yield* collector.countAll(), more };
 }
 
-/** Gathers pairs until one of the limits is reached. */
+/** Buffers key-value pairs until one of the limits is reached. */
 class Batch {
   readonly #limits: BatchLimits;
   #kvs: KeyValue[] = [];
@@ -91,7 +94,7 @@ class Batch {
     return this.#kvs.length;
   }
 
-  /** True when the batch is full. */
+  /** Returns true if the batch is now full. */
   add(kv: KeyValue): boolean {
     this.#kvs.push(kv);
     this.#bytes += kv.key.length + kv.value.length + kvOverheadBytes;

@@ -1,6 +1,7 @@
 /**
- * Range, with all its options, at one view. The order of things is etcd's: rows of the span at the revision, filters,
- * sort, limit; `count` is the number of keys in the span whatever the filters and the limit say.
+ * Evaluates a Range with all its options against one view. The stages run in etcd's order: read the span at
+ * the revision, filter, sort, limit. `count` is the number of keys in the span, regardless of filters and
+ * limit.
  */
 import type { KeySpan, Version } from "../../backend/backend.ts";
 import type { KeyValue, RangeRequest } from "../../codec/kv.ts";
@@ -18,10 +19,10 @@ import type { ReadView } from "./read-view.ts";
 import { isEmpty, spanOf } from "./read-view.ts";
 import { rowOrder } from "./row-order.ts";
 
-/** Told of the bytes of rows as they are read and kept. */
+/** Receives the size in bytes of rows as they are read and retained. */
 export type Meter = (bytes: number) => void;
 
-/** What a row takes in memory beside key and value, about. */
+/** Approximate memory used by a row in addition to its key and value. */
 const rowOverheadBytes = 32;
 
 export interface RangeRows {
@@ -30,7 +31,10 @@ export interface RangeRows {
   readonly more: boolean;
 }
 
-/** The revision that a request asks for. Throws ErrFutureRev or ErrCompacted. */
+/**
+ * Resolves the requested revision; 0 or less means `current`.
+ * @throws EtcdError ErrFutureRev or ErrCompacted.
+ */
 export function readRevision(requested: number, current: Revision, compacted: Revision): Revision {
   if (requested > current) throw errors.futureRev();
   const revision = (requested <= 0 ? current : requested) as Revision;
@@ -51,7 +55,7 @@ export function hasRevisionFilters(request: RangeRequest): boolean {
   );
 }
 
-/** Whether rows come out in the order they are found, so that they can be given out while they are read. */
+/** Whether rows are returned in scan order, so that they can be streamed as they are read. */
 export function isKeyOrdered(request: RangeRequest): boolean {
   return request.sortTarget === SortTarget.key;
 }
@@ -66,8 +70,8 @@ export function passesFilters(request: RangeRequest, row: Version): boolean {
 const noBytes = new Uint8Array(0);
 
 /**
- * A row as the client gets it. With keys_only etcd 3.7 answers from its index, which knows no leases, except when it
- * sorts by value and so has to read the rows: then the lease is there.
+ * Converts a row to the KeyValue that the client receives. etcd 3.7 serves keys_only from its index, which
+ * has no leases, so the lease is omitted. The exception is a sort by value, for which etcd reads the rows.
  */
 export function toRangeKeyValue(request: RangeRequest, row: Version): KeyValue {
   const key = keyBytesOf(row);
@@ -83,7 +87,7 @@ export function toRangeKeyValue(request: RangeRequest, row: Version): KeyValue {
   };
 }
 
-/** All of them, pausing now and then. */
+/** Converts all rows, in steps. */
 export function* toKeyValues(request: RangeRequest, rows: readonly Version[]): Steps<KeyValue[]> {
   const kvs: KeyValue[] = [];
   for (const row of rows) {
@@ -103,8 +107,8 @@ export function heldBytesOf(request: RangeRequest, { key, value }: Pick<Version,
 }
 
 /**
- * The rows and sums of a request at `view`, whose revision was chosen with `readRevision`. A read in key order stops early
- * once its rows exceed `bytesMax` by `heldBytesOf`; the caller must check for that.
+ * Returns the rows and totals of a request at `view`, whose revision was chosen with `readRevision`. A read
+ * in key order stops early once its rows exceed `bytesMax` by `heldBytesOf`; the caller must check for that.
  */
 export function* rangeRows(
   view: ReadView,
@@ -120,7 +124,7 @@ export function* rangeRows(
   return yield* inOtherOrder(view, request, span, meter);
 }
 
-/** The same for a request for a single key, which needs no steps. */
+/** Like `rangeRows` for a single key, which needs no steps. */
 export function oneKey(view: ReadView, request: RangeRequest): RangeRows {
   const key = toBinaryKey(request.key);
   const version = request.keysOnly || request.countOnly ? view.keyAt(key) : view.versionAt(key);
@@ -129,7 +133,7 @@ export function oneKey(view: ReadView, request: RangeRequest): RangeRows {
   return { rows: wanted ? [version] : [], count: 1, more: false };
 }
 
-/** Reads up to one row more than the limit, to know whether there are more. */
+/** Reads up to one row beyond the limit to determine `more`. */
 function* inKeyOrder(
   view: ReadView,
   request: RangeRequest,
@@ -150,8 +154,8 @@ function* inKeyOrder(
 }
 
 /**
- * Sorted by something else. A limit without a sort order cuts before the sort and not after it: etcd takes that for
- * the default order when it reads, and sorts all the same.
+ * Handles sort targets other than the key. With a limit but no sort order, the rows are truncated before they
+ * are sorted: etcd reads them as if the order were the default, and then sorts them anyway.
  */
 function* inOtherOrder(
   view: ReadView,
@@ -161,7 +165,7 @@ function* inOtherOrder(
 ): Steps<RangeRows> {
   const cutFirst = request.sortOrder === SortOrder.none && request.limit > 0 && !hasRevisionFilters(request);
   const byValue = request.sortTarget === SortTarget.value;
-  // With a limit most rows are dropped after the sort: leave their values where they are until then.
+  // With a limit, most rows are dropped after the sort, so values are read only for the rows that remain.
   const valuesLater = request.limit > 0 && !request.keysOnly && !byValue && !cutFirst;
   const collector = new Collector(view, span, request, {
     descending: false,
@@ -197,19 +201,19 @@ function cut(request: RangeRequest, rows: Version[], count: number): RangeRows {
   return { rows, count, more };
 }
 
-/** How many rows a read in key order will need, if that is known. */
+/** Returns the number of rows that a read in key order will need, if known. */
 export function expectedRows(request: RangeRequest): { readonly expectedRows?: number } {
   return request.limit > 0 && !hasRevisionFilters(request) ? { expectedRows: request.limit + 1 } : {};
 }
 
-/** What rows take in memory, about, in bytes. */
+/** Returns the approximate memory used by `rows`, in bytes. */
 export function sizeOfRows(rows: readonly Version[]): number {
   let bytes = 0;
   for (const { key, value } of rows) bytes += key.length + value.length + rowOverheadBytes;
   return bytes;
 }
 
-/** Goes over a span, keeping the rows that pass the filters, and knows where it stopped. */
+/** Scans a span, keeps the rows that pass the filters, and tracks where it stopped. */
 export class Collector {
   rows: Version[] = [];
   readonly #view: ReadView;
@@ -219,7 +223,7 @@ export class Collector {
   readonly #filters: boolean;
   readonly #scan: MergedScan;
   readonly #meter: Meter | undefined;
-  /** Rows met, whether they passed or not. */
+  /** The number of rows scanned, including those that were filtered out. */
   #met = 0;
   #last: string | undefined;
 
@@ -247,7 +251,7 @@ export class Collector {
     return this.#scan.done;
   }
 
-  /** One step: adds rows until there are `wanted`, or enough was done for now. */
+  /** Adds rows until there are `wanted` or one step's worth of work is done. */
   step(wanted: number): void {
     const found: Version[] = [];
     this.#scan.fill(found, wanted - this.rows.length);
@@ -271,7 +275,7 @@ export class Collector {
     }
   }
 
-  /** All keys of the span: those met, and those after the place where the collecting stopped. */
+  /** Counts all keys of the span: those already scanned plus those after the point where the scan stopped. */
   *countAll(): Steps<number> {
     if (this.#scan.done) return this.#met;
     const last = this.#last;

@@ -1,16 +1,16 @@
 /**
- * Which revisions are being read right now by work that goes on over several steps. The backend must not remove
- * versions that such a read still needs.
+ * Tracks the revisions that multi-step reads are using. The backend must not remove versions that such a read
+ * still needs.
  */
 import { errors } from "../../errors/table.ts";
 import type { Revision } from "../../lib/ids.ts";
 
 /** Held by one read from its first step to its last. */
 export interface ReadPin {
-  /** The highest revision that the backend may be compacted at (physically) while the pin is held. */
+  /** The highest revision at which the backend may be physically compacted while the pin is held. */
   revision: Revision;
   expired: boolean;
-  /** Whoever holds it moves on by itself, and cannot be made to fail. */
+  /** The pin never expires. Its holder advances it. */
   readonly permanent: boolean;
   /** The client sets the pace of the read, as in RangeStream. */
   isStreamed: boolean;
@@ -31,7 +31,7 @@ export class ReadPins {
     this.#pins.delete(pin);
   }
 
-  /** Undefined when nothing is held. */
+  /** The oldest pinned revision, or undefined if there are no pins. */
   get oldest(): Revision | undefined {
     let oldest: Revision | undefined;
     for (const { revision } of this.#pins) {
@@ -40,12 +40,12 @@ export class ReadPins {
     return oldest;
   }
 
-  /** Gives up on all reads: the store is about to be closed. */
+  /** Expires all reads. Called before the store is closed. */
   expireAll(): void {
     this.expire(Number.POSITIVE_INFINITY as Revision);
   }
 
-  /** Gives up on reads before `revision`: each fails with ErrCompacted at its next step. */
+  /** Expires reads pinned below revision `before`. Each fails with ErrCompacted at its next step. */
   expire(before: Revision): void {
     for (const pin of this.#pins) if (pin.revision < before) this.#expire(pin);
   }
@@ -65,13 +65,16 @@ export class ReadPins {
   }
 }
 
-/** To be called after each pause of a read, before it touches the backend again. */
+/**
+ * A read must call this after each pause, before it accesses the backend again.
+ * @throws EtcdError ErrCompacted if the pin has expired.
+ */
 export function assertNotExpired(pin: ReadPin): void {
   if (pin.expired) throw errors.compacted();
   pin.hasAdvanced = true;
 }
 
-/** Runs a read from beginning to end with `revision` held, whichever way it ends. */
+/** Runs a read with `revision` pinned, and releases the pin however the read ends. */
 export function* whilePinned<Y, T>(
   pins: ReadPins,
   revision: Revision,
@@ -79,7 +82,7 @@ export function* whilePinned<Y, T>(
   isStreamed = false,
 ): Generator<Y, T, undefined> {
   let step = steps.next();
-  // Most reads are done in one step and then have nothing to hold.
+  // Most reads finish in one step and need no pin.
   if (step.done) return step.value;
   const pin = pins.hold(revision);
   pin.isStreamed = isStreamed;

@@ -1,6 +1,6 @@
 /**
- * The key space at one revision. A view holds on to the layers as they were when it was made: later writes, seals and
- * drops do not change what it sees. (Compaction may, unless the revision is pinned: see read-pins.ts.)
+ * The key space at one revision. A view retains the layers that existed when it was created, so later writes,
+ * seals and drops do not affect it. Compaction can, unless the revision is pinned (see read-pins.ts).
  */
 
 import type { BinaryKey, KeySpan, Version } from "../../backend/backend.ts";
@@ -11,17 +11,20 @@ import type { Layers, ReadableBackend } from "../overlay/layers.ts";
 
 export class ReadView {
   readonly revision: Revision;
-  /** What to ask the backend for. Not simply `revision`: the sealed generation may appear in the backend at any
-   * moment, and a read that mixes before and after would be wrong. It is also what a read over several steps has to
-   * pin: a count relies on the backend's state at this revision even for keys that the overlay knows better. */
+  /**
+   * The revision at which to read the backend. It can be lower than `revision`, because the sealed generation
+   * may appear in the backend at any time and a read must not mix the states before and after. A multi-step
+   * read must pin this revision: a count relies on the backend's state at it, even for keys that have changed
+   * in the overlay.
+   */
   readonly backendRevision: Revision;
   readonly active: OverlayGeneration;
   readonly sealed: OverlayGeneration | undefined;
   readonly backend: ReadableBackend;
-  /** As they are now, and not when the view was made. */
+  /** The current layers, which may have changed since the view was created. */
   readonly layers: Layers;
 
-  /** `like` lends its layers to a view at another revision, not after its own. */
+  /** If `parent` is given, the view uses its generations, and `revision` must not exceed its revision. */
   constructor(layers: Layers, revision: Revision, like?: ReadView) {
     this.layers = layers;
     this.revision = revision;
@@ -31,20 +34,20 @@ export class ReadView {
     this.backendRevision = Math.min(revision, (this.sealed ?? this.active).baseRevision) as Revision;
   }
 
-  /** The same key space at an earlier revision. */
+  /** Returns a view of the same layers at an earlier revision. */
   at(revision: Revision): ReadView {
     if (revision > this.revision) throw new Error("mvcc: a view cannot look ahead");
     return revision === this.revision ? this : new ReadView(this.layers, revision, this);
   }
 
-  /** Whether some version in the overlay may be visible. */
+  /** Whether any overlay version may be visible. */
   get touchesOverlay(): boolean {
     return this.revision > this.backendRevision;
   }
 
-  /** The newest visible version of a key, tombstones included. */
+  /** Returns the latest visible version of a key, which may be a tombstone. */
   versionAt(key: BinaryKey): Version | undefined {
-    // What the store sees now is the same thing, and comes through its cache; so does what the transaction in progress sees.
+    // Reads at the current revision, or at that of the transaction in progress, can use the hot cache.
     if (this.layers.revision === this.revision) return this.layers.newest(key);
     if (this.layers.writeRevision === this.revision) return this.layers.newestWritten(key);
     if (this.touchesOverlay) {
@@ -74,7 +77,10 @@ export class ReadView {
 
 const emptySpan: KeySpan = { from: "", to: "" };
 
-/** A request's key and range_end as a span; a single key is the span up to its immediate successor. */
+/**
+ * Converts a request's key and range_end to a span. A single key becomes the span up to its immediate
+ * successor.
+ */
 export function spanOf(key: BinaryKey, rangeEnd: BinaryKey): KeySpan {
   if (rangeEnd.length === 0) return { from: key, to: `${key}\0` };
   if (rangeEnd === "\0") return { from: key, to: undefined };

@@ -1,4 +1,4 @@
-/** The orders that a Range can ask for. */
+/** The sort orders of a Range. */
 import type { Version } from "../../backend/backend.ts";
 import { SortTarget } from "../../codec/kv.ts";
 import { compareBytes } from "../../lib/compare-bytes.ts";
@@ -11,7 +11,10 @@ const ascending: Readonly<Record<number, Compare<Version>>> = {
   [SortTarget.value]: (a, b) => compareBytes(a.value, b.value),
 };
 
-/** For a target that is not the key. Rows that compare equal stay in key order, also when descending. */
+/**
+ * Returns the comparator for a sort target other than the key. Equal rows stay in key order, even when
+ * descending.
+ */
 export function rowOrder(target: number, descending: boolean): Compare<Version> {
   const compare = ascending[target];
   if (compare === undefined) throw new Error(`mvcc: unknown sort target ${target}`);

@@ -1,22 +1,22 @@
-/** What the watch part asks of the store below it and of the connection above it. */
+/** The interfaces that the watch hub needs from the store below it and the connection above it. */
 import type { Revision } from "../../lib/ids.ts";
 import type { ReadPins } from "../read/read-pins.ts";
 import type { KeyValueStore } from "../types.ts";
 import type { EventBatch } from "./event-batch.ts";
 
-/** The store, as watchers need it. */
+/** The part of the store that watchers read. */
 export interface WatchSource
   extends Pick<KeyValueStore, "revision" | "compactRevision" | "changes" | "keyValueAt"> {
   readonly pins: ReadPins;
 }
 
-/** The watch id in an answer that is about all watchers of its stream, or about none. */
+/** The watch ID of a response that applies to all watchers of its stream, or to none. */
 export const noWatchId = -1n;
 
-/** What a sink has to know of the watcher whose events it gets. */
+/** The watcher properties that a sink needs to send events. */
 export interface WatcherInfo {
   readonly id: bigint;
-  /** Events are wanted with the version before. */
+  /** Events include the previous key-value pair. */
   readonly prevKv: boolean;
   /** A large revision is sent in fragments (WatchResponse.fragment). Otherwise a revision is never divided. */
   readonly fragment: boolean;
@@ -26,51 +26,59 @@ export interface WatcherInfo {
 }
 
 /**
- * Where the answers of one client stream go. Every call is taken, whatever it returns; false says that the stream has
- * enough for now. Then nothing more comes until `WatchStream.drained` is called, and no event waits in memory
- * meanwhile: it is read from the history again.
+ * Receives the responses of one client stream. A sink accepts every call, and returns false to signal
+ * backpressure. The hub then sends nothing until `WatchStream.drained` is called. Events are not buffered
+ * meanwhile; they are read from the history again.
  *
- * Calls come from the steps of `WatchHub` and, for progress, from inside `WatchStream.requestProgress` and `tick`;
- * never from inside `create`.
+ * Calls come from the steps of `WatchHub` and, for progress notifications, from `WatchStream.requestProgress`
+ * and `tick`. They never come from `create`.
  */
 export interface WatchSink {
-  /** False if others on the same connection have so much to be sent that no events are wanted for now: then as if a call
-   * had returned false. */
+  /**
+   * Returns false if other streams have used up the connection's send budget. This signals backpressure, like
+   * a false result from any other method.
+   */
   hasRoom?(): boolean;
   /**
    * Events for one watcher. `revision` is for the header: the watcher has now seen all its events up to it. The same
    * batch goes to all watchers that want the same events, and is already encoded for this watcher.
    */
   events(watcher: WatcherInfo, batch: EventBatch, revision: Revision): boolean;
-  /** Whether a stream that has enough still takes `batch`, because it keeps it for another watcher already. */
+  /** Whether a full stream still accepts `batch`, because it already retains it for another watcher. */
   keeps?(batch: EventBatch): boolean;
-  /** An answer without events: the watcher (or all watchers of the stream, for `noWatchId`) has seen everything up to
-   * `revision`. */
+  /**
+   * Sends a progress notification: the watcher (or, for `noWatchId`, every watcher of the stream) has seen
+   * all events up to `revision`.
+   */
   progress(watchId: bigint, revision: Revision): boolean;
-  /** The watcher is cancelled: what it wants is compacted. etcd's answer has `canceled`, this `compact_revision`, no
-   * reason, and a header without a revision. */
+  /**
+   * The watcher is canceled because it needs a compacted revision. etcd's response has `canceled`, this
+   * `compact_revision`, no reason, and a header without a revision.
+   */
   compacted(watchId: bigint, compactRevision: Revision): boolean;
   /** The watcher is canceled because it needs a corrupt row. Called even if the stream is full. */
   canceled(watchId: bigint, reason: string): void;
 }
 
-/** A WatchCreateRequest; only `key` is needed. */
+/** A WatchCreateRequest. Only `key` is required. */
 export interface WatchOptions {
-  /** Empty: from the first key on. */
+  /** An empty key means the smallest key. */
   readonly key: Uint8Array;
-  /** Empty: the one key. A single zero byte: all keys from `key` on. */
+  /** If empty, only `key` is watched. A single zero byte means all keys from `key` onward. */
   readonly rangeEnd?: Uint8Array;
-  /** 0 is "what comes after now". */
+  /** 0 starts after the current revision. */
   readonly startRevision?: number;
   readonly prevKv?: boolean;
   readonly fragment?: boolean;
   readonly progressNotify?: boolean;
   readonly noPut?: boolean;
   readonly noDelete?: boolean;
-  /** Chosen by the client; 0n leaves the choice to the server. */
+  /** The client's choice of ID. With 0n, the server assigns one. */
   readonly watchId?: bigint;
 }
 
-/** The watcher's id, or why there is none: etcd's cancel_reason in an answer with `created`, `canceled` and the
- * watch id -1. */
+/**
+ * The new watcher's ID, or the reason for rejecting it. etcd sends the reason as cancel_reason, in a response
+ * with `created`, `canceled` and watch ID -1.
+ */
 export type WatchCreated = { readonly id: bigint } | { readonly refused: string };

@@ -44,7 +44,10 @@ export class VersionEvent implements StoreEvent {
     return this.#bytes;
   }
 
-  /** At the revision before, not before the change: of what came earlier in the same transaction etcd tells nothing. */
+  /**
+   * The state at the previous revision, not just before this change. etcd ignores earlier changes in the same
+   * transaction.
+   */
   get prevKv(): KeyValue | undefined {
     const version = this.#version;
     if (version.version !== 0 && version.createRevision === version.modRevision) return undefined;

@@ -217,7 +217,7 @@ export class WatchHub implements StreamOwner {
     }
   }
 
-  // Called by streams.
+  // `StreamOwner` methods, called by streams.
 
   start(watcher: Watcher): void {
     const { revision, compactRevision } = this.#source;

@@ -9,18 +9,18 @@ import { noWatchId } from "./types.ts";
 import type { WatcherStream } from "./watcher.ts";
 import { Watcher } from "./watcher.ts";
 
-/** The smallest key: what an empty one means to a watch. */
+/** The smallest key. A watch on the empty key uses it instead. */
 const firstKey = "\0";
 
-/** What a stream needs of the hub. */
+/** The part of the hub that a stream calls. */
 export interface StreamOwner {
   /** The store's revision. */
   readonly revision: Revision;
   start(watcher: Watcher): void;
   end(watcher: Watcher): void;
-  /** The stream is not full any more. */
+  /** Called when the stream is no longer full. */
   resume(stream: WatchStream): void;
-  /** Calls the stream's `sendProgress` when that is possible, at once if it is now. */
+  /** Calls the stream's `sendProgress` as soon as that is safe, synchronously if it is safe now. */
   tellProgress(stream: WatchStream): void;
   forget(stream: WatchStream): void;
 }
@@ -46,7 +46,7 @@ export class WatchStream implements WatcherStream {
     return this.#closed;
   }
 
-  /** Watchers, those included that ended by compaction and were not cancelled by the client. */
+  /** The number of watchers, including compacted ones that the client has not canceled yet. */
   get size(): number {
     return this.#watchers.size;
   }
@@ -58,7 +58,10 @@ export class WatchStream implements WatcherStream {
     }
   }
 
-  /** Adds a watcher. Its events come later, from the steps of `WatchHub`: the client can be told its id first. */
+  /**
+   * Adds a watcher. Its events are sent later, from the steps of `WatchHub`, so the caller can send the
+   * client its ID first.
+   */
   create(options: WatchOptions): WatchCreated {
     if (this.#closed) throw new Error("mvcc: the watch stream is closed");
     if ((options.startRevision ?? 0) < 0) return { refused: errors.compacted.text };
@@ -74,8 +77,10 @@ export class WatchStream implements WatcherStream {
     return { id };
   }
 
-  /** False when there is no such watcher (then etcd does not answer). A watcher that ended by compaction still counts
-   * until its client cancels it. */
+  /**
+   * Cancels a watcher. Returns false if there is no such watcher, in which case etcd sends no response. A
+   * compacted watcher exists until its client cancels it.
+   */
   cancel(id: bigint): boolean {
     const watcher = this.#watchers.get(id);
     if (watcher === undefined) return false;
@@ -85,22 +90,25 @@ export class WatchStream implements WatcherStream {
   }
 
   /**
-   * A manual progress request. Answered, with the watch id -1, once all watchers of the stream are synced: at once if
-   * they are now. A stream without watchers, or with one that waits for a revision to come, gets no answer, as in etcd.
+   * Handles a manual progress request. The response has watch ID -1 and is sent as soon as all watchers of
+   * the stream are synced. As in etcd, there is no response if the stream has no watchers, or has one that
+   * starts at a future revision.
    */
   requestProgress(): void {
     this.progressWanted = true;
     this.#hub.tellProgress(this);
   }
 
-  /** To be called at every progress notify interval: tells those watchers that want to be told, are synced and had no
-   * events since the last call. */
+  /**
+   * Call this at every progress notify interval. Notifies the watchers that requested it, are synced, and
+   * have had no events since the last call.
+   */
   tick(): void {
     this.tickWanted = true;
     this.#hub.tellProgress(this);
   }
 
-  /** The sink can take more again. */
+  /** Signals that the sink accepts responses again. */
   drained(): void {
     if (!this.full || this.#closed) return;
     this.full = false;
@@ -147,7 +155,7 @@ export class WatchStream implements WatcherStream {
   }
 }
 
-/** Undefined for a range in which there can be no key. */
+/** Returns undefined if the range cannot contain any key. */
 function watchedSpan(key: string, rangeEndBytes: Uint8Array | undefined): KeySpan | undefined {
   const rangeEnd = rangeEndBytes === undefined ? "" : toBinaryKey(rangeEndBytes);
   const from = key === "" ? firstKey : key;

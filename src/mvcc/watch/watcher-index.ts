@@ -1,4 +1,4 @@
-/** Watchers by what they watch: single keys in a Map, ranges in an interval tree. */
+/** Indexes watchers by key: single keys in a Map, ranges in an interval tree. */
 import type { BinaryKey } from "../../backend/backend.ts";
 import { IntervalTree } from "../../lib/interval-tree.ts";
 import type { Watcher } from "./watcher.ts";
@@ -44,7 +44,7 @@ export class WatcherIndex {
     if (this.#ranges.size > 0) this.#ranges.stab(key, visit);
   }
 
-  /** All watchers there are now. */
+  /** Returns a snapshot of all watchers. */
   all(): Watcher[] {
     const watchers: Watcher[] = [];
     for (const group of this.#keys.values()) for (const watcher of group.watchers) watchers.push(watcher);
