@@ -143,10 +143,11 @@ export class Layers {
 
   /** Starts a transaction. Only one may be in progress. */
   begin(index: RaftIndex): void {
-    if (this.#broken) throw new Error("mvcc: the store is unusable: a transaction was given up half-way");
+    if (this.#broken)
+      throw new Error("mvcc: the store is unusable: a transaction was aborted after a partial write");
     if (this.writing) throw new Error("mvcc: a transaction is already being applied");
     if (index < this.appliedIndex) {
-      throw new Error(`mvcc: entry ${index} comes after entry ${this.appliedIndex} was applied`);
+      throw new Error(`mvcc: cannot apply entry ${index}: entry ${this.appliedIndex} is already applied`);
     }
     this.writing = true;
   }
@@ -236,7 +237,8 @@ export class Layers {
   }
 
   seal(): OverlayGeneration {
-    if (this.sealed !== undefined || this.writing) throw new Error("mvcc: cannot seal now");
+    if (this.sealed !== undefined || this.writing)
+      throw new Error("mvcc: cannot seal during a transaction or while another generation is sealed");
     const { active } = this;
     this.sealed = active;
     this.active = new OverlayGeneration(this.revision);
@@ -246,7 +248,7 @@ export class Layers {
   dropSealed(): void {
     if (this.sealed === undefined) throw new Error("mvcc: no generation is sealed");
     if (this.backend.position.revision < this.active.baseRevision) {
-      throw new Error("mvcc: the backend has not got the sealed generation");
+      throw new Error("mvcc: the sealed generation has not been written to the backend");
     }
     const cursor = this.sealed.ordered.cursor();
     if (cursor.seekLast() && this.#lastKey !== undefined && cursor.key > this.#lastKey)

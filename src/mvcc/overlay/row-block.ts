@@ -89,7 +89,7 @@ export class RowBlock {
 
   #part(fromRow: number, toRow: number): RowBlock {
     const start = this.#startOf(fromRow);
-    const places = this.#places.slice(perRow * fromRow, perRow * toRow).map((place) => place - start);
+    const places = this.#places.slice(perRow * fromRow, perRow * toRow).map((offset) => offset - start);
     return new RowBlock(this.slice(fromRow, toRow), places);
   }
 
@@ -97,10 +97,10 @@ export class RowBlock {
     const bytes = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.bytes.length, 0));
     const places = new Uint32Array(pieces.reduce((sum, piece) => sum + piece.#places.length, 0));
     let at = 0;
-    let place = 0;
+    let next = 0;
     for (const piece of pieces) {
       bytes.set(piece.bytes, at);
-      for (const offset of piece.#places) places[place++] = at + offset;
+      for (const offset of piece.#places) places[next++] = at + offset;
       at += piece.bytes.length;
     }
     return new RowBlock(bytes, places);

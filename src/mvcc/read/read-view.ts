@@ -36,7 +36,7 @@ export class ReadView {
 
   /** Returns a view of the same layers at an earlier revision. */
   at(revision: Revision): ReadView {
-    if (revision > this.revision) throw new Error("mvcc: a view cannot look ahead");
+    if (revision > this.revision) throw new Error("mvcc: cannot derive a view at a later revision");
     return revision === this.revision ? this : new ReadView(this.layers, revision, this);
   }
 
