@@ -124,7 +124,7 @@ class Run {
     if (random.chance(0.1)) await tested.write();
     if (random.chance(0.1)) await tested.drop();
     if (random.chance(0.05)) await tested.compactBackend();
-    if (random.chance(0.05)) tested.store.forgetUnusedRows();
+    if (random.chance(0.05)) tested.store.evictUnusedRows();
     if (random.chance(0.3)) this.#beginRange();
     if (random.chance(0.15)) this.#finishRanges(random.below(3));
     if (random.chance(0.01)) {

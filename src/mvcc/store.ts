@@ -32,19 +32,19 @@ import { ReadPins, whilePinned } from "./read/read-pins.ts";
 import { ReadView } from "./read/read-view.ts";
 import { SharedHashes } from "./read/shared-hashes.ts";
 import { TxnReads } from "./read/txn-reads.ts";
-import type { ChangeSlice, KeyValueStore, LeaseBook, RangeResult, RevisionHash } from "./types.ts";
+import type { ChangeSlice, KeyValueStore, LeaseLookup, RangeResult, RevisionHash } from "./types.ts";
 import { writeDeleteRange } from "./write/apply-delete-range.ts";
 import { checkPut, writePut } from "./write/apply-put.ts";
 import { checkPlan, opsOf, planTxn, runPlan, runReadPlan, type TxnPlan } from "./write/apply-txn.ts";
 
 export interface StoreOptions extends CacheLimits {
   readonly backend: ReadableBackend;
-  readonly leases: LeaseBook;
+  readonly leases: LeaseLookup;
 }
 
 export class MvccStore implements KeyValueStore {
   readonly #layers: Layers;
-  readonly #leases: LeaseBook;
+  readonly #leases: LeaseLookup;
   readonly #pins = new ReadPins();
   readonly #keyCount: KeyCount;
   readonly #hashes: SharedHashes;
@@ -111,7 +111,7 @@ export class MvccStore implements KeyValueStore {
   }
 
   get(key: Uint8Array): KeyValue | undefined {
-    const version = this.#layers.newest(toBinaryKey(key));
+    const version = this.#layers.latest(toBinaryKey(key));
     return version === undefined || version.version === 0 ? undefined : toKeyValue(version, key);
   }
 
@@ -139,8 +139,8 @@ export class MvccStore implements KeyValueStore {
     const revision = readRevision(request.revision, current, compactRevision);
     const view = new ReadView(layers, revision);
     const batches = rangeInBatches(view, request, { rows: batchRows, bytes: batchBytes }, meter);
-    const sums = yield* whilePinned(this.#pins, view.backendRevision, batches);
-    return { ...sums, revision: current };
+    const totals = yield* whilePinned(this.#pins, view.backendRevision, batches);
+    return { ...totals, revision: current };
   }
 
   *encodedRange(
@@ -154,8 +154,8 @@ export class MvccStore implements KeyValueStore {
     const { revision: current, compactRevision } = layers;
     const view = new ReadView(layers, readRevision(request.revision, current, compactRevision));
     const batches = encodedRange(view, request, { rows: batchRows, bytes: batchBytes }, meter);
-    const sums = yield* whilePinned(this.#pins, view.backendRevision, batches, isStreamed);
-    return { ...sums, revision: current };
+    const totals = yield* whilePinned(this.#pins, view.backendRevision, batches, isStreamed);
+    return { ...totals, revision: current };
   }
 
   /** The size of the row cache in bytes. */
@@ -168,8 +168,8 @@ export class MvccStore implements KeyValueStore {
     this.#layers.dropCaches();
   }
 
-  forgetUnusedRows(): boolean {
-    return this.#layers.rows.forgetUnused();
+  evictUnusedRows(): boolean {
+    return this.#layers.rows.evictUnused();
   }
 
   *listLevel(
@@ -342,7 +342,7 @@ export class MvccStore implements KeyValueStore {
    * Writes a member-local metadata row that does not come from the log. It is flushed with the active
    * generation.
    */
-  noteMeta(change: MetaChange): void {
+  setLocalMeta(change: MetaChange): void {
     this.#layers.active.setMeta(change);
   }
 
@@ -353,7 +353,7 @@ export class MvccStore implements KeyValueStore {
     this.#sealedIndex = appliedIndex;
     const keyCount = this.#keyCount.row();
     if (keyCount) layers.active.setMeta(keyCount);
-    return layers.seal().handOver({
+    return layers.seal().toBackendGeneration({
       appliedIndex,
       appliedTerm,
       revision,

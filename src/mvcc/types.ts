@@ -27,7 +27,7 @@ import type { Level, LevelRequest } from "./read/level.ts";
 import type { Meter } from "./read/range.ts";
 
 /** The part of the lessor that the store needs to apply writes. */
-export interface LeaseBook {
+export interface LeaseLookup {
   has(lease: LeaseId): boolean;
 }
 
@@ -136,7 +136,7 @@ export interface KeyValueStore {
    * Evicts cached rows that no `encodedRange` has read since the last call. Returns true if the cache is now
    * empty.
    */
-  forgetUnusedRows(): boolean;
+  evictUnusedRows(): boolean;
 
   /**
    * Lists one level of the tree that a separator defines over the keys, at `revision` (0 or less: the

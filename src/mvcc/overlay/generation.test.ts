@@ -20,7 +20,7 @@ describe("a key's chain", () => {
       assert.equal(chain.at(revision as Revision), expected, `at ${revision}`);
     }
     let moves = 0;
-    for (let version = chain.newest; version !== undefined; version = version.jump) moves++;
+    for (let version = chain.latest; version !== undefined; version = version.jump) moves++;
     assert.ok(moves <= 26, `${moves} long links from end to end`);
   });
 

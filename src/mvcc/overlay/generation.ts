@@ -34,7 +34,7 @@ export class OverlayVersion implements Version {
   readonly depth: number;
 
   constructor(chain: KeyChain, revision: Revision, sub: number, content: VersionContent) {
-    const older = chain.newest;
+    const older = chain.latest;
     this.key = chain.key;
     this.keyBytes = chain.keyBytes;
     this.modRevision = revision;
@@ -101,18 +101,18 @@ export class KeyChain {
    * Whether the key was live just before this generation. Lets a count combine overlay and backend without a
    * backend lookup per key.
    */
-  readonly livedBefore: boolean;
-  newest: OverlayVersion | undefined = undefined;
+  readonly wasLive: boolean;
+  latest: OverlayVersion | undefined = undefined;
 
-  constructor(key: BinaryKey, keyBytes: Uint8Array, livedBefore: boolean) {
+  constructor(key: BinaryKey, keyBytes: Uint8Array, wasLive: boolean) {
     this.key = key;
     this.keyBytes = keyBytes;
-    this.livedBefore = livedBefore;
+    this.wasLive = wasLive;
   }
 
   /** Returns the latest version with modRevision <= revision. */
   at(revision: Revision): OverlayVersion | undefined {
-    let version = this.newest;
+    let version = this.latest;
     while (version !== undefined && version.modRevision > revision) {
       const { jump } = version;
       version = jump !== undefined && jump.modRevision > revision ? jump : version.older;
@@ -139,15 +139,15 @@ export class OverlayGeneration {
    * Keys that were in the hot cache when they entered this generation. They return to the cache when the
    * generation is dropped.
    */
-  readonly readKeys = new Set<BinaryKey>();
+  readonly hotKeys = new Set<BinaryKey>();
   bytes = 0;
 
   constructor(baseRevision: Revision) {
     this.baseRevision = baseRevision;
   }
 
-  addChain(key: BinaryKey, keyBytes: Uint8Array, livedBefore: boolean): KeyChain {
-    const chain = new KeyChain(key, ownBytes(keyBytes), livedBefore);
+  addChain(key: BinaryKey, keyBytes: Uint8Array, wasLive: boolean): KeyChain {
+    const chain = new KeyChain(key, ownBytes(keyBytes), wasLive);
     this.chains.set(key, chain);
     this.ordered.set(key, chain);
     return chain;
@@ -155,18 +155,18 @@ export class OverlayGeneration {
 
   append(chain: KeyChain, revision: Revision, sub: number, content: VersionContent): OverlayVersion {
     const version = new OverlayVersion(chain, revision, sub, content);
-    chain.newest = version;
+    chain.latest = version;
     this.versions.push(version);
     this.bytes += chain.key.length + content.value.length + versionOverheadBytes;
-    if (content.lease !== noLease) this.#noteLease(content.lease, chain.key);
+    if (content.lease !== noLease) this.#recordLease(content.lease, chain.key);
     return version;
   }
 
   /** Undoes the last `append`. The key's chain stays, possibly empty, because readers may hold cursors on it. */
   removeLast(): OverlayVersion {
     const version = this.versions.pop()!;
-    this.chains.get(version.key)!.newest = version.older;
-    if (version.older === undefined) this.readKeys.delete(version.key);
+    this.chains.get(version.key)!.latest = version.older;
+    if (version.older === undefined) this.hotKeys.delete(version.key);
     this.bytes -= version.key.length + version.value.length + versionOverheadBytes;
     return version;
   }
@@ -197,7 +197,7 @@ export class OverlayGeneration {
   }
 
   /** Returns this generation in the form that `Backend.write` accepts. */
-  handOver(at: {
+  toBackendGeneration(at: {
     readonly appliedIndex: RaftIndex;
     readonly appliedTerm: Term;
     readonly revision: Revision;
@@ -210,7 +210,7 @@ export class OverlayGeneration {
     return { versions: this.versions, meta, ...at };
   }
 
-  #noteLease(lease: LeaseId, key: BinaryKey): void {
+  #recordLease(lease: LeaseId, key: BinaryKey): void {
     const keys = this.leaseKeys.get(lease);
     if (keys === undefined) this.leaseKeys.set(lease, new Set([key]));
     else keys.add(key);

@@ -37,7 +37,7 @@ export interface CacheLimits {
   /** Size of the row cache for large ranges. Default: 0 (disabled). */
   readonly rowCacheBytes?: number;
   /** Maximum number of key ranges whose key count is cached. Default: 16,384. */
-  readonly countedStretches?: number;
+  readonly countSegmentsMax?: number;
 }
 
 export class Layers {
@@ -80,13 +80,13 @@ export class Layers {
     this.backend = backend;
     this.cache = new HotCache(limits.cacheBytes);
     this.rows = new RowCache(limits.rowCacheBytes ?? 0);
-    this.liveCounts = new LiveCounts(limits.countedStretches);
+    this.liveCounts = new LiveCounts(limits.countSegmentsMax);
     this.revision = position.revision;
     this.compactRevision = position.compactRevision > 0 ? position.compactRevision : (-1 as Revision);
     this.appliedIndex = position.appliedIndex;
     this.appliedTerm = position.appliedTerm;
     this.active = new OverlayGeneration(position.revision);
-    this.#lastKey = unlessCorrupt(() => lastLivingKey(backend, position.revision));
+    this.#lastKey = unlessCorrupt(() => lastLiveKey(backend, position.revision));
   }
 
   /** The latest revision that is read from the backend. Later revisions are in the generations. */
@@ -103,28 +103,28 @@ export class Layers {
   }
 
   /** Returns the latest committed version of a key, which may be a tombstone. */
-  newest(key: BinaryKey): Version | undefined {
+  latest(key: BinaryKey): Version | undefined {
     const chain = this.active.chains.get(key);
     if (chain !== undefined) {
       const version = chain.at(this.revision);
       if (version !== undefined) return version;
     }
-    return this.#newestBelowActive(key, chain === undefined);
+    return this.#latestBelowActive(key, chain === undefined);
   }
 
   /** Like `latest`, but includes the changes of the transaction in progress. */
-  newestWritten(key: BinaryKey): Version | undefined {
+  latestWritten(key: BinaryKey): Version | undefined {
     const chain = this.active.chains.get(key);
-    return chain?.newest ?? this.#newestBelowActive(key, chain === undefined);
+    return chain?.latest ?? this.#latestBelowActive(key, chain === undefined);
   }
 
   /** Like `latestWritten`, but does not read the value. */
   headWritten(key: BinaryKey): VersionHead | undefined {
-    return this.active.chains.get(key)?.newest ?? this.#headBelowActive(key);
+    return this.active.chains.get(key)?.latest ?? this.#headBelowActive(key);
   }
 
-  #newestBelowActive(key: BinaryKey, cacheable: boolean): Version | undefined {
-    const sealed = this.sealed?.chains.get(key)?.newest;
+  #latestBelowActive(key: BinaryKey, cacheable: boolean): Version | undefined {
+    const sealed = this.sealed?.chains.get(key)?.latest;
     if (sealed !== undefined) return sealed;
     const cached = this.cache.get(key);
     if (cached !== undefined) return cached.version;
@@ -134,7 +134,7 @@ export class Layers {
   }
 
   #headBelowActive(key: BinaryKey): VersionHead | undefined {
-    const sealed = this.sealed?.chains.get(key)?.newest;
+    const sealed = this.sealed?.chains.get(key)?.latest;
     if (sealed !== undefined) return sealed;
     if (this.#lastKey !== undefined && key > this.#lastKey) return undefined;
     const cached = this.cache.get(key);
@@ -156,24 +156,24 @@ export class Layers {
   put(key: BinaryKey, keyBytes: Uint8Array, value: Uint8Array, lease: LeaseId): void {
     const { active } = this;
     let chain = active.chains.get(key);
-    const head = chain?.newest ?? this.#headBelowActive(key);
-    const lives = head !== undefined && head.version !== 0;
-    if (!lives) {
+    const head = chain?.latest ?? this.#headBelowActive(key);
+    const isLive = head !== undefined && head.version !== 0;
+    if (!isLive) {
       this.#pendingKeys++;
       this.liveCounts.add(key, 1);
     }
     if (chain === undefined) {
-      chain = active.addChain(key, keyBytes, lives);
-      this.#leaveCache(key);
+      chain = active.addChain(key, keyBytes, isLive);
+      this.#removeFromCache(key);
     }
     const revision = (this.revision + 1) as Revision;
     const version = active.append(chain, revision, this.pending++, {
-      createRevision: lives ? head.createRevision : revision,
-      version: lives ? head.version + 1 : 1,
+      createRevision: isLive ? head.createRevision : revision,
+      version: isLive ? head.version + 1 : 1,
       lease,
       value,
     });
-    this.rows.note(version);
+    this.rows.recordChange(version);
   }
 
   /** Adds the deletion of a live key to the transaction in progress. */
@@ -182,18 +182,18 @@ export class Layers {
     let chain = active.chains.get(key);
     if (chain === undefined) {
       chain = active.addChain(key, keyBytes, true);
-      this.#leaveCache(key);
+      this.#removeFromCache(key);
     }
     this.#pendingKeys--;
     this.liveCounts.add(key, -1);
-    this.rows.note(active.append(chain, (this.revision + 1) as Revision, this.pending++, tombstone));
+    this.rows.recordChange(active.append(chain, (this.revision + 1) as Revision, this.pending++, tombstone));
   }
 
   /**
    * Removes a key from the hot cache when it enters the active generation, and records whether it was hot.
    */
-  #leaveCache(key: BinaryKey): void {
-    if (this.cache.delete(key) || this.sealed?.readKeys.has(key)) this.active.readKeys.add(key);
+  #removeFromCache(key: BinaryKey): void {
+    if (this.cache.delete(key) || this.sealed?.hotKeys.has(key)) this.active.hotKeys.add(key);
   }
 
   /** Commits the transaction. Its changes, if any, become visible as one revision. */
@@ -253,10 +253,10 @@ export class Layers {
     const cursor = this.sealed.ordered.cursor();
     if (cursor.seekLast() && this.#lastKey !== undefined && cursor.key > this.#lastKey)
       this.#lastKey = cursor.key;
-    const { readKeys, chains } = this.sealed;
+    const { hotKeys, chains } = this.sealed;
     this.sealed = undefined;
-    for (const key of readKeys) {
-      if (!this.active.chains.has(key)) this.cache.set(key, detached(chains.get(key)!.newest!));
+    for (const key of hotKeys) {
+      if (!this.active.chains.has(key)) this.cache.set(key, detached(chains.get(key)!.latest!));
     }
   }
 }
@@ -265,7 +265,7 @@ export class Layers {
  * Returns the last live key, "" if there is none, or undefined if too many deleted keys would have to be
  * skipped to find it.
  */
-function lastLivingKey(backend: ReadableBackend, revision: Revision): BinaryKey | undefined {
+function lastLiveKey(backend: ReadableBackend, revision: Revision): BinaryKey | undefined {
   const everything = { from: "", to: undefined };
   const { rows, rest } = backend.scanPart(everything, {
     atRevision: revision,

@@ -10,30 +10,30 @@
 import type { BinaryKey, KeySpan } from "../../backend/backend.ts";
 
 /** A segment uses about 60 bytes plus its first key: 1 to 2 MB in total, regardless of the number of keys. */
-const stretchesMaxDefault = 16_384;
+const segmentsMaxDefault = 16_384;
 /** Limit on the total size of the segments' first keys. */
 const keyBytesMax = 4 * 1024 * 1024;
-const stretchesPerBlockMax = 128;
+const segmentsPerBlockMax = 128;
 
 /** Consecutive segments. An unknown count is NaN, which propagates to every sum that includes it. */
 interface Block {
   /** The first key of each segment. A segment ends where the next one starts. */
-  firsts: BinaryKey[];
+  firstKeys: BinaryKey[];
   live: number[];
   total: number;
 }
 
 export class LiveCounts {
-  readonly #stretchesMax: number;
+  readonly #segmentsMax: number;
   #blocks: Block[] = [];
   #size = 0;
   #keyBytes = 0;
   /** True until the first count, so that writes cost nothing extra in workloads that never count. */
-  #isBlank = true;
+  #isEmpty = true;
 
-  constructor(stretchesMax = stretchesMaxDefault) {
-    this.#stretchesMax = stretchesMax;
-    this.#forget();
+  constructor(segmentsMax = segmentsMaxDefault) {
+    this.#segmentsMax = segmentsMax;
+    this.#reset();
   }
 
   /** The number of segments. */
@@ -48,9 +48,9 @@ export class LiveCounts {
 
   /** Records that a key was created (1) or deleted (-1). */
   add(key: BinaryKey, change: 1 | -1): void {
-    if (this.#isBlank) return;
+    if (this.#isEmpty) return;
     const block = this.#blocks[this.#blockOf(key)]!;
-    block.live[lastUpTo(block.firsts, key)]! += change;
+    block.live[lastUpTo(block.firstKeys, key)]! += change;
     block.total += change;
   }
 
@@ -59,21 +59,21 @@ export class LiveCounts {
    * `record`.
    */
   sum({ from, to }: KeySpan): number | KeySpan {
-    const before = this.#borderAt(from);
+    const before = this.#spanToSplitAt(from);
     if (before !== undefined) return before;
-    const after = to === undefined ? undefined : this.#borderAt(to);
+    const after = to === undefined ? undefined : this.#spanToSplitAt(to);
     if (after !== undefined) return after;
     const lastBlock = to === undefined ? this.#blocks.length - 1 : this.#blockOf(to);
     let sum = 0;
     for (let index = this.#blockOf(from); index <= lastBlock; index++) {
-      const { firsts, live, total } = this.#blocks[index]!;
-      const isWhole = firsts[0]! >= from && index < lastBlock;
-      if (isWhole && !Number.isNaN(total)) {
+      const { firstKeys, live, total } = this.#blocks[index]!;
+      const coversBlock = firstKeys[0]! >= from && index < lastBlock;
+      if (coversBlock && !Number.isNaN(total)) {
         sum += total;
         continue;
       }
-      for (let at = Math.max(lastUpTo(firsts, from), 0); at < firsts.length; at++) {
-        const first = firsts[at]!;
+      for (let at = Math.max(lastUpTo(firstKeys, from), 0); at < firstKeys.length; at++) {
+        const first = firstKeys[at]!;
         if (to !== undefined && first >= to) return sum;
         if (Number.isNaN(live[at]!))
           return { from: laterOf(first, from), to: earlierOf(this.#endOf(index, at), to) };
@@ -87,21 +87,21 @@ export class LiveCounts {
    * Returns the span that must be counted to split a known segment at `key`, or undefined if no split is
    * needed.
    */
-  #borderAt(key: BinaryKey): KeySpan | undefined {
-    const { firsts, live } = this.#blocks[this.#blockOf(key)]!;
-    const at = lastUpTo(firsts, key);
-    return firsts[at] === key || Number.isNaN(live[at]!) ? undefined : { from: firsts[at]!, to: key };
+  #spanToSplitAt(key: BinaryKey): KeySpan | undefined {
+    const { firstKeys, live } = this.#blocks[this.#blockOf(key)]!;
+    const at = lastUpTo(firstKeys, key);
+    return firstKeys[at] === key || Number.isNaN(live[at]!) ? undefined : { from: firstKeys[at]!, to: key };
   }
 
   /** Records the number of live keys in a span that `sum` returned, or in an initial part of that span. */
-  learn({ from, to }: KeySpan, live: number): void {
-    this.#isBlank = false;
+  record({ from, to }: KeySpan, live: number): void {
+    this.#isEmpty = false;
     const index = this.#blockOf(from);
     const block = this.#blocks[index]!;
-    const at = lastUpTo(block.firsts, from);
+    const at = lastUpTo(block.firstKeys, from);
     const rest = block.live[at]! - live;
     const isToEnd = to === this.#endOf(index, at);
-    if (block.firsts[at] === from) {
+    if (block.firstKeys[at] === from) {
       block.live[at] = live;
       block.total = sumOf(block.live);
     } else {
@@ -109,21 +109,21 @@ export class LiveCounts {
     }
     if (!isToEnd) this.#insert(to!, rest);
     // Two counts of the same keys can differ only if the backend's pages are corrupt.
-    if (rest < 0 || this.#keyBytes > keyBytesMax) this.#forget();
-    else if (this.#size > this.#stretchesMax) this.#merge();
+    if (rest < 0 || this.#keyBytes > keyBytesMax) this.#reset();
+    else if (this.#size > this.#segmentsMax) this.#merge();
   }
 
   #insert(first: BinaryKey, live: number): void {
     const index = this.#blockOf(first);
     const block = this.#blocks[index]!;
-    const at = lastUpTo(block.firsts, first) + 1;
-    block.firsts.splice(at, 0, first);
+    const at = lastUpTo(block.firstKeys, first) + 1;
+    block.firstKeys.splice(at, 0, first);
     block.live.splice(at, 0, live);
     this.#size++;
     this.#keyBytes += first.length;
-    if (block.firsts.length > stretchesPerBlockMax) {
-      const half = stretchesPerBlockMax / 2;
-      const right = { firsts: block.firsts.splice(half), live: block.live.splice(half), total: 0 };
+    if (block.firstKeys.length > segmentsPerBlockMax) {
+      const half = segmentsPerBlockMax / 2;
+      const right = { firstKeys: block.firstKeys.splice(half), live: block.live.splice(half), total: 0 };
       right.total = sumOf(right.live);
       this.#blocks.splice(index + 1, 0, right);
     }
@@ -135,36 +135,36 @@ export class LiveCounts {
     let high = this.#blocks.length - 1;
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
-      if (this.#blocks[middle]!.firsts[0]! <= key) low = middle;
+      if (this.#blocks[middle]!.firstKeys[0]! <= key) low = middle;
       else high = middle - 1;
     }
     return low;
   }
 
   #endOf(index: number, at: number): BinaryKey | undefined {
-    return this.#blocks[index]!.firsts[at + 1] ?? this.#blocks[index + 1]?.firsts[0];
+    return this.#blocks[index]!.firstKeys[at + 1] ?? this.#blocks[index + 1]?.firstKeys[0];
   }
 
   /** Merges adjacent segments in pairs. */
   #merge(): void {
     for (const block of this.#blocks) {
-      const { firsts, live } = block;
-      block.firsts = firsts.filter((_, at) => at % 2 === 0);
-      block.live = block.firsts.map((_, at) => live[2 * at]! + (live[2 * at + 1] ?? 0));
+      const { firstKeys, live } = block;
+      block.firstKeys = firstKeys.filter((_, at) => at % 2 === 0);
+      block.live = block.firstKeys.map((_, at) => live[2 * at]! + (live[2 * at + 1] ?? 0));
     }
     this.#size = 0;
     this.#keyBytes = 0;
-    for (const { firsts } of this.#blocks) {
-      this.#size += firsts.length;
-      for (const first of firsts) this.#keyBytes += first.length;
+    for (const { firstKeys } of this.#blocks) {
+      this.#size += firstKeys.length;
+      for (const first of firstKeys) this.#keyBytes += first.length;
     }
   }
 
-  #forget(): void {
-    this.#blocks = [{ firsts: [""], live: [Number.NaN], total: Number.NaN }];
+  #reset(): void {
+    this.#blocks = [{ firstKeys: [""], live: [Number.NaN], total: Number.NaN }];
     this.#size = 1;
     this.#keyBytes = 0;
-    this.#isBlank = true;
+    this.#isEmpty = true;
   }
 }
 

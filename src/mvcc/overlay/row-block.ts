@@ -8,7 +8,7 @@ import { toBinaryKey } from "../../lib/binary-key.ts";
 /** The protobuf tag of the `kvs` field. */
 const kvsTag = 0x12;
 /** `offsets` has three entries per row: the start of the row, and the start and end of its key. */
-const perRow = 3;
+const offsetsPerRow = 3;
 
 /** A change to one row of a block. An undefined `kv` is a deletion. */
 export interface RowChange {
@@ -18,30 +18,30 @@ export interface RowChange {
 
 export class RowBlock {
   readonly bytes: Uint8Array;
-  readonly #places: Uint32Array;
+  readonly #offsets: Uint32Array;
 
-  private constructor(bytes: Uint8Array, places: Uint32Array) {
+  private constructor(bytes: Uint8Array, offsets: Uint32Array) {
     this.bytes = bytes;
-    this.#places = places;
+    this.#offsets = offsets;
   }
 
   static of(kvs: readonly KeyValue[]): RowBlock {
     let size = 0;
     for (const kv of kvs) size += lengthFieldSize(keyValueSize(kv));
     const bytes = new Uint8Array(size);
-    const places = new Uint32Array(perRow * kvs.length);
+    const offsets = new Uint32Array(offsetsPerRow * kvs.length);
     let at = 0;
     for (let row = 0; row < kvs.length; row++) {
       const kv = kvs[row]!;
-      notePlace(places, row, at, kv);
+      writeOffsets(offsets, row, at, kv);
       at = writeKeyValueField(bytes, at, kvsTag, kv);
     }
     checkFilled(bytes, at);
-    return new RowBlock(bytes, places);
+    return new RowBlock(bytes, offsets);
   }
 
   get rows(): number {
-    return this.#places.length / perRow;
+    return this.#offsets.length / offsetsPerRow;
   }
 
   /** Returns the index of the first row whose key is >= `key`. */
@@ -62,12 +62,14 @@ export class RowBlock {
   }
 
   #keyOf(row: number): BinaryKey {
-    const places = this.#places;
-    return toBinaryKey(this.bytes.subarray(places[perRow * row + 1]!, places[perRow * row + 2]!));
+    const offsets = this.#offsets;
+    return toBinaryKey(
+      this.bytes.subarray(offsets[offsetsPerRow * row + 1]!, offsets[offsetsPerRow * row + 2]!),
+    );
   }
 
   #startOf(row: number): number {
-    return row === this.rows ? this.bytes.length : this.#places[perRow * row]!;
+    return row === this.rows ? this.bytes.length : this.#offsets[offsetsPerRow * row]!;
   }
 
   /**
@@ -75,43 +77,45 @@ export class RowBlock {
    * key.
    */
   with(changes: readonly RowChange[]): RowBlock {
-    const pieces: RowBlock[] = [];
+    const blocks: RowBlock[] = [];
     let next = 0;
     for (const { key, kv } of changes) {
       const row = this.rowAt(key);
-      if (row > next) pieces.push(this.#part(next, row));
-      if (kv !== undefined) pieces.push(RowBlock.of([kv]));
+      if (row > next) blocks.push(this.#subBlock(next, row));
+      if (kv !== undefined) blocks.push(RowBlock.of([kv]));
       next = row < this.rows && this.#keyOf(row) === key ? row + 1 : row;
     }
-    if (next < this.rows) pieces.push(this.#part(next, this.rows));
-    return RowBlock.#join(pieces);
+    if (next < this.rows) blocks.push(this.#subBlock(next, this.rows));
+    return RowBlock.#join(blocks);
   }
 
-  #part(fromRow: number, toRow: number): RowBlock {
+  #subBlock(fromRow: number, toRow: number): RowBlock {
     const start = this.#startOf(fromRow);
-    const places = this.#places.slice(perRow * fromRow, perRow * toRow).map((offset) => offset - start);
-    return new RowBlock(this.slice(fromRow, toRow), places);
+    const offsets = this.#offsets
+      .slice(offsetsPerRow * fromRow, offsetsPerRow * toRow)
+      .map((offset) => offset - start);
+    return new RowBlock(this.slice(fromRow, toRow), offsets);
   }
 
-  static #join(pieces: readonly RowBlock[]): RowBlock {
-    const bytes = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.bytes.length, 0));
-    const places = new Uint32Array(pieces.reduce((sum, piece) => sum + piece.#places.length, 0));
+  static #join(blocks: readonly RowBlock[]): RowBlock {
+    const bytes = new Uint8Array(blocks.reduce((sum, block) => sum + block.bytes.length, 0));
+    const offsets = new Uint32Array(blocks.reduce((sum, block) => sum + block.#offsets.length, 0));
     let at = 0;
     let next = 0;
-    for (const piece of pieces) {
-      bytes.set(piece.bytes, at);
-      for (const offset of piece.#places) places[next++] = at + offset;
-      at += piece.bytes.length;
+    for (const block of blocks) {
+      bytes.set(block.bytes, at);
+      for (const offset of block.#offsets) offsets[next++] = at + offset;
+      at += block.bytes.length;
     }
-    return new RowBlock(bytes, places);
+    return new RowBlock(bytes, offsets);
   }
 }
 
-function notePlace(places: Uint32Array, row: number, start: number, kv: KeyValue): void {
+function writeOffsets(offsets: Uint32Array, row: number, start: number, kv: KeyValue): void {
   const size = keyValueSize(kv);
   // Skip the tag and length of the row, then the tag and length of its first field, the key.
   const keyStart = start + 1 + varintSize(size) + 1 + varintSize(kv.key.length);
-  places[perRow * row] = start;
-  places[perRow * row + 1] = keyStart;
-  places[perRow * row + 2] = keyStart + kv.key.length;
+  offsets[offsetsPerRow * row] = start;
+  offsets[offsetsPerRow * row + 1] = keyStart;
+  offsets[offsetsPerRow * row + 2] = keyStart + kv.key.length;
 }

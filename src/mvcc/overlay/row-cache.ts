@@ -62,7 +62,7 @@ export class RowCache {
   /** The second-chance eviction queue, oldest first. */
   readonly #queue = new Set<Entry>();
   #bytes = 0;
-  #refused = 0;
+  #insertsWhileFull = 0;
   /** There have been no recent range reads, so writes need not be recorded. */
   #isIdle = true;
   /** All changes after `#recentAfter`, in revision order. */
@@ -82,14 +82,14 @@ export class RowCache {
    * Starts recording changes. Call it before a read whose rows may be added. Changes up to revision `latest`
    * may be unrecorded.
    */
-  begin(newest: Revision): void {
+  startTracking(latest: Revision): void {
     if (!this.#isIdle || this.#limitBytes === 0) return;
     this.#isIdle = false;
-    this.#recentAfter = newest;
+    this.#recentAfter = latest;
   }
 
   /** Records a put or delete, which may still be uncommitted. */
-  note(version: OverlayVersion): void {
+  recordChange(version: OverlayVersion): void {
     if (this.#isIdle) return;
     const { key, modRevision } = version;
     this.#recentKeys.push(key);
@@ -114,7 +114,7 @@ export class RowCache {
       return { block: undefined, to: this.#cursor.seekAbove(key) ? this.#cursor.key : undefined };
     }
     if (entry.changed > revision) return { block: undefined, to: entry.to };
-    if (entry.changes.size > 0) this.#settle(entry);
+    if (entry.changes.size > 0) this.#applyChanges(entry);
     entry.used = true;
     return { block: entry.block, to: entry.to };
   }
@@ -126,7 +126,7 @@ export class RowCache {
     if (from === to) return;
     const bytes = bytesOf(block);
     if (this.#isIdle || bytes > this.#limitBytes / 8 || this.#overlaps({ from, to })) return;
-    if (this.#hasChanged({ from, to }, revision) || !this.#makeRoom(bytes)) return;
+    if (this.#hasChanged({ from, to }, revision) || !this.#makeSpace(bytes)) return;
     const entry: Entry = { from, to, block, changed: revision, changes: new Map(), bytes: 0, used: false };
     this.#entries.set(from, entry);
     this.#queue.add(entry);
@@ -138,7 +138,7 @@ export class RowCache {
   }
 
   /** Evicts the blocks that were not read since the last call. Returns true if the cache is now empty. */
-  forgetUnused(): boolean {
+  evictUnused(): boolean {
     for (const entry of this.#queue) {
       if (!entry.used) this.#remove(entry);
       entry.used = false;
@@ -156,7 +156,7 @@ export class RowCache {
     return entry.to === undefined || key < entry.to ? entry : undefined;
   }
 
-  #settle(entry: Entry): void {
+  #applyChanges(entry: Entry): void {
     const changes = [...entry.changes].sort(([a], [b]) => (a < b ? -1 : 1));
     entry.changes = new Map();
     entry.block = entry.block.with(changes.map(([key, kv]) => ({ key, kv })));
@@ -186,12 +186,12 @@ export class RowCache {
     this.#recentRevisions = this.#recentRevisions.slice(recentMax);
   }
 
-  #makeRoom(bytes: number): boolean {
-    const hasRoom = () => this.#bytes + bytes <= this.#limitBytes && this.#queue.size < blocksMax;
-    if (hasRoom()) return true;
-    if (this.#refused++ % replaceEvery !== 0) return false;
+  #makeSpace(bytes: number): boolean {
+    const fits = () => this.#bytes + bytes <= this.#limitBytes && this.#queue.size < blocksMax;
+    if (fits()) return true;
+    if (this.#insertsWhileFull++ % replaceEvery !== 0) return false;
     for (const entry of this.#queue) {
-      if (hasRoom()) break;
+      if (fits()) break;
       if (entry.used) {
         entry.used = false;
         this.#queue.delete(entry);

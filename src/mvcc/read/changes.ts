@@ -84,17 +84,17 @@ function* readBackend(
   versions: Version[],
 ): Steps<ChangeSlice> {
   const { backend, baseRevision } = layers;
-  let place = { revision: after, sub: lastSub };
+  let position = { revision: after, sub: lastSub };
   for (;;) {
-    const page = backend.history(place, limits.rows, limits.bytes, true);
+    const page = backend.history(position, limits.rows, limits.bytes, true);
     // The sealed generation may already be visible in the backend. Its versions are read from the overlay
     // instead.
     while (page.length > 0 && page[page.length - 1]!.modRevision > baseRevision) page.pop();
     if (page.length === 0) return { versions, upTo: baseRevision };
     for (const version of page) versions.push(version);
     const last = page[page.length - 1]!;
-    place = { revision: last.modRevision, sub: last.sub };
-    const [next] = backend.history(place, 1, 1, true);
+    position = { revision: last.modRevision, sub: last.sub };
+    const [next] = backend.history(position, 1, 1, true);
     if (next === undefined || next.modRevision > baseRevision) return { versions, upTo: baseRevision };
     if (next.modRevision !== last.modRevision) return { versions, upTo: (next.modRevision - 1) as Revision };
     if (versions[0]!.modRevision !== last.modRevision) {

@@ -27,7 +27,7 @@ class CountedStore {
   readonly store = new MvccStore({
     backend: this.backend,
     leases: { has: () => false },
-    countedStretches: 12,
+    countSegmentsMax: 12,
   });
   readonly keysAt: ReadonlySet<string>[] = [new Set(), new Set()];
   readonly #next = indexes();
@@ -198,7 +198,7 @@ describe("numbers of stretches", () => {
     const count = (from: string, to: string) => {
       let asked = 0;
       for (let sum = counts.sum({ from, to }); typeof sum !== "number"; sum = counts.sum({ from, to })) {
-        counts.learn(sum, 1);
+        counts.record(sum, 1);
         asked++;
       }
       return asked;

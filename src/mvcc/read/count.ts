@@ -9,9 +9,9 @@ import { isEmpty, ReadView } from "./read-view.ts";
 /** Backend rows counted per step. */
 const rowsPerStep = 8192;
 /** Backend rows counted per segment of LiveCounts. Smaller segments make later counts cheaper. */
-const rowsPerLearning = 1024;
+const rowsPerSegment = 1024;
 /** Segments with an unknown count that are counted per step. */
-const partsPerStep = 8;
+const segmentsPerStep = 8;
 /** Overlay keys examined per step. */
 const overlayKeysPerStep = 1024;
 /**
@@ -27,15 +27,15 @@ const changesMax = 1024;
 export function* countLive(view: ReadView, span: KeySpan): Steps<number> {
   if (isEmpty(span)) return 0;
   const { layers } = view;
-  for (let parts = 1; ; parts++) {
-    const since = keysSince(view, span);
+  for (let segments = 1; ; segments++) {
+    const since = netKeysAddedSince(view, span);
     if (since === undefined) return yield* countPast(view, span);
     const sum = layers.liveCounts.sum(span);
     if (typeof sum === "number") return sum - since;
-    const isWhole = learnPart(layers, sum);
+    const isComplete = countAndRecord(layers, sum);
     // A short count finishes in its first step, because a second step may have to wait for a client to read
     // its large responses.
-    if (!isWhole || parts % partsPerStep === 0) yield;
+    if (!isComplete || segments % segmentsPerStep === 0) yield;
   }
 }
 
@@ -43,32 +43,32 @@ export function* countLive(view: ReadView, span: KeySpan): Steps<number> {
  * Returns keys created minus keys deleted after the view's revision, or undefined if there are too many
  * changes to examine.
  */
-function keysSince({ revision, layers }: ReadView, { from, to }: KeySpan): number | undefined {
+function netKeysAddedSince({ revision, layers }: ReadView, { from, to }: KeySpan): number | undefined {
   if (revision < layers.baseRevision) return undefined;
   const { active, sealed } = layers;
   let sum = 0;
-  let looked = 0;
-  const lookAt = (generation: OverlayGeneration) => {
+  let scanned = 0;
+  const scan = (generation: OverlayGeneration) => {
     const { versions } = generation;
     for (let at = versions.length - 1; at >= 0 && versions[at]!.modRevision > revision; at--) {
-      if (++looked > changesMax) return;
+      if (++scanned > changesMax) return;
       const { key, version } = versions[at]!;
       if (version > 1 || key < from || (to !== undefined && key >= to)) continue;
       sum += version === 0 ? -1 : 1;
     }
   };
-  lookAt(active);
-  if (sealed !== undefined) lookAt(sealed);
-  return looked > changesMax ? undefined : sum;
+  scan(active);
+  if (sealed !== undefined) scan(sealed);
+  return scanned > changesMax ? undefined : sum;
 }
 
 /**
  * Counts as much of `part` as fits into one step and records the result. Returns whether all of it was
  * counted.
  */
-function learnPart(layers: Layers, part: KeySpan): boolean {
-  const { live, end } = countPart(new ReadView(layers, layers.writeRevision), part, rowsPerLearning);
-  layers.liveCounts.learn({ from: part.from, to: end }, live);
+function countAndRecord(layers: Layers, part: KeySpan): boolean {
+  const { live, end } = countPart(new ReadView(layers, layers.writeRevision), part, rowsPerSegment);
+  layers.liveCounts.record({ from: part.from, to: end }, live);
   return end === part.to;
 }
 
@@ -95,7 +95,7 @@ function* countRows(view: ReadView, { from, to }: KeySpan): Steps<number> {
 }
 
 /** The number of live keys from the start of a span up to `end`. */
-interface Counted {
+interface PartialCount {
   readonly live: number;
   readonly end: BinaryKey | undefined;
 }
@@ -104,7 +104,7 @@ interface Counted {
  * Counts the backend's rows and adjusts the result for keys that changed in the overlay. Each chain records
  * whether its key was live before the generation, so no key needs a backend lookup.
  */
-function countPart(view: ReadView, { from, to }: KeySpan, rowsMax: number): Counted {
+function countPart(view: ReadView, { from, to }: KeySpan, rowsMax: number): PartialCount {
   const inOverlay = correction(view, { from, to });
   const { end } = inOverlay;
   const { count, next } = view.backend.count({ from, to: end }, view.backendRevision, rowsMax);
@@ -112,7 +112,7 @@ function countPart(view: ReadView, { from, to }: KeySpan, rowsMax: number): Coun
   return { live: count + correction(view, { from, to: next }).live, end: next };
 }
 
-function correction(view: ReadView, { from, to }: KeySpan): Counted {
+function correction(view: ReadView, { from, to }: KeySpan): PartialCount {
   let live = 0;
   if (!view.touchesOverlay) return { live, end: to };
   for (const generation of [view.active, view.sealed]) {
@@ -128,18 +128,18 @@ function correction(view: ReadView, { from, to }: KeySpan): Counted {
  * Returns one generation's adjustment to the backend's count. A key that is in both generations is counted
  * with the sealed one, whose chain records whether the key is live in the backend.
  */
-function correctionBy(view: ReadView, chains: OrderedMap<KeyChain>, { from, to }: KeySpan): Counted {
+function correctionBy(view: ReadView, chains: OrderedMap<KeyChain>, { from, to }: KeySpan): PartialCount {
   const isActive = chains === view.active.ordered;
   const cursor = chains.cursor();
   let live = 0;
-  let looked = 0;
+  let scanned = 0;
   for (let found = cursor.seek(from); found; found = cursor.next()) {
     if (to !== undefined && cursor.key >= to) break;
-    if (looked++ === overlayKeysPerStep) return { live, end: cursor.key };
+    if (scanned++ === overlayKeysPerStep) return { live, end: cursor.key };
     if (isActive && view.sealed?.chains.has(cursor.key)) continue;
     const version = view.overlayVersionAt(cursor.key);
     if (version === undefined) continue;
-    live += (version.version === 0 ? 0 : 1) - (cursor.value.livedBefore ? 1 : 0);
+    live += (version.version === 0 ? 0 : 1) - (cursor.value.wasLive ? 1 : 0);
   }
   return { live, end: to };
 }

@@ -67,10 +67,10 @@ describe("a range of many keys", () => {
     const { store, read } = filled(200, 10_000_000);
     read("k", "l");
     read("k", "l");
-    assert.equal(store.forgetUnusedRows(), false);
+    assert.equal(store.evictUnusedRows(), false);
     assert.equal(read("k", "l").scans, 0);
-    assert.equal(store.forgetUnusedRows(), false);
-    assert.equal(store.forgetUnusedRows(), true);
+    assert.equal(store.evictUnusedRows(), false);
+    assert.equal(store.evictUnusedRows(), true);
     assert.equal(store.rowBytes, 0);
     assert.ok(read("k", "l").scans > 0);
   });

@@ -19,7 +19,7 @@ import {
   sizeOfRows,
   spanOfRequest,
 } from "./range.ts";
-import { type BatchLimits, rangeInBatches, type Sums } from "./range-batches.ts";
+import { type BatchLimits, type RangeTotals, rangeInBatches } from "./range-batches.ts";
 import type { ReadView } from "./read-view.ts";
 import { isEmpty } from "./read-view.ts";
 
@@ -31,15 +31,15 @@ export interface EncodedRows {
 }
 
 /** Yields a batch, or undefined for a pause. Returns the totals. */
-type EncodedBatches = Generator<EncodedRows | undefined, Sums, undefined>;
+type EncodedBatches = Generator<EncodedRows | undefined, RangeTotals, undefined>;
 export type EncodedRangeBatches = Generator<
   EncodedRows | undefined,
-  Sums & { revision: Revision },
+  RangeTotals & { revision: Revision },
   undefined
 >;
 
 /** Fewer rows than this are not worth a cache block. */
-const rowsKeptMin = 32;
+const cachedRowsMin = 32;
 
 export function encodedRange(
   view: ReadView,
@@ -79,7 +79,7 @@ function* plainRange(view: ReadView, request: RangeRequest, limits: BatchLimits)
   const limit = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
   let rows = 0;
   let rest: KeySpan | undefined = span;
-  cache.begin(writeRevision);
+  cache.startTracking(writeRevision);
   while (rest !== undefined && !isEmpty(rest) && rows < limit) {
     const { from, to } = rest as KeySpan;
     const found = cache.find(from, view.revision);
@@ -91,12 +91,12 @@ function* plainRange(view: ReadView, request: RangeRequest, limits: BatchLimits)
     } else {
       const { block } = found;
       const first = block.rowAt(from);
-      const behind = Math.min(
+      const endRow = Math.min(
         isLast && to !== undefined ? block.rowAt(to) : block.rows,
         first + limit - rows,
       );
-      if (behind > first) yield { rows: behind - first, bytes: block.slice(first, behind) };
-      rows += behind - first;
+      if (endRow > first) yield { rows: endRow - first, bytes: block.slice(first, endRow) };
+      rows += endRow - first;
     }
     rest = isLast ? undefined : { from: end!, to };
   }
@@ -116,7 +116,7 @@ function* readRows(
   }: { readonly rowsMax: number; readonly isGap: boolean; readonly limits: BatchLimits },
 ): Generator<EncodedRows | undefined, number, undefined> {
   const scan = new MergedScan(view, { from, to }, { expectedRows: rowsMax });
-  const keptMin = Math.min(rowsKeptMin, limits.rows);
+  const cachedMin = Math.min(cachedRowsMin, limits.rows);
   let rows = 0;
   while (!scan.done && rows < rowsMax) {
     const found: Version[] = [];
@@ -130,17 +130,17 @@ function* readRows(
     yield undefined;
     let first = 0;
     do {
-      const behind = first + rowsWithin(found, first, limits.bytes);
-      const isEnd = scan.done && behind === found.length;
-      const end: BinaryKey | undefined = isEnd ? to : `${found[behind - 1]!.key}\0`;
-      const block = RowBlock.of(found.slice(first, behind).map(toKeyValue));
+      const endRow = first + rowsWithin(found, first, limits.bytes);
+      const isEnd = scan.done && endRow === found.length;
+      const end: BinaryKey | undefined = isEnd ? to : `${found[endRow - 1]!.key}\0`;
+      const block = RowBlock.of(found.slice(first, endRow).map(toKeyValue));
       rows += block.rows;
       // Also cache a short block if it fills a gap before cached rows, or if it completes a long range.
-      if (block.rows >= keptMin || (isEnd && (isGap || rows >= keptMin))) {
+      if (block.rows >= cachedMin || (isEnd && (isGap || rows >= cachedMin))) {
         view.layers.rows.add({ from, to: end }, block, view.revision);
       }
       if (block.rows > 0) yield { rows: block.rows, bytes: block.bytes };
-      first = behind;
+      first = endRow;
       from = end!;
     } while (first < found.length);
     yield undefined;

@@ -21,7 +21,7 @@ describe("finding keys by any part", () => {
     const found = findIn(fixture, "web");
     assert.deepEqual(found.keys, ["/new/WEB", "/pods/Web-1", "/x/web/y", "web"]);
     assert.equal(found.next, undefined);
-    assert.equal(found.lookedAt, 5);
+    assert.equal(found.scanned, 5);
     assert.deepEqual(findIn(fixture, "web", { span: { from: "/p", to: "/q" } }).keys, ["/pods/Web-1"]);
   });
 
@@ -45,7 +45,7 @@ describe("finding keys by any part", () => {
     const keys = ["a", "b", "c"].map((name) => name + "-".repeat(400_000));
     for (const key of keys) fixture.put(key);
     const found = findIn(fixture, "-");
-    assert.deepEqual([found.keys.length, found.lookedAt, found.next === keys[2]], [2, 2, true]);
+    assert.deepEqual([found.keys.length, found.scanned, found.next === keys[2]], [2, 2, true]);
     const request = { span: everything, prefixLength: 0, separator: "/", limit: 10, count: false };
     const level = finish(fixture.store.listLevel(request, 0));
     assert.deepEqual([level.entries.length, level.next === keys[2]], [2, true]);
@@ -62,9 +62,9 @@ describe("finding keys by any part", () => {
       let lookedAt = 0;
       while (from !== undefined) {
         const answer = findIn(fixture, "5", { span: { from, to: undefined }, ...bounds });
-        assert.ok(answer.keys.length <= 7 || answer.lookedAt <= 90);
+        assert.ok(answer.keys.length <= 7 || answer.scanned <= 90);
         found.push(...answer.keys);
-        lookedAt += answer.lookedAt;
+        lookedAt += answer.scanned;
         from = answer.next;
       }
       assert.deepEqual(

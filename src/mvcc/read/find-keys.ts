@@ -9,41 +9,41 @@ import { isEmpty, type ReadView } from "./read-view.ts";
 export interface FindRequest {
   readonly span: KeySpan;
   /** The substring to find, at least one byte long. ASCII letters match case-insensitively. */
-  readonly part: BinaryKey;
+  readonly substring: BinaryKey;
   /** Maximum number of keys to return. */
   readonly limit: number;
   /** Maximum number of keys to scan, regardless of the number of matches. */
-  readonly lookedAtMax: number;
+  readonly scannedMax: number;
 }
 
 export interface FoundKeys {
   readonly keys: readonly BinaryKey[];
   /** The key at which to resume the search, or undefined if all keys were scanned. */
   readonly next: BinaryKey | undefined;
-  readonly lookedAt: number;
+  readonly scanned: number;
 }
 
 export function* findKeys(view: ReadView, request: FindRequest): Steps<FoundKeys> {
-  const { span, limit, lookedAtMax } = request;
-  const search = yield* SubstringSearch.of(request.part, { ignoreCase: true });
+  const { span, limit, scannedMax } = request;
+  const search = yield* SubstringSearch.of(request.substring, { ignoreCase: true });
   const keys: BinaryKey[] = [];
-  let lookedAt = 0;
+  let scanned = 0;
   let bytes = 0;
-  if (isEmpty(span)) return { keys, next: undefined, lookedAt };
+  if (isEmpty(span)) return { keys, next: undefined, scanned };
   const scan = new MergedScan(view, span, { keysOnly: true });
   while (!scan.done) {
     const rows: Version[] = [];
     scan.fill(rows, keysPerStep);
     for (const { key } of rows) {
-      if (keys.length === limit || lookedAt === lookedAtMax) return { keys, next: key, lookedAt };
+      if (keys.length === limit || scanned === scannedMax) return { keys, next: key, scanned };
       if ((yield* search.indexIn(key)) >= 0) {
         bytes += key.length;
-        if (bytes > pageBytesMax && keys.length > 0) return { keys, next: key, lookedAt };
+        if (bytes > pageBytesMax && keys.length > 0) return { keys, next: key, scanned };
         keys.push(key);
       }
-      lookedAt++;
+      scanned++;
     }
     yield;
   }
-  return { keys, next: undefined, lookedAt };
+  return { keys, next: undefined, scanned };
 }

@@ -104,12 +104,12 @@ class Hasher {
   /** Keys with versions after the compact revision. If undefined, the backend is queried for each version. */
   #changed: Set<BinaryKey> | undefined;
 
-  readonly #isOfCompaction: boolean;
+  readonly #isCompactionHash: boolean;
 
-  constructor(view: ReadView, compactRevision: Revision, isOfCompaction: boolean) {
+  constructor(view: ReadView, compactRevision: Revision, isCompactionHash: boolean) {
     this.#view = view;
     this.#compactRevision = compactRevision;
-    this.#isOfCompaction = isOfCompaction;
+    this.#isCompactionHash = isCompactionHash;
   }
 
   /** Returns the hash of all rows added so far. */
@@ -121,19 +121,19 @@ class Hasher {
 
   *run(): DiskSteps<void> {
     const view = this.#view;
-    yield* this.#lookForLife();
-    yield* this.#lookForChanges();
-    const ahead = view.backend.historyAhead?.(true);
-    let place = { revision: 0 as Revision, sub: 0 };
+    yield* this.#checkForLiveKeys();
+    yield* this.#collectChangedKeys();
+    const prefetcher = view.backend.historyAhead?.(true);
+    let position = { revision: 0 as Revision, sub: 0 };
     for (;;) {
-      yield ahead?.before(place);
-      const page = view.backend.history(place, rowsPerStep, bytesPerStep);
+      yield prefetcher?.before(position);
+      const page = view.backend.history(position, rowsPerStep, bytesPerStep);
       for (const version of page) {
         if (version.modRevision <= view.backendRevision) this.#add(version);
       }
       const last = page[page.length - 1];
       if (last === undefined || last.modRevision > view.backendRevision) break;
-      place = { revision: last.modRevision, sub: last.sub };
+      position = { revision: last.modRevision, sub: last.sub };
     }
     for (const generation of [view.sealed, view.active]) {
       let added = 0;
@@ -153,7 +153,7 @@ class Hasher {
    * Handles an exception in etcd's rule: if no key is live at all, changes after the compact revision
    * supersede nothing.
    */
-  *#lookForLife(): Steps<void> {
+  *#checkForLiveKeys(): Steps<void> {
     if (this.#compactRevision <= 0) return;
     const scan = new MergedScan(this.#view, { from: "", to: undefined }, { keysOnly: true, expectedRows: 1 });
     const rows: Version[] = [];
@@ -161,7 +161,7 @@ class Hasher {
       scan.fill(rows, 1);
       yield;
     }
-    if (rows.length > 0 || (this.#isOfCompaction && this.#deletesAtEnd())) return;
+    if (rows.length > 0 || (this.#isCompactionHash && this.#endsWithTombstone())) return;
     this.#atCompaction = this.#view.at(this.#compactRevision);
   }
 
@@ -169,13 +169,13 @@ class Hasher {
    * Whether the view's revision has a tombstone. etcd's compaction keeps the tombstones of its own revision,
    * so the exception does not apply even though no key is live.
    */
-  #deletesAtEnd(): boolean {
+  #endsWithTombstone(): boolean {
     const { backend, revision, sealed, active } = this.#view;
-    const place = { revision: (revision - 1) as Revision, sub: Number.MAX_SAFE_INTEGER };
+    const position = { revision: (revision - 1) as Revision, sub: Number.MAX_SAFE_INTEGER };
     // The first row is enough: a key that the revision wrote and did not delete would be live.
     const rows: readonly (Version | undefined)[] = [
-      backend.history(place, 1, bytesPerStep)[0],
-      ...[sealed, active].map((generation) => generation?.versions[generation.firstAfter(place.revision)]),
+      backend.history(position, 1, bytesPerStep)[0],
+      ...[sealed, active].map((generation) => generation?.versions[generation.firstAfter(position.revision)]),
     ];
     return rows.some((row) => row?.modRevision === revision && row.version === 0 && row.key !== "");
   }
@@ -185,20 +185,20 @@ class Hasher {
    * and that version is superseded exactly if the key has changed since. Collecting the changed keys
    * therefore saves a lookup for each older version.
    */
-  *#lookForChanges(): Steps<void> {
+  *#collectChangedKeys(): Steps<void> {
     const view = this.#view;
     const after = this.#compactRevision;
     if (after <= 0 || view.backend.position.compactedRevision < after) return;
     const changed = new Set<BinaryKey>();
     this.#changed = changed;
     if (this.#atCompaction !== undefined) return;
-    let place = { revision: after, sub: Number.MAX_SAFE_INTEGER };
+    let position = { revision: after, sub: Number.MAX_SAFE_INTEGER };
     for (;;) {
-      const page = view.backend.history(place, rowsPerStep, bytesPerStep);
+      const page = view.backend.history(position, rowsPerStep, bytesPerStep);
       for (const { key, modRevision } of page) if (modRevision <= view.backendRevision) changed.add(key);
       const last = page[page.length - 1];
       if (last === undefined || last.modRevision > view.backendRevision) break;
-      place = { revision: last.modRevision, sub: last.sub };
+      position = { revision: last.modRevision, sub: last.sub };
       if (changed.size > changedKeysMax) break;
       yield;
     }
@@ -213,7 +213,7 @@ class Hasher {
   }
 
   #add(version: Version): void {
-    if (!this.#counts(version)) return;
+    if (!this.#isIncluded(version)) return;
     const isTombstone = version.version === 0;
     const keyBytes = keyBytesOf(version);
     // No client can write the empty key. It marks a bumped revision, for which etcd stores an empty KeyValue.
@@ -234,23 +234,23 @@ class Hasher {
    * live and still the latest of its key at the view's revision, because superseded versions have been or
    * will be removed.
    */
-  #counts(version: Version): boolean {
+  #isIncluded(version: Version): boolean {
     if (version.modRevision > this.#compactRevision) return true;
     if (version.version === 0) return false;
     if (this.#changed !== undefined) return !this.#changed.has(version.key);
-    return isNewest(this.#atCompaction ?? this.#view, version);
+    return isLatest(this.#atCompaction ?? this.#view, version);
   }
 }
 
-function isNewest(view: ReadView, version: Version): boolean {
-  let newest: Pick<Version, "modRevision" | "sub"> | undefined = view.overlayVersionAt(version.key);
-  if (newest === undefined) {
-    newest = view.backend.newestHead(version.key);
-    if (newest !== undefined && newest.modRevision > view.backendRevision) {
-      newest = view.backend.versionAt(version.key, view.backendRevision);
+function isLatest(view: ReadView, version: Version): boolean {
+  let latest: Pick<Version, "modRevision" | "sub"> | undefined = view.overlayVersionAt(version.key);
+  if (latest === undefined) {
+    latest = view.backend.newestHead(version.key);
+    if (latest !== undefined && latest.modRevision > view.backendRevision) {
+      latest = view.backend.versionAt(version.key, view.backendRevision);
     }
   }
-  return newest?.modRevision === version.modRevision && newest.sub === version.sub;
+  return latest?.modRevision === version.modRevision && latest.sub === version.sub;
 }
 
 function bareKeyValue(key: Uint8Array) {

@@ -21,7 +21,7 @@ export class KeyCount {
   /** The number of keys when the store was opened. */
   #atStart: number | undefined;
   /** The revision of the last persisted row. */
-  #notedRevision: number | undefined;
+  #persistedRevision: number | undefined;
 
   constructor(layers: Layers) {
     this.#layers = layers;
@@ -30,7 +30,7 @@ export class KeyCount {
     // The row is stale if a binary that does not maintain it has written since.
     if (revision !== layers.revision) return;
     this.#atStart = count;
-    this.#notedRevision = revision;
+    this.#persistedRevision = revision;
   }
 
   /** Undefined until the keys have been counted. */
@@ -45,8 +45,8 @@ export class KeyCount {
   row(): MetaChange | undefined {
     const { value } = this;
     const { revision } = this.#layers;
-    if (value === undefined || revision === this.#notedRevision) return undefined;
-    this.#notedRevision = revision;
+    if (value === undefined || revision === this.#persistedRevision) return undefined;
+    this.#persistedRevision = revision;
     return { bucket: keyCountBucket, key: "count", value: encodeRow(value, revision) };
   }
 

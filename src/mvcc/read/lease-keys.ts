@@ -30,9 +30,9 @@ function* attachedIn(
   seen: Set<BinaryKey>,
   into: BinaryKey[],
 ): Steps<void> {
-  let looked = 0;
+  let scanned = 0;
   for (const key of generation.leaseKeys.get(lease) ?? []) {
-    if (++looked % keysPerStep === 0) yield;
+    if (++scanned % keysPerStep === 0) yield;
     if (seen.has(key)) continue;
     seen.add(key);
     if (view.overlayVersionAt(key)?.lease === lease) into.push(key);

@@ -52,7 +52,7 @@ export function prefixSuccessor(prefix: BinaryKey): BinaryKey | undefined {
 }
 
 export function* readLevel(view: ReadView, request: LevelRequest): Steps<Level> {
-  const found = yield* namesOf(view, request);
+  const found = yield* listEntries(view, request);
   if (!request.count) return found;
   const entries: LevelEntry[] = [];
   for (const entry of found.entries) {
@@ -70,14 +70,14 @@ function within({ from, to }: KeySpan, branch: BinaryKey): KeySpan {
   return { from: from > branch ? from : branch, to: isEndEarlier ? end : to };
 }
 
-function* namesOf(view: ReadView, { span, prefixLength, separator, limit }: LevelRequest): Steps<Level> {
+function* listEntries(view: ReadView, { span, prefixLength, separator, limit }: LevelRequest): Steps<Level> {
   const entries: LevelEntry[] = [];
   const search = yield* SubstringSearch.of(separator);
   let bytes = 0;
   let rest: KeySpan = span;
   let rowsPerRead = rowsPerReadMin;
   while (!isEmpty(rest)) {
-    const rows = yield* someRows(view, rest, rowsPerRead);
+    const rows = yield* firstRows(view, rest, rowsPerRead);
     if (rows.length === 0) break;
     let branchEnd: BinaryKey | undefined;
     for (const { key } of rows) {
@@ -104,7 +104,7 @@ function* namesOf(view: ReadView, { span, prefixLength, separator, limit }: Leve
 }
 
 /** Returns the first rows of a span: at least one, unless the span has none. */
-function* someRows(view: ReadView, span: KeySpan, wanted: number): Steps<Version[]> {
+function* firstRows(view: ReadView, span: KeySpan, wanted: number): Steps<Version[]> {
   const scan = new MergedScan(view, span, { keysOnly: true, expectedRows: wanted });
   const rows: Version[] = [];
   for (;;) {

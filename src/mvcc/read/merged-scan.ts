@@ -58,7 +58,7 @@ export class MergedScan {
   fill(into: Version[], maxRows: number): void {
     const { revision } = this.#view;
     let reads = 0;
-    for (let looked = 0; looked < keysPerStep && into.length < maxRows; looked++) {
+    for (let scanned = 0; scanned < keysPerStep && into.length < maxRows; scanned++) {
       const row = this.#rows[this.#nextRow];
       if (row === undefined && this.#rest !== undefined) {
         if (reads++ === readsPerStep) return;

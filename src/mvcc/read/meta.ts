@@ -53,9 +53,9 @@ export function metaRowAfter(
       }
     }
     if (row === undefined) return undefined;
-    const newest = written.find((rows) => rows?.has(row.key))?.get(row.key);
-    const isDeleted = newest === undefined && written.some((rows) => rows?.has(row.key));
-    if (!isDeleted) return newest === undefined ? row : { key: row.key, value: newest };
+    const latest = written.find((rows) => rows?.has(row.key))?.get(row.key);
+    const isDeleted = latest === undefined && written.some((rows) => rows?.has(row.key));
+    if (!isDeleted) return latest === undefined ? row : { key: row.key, value: latest };
     from = row.key;
   }
 }

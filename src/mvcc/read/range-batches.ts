@@ -23,14 +23,14 @@ export interface BatchLimits {
   readonly bytes: number;
 }
 
-export interface Sums {
+export interface RangeTotals {
   readonly count: number;
   readonly more: boolean;
 }
 
 /** Yields a batch, or undefined for a pause. Returns the totals. */
-export type Batches = Generator<KeyValue[] | undefined, Sums, undefined>;
-export type RangeBatches = Generator<KeyValue[] | undefined, Sums & { revision: Revision }, undefined>;
+export type Batches = Generator<KeyValue[] | undefined, RangeTotals, undefined>;
+export type RangeBatches = Generator<KeyValue[] | undefined, RangeTotals & { revision: Revision }, undefined>;
 
 /** Approximate size of a key-value pair in a message, excluding key and value. */
 const kvOverheadBytes = 32;
@@ -43,7 +43,7 @@ export function* rangeInBatches(
   meter?: Meter,
 ): Batches {
   const streams = isKeyOrdered(request) && !request.countOnly && !isSingleKey(request);
-  if (streams && !isEmpty(spanOfRequest(request))) return yield* whileReading(view, request, limits);
+  if (streams && !isEmpty(spanOfRequest(request))) return yield* streamBatches(view, request, limits);
   const found = yield* rangeRows(view, request, meter);
   const batch = new Batch(limits);
   for (const row of found.rows) {
@@ -53,24 +53,24 @@ export function* rangeInBatches(
   return { count: found.count, more: found.more };
 }
 
-function* whileReading(view: ReadView, request: RangeRequest, limits: BatchLimits): Batches {
+function* streamBatches(view: ReadView, request: RangeRequest, limits: BatchLimits): Batches {
   const collector = new Collector(view, spanOfRequest(request), request, {
     descending: request.sortOrder === SortOrder.descend,
     keysOnly: request.keysOnly,
     ...expectedRows(request),
   });
-  let left = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
+  let remaining = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
   let more = false;
   const batch = new Batch(limits);
   while (!collector.done && !more) {
     // Read one row beyond the limit to determine `more`.
-    collector.step(left + 1);
+    collector.step(remaining + 1);
     for (const row of collector.rows) {
-      if (left === 0) {
+      if (remaining === 0) {
         more = true;
         break;
       }
-      left--;
+      remaining--;
       if (batch.add(toRangeKeyValue(request, row))) yield batch.take();
     }
     collector.rows = [];

@@ -150,7 +150,7 @@ function* inKeyOrder(
   });
   yield* collector.collect(wanted, bytesMax);
   const count = yield* collector.countAll();
-  return cut(request, collector.rows, count);
+  return applyLimit(request, collector.rows, count);
 }
 
 /**
@@ -163,27 +163,28 @@ function* inOtherOrder(
   span: KeySpan,
   meter: Meter | undefined,
 ): Steps<RangeRows> {
-  const cutFirst = request.sortOrder === SortOrder.none && request.limit > 0 && !hasRevisionFilters(request);
+  const limitBeforeSort =
+    request.sortOrder === SortOrder.none && request.limit > 0 && !hasRevisionFilters(request);
   const byValue = request.sortTarget === SortTarget.value;
   // With a limit, most rows are dropped after the sort, so values are read only for the rows that remain.
-  const valuesLater = request.limit > 0 && !request.keysOnly && !byValue && !cutFirst;
+  const defersValues = request.limit > 0 && !request.keysOnly && !byValue && !limitBeforeSort;
   const collector = new Collector(view, span, request, {
     descending: false,
-    keysOnly: valuesLater || (request.keysOnly && !byValue),
+    keysOnly: defersValues || (request.keysOnly && !byValue),
     meter,
-    ...(cutFirst ? expectedRows(request) : {}),
+    ...(limitBeforeSort ? expectedRows(request) : {}),
   });
-  yield* collector.collect(cutFirst ? request.limit + 1 : Number.POSITIVE_INFINITY);
+  yield* collector.collect(limitBeforeSort ? request.limit + 1 : Number.POSITIVE_INFINITY);
   const count = yield* collector.countAll();
   const order = rowOrder(request.sortTarget, request.sortOrder === SortOrder.descend);
   const rowsPerStep = byValue ? rowsPerValueSortStep(collector.rows) : itemsPerStepMax;
-  const result = cut(request, yield* sortInSteps(collector.rows, order, rowsPerStep), count);
-  if (!valuesLater) return result;
+  const result = applyLimit(request, yield* sortInSteps(collector.rows, order, rowsPerStep), count);
+  if (!defersValues) return result;
   const rows: Version[] = [];
   for (const row of result.rows) {
-    const whole = view.versionAt(row.key) ?? row;
-    meter?.(whole.value.length);
-    rows.push(whole);
+    const withValue = view.versionAt(row.key) ?? row;
+    meter?.(withValue.value.length);
+    rows.push(withValue);
     if (rows.length % 64 === 0) yield;
   }
   return { ...result, rows };
@@ -195,7 +196,7 @@ function rowsPerValueSortStep(rows: readonly Version[]): number {
   return Math.min(itemsPerStepMax, Math.ceil((4 * 1024 * 1024) / longest));
 }
 
-function cut(request: RangeRequest, rows: Version[], count: number): RangeRows {
+function applyLimit(request: RangeRequest, rows: Version[], count: number): RangeRows {
   const more = request.limit > 0 && rows.length > request.limit;
   if (more) rows.length = request.limit;
   return { rows, count, more };
@@ -224,7 +225,7 @@ export class Collector {
   readonly #scan: MergedScan;
   readonly #meter: Meter | undefined;
   /** The number of rows scanned, including those that were filtered out. */
-  #met = 0;
+  #scanned = 0;
   #last: string | undefined;
 
   constructor(
@@ -260,7 +261,7 @@ export class Collector {
       if (!this.#filters || passesFilters(request, row)) this.rows.push(row);
     }
     if (this.#meter) this.#meter(sizeOfRows(found));
-    this.#met += found.length;
+    this.#scanned += found.length;
     if (found.length > 0) this.#last = found[found.length - 1]!.key;
   }
 
@@ -277,11 +278,11 @@ export class Collector {
 
   /** Counts all keys of the span: those already scanned plus those after the point where the scan stopped. */
   *countAll(): Steps<number> {
-    if (this.#scan.done) return this.#met;
+    if (this.#scan.done) return this.#scanned;
     const last = this.#last;
     if (last === undefined) return yield* countLive(this.#view, this.#span);
     const { from, to } = this.#span;
     const rest = this.#descending ? { from, to: last } : { from: `${last}\0`, to };
-    return this.#met + (yield* countLive(this.#view, rest));
+    return this.#scanned + (yield* countLive(this.#view, rest));
   }
 }

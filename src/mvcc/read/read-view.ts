@@ -25,11 +25,11 @@ export class ReadView {
   readonly layers: Layers;
 
   /** If `parent` is given, the view uses its generations, and `revision` must not exceed its revision. */
-  constructor(layers: Layers, revision: Revision, like?: ReadView) {
+  constructor(layers: Layers, revision: Revision, parent?: ReadView) {
     this.layers = layers;
     this.revision = revision;
-    this.active = like?.active ?? layers.active;
-    this.sealed = like === undefined ? layers.sealed : like.sealed;
+    this.active = parent?.active ?? layers.active;
+    this.sealed = parent === undefined ? layers.sealed : parent.sealed;
     this.backend = layers.backend;
     this.backendRevision = Math.min(revision, (this.sealed ?? this.active).baseRevision) as Revision;
   }
@@ -48,8 +48,8 @@ export class ReadView {
   /** Returns the latest visible version of a key, which may be a tombstone. */
   versionAt(key: BinaryKey): Version | undefined {
     // Reads at the current revision, or at that of the transaction in progress, can use the hot cache.
-    if (this.layers.revision === this.revision) return this.layers.newest(key);
-    if (this.layers.writeRevision === this.revision) return this.layers.newestWritten(key);
+    if (this.layers.revision === this.revision) return this.layers.latest(key);
+    if (this.layers.writeRevision === this.revision) return this.layers.latestWritten(key);
     if (this.touchesOverlay) {
       const version = this.overlayVersionAt(key);
       if (version !== undefined) return version;

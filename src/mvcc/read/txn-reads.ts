@@ -28,11 +28,11 @@ export class TxnReads {
   readonly #compacted: Revision;
   readonly #meter: Meter | undefined;
   readonly #mayReject: boolean;
-  #leftBytes: number;
+  #remainingBytes: number;
 
   private constructor(compacted: Revision, bytesMax: number, mayReject: boolean, meter?: Meter) {
     this.#compacted = compacted;
-    this.#leftBytes = bytesMax;
+    this.#remainingBytes = bytesMax;
     this.#mayReject = mayReject;
     this.#meter = meter;
   }
@@ -82,7 +82,7 @@ export class TxnReads {
   }
 
   *#rows(view: ReadView, request: RangeRequest): Steps<RangeRows> {
-    const found = yield* rangeRows(this.#viewFor(view, request), request, this.#meter, this.#leftBytes);
+    const found = yield* rangeRows(this.#viewFor(view, request), request, this.#meter, this.#remainingBytes);
     return this.#charge(request, found);
   }
 
@@ -100,8 +100,8 @@ export class TxnReads {
   }
 
   #take(bytes: number): boolean {
-    this.#leftBytes -= bytes;
-    if (this.#leftBytes >= 0 || !this.#mayReject) return this.#leftBytes >= 0;
+    this.#remainingBytes -= bytes;
+    if (this.#remainingBytes >= 0 || !this.#mayReject) return this.#remainingBytes >= 0;
     throw new EtcdError(
       GrpcCode.resourceExhausted,
       `etclite: transaction response would exceed ${txnResponseBytesMax} bytes; nothing was written. Set a limit on its ranges, or read them with Range`,

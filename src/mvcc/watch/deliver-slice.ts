@@ -178,7 +178,7 @@ class GroupMatch {
   batchFor(watcher: Watcher): EventBatch | undefined {
     if (watcher.minRevision > this.events.at(-1)!.modRevision) return undefined;
     if (watcher.minRevision > this.events[0]!.modRevision) return this.#only((event) => watcher.wants(event));
-    if (watcher.unfiltered) return this.#whole();
+    if (watcher.unfiltered) return this.#unfiltered();
     if (watcher.noPut && watcher.noDelete) return undefined;
     if (watcher.noPut) {
       if (this.#deletes === null) this.#deletes = this.#only((event) => event.kind === "delete");
@@ -188,14 +188,14 @@ class GroupMatch {
     return this.#puts;
   }
 
-  #whole(): EventBatch {
+  #unfiltered(): EventBatch {
     this.#all ??= new EventBatch(this.events);
     return this.#all;
   }
 
   #only(isWanted: (event: StoreEvent) => boolean): EventBatch | undefined {
     const events = this.events.filter(isWanted);
-    if (events.length === this.events.length) return this.#whole();
+    if (events.length === this.events.length) return this.#unfiltered();
     return events.length === 0 ? undefined : new EventBatch(events);
   }
 }

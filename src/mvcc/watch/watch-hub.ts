@@ -263,13 +263,13 @@ export class WatchHub implements StreamOwner {
     if (watchers.length > 0 || this.#progressPending.has(stream)) this.onWork();
   }
 
-  tellProgress(stream: WatchStream): void {
+  scheduleProgress(stream: WatchStream): void {
     this.#progressPending.add(stream);
     if (this.#isDelivered) this.#sendProgress(stream);
     else this.onWork();
   }
 
-  forget(stream: WatchStream): void {
+  removeStream(stream: WatchStream): void {
     this.#streams.delete(stream);
     this.#progressPending.delete(stream);
   }

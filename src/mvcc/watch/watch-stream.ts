@@ -21,8 +21,8 @@ export interface StreamOwner {
   /** Called when the stream is no longer full. */
   resume(stream: WatchStream): void;
   /** Calls the stream's `sendProgress` as soon as that is safe, synchronously if it is safe now. */
-  tellProgress(stream: WatchStream): void;
-  forget(stream: WatchStream): void;
+  scheduleProgress(stream: WatchStream): void;
+  removeStream(stream: WatchStream): void;
 }
 
 export class WatchStream implements WatcherStream {
@@ -68,9 +68,10 @@ export class WatchStream implements WatcherStream {
     const key = toBinaryKey(options.key);
     const span = watchedSpan(key, options.rangeEnd);
     if (span === undefined) return { refused: errors.emptyWatcherRange.text };
-    const wanted = options.watchId ?? 0n;
-    if (wanted !== 0n && this.#watchers.has(wanted)) return { refused: errors.watcherDuplicateId.text };
-    const id = wanted === 0n ? this.#chooseId() : wanted;
+    const requestedId = options.watchId ?? 0n;
+    if (requestedId !== 0n && this.#watchers.has(requestedId))
+      return { refused: errors.watcherDuplicateId.text };
+    const id = requestedId === 0n ? this.#chooseId() : requestedId;
     const watcher = new Watcher(this, id, span, options);
     this.#watchers.set(id, watcher);
     this.#hub.start(watcher);
@@ -96,7 +97,7 @@ export class WatchStream implements WatcherStream {
    */
   requestProgress(): void {
     this.progressWanted = true;
-    this.#hub.tellProgress(this);
+    this.#hub.scheduleProgress(this);
   }
 
   /**
@@ -105,7 +106,7 @@ export class WatchStream implements WatcherStream {
    */
   tick(): void {
     this.tickWanted = true;
-    this.#hub.tellProgress(this);
+    this.#hub.scheduleProgress(this);
   }
 
   /** Signals that the sink accepts responses again. */
@@ -120,14 +121,14 @@ export class WatchStream implements WatcherStream {
     this.#closed = true;
     for (const watcher of this.#watchers.values()) this.#hub.end(watcher);
     this.#watchers.clear();
-    this.#hub.forget(this);
+    this.#hub.removeStream(this);
   }
 
   sendProgress(): void {
     const { revision } = this.#hub;
     if (this.tickWanted) {
       this.tickWanted = false;
-      for (const watcher of this.#watchers.values()) this.#tellOne(watcher);
+      for (const watcher of this.#watchers.values()) this.#notifyIfIdle(watcher);
     }
     if (!this.progressWanted || this.notSynced > 0) return;
     this.progressWanted = false;
@@ -140,7 +141,7 @@ export class WatchStream implements WatcherStream {
     if (live > 0 && !this.sink.progress(noWatchId, revision)) this.full = true;
   }
 
-  #tellOne(watcher: Watcher): void {
+  #notifyIfIdle(watcher: Watcher): void {
     if (!watcher.progressNotify) return;
     const due = !watcher.sentSinceTick;
     watcher.sentSinceTick = false;

@@ -33,7 +33,7 @@ export function* writeDeleteRange(layers: Layers, request: DeleteRangeRequest): 
 }
 
 function deleteOne(layers: Layers, key: string, request: DeleteRangeRequest): DeleteRangeResponse {
-  const previous = request.prevKv ? layers.newestWritten(key) : undefined;
+  const previous = request.prevKv ? layers.latestWritten(key) : undefined;
   const newest = request.prevKv ? previous : layers.headWritten(key);
   if (newest === undefined || newest.version === 0) return { deleted: 0, prevKvs: [] };
   layers.remove(key, request.key);

@@ -6,7 +6,7 @@ import { toBinaryKey } from "../../lib/binary-key.ts";
 import { noLease } from "../../lib/ids.ts";
 import { toKeyValue } from "../overlay/generation.ts";
 import type { Layers } from "../overlay/layers.ts";
-import type { LeaseBook } from "../types.ts";
+import type { LeaseLookup } from "../types.ts";
 
 const noPrevious: PutResponse = { prevKv: undefined };
 
@@ -14,7 +14,7 @@ const noPrevious: PutResponse = { prevKv: undefined };
  * Throws what etcd answers before it writes anything. Inside a transaction all puts are checked against the state
  * before the transaction.
  */
-export function checkPut(layers: Layers, leases: LeaseBook, request: PutRequest): void {
+export function checkPut(layers: Layers, leases: LeaseLookup, request: PutRequest): void {
   if (request.lease !== noLease && !leases.has(request.lease)) throw errors.leaseNotFound();
   if (!request.ignoreValue && !request.ignoreLease) return;
   const previous = layers.headWritten(toBinaryKey(request.key));
@@ -29,7 +29,7 @@ export function writePut(layers: Layers, request: PutRequest): PutResponse {
     layers.put(key, request.key, request.value, request.lease);
     return noPrevious;
   }
-  const version = prevKv || ignoreValue ? layers.newestWritten(key) : undefined;
+  const version = prevKv || ignoreValue ? layers.latestWritten(key) : undefined;
   const previous = version?.version === 0 ? undefined : version;
   const head = previous ?? layers.headWritten(key);
   if ((head === undefined || head.version === 0) && (ignoreValue || ignoreLease)) {

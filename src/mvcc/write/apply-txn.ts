@@ -20,7 +20,7 @@ import type { Layers } from "../overlay/layers.ts";
 import { isSingleKey } from "../read/range.ts";
 import { ReadView } from "../read/read-view.ts";
 import { TxnReads } from "../read/txn-reads.ts";
-import type { LeaseBook } from "../types.ts";
+import type { LeaseLookup } from "../types.ts";
 import { writeDeleteRange } from "./apply-delete-range.ts";
 import { checkPut, withoutPrevKv, writePut } from "./apply-put.ts";
 import { comparesHold } from "./compare.ts";
@@ -54,18 +54,18 @@ export function* opsOf(plan: TxnPlan): Generator<RequestOp, void, undefined> {
 }
 
 /** Throws what etcd refuses a transaction with: a revision that cannot be read, a lease or a key that is missing. */
-export function checkPlan(view: ReadView, compacted: Revision, leases: LeaseBook, plan: TxnPlan): void {
+export function checkPlan(view: ReadView, compacted: Revision, leases: LeaseLookup, plan: TxnPlan): void {
   new PlanCheck(view, compacted, leases).check(plan);
 }
 
 class PlanCheck {
   readonly #view: ReadView;
   readonly #compacted: Revision;
-  readonly #leases: LeaseBook;
+  readonly #leases: LeaseLookup;
   /** From this key on the transaction has deleted everything when it comes to the operation that is looked at. */
   #deletedFrom: string | undefined;
 
-  constructor(view: ReadView, compacted: Revision, leases: LeaseBook) {
+  constructor(view: ReadView, compacted: Revision, leases: LeaseLookup) {
     this.#view = view;
     this.#compacted = compacted;
     this.#leases = leases;

@@ -49,7 +49,7 @@ function findKeysHandler(server: RpcServer): SingleRequestHandler {
       header: responseHeader(server, found.revision),
       keys: found.keys.map(fromBinaryKey),
       next: found.next === undefined ? new Uint8Array(0) : fromBinaryKey(found.next),
-      lookedAt: BigInt(found.lookedAt),
+      lookedAt: BigInt(found.scanned),
     };
   });
 }

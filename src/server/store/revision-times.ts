@@ -103,7 +103,7 @@ export class RevisionTimes {
     const timeMs = wasSetBack ? nowMs : Math.max(nowMs, lastMs + 1);
     this.#lastMs = timeMs;
     const value = encodeRow(first, isFirst || wasSetBack || this.#isBehind());
-    this.#store.noteMeta({ bucket: timesBucket, key: keyOf(timeMs), value });
+    this.#store.setLocalMeta({ bucket: timesBucket, key: keyOf(timeMs), value });
     this.#prune();
   }
 
@@ -206,7 +206,7 @@ export class RevisionTimes {
   }
 
   #remove({ key }: Row): void {
-    this.#store.noteMeta({ bucket: timesBucket, key, value: undefined });
+    this.#store.setLocalMeta({ bucket: timesBucket, key, value: undefined });
   }
 }
 

@@ -154,7 +154,7 @@ export class Storage {
   /** Periodically evicts unused rows from the cache for large ranges. */
   #scheduleRowEviction(): void {
     this.#rowsTimer = this.#clock.after(rowsUnusedMs, () => {
-      this.store.forgetUnusedRows();
+      this.store.evictUnusedRows();
       this.#scheduleRowEviction();
     });
   }

@@ -31,7 +31,7 @@ const progressOvertakesEvents: EtcdBug = {
   found: /no event comes after it was promised to have come/,
   run: (seed) =>
     new WatchRun(seed, new MemoryBackend(), (hub) => {
-      hub.tellProgress = (stream) => stream.sendProgress();
+      hub.scheduleProgress = (stream) => stream.sendProgress();
     }).go(300),
 };
 
