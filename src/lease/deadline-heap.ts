@@ -1,11 +1,11 @@
-/** A binary heap of things with a time, earliest first, from which any entry can be taken out. */
+/** A binary min-heap ordered by time that supports removing any entry. */
 import { assert } from "../lib/assert.ts";
 
 export interface HeapEntry<T> {
   readonly item: T;
-  /** Milliseconds; read only outside of the heap. */
+  /** The sort key in milliseconds. Only the heap may change it. */
   keyMs: number;
-  /** The entry's place in the heap, -1 outside of it. Only the heap changes it. */
+  /** The entry's position in the heap, or -1 once removed. Only the heap may change it. */
   index: number;
 }
 
@@ -16,7 +16,7 @@ export class DeadlineHeap<T> {
     return this.#entries.length;
   }
 
-  /** The earliest entry. */
+  /** The entry with the smallest key. */
   get head(): HeapEntry<T> | undefined {
     return this.#entries[0];
   }
@@ -28,7 +28,7 @@ export class DeadlineHeap<T> {
     return entry;
   }
 
-  /** Gives an entry of this heap another time. */
+  /** Changes the key of an entry in this heap. */
   rekey(entry: HeapEntry<T>, keyMs: number): void {
     assert(this.#entries[entry.index] === entry, "lease: an entry of another heap");
     entry.keyMs = keyMs;

@@ -1,24 +1,25 @@
-/** One lease, as the lessor keeps it. */
+/** The lessor's record of one lease. */
 import type { LeaseId } from "../lib/ids.ts";
 import type { HeapEntry } from "./deadline-heap.ts";
 
 export interface Lease {
   readonly id: LeaseId;
-  /** As granted. */
+  /** The granted TTL. */
   readonly ttlSeconds: number;
-  /** From the last checkpoint in the log; 0 when there is none, and so the lease has its full time. */
+  /** The remaining TTL from the last applied checkpoint; 0 means the full TTL. */
   remainingTtlSeconds: number;
 
-  // The rest is the leader's, and means something only in the reign that it was written in.
+  // The `Primary` epoch that wrote the fields below. They are leader-only state and are valid only in that
+  // epoch.
   reign: number;
   deadlineMs: number;
   expiry: HeapEntry<Lease> | undefined;
-  /** When the log should next hear how much time is left; the entry is missing when too little is. */
+  /** When the next checkpoint is due. `checkpoint` is undefined if too little time remains to need one. */
   nextCheckpointMs: number;
   checkpoint: HeapEntry<Lease> | undefined;
-  /** A checkpoint was handed out that is not applied yet. */
+  /** A checkpoint was issued for proposal but has not been applied yet. */
   checkpointOut: boolean;
-  /** It was renewed, and a checkpoint of 0 is on its way that will say so in the log. */
+  /** The lease was renewed, and the checkpoint of 0 that records this has not been applied yet. */
   clearing: boolean;
 }
 

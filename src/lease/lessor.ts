@@ -1,9 +1,9 @@
 /**
- * The leases of a member. Granting, revoking and checkpoints are changes of replicated state: apply makes them on every
- * member, in the order of the log, and each gives the row that belongs into the store. Everything about time is the
- * leader's alone (see Primary and DESIGN.md). Which keys hang on a lease only the store knows.
+ * A member's leases. Grants, revocations and checkpoints change replicated state: every member applies them
+ * in log order, and each returns the row change for the store. Only the leader tracks deadlines (see
+ * `Primary` and DESIGN.md). Only the store knows which keys are attached to a lease.
  *
- * Times are milliseconds of a monotonic clock; every method that needs one is told it.
+ * Times are milliseconds on a monotonic clock and are passed in as arguments.
  */
 import type { MetaChange } from "../backend/backend.ts";
 import type { LeaseCheckpoint, LeaseGrantRequest } from "../codec/lease.ts";
@@ -15,45 +15,51 @@ import type { Steps } from "../lib/steps.ts";
 import { type Lease, makeLease } from "./lease.ts";
 import { type DueCheckpoints, type ExpiredLeases, Primary, type PrimaryOptions } from "./primary.ts";
 
-/** The bucket that the rows are in. */
+/** The bucket that holds the lease rows. */
 export const leaseBucket = "lease";
 /** About 285 years. */
 export const maxLeaseTtlSeconds = 9_000_000_000;
-/** Leases that one step goes over. */
+/** Leases processed between two yields. */
 const leasesPerStep = 1000;
 
 export interface LessorOptions extends Partial<PrimaryOptions> {
-  /** Shorter times are raised to this. See `minLeaseTtlSeconds`. */
+  /** Shorter TTLs are raised to this value. See `minLeaseTtlSeconds`. */
   readonly minTtlSeconds: number;
 }
 
-/** What a lease must outlive: one and a half elections, in whole seconds. */
+/**
+ * The minimum lease TTL: 1.5 election timeouts, rounded up to whole seconds, so that a lease survives an
+ * election.
+ */
 export function minLeaseTtlSeconds(timing: { heartbeatMs: number; electionTicks: number }): number {
   return Math.ceil((Math.floor((3 * timing.electionTicks) / 2) * timing.heartbeatMs) / 1000);
 }
 
 export interface GrantedLease {
   readonly id: LeaseId;
-  /** What was granted, which may be more than was asked for. */
+  /** The granted TTL, which may exceed the requested one. */
   readonly ttlSeconds: number;
   readonly row: MetaChange;
 }
 
 export type Renewal =
   /**
-   * The lease has its full time. With `clearFirst` the log still says that less is left: then apply a checkpoint of 0
-   * before the client is told, or a new leader would end the lease before its time.
+   * The lease has its full TTL again. If `clearFirst` is set, the log still records a shorter remaining TTL:
+   * apply a checkpoint of 0 before responding, or a new leader would expire the lease early.
    */
   | { readonly kind: "renewed"; readonly ttlSeconds: number; readonly clearFirst: boolean }
-  /** The lease's time is over. Answer the client when the lease is revoked ("not found"), or when leadership is lost. */
+  /** The deadline has passed. Respond once the lease is revoked ("not found") or leadership is lost. */
   | { readonly kind: "expired" }
   | { readonly kind: "notFound" }
-  /** Ask the leader. */
+  /** Forward the renewal to the leader. */
   | { readonly kind: "notPrimary" };
 
 export interface TimeToLive {
   readonly grantedTtlSeconds: number;
-  /** Whole seconds left; 0 when the lease is about to be revoked. Undefined on a member that does not lead. */
+  /**
+   * Whole seconds remaining; 0 if the lease is about to be revoked. Undefined unless this member is the
+   * leader.
+   */
   readonly remainingSeconds: number | undefined;
 }
 
@@ -62,7 +68,7 @@ export class Lessor {
   readonly #primaryOptions: PrimaryOptions;
   readonly #leases = new Map<LeaseId, Lease>();
   #primary: Primary | undefined;
-  /** Promotions so far. */
+  /** The number of promotions so far. */
   #reigns = 0;
 
   constructor(options: LessorOptions) {
@@ -87,7 +93,7 @@ export class Lessor {
     return this.#leases.has(id);
   }
 
-  /** The ids of all leases: those that end first come first where the leader is asked, in no order elsewhere. */
+  /** Returns all lease IDs. The leader sorts them by deadline; on other members the order is unspecified. */
   *list(): Steps<LeaseId[]> {
     const primary = this.#primary;
     const dated: { readonly id: LeaseId; readonly keyMs: number }[] = [];
@@ -103,7 +109,7 @@ export class Lessor {
     return ids;
   }
 
-  /** Those of which less than their full time is left, as far as the log says. */
+  /** Returns the IDs of the leases that have a checkpointed remaining TTL. */
   *aged(): Steps<LeaseId[]> {
     const ids: LeaseId[] = [];
     let count = 0;
@@ -114,7 +120,7 @@ export class Lessor {
     return ids;
   }
 
-  /** Undefined if there is no such lease. */
+  /** Returns undefined if the lease does not exist. */
   timeToLive(id: LeaseId, nowMs: number): TimeToLive | undefined {
     const lease = this.#leases.get(id);
     if (lease === undefined) return undefined;
@@ -126,9 +132,9 @@ export class Lessor {
     };
   }
 
-  // What apply does.
+  // Replicated operations, called by the applier.
 
-  /** Replaces all leases by those of the store. The member must not lead. */
+  /** Replaces all leases with the store's rows. The member must not be the leader. */
   *load(rows: Iterable<readonly [key: string, value: Uint8Array]>): Steps<void> {
     this.#primary = undefined;
     this.#leases.clear();
@@ -141,7 +147,10 @@ export class Lessor {
     }
   }
 
-  /** Throws ErrLeaseNotFound (for id 0), ErrLeaseTTLTooLarge or ErrLeaseExist. */
+  /**
+   * Creates a lease, raising its TTL to the minimum if necessary.
+   * @throws EtcdError `leaseNotFound` (for ID 0), `leaseTtlTooLarge` or `leaseExist`.
+   */
   grant(request: LeaseGrantRequest, nowMs: number): GrantedLease {
     const { id } = request;
     if (id === noLease) throw errors.leaseNotFound();
@@ -153,7 +162,10 @@ export class Lessor {
     return { id, ttlSeconds: lease.ttlSeconds, row: rowOf(lease) };
   }
 
-  /** Removes a lease; its keys go in the same apply. Throws ErrLeaseNotFound. */
+  /**
+   * Removes a lease. The caller deletes its keys in the same apply.
+   * @throws EtcdError `leaseNotFound`.
+   */
   revoke(id: LeaseId): MetaChange {
     const lease = this.#leases.get(id);
     if (lease === undefined) throw errors.leaseNotFound();
@@ -163,8 +175,8 @@ export class Lessor {
   }
 
   /**
-   * Notes how much time leases have left, for leaders to come; this leader's deadlines stay. 0 says that a lease has
-   * its full time again. Leases that do not exist (any more) are passed over.
+   * Records remaining TTLs for future leaders; the current leader's deadlines do not change. A remaining TTL
+   * of 0 restores the full TTL. Unknown leases are skipped.
    */
   checkpoint(checkpoints: readonly LeaseCheckpoint[]): MetaChange[] {
     const rows: MetaChange[] = [];
@@ -179,12 +191,15 @@ export class Lessor {
     return rows;
   }
 
-  // What the leader does.
+  // Leader-only operations.
 
   /**
-   * Begins to let time pass, once all entries of earlier terms are applied. Every lease has what the log says is left
-   * of it, or its full time, and `extendMs` (an election timeout) more, in which its owner may find the new leader.
-   * This takes effect at once; the steps put the leases in order for `expired`, and end early after a demotion.
+   * Starts tracking deadlines. Call it once all entries of earlier terms are applied. Each lease gets its
+   * checkpointed or full TTL plus `extendMs` (an election timeout), which gives its owner time to find the
+   * new leader.
+   *
+   * The promotion takes effect immediately. The returned steps add the leases to the heaps that `expired`
+   * reads, and stop early after a demotion.
    */
   promote(nowMs: number, extendMs: number): Steps<void> {
     const primary = new Primary(this.#primaryOptions, ++this.#reigns, { nowMs, extendMs });
@@ -201,7 +216,7 @@ export class Lessor {
     }
   }
 
-  /** Time stops: leases live until a leader says otherwise. */
+  /** Stops tracking deadlines. Leases remain until a leader revokes them. */
   demote(): void {
     this.#primary = undefined;
   }
@@ -216,28 +231,31 @@ export class Lessor {
   }
 
   /**
-   * Leases whose time is over, at most `limit` and not faster than `revokesPerSecond`. Propose to revoke them, after
-   * making sure of still being the leader; one that is still there after `revokeRetryMs` comes again.
+   * Returns up to `limit` expired leases, at a rate of at most `revokesPerSecond`. The caller confirms its
+   * leadership and then proposes their revocation. A lease that still exists after `revokeRetryMs` is
+   * returned again.
    */
   expired(nowMs: number, limit: number): ExpiredLeases {
     return this.#primary?.expired(nowMs, limit) ?? { leases: [], more: false };
   }
 
-  /** Whether a lease's time is over, as far as this leader knows. False where nobody counts the time. */
+  /** Whether the lease's deadline has passed. Always false unless this member is the leader. */
   isExpired(id: LeaseId, nowMs: number): boolean {
     const lease = this.#leases.get(id);
     if (lease === undefined || this.#primary === undefined) return false;
     return this.#primary.deadlineMs(lease) <= nowMs;
   }
 
-  /** What should go into the log as one LeaseCheckpointRequest; etcd's are at most 1000 long. */
+  /**
+   * Returns the checkpoints to propose as one LeaseCheckpointRequest. etcd puts at most 1000 in a request.
+   */
   dueCheckpoints(nowMs: number, limit: number): DueCheckpoints {
     return this.#primary?.dueCheckpoints(nowMs, limit) ?? { checkpoints: [], more: false };
   }
 
   /**
-   * Checkpoints of all leases, for a leader that is about to stop. Propose each batch of at most `limit` that is not
-   * empty.
+   * Yields checkpoints for all leases in batches of at most `limit`, for a leader that is shutting down. The
+   * caller proposes each non-empty batch.
    */
   *finalCheckpoints(nowMs: number, limit: number): Generator<LeaseCheckpoint[], void, undefined> {
     const primary = this.#primary;

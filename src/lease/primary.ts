@@ -1,9 +1,10 @@
 /**
- * What only the leader's lessor does: it lets time pass. One of these is made at every promotion and dropped at the
- * demotion, with all deadlines in it.
+ * The leader-only part of the lessor, which tracks deadlines. Each promotion creates a `Primary`, and the
+ * demotion discards it with all its deadlines.
  *
- * Heap keys may be earlier than what they stand for, never later: renewing a lease only moves its deadline on, and
- * its entries find out when their old time comes. So a renewal costs nothing that grows with the number of leases.
+ * A heap key may be earlier than the time it represents, but never later. A renewal only moves the lease's
+ * deadline; a stale key is corrected when it reaches the head of its heap. The cost of a renewal is therefore
+ * independent of the number of leases.
  */
 import type { LeaseCheckpoint } from "../codec/lease.ts";
 import type { LeaseId } from "../lib/ids.ts";
@@ -11,17 +12,17 @@ import { DeadlineHeap } from "./deadline-heap.ts";
 import type { Lease } from "./lease.ts";
 
 export interface PrimaryOptions {
-  /** The most leases that are handed out to be revoked in a second. etcd: 1000. */
+  /** Maximum number of leases returned for revocation per second. etcd uses 1000. */
   readonly revokesPerSecond: number;
-  /** How long a lease that was handed out has to be revoked before it is handed out again. */
+  /** Delay before an expired lease that has not been revoked is returned again. */
   readonly revokeRetryMs: number;
-  /** False: never write down how much time is left. */
+  /** Whether to checkpoint remaining TTLs. */
   readonly checkpoints: boolean;
-  /** The longest time between two checkpoints of a lease. etcd: 5 minutes. */
+  /** Maximum interval between two checkpoints of a lease. etcd uses 5 minutes. */
   readonly checkpointMaxMs: number;
 }
 
-/** Leases to be revoked. `more` says to ask again soon, because one call looks at a limited number of leases. */
+/** Leases to revoke. `more` means that the call hit a limit and should be repeated soon. */
 export interface ExpiredLeases {
   readonly leases: LeaseId[];
   readonly more: boolean;
@@ -32,18 +33,18 @@ export interface DueCheckpoints {
   readonly more: boolean;
 }
 
-/** A lease with no more time than this is not checkpointed any more. */
+/** A lease with at most this much time remaining gets no further checkpoints. */
 export const checkpointFloorMs = 10_000;
-/** Heap entries that one call looks at: 1 or 2 ms of work. */
+/** Maximum number of heap entries that one call examines: 1 to 2 ms of work. */
 const workLimit = 2000;
-/** The rate of revocations is counted in windows of this length. */
+/** Window length of the revocation rate limit. */
 const rateWindowMs = 500;
 
 export class Primary {
   readonly #options: PrimaryOptions;
-  /** Different from that of every Primary before; not 0. */
+  /** Non-zero, and different from the epoch of every earlier `Primary`. */
   readonly #reign: number;
-  /** From this moment on the leases that this leader took over use up the time that they have left. */
+  /** The time from which the remaining TTLs of inherited leases are counted. */
   readonly #baseMs: number;
   readonly #expiry = new DeadlineHeap<Lease>();
   readonly #checkpoints = new DeadlineHeap<Lease>();
@@ -57,17 +58,17 @@ export class Primary {
     this.#windowStartMs = times.nowMs;
   }
 
-  /** Starts the time of a lease that was just granted. */
+  /** Starts tracking a newly granted lease. */
   begin(lease: Lease, nowMs: number): void {
     this.#enter(lease, nowMs + lease.ttlSeconds * 1000, nowMs);
   }
 
-  /** Takes over a lease from the leader before, if that is not done yet. */
+  /** Starts tracking a lease inherited from the previous leader. Does nothing if it is already tracked. */
   adopt(lease: Lease): void {
     if (lease.reign !== this.#reign) this.#enter(lease, this.#inheritedDeadline(lease), this.#baseMs);
   }
 
-  /** Lets go of a lease that is revoked. */
+  /** Stops tracking a revoked lease. */
   forget(lease: Lease): void {
     if (lease.reign !== this.#reign) return;
     if (lease.expiry !== undefined) this.#expiry.remove(lease.expiry);
@@ -82,20 +83,20 @@ export class Primary {
   }
 
   /**
-   * Gives a living lease its full time again. Returns whether the log believes that less is left (or may soon do so):
-   * then a checkpoint of 0 has to be applied before the client may be told.
+   * Resets a live lease to its full TTL. Returns true if the log records a shorter remaining TTL or is about
+   * to; a checkpoint of 0 must then be applied before the client gets its response.
    */
   renew(lease: Lease, nowMs: number): boolean {
     this.adopt(lease);
     const ttlMs = lease.ttlSeconds * 1000;
-    // Never shorter than before: right after a promotion a lease may have more than its time.
+    // Never move the deadline back: right after a promotion, a lease may have more than its TTL remaining.
     lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + ttlMs);
     this.#schedule(lease, nowMs);
     lease.clearing ||= lease.remainingTtlSeconds > 0 || lease.checkpointOut;
     return lease.clearing;
   }
 
-  /** Leases past their deadline, earliest first, at most `limit` of them. */
+  /** Returns up to `limit` leases that are past their deadline, earliest first. */
   expired(nowMs: number, limit: number): ExpiredLeases {
     const leases: LeaseId[] = [];
     const allowed = Math.min(limit, this.#allowance(nowMs));
@@ -114,7 +115,7 @@ export class Primary {
     }
   }
 
-  /** Checkpoints that the log should have by now, at most `limit` of them. */
+  /** Returns up to `limit` checkpoints that are due. */
   dueCheckpoints(nowMs: number, limit: number): DueCheckpoints {
     const checkpoints: LeaseCheckpoint[] = [];
     for (let work = 0; ; work++) {
@@ -132,12 +133,13 @@ export class Primary {
     }
   }
 
-  /** What the log should hear of a lease now, if anything. */
+  /** Returns the checkpoint to propose for a lease now, or undefined if none is needed. */
   checkpointOf(lease: Lease, nowMs: number): LeaseCheckpoint | undefined {
     this.adopt(lease);
     const remainingTtlSeconds = Math.ceil((lease.deadlineMs - nowMs) / 1000);
     const nothingNew = remainingTtlSeconds >= (lease.remainingTtlSeconds || lease.ttlSeconds);
-    // While a renewal is on its way into the log, nothing may follow it there that takes it back.
+    // While a checkpoint of 0 is in flight, a later checkpoint could follow it in the log and undo the
+    // renewal.
     if (nothingNew || remainingTtlSeconds <= 0 || lease.clearing) return undefined;
     lease.checkpointOut = true;
     return { id: lease.id, remainingTtlSeconds };
@@ -158,8 +160,9 @@ export class Primary {
   }
 
   /**
-   * The next checkpoint is due when half of what is left has passed, but after `checkpointMaxMs` at the latest. Clients
-   * renew after a third of the time, so a lease that is kept alive is never written down at all.
+   * Schedules the next checkpoint for when half of the remaining time has passed, or after `checkpointMaxMs`
+   * if that is sooner. Clients renew after a third of the TTL, so a lease that is kept alive is normally
+   * never checkpointed.
    */
   #schedule(lease: Lease, nowMs: number): void {
     if (!this.#options.checkpoints) return;
@@ -170,7 +173,7 @@ export class Primary {
       return;
     }
     lease.nextCheckpointMs = nowMs + Math.min(remainingMs / 2, this.#options.checkpointMaxMs);
-    // An entry that is there already has an earlier key, or is the head and will be looked at again.
+    // An existing entry has an earlier key or is at the head, so it will be examined again.
     lease.checkpoint ??= this.#checkpoints.add(lease.nextCheckpointMs, lease);
   }
 
