@@ -30,14 +30,14 @@ export class DeadlineHeap<T> {
 
   /** Changes the key of an entry in this heap. */
   rekey(entry: HeapEntry<T>, keyMs: number): void {
-    assert(this.#entries[entry.index] === entry, "lease: an entry of another heap");
+    assert(this.#entries[entry.index] === entry, "lease: entry is not in this heap");
     entry.keyMs = keyMs;
     this.#up(entry);
     this.#down(entry);
   }
 
   remove(entry: HeapEntry<T>): void {
-    assert(this.#entries[entry.index] === entry, "lease: an entry of another heap");
+    assert(this.#entries[entry.index] === entry, "lease: entry is not in this heap");
     const last = this.#entries.pop()!;
     if (last !== entry) {
       last.index = entry.index;
