@@ -24,7 +24,7 @@ export class DeadlineHeap<T> {
   add(keyMs: number, item: T): HeapEntry<T> {
     const entry = { item, keyMs, index: this.#entries.length };
     this.#entries.push(entry);
-    this.#up(entry);
+    this.#siftUp(entry);
     return entry;
   }
 
@@ -32,8 +32,8 @@ export class DeadlineHeap<T> {
   rekey(entry: HeapEntry<T>, keyMs: number): void {
     assert(this.#entries[entry.index] === entry, "lease: entry is not in this heap");
     entry.keyMs = keyMs;
-    this.#up(entry);
-    this.#down(entry);
+    this.#siftUp(entry);
+    this.#siftDown(entry);
   }
 
   remove(entry: HeapEntry<T>): void {
@@ -42,13 +42,13 @@ export class DeadlineHeap<T> {
     if (last !== entry) {
       last.index = entry.index;
       this.#entries[last.index] = last;
-      this.#up(last);
-      this.#down(last);
+      this.#siftUp(last);
+      this.#siftDown(last);
     }
     entry.index = -1;
   }
 
-  #up(entry: HeapEntry<T>): void {
+  #siftUp(entry: HeapEntry<T>): void {
     const entries = this.#entries;
     let index = entry.index;
     while (index > 0) {
@@ -63,7 +63,7 @@ export class DeadlineHeap<T> {
     entry.index = index;
   }
 
-  #down(entry: HeapEntry<T>): void {
+  #siftDown(entry: HeapEntry<T>): void {
     const entries = this.#entries;
     let index = entry.index;
     for (;;) {

@@ -11,29 +11,29 @@ export interface Lease {
 
   // The `Primary` epoch that wrote the fields below. They are leader-only state and are valid only in that
   // epoch.
-  reign: number;
+  epoch: number;
   deadlineMs: number;
   expiry: HeapEntry<Lease> | undefined;
   /** When the next checkpoint is due. `checkpoint` is undefined if too little time remains to need one. */
   nextCheckpointMs: number;
   checkpoint: HeapEntry<Lease> | undefined;
   /** A checkpoint was issued for proposal but has not been applied yet. */
-  checkpointOut: boolean;
+  isCheckpointPending: boolean;
   /** The lease was renewed, and the checkpoint of 0 that records this has not been applied yet. */
-  clearing: boolean;
+  isClearing: boolean;
 }
 
-export function makeLease(id: LeaseId, ttlSeconds: number, remainingTtlSeconds: number): Lease {
+export function createLease(id: LeaseId, ttlSeconds: number, remainingTtlSeconds: number): Lease {
   return {
     id,
     ttlSeconds,
     remainingTtlSeconds,
-    reign: 0,
+    epoch: 0,
     deadlineMs: 0,
     expiry: undefined,
     nextCheckpointMs: 0,
     checkpoint: undefined,
-    checkpointOut: false,
-    clearing: false,
+    isCheckpointPending: false,
+    isClearing: false,
   };
 }

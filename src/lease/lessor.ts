@@ -12,7 +12,7 @@ import { errors } from "../errors/table.ts";
 import { type LeaseId, noLease } from "../lib/ids.ts";
 import { sortInSteps } from "../lib/sort-in-steps.ts";
 import type { Steps } from "../lib/steps.ts";
-import { type Lease, makeLease } from "./lease.ts";
+import { createLease, type Lease } from "./lease.ts";
 import { type DueCheckpoints, type ExpiredLeases, Primary, type PrimaryOptions } from "./primary.ts";
 
 /** The bucket that holds the lease rows. */
@@ -69,7 +69,7 @@ export class Lessor {
   readonly #leases = new Map<LeaseId, Lease>();
   #primary: Primary | undefined;
   /** The number of promotions so far. */
-  #reigns = 0;
+  #epoch = 0;
 
   constructor(options: LessorOptions) {
     this.#minTtlSeconds = options.minTtlSeconds;
@@ -96,12 +96,12 @@ export class Lessor {
   /** Returns all lease IDs. The leader sorts them by deadline; on other members the order is unspecified. */
   *list(): Steps<LeaseId[]> {
     const primary = this.#primary;
-    const dated: { readonly id: LeaseId; readonly keyMs: number }[] = [];
+    const entries: { readonly id: LeaseId; readonly keyMs: number }[] = [];
     for (const lease of this.#leases.values()) {
-      dated.push({ id: lease.id, keyMs: primary?.deadlineMs(lease) ?? 0 });
-      if (dated.length % leasesPerStep === 0) yield;
+      entries.push({ id: lease.id, keyMs: primary?.deadlineMs(lease) ?? 0 });
+      if (entries.length % leasesPerStep === 0) yield;
     }
-    const sorted = yield* sortInSteps(dated, (a, b) => a.keyMs - b.keyMs);
+    const sorted = yield* sortInSteps(entries, (a, b) => a.keyMs - b.keyMs);
     const ids: LeaseId[] = [];
     for (const { id } of sorted) {
       if (ids.push(id) % leasesPerStep === 0) yield;
@@ -110,7 +110,7 @@ export class Lessor {
   }
 
   /** Returns the IDs of the leases that have a checkpointed remaining TTL. */
-  *aged(): Steps<LeaseId[]> {
+  *listCheckpointed(): Steps<LeaseId[]> {
     const ids: LeaseId[] = [];
     let count = 0;
     for (const { id, remainingTtlSeconds } of this.#leases.values()) {
@@ -142,7 +142,7 @@ export class Lessor {
       const id = leaseIdOfRowKey(key);
       const row = decodeLeaseRow(value);
       const ttlSeconds = Math.max(row.ttlSeconds, this.#minTtlSeconds);
-      this.#leases.set(id, makeLease(id, ttlSeconds, row.remainingTtlSeconds));
+      this.#leases.set(id, createLease(id, ttlSeconds, row.remainingTtlSeconds));
       if (this.#leases.size % leasesPerStep === 0) yield;
     }
   }
@@ -156,9 +156,9 @@ export class Lessor {
     if (id === noLease) throw errors.leaseNotFound();
     if (request.ttlSeconds > maxLeaseTtlSeconds) throw errors.leaseTtlTooLarge();
     if (this.#leases.has(id)) throw errors.leaseExist();
-    const lease = makeLease(id, Math.max(request.ttlSeconds, this.#minTtlSeconds), 0);
+    const lease = createLease(id, Math.max(request.ttlSeconds, this.#minTtlSeconds), 0);
     this.#leases.set(id, lease);
-    this.#primary?.begin(lease, nowMs);
+    this.#primary?.start(lease, nowMs);
     return { id, ttlSeconds: lease.ttlSeconds, row: rowOf(lease) };
   }
 
@@ -170,7 +170,7 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) throw errors.leaseNotFound();
     this.#leases.delete(id);
-    this.#primary?.forget(lease);
+    this.#primary?.untrack(lease);
     return { bucket: leaseBucket, key: leaseRowKey(id), value: undefined };
   }
 
@@ -184,8 +184,8 @@ export class Lessor {
       const lease = this.#leases.get(id);
       if (lease === undefined) continue;
       lease.remainingTtlSeconds = Math.max(0, remainingTtlSeconds);
-      lease.checkpointOut = false;
-      if (lease.remainingTtlSeconds === 0) lease.clearing = false;
+      lease.isCheckpointPending = false;
+      if (lease.remainingTtlSeconds === 0) lease.isClearing = false;
       rows.push(rowOf(lease));
     }
     return rows;
@@ -202,7 +202,7 @@ export class Lessor {
    * reads, and stop early after a demotion.
    */
   promote(nowMs: number, extendMs: number): Steps<void> {
-    const primary = new Primary(this.#primaryOptions, ++this.#reigns, { nowMs, extendMs });
+    const primary = new Primary(this.#primaryOptions, ++this.#epoch, { nowMs, extendMs });
     this.#primary = primary;
     return this.#adoptAll(primary);
   }

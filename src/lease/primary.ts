@@ -43,43 +43,43 @@ const rateWindowMs = 500;
 export class Primary {
   readonly #options: PrimaryOptions;
   /** Non-zero, and different from the epoch of every earlier `Primary`. */
-  readonly #reign: number;
+  readonly #epoch: number;
   /** The time from which the remaining TTLs of inherited leases are counted. */
   readonly #baseMs: number;
   readonly #expiry = new DeadlineHeap<Lease>();
   readonly #checkpoints = new DeadlineHeap<Lease>();
   #windowStartMs: number;
-  #handedOutInWindow = 0;
+  #issuedInWindow = 0;
 
-  constructor(options: PrimaryOptions, reign: number, times: { nowMs: number; extendMs: number }) {
+  constructor(options: PrimaryOptions, epoch: number, times: { nowMs: number; extendMs: number }) {
     this.#options = options;
-    this.#reign = reign;
+    this.#epoch = epoch;
     this.#baseMs = times.nowMs + times.extendMs;
     this.#windowStartMs = times.nowMs;
   }
 
   /** Starts tracking a newly granted lease. */
-  begin(lease: Lease, nowMs: number): void {
-    this.#enter(lease, nowMs + lease.ttlSeconds * 1000, nowMs);
+  start(lease: Lease, nowMs: number): void {
+    this.#track(lease, nowMs + lease.ttlSeconds * 1000, nowMs);
   }
 
   /** Starts tracking a lease inherited from the previous leader. Does nothing if it is already tracked. */
   adopt(lease: Lease): void {
-    if (lease.reign !== this.#reign) this.#enter(lease, this.#inheritedDeadline(lease), this.#baseMs);
+    if (lease.epoch !== this.#epoch) this.#track(lease, this.#inheritedDeadline(lease), this.#baseMs);
   }
 
   /** Stops tracking a revoked lease. */
-  forget(lease: Lease): void {
-    if (lease.reign !== this.#reign) return;
+  untrack(lease: Lease): void {
+    if (lease.epoch !== this.#epoch) return;
     if (lease.expiry !== undefined) this.#expiry.remove(lease.expiry);
     if (lease.checkpoint !== undefined) this.#checkpoints.remove(lease.checkpoint);
-    lease.reign = 0;
+    lease.epoch = 0;
     lease.expiry = undefined;
     lease.checkpoint = undefined;
   }
 
   deadlineMs(lease: Lease): number {
-    return lease.reign === this.#reign ? lease.deadlineMs : this.#inheritedDeadline(lease);
+    return lease.epoch === this.#epoch ? lease.deadlineMs : this.#inheritedDeadline(lease);
   }
 
   /**
@@ -92,8 +92,8 @@ export class Primary {
     // Never move the deadline back: right after a promotion, a lease may have more than its TTL remaining.
     lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + ttlMs);
     this.#schedule(lease, nowMs);
-    lease.clearing ||= lease.remainingTtlSeconds > 0 || lease.checkpointOut;
-    return lease.clearing;
+    lease.isClearing ||= lease.remainingTtlSeconds > 0 || lease.isCheckpointPending;
+    return lease.isClearing;
   }
 
   /** Returns up to `limit` leases that are past their deadline, earliest first. */
@@ -102,9 +102,9 @@ export class Primary {
     const allowed = Math.min(limit, this.#allowance(nowMs));
     for (let work = 0; ; work++) {
       const entry = this.#expiry.head;
-      if (entry === undefined || entry.keyMs > nowMs) return this.#handOut(leases, false);
-      if (leases.length === allowed) return this.#handOut(leases, allowed === limit);
-      if (work === workLimit) return this.#handOut(leases, true);
+      if (entry === undefined || entry.keyMs > nowMs) return this.#countIssued(leases, false);
+      if (leases.length === allowed) return this.#countIssued(leases, allowed === limit);
+      if (work === workLimit) return this.#countIssued(leases, true);
       const { deadlineMs, id } = entry.item;
       if (deadlineMs > nowMs) {
         this.#expiry.rekey(entry, deadlineMs);
@@ -137,11 +137,11 @@ export class Primary {
   checkpointOf(lease: Lease, nowMs: number): LeaseCheckpoint | undefined {
     this.adopt(lease);
     const remainingTtlSeconds = Math.ceil((lease.deadlineMs - nowMs) / 1000);
-    const nothingNew = remainingTtlSeconds >= (lease.remainingTtlSeconds || lease.ttlSeconds);
+    const isRedundant = remainingTtlSeconds >= (lease.remainingTtlSeconds || lease.ttlSeconds);
     // While a checkpoint of 0 is in flight, a later checkpoint could follow it in the log and undo the
     // renewal.
-    if (nothingNew || remainingTtlSeconds <= 0 || lease.clearing) return undefined;
-    lease.checkpointOut = true;
+    if (isRedundant || remainingTtlSeconds <= 0 || lease.isClearing) return undefined;
+    lease.isCheckpointPending = true;
     return { id: lease.id, remainingTtlSeconds };
   }
 
@@ -149,13 +149,13 @@ export class Primary {
     return this.#baseMs + (lease.remainingTtlSeconds || lease.ttlSeconds) * 1000;
   }
 
-  #enter(lease: Lease, deadlineMs: number, nowMs: number): void {
-    lease.reign = this.#reign;
+  #track(lease: Lease, deadlineMs: number, nowMs: number): void {
+    lease.epoch = this.#epoch;
     lease.deadlineMs = deadlineMs;
     lease.expiry = this.#expiry.add(deadlineMs, lease);
     lease.checkpoint = undefined;
-    lease.checkpointOut = false;
-    lease.clearing = false;
+    lease.isCheckpointPending = false;
+    lease.isClearing = false;
     this.#schedule(lease, nowMs);
   }
 
@@ -180,14 +180,14 @@ export class Primary {
   #allowance(nowMs: number): number {
     if (nowMs - this.#windowStartMs >= rateWindowMs) {
       this.#windowStartMs = nowMs;
-      this.#handedOutInWindow = 0;
+      this.#issuedInWindow = 0;
     }
     const perWindow = Math.max(1, Math.floor((this.#options.revokesPerSecond * rateWindowMs) / 1000));
-    return perWindow - this.#handedOutInWindow;
+    return perWindow - this.#issuedInWindow;
   }
 
-  #handOut(leases: LeaseId[], more: boolean): ExpiredLeases {
-    this.#handedOutInWindow += leases.length;
+  #countIssued(leases: LeaseId[], more: boolean): ExpiredLeases {
+    this.#issuedInWindow += leases.length;
     return { leases, more };
   }
 }

@@ -374,7 +374,7 @@ async function restart(options: BootstrapOptions, recovered: RecoveredState): Pr
   const start = { snapshot, applied: appliedIndex, confState };
   if (!options.forceNewCluster) return { ...start, hardState: contents.hardState, entries: unapplied };
   const { hardState } = contents;
-  const agedLeases = finish(recovered.lessor.aged());
+  const agedLeases = finish(recovered.lessor.listCheckpointed());
   const forced = forceNewCluster({ ...start, localId, hardState, entries: unapplied, agedLeases });
   options.logger.info("forcing restart member", {
     "local-member-id": formatId(localId),
