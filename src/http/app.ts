@@ -1,6 +1,6 @@
 /**
- * Everything on the port that is not gRPC: health, metrics, version, the JSON gateway. A Hono application, so that it
- * can be tried without a socket (`app.request("/version")`).
+ * Serves everything on the client port except gRPC: health checks, metrics, the version and the JSON gateway.
+ * It is a Hono application, so it can be tested without a socket (`app.request("/version")`).
  */
 import { type Context, Hono, type MiddlewareHandler } from "hono";
 import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
@@ -26,32 +26,32 @@ export interface HttpOptions {
   readonly health: HealthSource;
   readonly metrics: Metrics;
   readonly logger: Logger;
-  /** Where the calls of those are counted that do not speak gRPC. */
+  /** Records statistics for calls that do not use gRPC. */
   readonly records?: CallRecords | undefined;
-  /** Whether who calls has to be somebody. */
+  /** Whether authentication is enabled. */
   readonly isAuthEnabled?: () => boolean;
   readonly authenticate?: ServicesOptions["authenticate"];
-  /** What /version says. */
+  /** The versions that /version reports. */
   readonly versions: () => MemberVersions;
-  /** `--cors`: the origins that may call, `*` for all. */
+  /** `--cors`: the allowed origins; `*` allows all. */
   readonly cors: readonly string[];
   /** `--host-whitelist`. */
   readonly hostWhitelist: readonly string[];
-  /** What /debug/vars shows. */
+  /** The variables served at /debug/vars. */
   readonly variables?: Variables;
-  /** `--enable-pprof`: how profiles are taken. */
+  /** `--enable-pprof`: loads the profiler. */
   readonly profiles?: (() => Promise<Profiles>) | undefined;
   /** `--enable-grpc-gateway`: JSON, Connect, gRPC-web and WebSockets. Without it, gRPC is the only way to the API. */
   readonly gateway: boolean;
   /** `--enable-console`. */
   readonly console?: boolean;
-  /** A larger request message is refused, as over gRPC. */
+  /** Maximum size of a request message, the same as for gRPC. */
   readonly maxReceiveBytes: number;
 }
 
 type Bindings = { peer: Peer };
 
-/** What `transport` calls for each request. */
+/** Creates the handler that `transport` calls for each HTTP request on the client port. */
 export function createHttpHandler(options: HttpOptions): FetchHandler {
   const app = guardedApp(options);
   app.get("/version", () =>
@@ -68,14 +68,15 @@ export function createHttpHandler(options: HttpOptions): FetchHandler {
   return options.gateway ? Object.assign(handler, { webSockets: createGuard(options) }) : handler;
 }
 
-/** What is asked of every request, whatever it is for. */
+/** Creates an application with the middleware that applies to every request. */
 function guardedApp(options: HttpOptions): Hono {
   const app = new Hono();
   const peerOf = (context: Context) => (context.env as Bindings).peer;
   app.use(checkHost(options.hostWhitelist, (context) => peerOf(context).secure, options.logger));
   if (options.gateway) {
     const refuseNames: MiddlewareHandler = async (context, next) => {
-      // As etcd's: its gateway would speak for the client with a certificate of its own.
+      // etcd rejects these too, because its gateway would call the server with its own certificate instead of
+      // the client's.
       const isNamed = Boolean(peerOf(context).certificateCommonName);
       if (isNamed && options.isAuthEnabled?.() === true) return refuseCommonName();
       return next();
@@ -97,8 +98,9 @@ function guardedApp(options: HttpOptions): Hono {
 }
 
 /**
- * The gateway's paths have WebSockets, for whoever may use the gateway. Browsers hold pages of other origins off an
- * answer without CORS fields, but not off a WebSocket: here we do, where etcd lets all of them in.
+ * Checks WebSocket upgrades on the gateway's paths like any gateway request, and also checks their origin.
+ * Browsers enforce CORS for HTTP responses but not for WebSockets, so the server has to. etcd accepts every
+ * origin.
  */
 function createGuard(options: HttpOptions): WebSocketGuard {
   const app = guardedApp(options);
@@ -117,7 +119,10 @@ function createGuard(options: HttpOptions): WebSocketGuard {
   };
 }
 
-/** What `transport` calls for each request on `--listen-metrics-urls`: metrics and health, for everybody. */
+/**
+ * Creates the handler for `--listen-metrics-urls`, which serves metrics and health checks without access
+ * control.
+ */
 export function createMetricsHandler(
   options: Pick<HttpOptions, "metrics" | "health" | "logger">,
 ): FetchHandler {
@@ -128,7 +133,7 @@ export function createMetricsHandler(
   return finish(app, options.logger);
 }
 
-/** A Connect error, which a console that is still open displays. */
+/** The error is in Connect's format, so that a console that is still open can display it. */
 function gatewayDisabled(): Response {
   const message = "Connect and gRPC-web are disabled by --enable-grpc-gateway=false";
   return wholeText(JSON.stringify({ code: "unimplemented", message }), 404, {

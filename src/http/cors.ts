@@ -1,11 +1,11 @@
-/** Which pages may call from a browser: `--cors`. */
+/** `--cors`: the origins that may call the server from a browser. */
 import type { Context } from "hono";
 
-/** As etcd answers. */
+/** The values that etcd sends. */
 const etcdMethods = "POST, GET, OPTIONS, PUT, DELETE";
 const etcdHeaders = "accept, content-type, authorization";
 
-/** gRPC-web and Connect come with fields of their own, and so may their callers: `token`, `hasleader`. */
+/** gRPC-web and Connect add their own headers, and their callers may send `token` and `hasleader`. */
 const rpcHeaders = [
   etcdHeaders,
   "connect-protocol-version",
@@ -24,7 +24,7 @@ const rpcHeaders = [
 const rpcExposed =
   "Grpc-Status, Grpc-Message, Grpc-Status-Details-Bin, Content-Encoding, Connect-Content-Encoding";
 
-/** Adds the CORS fields to `response` if the request's origin, or any, is in `allowed`. */
+/** Adds the CORS headers to `response` if `allowed` contains the request's origin or `*`. */
 export function allowOrigin(context: Context, allowed: readonly string[], response: Response): Response {
   const origin = context.req.header("origin");
   const any = allowed.includes("*");
@@ -38,7 +38,7 @@ export function allowOrigin(context: Context, allowed: readonly string[], respon
   return response;
 }
 
-/** Whether the page that asks may: it is of an allowed origin, or of this server, or no page asks at all. */
+/** Whether the request has an allowed origin, this server's own origin, or no `Origin` header. */
 export function isOriginAllowed(context: Context, allowed: readonly string[]): boolean {
   const origin = context.req.header("origin");
   if (origin === undefined || allowed.includes("*") || allowed.includes(origin)) return true;

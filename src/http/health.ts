@@ -1,18 +1,18 @@
-/** /health, /livez and /readyz, as etcd answers them. */
+/** etcd's /health, /livez and /readyz endpoints. */
 import type { Context, Hono } from "hono";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
 import { refusal, wholeText } from "./whole-text.ts";
 
-/** What the checks ask of the server. */
+/** The server state that the health checks need. */
 export interface HealthSource {
-  /** The names of raised alarms: "NOSPACE", "CORRUPT". */
+  /** The names of the active alarms: "NOSPACE", "CORRUPT". */
   alarms(): readonly string[];
   /** Whether this member's backend is corrupt. That fails `/readyz` only: probes restart a member that fails `/health`. */
   isCorrupt?(): boolean;
   hasLeader(): boolean;
   isLearner(): boolean;
-  /** Reads a key; rejects if that cannot be done in the time of a request. */
+  /** Reads a key. Rejects if the read fails or exceeds the request timeout. */
   tryRead(serializable: boolean): Promise<void>;
   /** Describes a peer that serves a separate cluster, if there is one. Without this function `/readyz` has only etcd's checks. */
   readonly splitBrain?: (() => string | undefined) | undefined;
@@ -20,7 +20,7 @@ export interface HealthSource {
 
 type Check = () => Promise<void>;
 
-/** Adds the endpoints to `app`. */
+/** Adds the health endpoints to `app`. */
 export function addHealth(app: Hono, source: HealthSource, metrics: Metrics, logger: Logger): void {
   const success = metrics.counter(
     "etcd_server_health_success",
@@ -64,7 +64,7 @@ export function addHealth(app: Hono, source: HealthSource, metrics: Metrics, log
   );
 }
 
-/** The reason why this member is not healthy, empty if it is. */
+/** Returns the reason why this member is unhealthy, or an empty string if it is healthy. */
 async function healthReason(context: Context, source: HealthSource): Promise<string> {
   const excluded = new Set(context.req.queries("exclude"));
   const serializable = context.req.query("serializable") === "true";
@@ -120,7 +120,7 @@ function recordCheck(metrics: Metrics, type: string, name: string, ok: boolean):
     .inc();
 }
 
-/** 405, in the words of Go's http.Error. */
+/** Responds with 405 to the methods that have no handler at `path`, in the format of Go's `http.Error`. */
 export function refuseOtherMethods(app: Hono, path: string): void {
   app.all(path, () => refusal("Method Not Allowed\n", 405, { Allow: "GET" }));
 }

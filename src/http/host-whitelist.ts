@@ -1,13 +1,14 @@
 /**
- * `--host-whitelist`: a page that has its own name resolve to this server's address could use the server through its
- * visitors' browsers (DNS rebinding, CVE-2018-5702). What such a request cannot hide is the name in its Host header.
+ * `--host-whitelist`: protection against DNS rebinding (CVE-2018-5702). A website can resolve its own domain
+ * to this server's address and reach the server through its visitors' browsers, but such requests still carry
+ * that domain in the Host header.
  */
 import type { Context, MiddlewareHandler } from "hono";
 import { goQuote } from "../lib/go-quote.ts";
 import type { Logger } from "../lib/logger.ts";
 import { refusal as refuse } from "./whole-text.ts";
 
-/** Refuses requests without TLS under a name that is not in `allowed`; an empty list, or "*", allows every name. */
+/** Rejects non-TLS requests whose host is not in `allowed`. An empty list or "*" allows every host. */
 export function checkHost(
   allowed: readonly string[],
   isSecure: (context: Context) => boolean,
@@ -24,14 +25,14 @@ export function checkHost(
   };
 }
 
-/** Without its port, if it has a name and a port: anything else is judged as it is. */
+/** Returns the Host header without its port. A value that is not `host:port` is returned unchanged. */
 function hostName(context: Context): string {
   const host = context.req.header("host") ?? "";
   const named = /^(?:\[([^[\]]*)\]|([^:[\]]*)):[^:[\]]*$/.exec(host);
   return named ? (named[1] ?? named[2] ?? "") : host;
 }
 
-/** etcd's answer, word for word: people look for it. */
+/** etcd's exact text, because users search for it. */
 const refusal = (host: string): string => `
 etcd received your request, but the Host header was unrecognized.
 

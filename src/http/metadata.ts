@@ -2,7 +2,10 @@ import type { Metadata } from "../transport/grpc.ts";
 
 const prefix = "grpc-metadata-";
 
-/** Of an HTTP request, gRPC handlers see what grpc-gateway hands on: `Authorization`, and any `Grpc-Metadata-X` as `x`. */
+/**
+ * Converts HTTP headers to gRPC metadata as grpc-gateway does: `Authorization` is kept, and `Grpc-Metadata-X`
+ * becomes `x`.
+ */
 export function metadataOf(headers: Headers): Metadata {
   const entries = new Map<string, string>();
   for (const [name, value] of headers) {

@@ -1,8 +1,13 @@
-/** Paths that Go's multiplexer sends elsewhere: with a slash too many, as a base URL that ends in one makes them. */
+/**
+ * Redirects paths with repeated slashes, as Go's `ServeMux` does. They typically come from a base URL with a
+ * trailing slash.
+ */
 import type { MiddlewareHandler } from "hono";
 import { wholeText } from "./whole-text.ts";
 
-/** Answers 307, so that a POST stays one. `hasGateway`: `/v3` means `/v3/`. */
+/**
+ * Uses status 307, which preserves the POST method. With `hasGateway`, `/v3` is also redirected to `/v3/`.
+ */
 export function redirectToCleanPath(hasGateway: boolean): MiddlewareHandler {
   return async (context, next) => {
     const { pathname, search } = new URL(context.req.url);

@@ -9,9 +9,9 @@ import {
 
 export interface BodyOptions {
   readonly peer: Peer;
-  /** The most that the consumer keeps of one message. */
+  /** Maximum number of bytes that the consumer buffers for one message. */
   readonly messageBytesMax: number;
-  /** How much of the chunks so far the consumer keeps because their message is incomplete. */
+  /** Returns the number of bytes that the consumer has buffered for an incomplete message. */
   readonly partialBytes: () => number;
 }
 

@@ -1,4 +1,4 @@
-/** /metrics, and the counters that Go's Prometheus handler keeps of itself. */
+/** /metrics, including the metrics that Go's Prometheus handler reports about itself. */
 import type { Hono } from "hono";
 import type { Metrics } from "../lib/metrics.ts";
 
@@ -14,7 +14,7 @@ export function addScrape(app: Hono, metrics: Metrics): void {
     "promhttp_metric_handler_requests_in_flight",
     "Current number of scrapes being served.",
   );
-  // By any method, as in etcd.
+  // etcd accepts any HTTP method here.
   app.all("/metrics", (context) => {
     inFlight.inc();
     try {

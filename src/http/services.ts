@@ -1,6 +1,6 @@
 /**
- * The services over HTTP that is not gRPC: JSON, gRPC-web and Connect. Many a server is only ever spoken to in gRPC, so
- * what they need is loaded when the first such request comes.
+ * Serves the API over JSON, gRPC-web and Connect. Many servers only ever receive gRPC, so the code for these
+ * protocols is loaded on first use.
  */
 import { type Context, Hono } from "hono";
 import { methodsOf, type ServiceTable } from "../codec/message-table.ts";
@@ -11,7 +11,10 @@ export interface ServicesOptions extends ConnectOptions {
   readonly services: readonly ServiceTable[];
 }
 
-/** Adds the services' paths to `app`. `finish` gives what is loaded the answers of `app` itself. */
+/**
+ * Adds the services' paths to `app`. `configure` gives the lazily loaded gateway the same fallback handler as
+ * `app`.
+ */
 export function addServices(app: Hono, options: ServicesOptions, finish: (part: Hono) => void): void {
   const peerOf = (context: Context) => (context.env as { peer: Peer }).peer;
   let connect: typeof import("./connect/connect.ts") | undefined;

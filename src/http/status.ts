@@ -1,4 +1,4 @@
-/** Statuses that the JSON gateway and Connect have in common. */
+/** Status codes and errors shared by the JSON gateway and Connect. */
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 
 /** Indexed by gRPC code. grpc-gateway and the Connect specification define the same mapping. */

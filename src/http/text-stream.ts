@@ -3,7 +3,9 @@ import { systemClock } from "../runtime/system-clock.ts";
 
 const encoder = new TextEncoder();
 
-/** With `no`, nginx passes each part of an answer on as it comes, not when it has many. */
+/**
+ * Setting this header to `no` makes nginx forward each response chunk immediately instead of buffering it.
+ */
 export const bufferingField = "X-Accel-Buffering";
 
 /** Resolves in the next event-loop iteration if the time budget of this one is used up. */
@@ -21,8 +23,9 @@ export async function runSteps<T>(steps: Steps<T>): Promise<T> {
 }
 
 /**
- * A response body of pieces of text. `next` is asked for one when the reader has taken the last, so a slow reader costs
- * no memory; undefined is the end. `cancel` is told that the reader wants no more.
+ * Creates a pull-based response body. `next` is called only when the reader has consumed the previous chunk,
+ * so a slow reader costs no memory; it returns undefined at the end. `cancel` is called if the reader
+ * cancels.
  */
 export function streamOf(
   next: () => Promise<string | Uint8Array | undefined>,
@@ -31,7 +34,7 @@ export function streamOf(
   return new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
-        // A source that never waits would never let go of the event loop.
+        // Otherwise a source that is always ready would starve the event loop.
         await yieldIfOverBudget();
         const piece = await next();
         if (piece === undefined) controller.close();

@@ -1,6 +1,6 @@
 /**
- * A short answer in one piece, with its length. Without a length it would go out in chunks, which probes that speak
- * HTTP/1.0 do not read; and not every runtime says by itself that a text is one.
+ * Creates a short text response with explicit headers. Without Content-Length it would use chunked encoding,
+ * which HTTP/1.0 probes cannot read, and not every runtime sets a Content-Type for text.
  */
 export function wholeText(
   text: string,
@@ -14,7 +14,7 @@ export function wholeText(
 
 const plainText = "text/plain; charset=utf-8";
 
-/** As Go's http.Error answers. */
+/** Creates a text response with the headers of Go's `http.Error`. */
 export const refusal = (
   text: string,
   status: number,

@@ -1,6 +1,6 @@
 /**
- * The console: a page at /console for people, built into the program. What it does it does by the same API as every client,
- * with the permissions of whoever has logged in; so nothing is served here but files.
+ * Serves the web console's embedded static files at /console. The console uses the same API as any other
+ * client, with the permissions of the logged-in user, so it needs no endpoints of its own.
  */
 import { createHash } from "node:crypto";
 import { gunzipSync } from "node:zlib";
@@ -8,7 +8,7 @@ import type { Context, Hono } from "hono";
 import { consoleAssets } from "../../gen/console-assets.ts";
 import { refuseOtherMethods } from "../health.ts";
 
-/** Scripts, styles and pictures from here alone, none of them inline; and calls go nowhere else. */
+/** Allows scripts, styles, images and API calls from this origin only, and nothing inline. */
 const securityPolicy = [
   "default-src 'none'",
   "script-src 'self'",
@@ -34,8 +34,8 @@ JSON, Connect, gRPC-web and WebSockets.</p>
 
 /** Adds the console's paths to `app`. Without the gateway the console cannot call the API, and its page explains why. */
 export function addConsole(app: Hono, hasGateway: boolean): void {
-  // Programs find nothing there, as in etcd. A browser says that it wants a page.
-  // A proxy may serve all of this below a path of its own: addresses are relative.
+  // Only browsers, which accept HTML, are redirected; other clients get 404, as in etcd. The redirects are
+  // relative because a reverse proxy may add a path prefix.
   app.get("/", (context, next) => (wantsPage(context) ? context.redirect("console", 302) : next()));
   app.get("/console/", (context) => context.redirect("../console", 308));
   if (!hasGateway) {
@@ -61,7 +61,7 @@ function serverOf(name: string): (context: Context) => Response {
       "Content-Type": type,
       ETag: tag,
       Vary: "Accept-Encoding",
-      // Looked after each time, so that a new version of the server shows at once.
+      // Revalidate on every load, so that a server upgrade takes effect immediately.
       "Cache-Control": "no-cache",
       "Content-Security-Policy": securityPolicy,
       "X-Content-Type-Options": "nosniff",

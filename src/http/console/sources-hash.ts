@@ -1,9 +1,9 @@
-/** Tells whether the console in src/gen was made from the sources as they are. */
+/** Detects whether the console bundle in src/gen is out of date with its sources. */
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** A hash over all files of the folder but tests. */
+/** Hashes all console sources in `dir`, excluding tests. */
 export function consoleSourcesHash(dir: string): string {
   const hash = createHash("sha256");
   const names = readdirSync(dir, { recursive: true, encoding: "utf8" }).map((name) =>

@@ -1,11 +1,11 @@
 /**
- * `--enable-pprof`: /debug/pprof/ by the paths of Go's, with the runtime's own profiles behind them, in the formats that
- * Chromium's and VS Code's tools open. What only Go has is named as such.
+ * `--enable-pprof`: serves the JavaScript runtime's profiles at Go's /debug/pprof/ paths, in formats that
+ * Chromium DevTools and VS Code can open. Go-only profiles return 404 with an explanation.
  */
 import type { Context, Hono } from "hono";
 import { html } from "hono/html";
 
-/** How the runtime takes profiles. */
+/** The runtime's profiler. */
 export interface Profiles {
   cpu(durationMs: number, signal: AbortSignal): Promise<string>;
   heap(): ReadableStream<Uint8Array>;
@@ -13,11 +13,11 @@ export interface Profiles {
 }
 
 const prefix = "/debug/pprof";
-/** As Go's. */
+/** Go's default. */
 const defaultSeconds = 30;
 const secondsMax = 600;
 
-/** Go's other profiles. */
+/** Go profiles that have no equivalent here, with the reason. */
 const absent: Readonly<Record<string, string>> = {
   allocs: "allocations are not sampled: compare two heap snapshots",
   block: "there are no goroutines that could be blocked",

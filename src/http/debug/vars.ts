@@ -1,8 +1,8 @@
-/** /debug/vars, as Go's expvar package serves it: a JSON object of what somebody may want to look at. */
+/** /debug/vars: a JSON object of diagnostic variables, in the format of Go's expvar package. */
 import type { Hono } from "hono";
 import { refuseOtherMethods } from "../health.ts";
 
-/** Each is asked for when somebody looks. Names and contents are etcd's as far as they have a meaning here. */
+/** Each function is evaluated per request. Names and values follow etcd where they apply. */
 export type Variables = Readonly<Record<string, () => unknown>>;
 
 export function addVariables(app: Hono, variables: Variables): void {

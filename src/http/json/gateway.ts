@@ -1,9 +1,10 @@
 /**
- * The JSON gateway: `POST /v3/kv/put {"key": "Zm9v", "value": "YmFy"}`. It follows grpc-gateway as etcd configures it:
- * bytes in base64, 64-bit numbers as strings, names as in the .proto files, default values left out; requests may use
- * either style of names, and names that do not exist are ignored. A stream of answers is one `{"result": ...}` a line.
+ * The JSON gateway: `POST /v3/kv/put {"key": "Zm9v", "value": "YmFy"}`. It matches grpc-gateway as etcd
+ * configures it: bytes are base64, 64-bit integers are strings, field names are those of the .proto files,
+ * and default values are omitted. Requests may also use camelCase names, and unknown fields are ignored. A
+ * streaming response has one `{"result": ...}` per line.
  *
- * Ours alone: with `?keys=utf8` bytes are plain text, both ways (plain-text.ts).
+ * etclite extension: with `?keys=utf8`, bytes are plain text in both directions (plain-text.ts).
  */
 import type { Context, Hono } from "hono";
 import { methodsOf, type ServiceTable, type TableMethod } from "../../codec/message-table.ts";
@@ -26,9 +27,9 @@ export interface GatewayOptions {
   readonly services: readonly ServiceTable[];
   readonly routes: GrpcRoutes;
   readonly peerOf: (context: Context) => Peer;
-  /** Where calls are counted. */
+  /** Records call statistics. */
   readonly records?: CallRecords | undefined;
-  /** A larger request, as protobuf, is refused. */
+  /** Maximum size of a request message, as protobuf. */
   readonly maxReceiveBytes: number;
 }
 
@@ -56,7 +57,10 @@ export function addGateway(app: Hono, options: GatewayOptions): void {
   app.all("/v3beta/*", (context) => serve(context, "/v3beta"));
 }
 
-/** One request. What its methods throw before the answer has begun becomes an error response. */
+/**
+ * One HTTP request and its response. An error thrown before the response has started becomes an error
+ * response.
+ */
 class Exchange {
   readonly #method: TableMethod;
   readonly #options: GatewayOptions;
@@ -69,7 +73,8 @@ class Exchange {
     this.#options = options;
     this.#request = context.req.raw;
     this.#isPlain = context.req.query("keys") === "utf8";
-    // As in etcd, whose gateway is a proxy: a certificate speaks for nobody here, and users bring a token.
+    // As in etcd, whose gateway is a proxy, a client certificate does not identify a user here. Users must
+    // send a token.
     this.#peer = { ...options.peerOf(context), certificateCommonName: undefined };
   }
 
@@ -97,15 +102,21 @@ class Exchange {
     return call;
   }
 
-  // ---- the request ----
+  // ---- request ----
 
-  /** The first message of the body; without any, the empty one. What comes after it is not looked at. */
+  /**
+   * Returns the first message of the body, or an empty message if there is none. The rest of the body is
+   * ignored.
+   */
   async #first(): Promise<Uint8Array> {
     for await (const message of this.#messages()) return message;
     return new Uint8Array(0);
   }
 
-  /** A body that cannot be read ends the requests, not the answers: so it is in etcd's gateway. */
+  /**
+   * Forwards all request messages. As in etcd's gateway, a malformed body half-closes the call and responses
+   * continue.
+   */
   async #sendAll(call: LocalCall): Promise<void> {
     try {
       for await (const message of this.#messages()) {
@@ -140,7 +151,7 @@ class Exchange {
     return message;
   }
 
-  // ---- the answer ----
+  // ---- response ----
 
   async #whole(call: LocalCall): Promise<Response> {
     const message = (await call.next()) ?? [];
@@ -169,7 +180,7 @@ class Exchange {
     );
   }
 
-  /** The status depends on how the stream begins, so the answer waits for its first message. */
+  /** Streams the responses as lines. Waits for the first message, because it determines the HTTP status. */
   async #lines(call: LocalCall): Promise<Response> {
     let first: readonly Uint8Array[] | undefined;
     try {
@@ -233,7 +244,10 @@ const okHeaders = {
 
 const lengthOf = (text: string) => ({ "Content-Length": String(Buffer.byteLength(text)) });
 
-/** The client's `Grpc-Timeout` in milliseconds. Throws if it is none. */
+/**
+ * Returns the `Grpc-Timeout` header in milliseconds.
+ * @throws EtcdError InvalidArgument if it is malformed.
+ */
 function timeoutOf(request: Request): number | undefined {
   const text = request.headers.get("grpc-timeout");
   if (text === null) return undefined;

@@ -1,7 +1,8 @@
 /**
- * A JSON value as the bytes of a protobuf message, by protobuf's JSON rules: either style of names, unknown names
- * ignored, 64-bit numbers with all their digits whether they are strings or not. Refusals are in the words of Go's
- * protojson, with line and column. The value is known to be JSON: ValueSplitter has seen it.
+ * Transcodes JSON to protobuf bytes according to the protobuf JSON mapping: both .proto and camelCase names
+ * are accepted, unknown fields are ignored, and 64-bit integers keep full precision whether quoted or not.
+ * Errors use the texts of Go's protojson, with line and column. `ValueSplitter` has already validated the
+ * JSON syntax.
  */
 import { layoutOf, type MessageTable, type TableField } from "../../codec/message-table.ts";
 import { encodeUtf8 } from "../../codec/protowire-write.ts";
@@ -12,7 +13,7 @@ import type { Steps } from "../../lib/steps.ts";
 import { ValueSplitter } from "./value-splitter.ts";
 import { WireWriter } from "./wire-writer.ts";
 
-/** Takes a string of the request where its bytes are wanted: base64, or for people plain text. */
+/** Decodes the JSON string of a `bytes` field (base64 or plain text). Returns undefined if it is invalid. */
 export type BytesOf = (text: string, field: TableField) => Uint8Array | undefined;
 
 const charactersPerStep = 4096;
@@ -200,7 +201,7 @@ class MessageParser {
     }
   }
 
-  // ---- reading ----
+  // ---- tokens ----
 
   #isStepOver(): boolean {
     if (this.#at < this.#stepEnd) return false;
@@ -242,7 +243,10 @@ class MessageParser {
     this.#at = end;
   }
 
-  /** The text of the token here: of a bracket only itself. */
+  /**
+   * Consumes the next token and returns its source text. For an object or array, that is only the opening
+   * bracket.
+   */
   #raw(): string {
     const start = this.#at;
     if (this.#text[start] === '"') this.#skipString();
@@ -268,7 +272,7 @@ class MessageParser {
     } while (depth > 0);
   }
 
-  // ---- refusals ----
+  // ---- errors ----
 
   #unexpectedToken(): EtcdError {
     const at = this.#at;
@@ -283,7 +287,7 @@ class MessageParser {
     return refusal(`proto: ${this.#place(at)}: ${what}`);
   }
 
-  /** Columns count characters, from 1. */
+  /** Formats an offset as line and column. Columns count code points, starting at 1. */
   #place(at: number): string {
     let line = 1;
     let column = 1;
@@ -308,7 +312,10 @@ function refusal(message: string): EtcdError {
 const unquoted = (raw: string): string =>
   raw.includes("\\") ? (JSON.parse(raw) as string) : raw.slice(1, -1);
 
-/** A JSON number that is whole, whatever it is written like (`1e3`, `5.0`). */
+/**
+ * Parses a JSON number that is an integer in any notation (`1e3`, `5.0`). Returns undefined if it is not an
+ * integer or is out of range.
+ */
 function integerOf(raw: string, [least, most]: readonly [bigint, bigint]): bigint | undefined {
   const match = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d{1,4}))?$/.exec(raw);
   if (!match) return undefined;
@@ -323,14 +330,19 @@ function integerOf(raw: string, [least, most]: readonly [bigint, bigint]): bigin
   return value < least || value > most ? undefined : value;
 }
 
-/** By hand: a pattern with `$` would begin anew at each zero, and a request may have a million. */
+/**
+ * A regular expression ending in `$` would take quadratic time, and a request may contain a million zeros.
+ */
 function zerosAtEnd(digits: string): number {
   let at = digits.length;
   while (digits[at - 1] === "0") at--;
   return digits.length - at;
 }
 
-/** Base64 in the standard or the URL alphabet, padded or, if its length says so, not. */
+/**
+ * Decodes standard or URL-safe base64. Padding is expected only if the length is a multiple of 4. Returns
+ * undefined for invalid input.
+ */
 export function fromBase64(text: string): Uint8Array | undefined {
   // Almost all input is canonical, which re-encoding proves much faster than the patterns below.
   const bytes = Buffer.from(text, "base64");

@@ -1,4 +1,4 @@
-/** The JSON gateway's paths: those that etcd's grpc-gateway serves, and one of ours. All take POST. */
+/** The JSON gateway's paths: those of etcd's grpc-gateway, plus one etclite extension. All use POST. */
 
 const kv = "etcdserverpb.KV";
 const lease = "etcdserverpb.Lease";
@@ -8,10 +8,10 @@ const auth = "etcdserverpb.Auth";
 const lock = "v3lockpb.Lock";
 const election = "v3electionpb.Election";
 
-/** Path to `package.Service/Method`. */
+/** Maps a URL path to `package.Service/Method`. */
 export const gatewayPaths: Readonly<Record<string, string>> = {
   "/v3/kv/range": `${kv}/Range`,
-  // Ours: etcd serves it to gRPC clients only.
+  // etclite extension: etcd serves RangeStream over gRPC only.
   "/v3/kv/rangestream": `${kv}/RangeStream`,
   "/v3/kv/put": `${kv}/Put`,
   "/v3/kv/deleterange": `${kv}/DeleteRange`,

@@ -1,6 +1,7 @@
 /**
- * Bytes as plain text, for people who type requests (`?keys=utf8`). What is not UTF-8 is written `base64:...`, and what is
- * written so is read as base64; text that begins with these letters itself is written in base64 as well.
+ * Encodes bytes as plain text, for hand-written requests (`?keys=utf8`). Bytes that are not valid UTF-8, or
+ * that themselves start with `base64:`, are written as `base64:...`. Input with that prefix is decoded as
+ * base64.
  */
 import { fromBase64 } from "./parse-message.ts";
 

@@ -1,15 +1,15 @@
 /**
- * Finds where each JSON value of a request body ends, as its bytes come in. The words of its refusals are those of Go's
- * encoding/json, which etcd's gateway reads with.
+ * Splits a request body into JSON values incrementally and validates their syntax. Errors use the texts of
+ * Go's encoding/json, which etcd's gateway uses.
  */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { goQuote } from "../../lib/go-quote.ts";
 
-/** How deep values may lie in each other: Go's limit. */
+/** Maximum nesting depth, the same as Go's. */
 const depthMax = 10_000;
 const bytesPerStep = 16 * 1024;
 
-/** What the next character may be. */
+/** Scanner states, named after what the next character may be. */
 const Expect = {
   value: 0,
   valueOrClose: 1,
@@ -49,28 +49,30 @@ const isE = (code: number): boolean => code === 0x45 || code === 0x65;
 export class ValueSplitter {
   readonly #valueBytesMax: number;
   #expect: Expect = Expect.value;
-  /** Whether each open bracket is one of an object. */
+  /** For each open bracket, whether it opens an object rather than an array. */
   #open: boolean[] = [];
   #inKey = false;
   #literal = "";
   #left = 0;
-  /** A value has begun. */
   #begun = false;
-  /** The part of it that came with earlier chunks. */
+  /** The bytes of the current value that arrived in earlier chunks. */
   #held: Uint8Array[] = [];
   #heldBytes = 0;
 
-  /** A value longer than `valueBytesMax` is refused with ResourceExhausted. */
+  /** A value longer than `valueBytesMax` is rejected with ResourceExhausted. */
   constructor(valueBytesMax: number) {
     this.#valueBytesMax = valueBytesMax;
   }
 
-  /** Bytes kept of a value that is incomplete. */
+  /** The number of buffered bytes of the incomplete value. */
   get partialBytes(): number {
     return this.#heldBytes;
   }
 
-  /** The values that end in `chunk`. Throws what is wrong with it; then there is no going on. */
+  /**
+   * Yields the values that end in `chunk`.
+   * @throws EtcdError for invalid or oversized input. The splitter cannot be used afterwards.
+   */
   *push(chunk: Uint8Array): Generator<Uint8Array, void, undefined> {
     let start = 0;
     let at = 0;
@@ -105,7 +107,11 @@ export class ValueSplitter {
     }
   }
 
-  /** The body ends: a number that could have gone on, if there is one. */
+  /**
+   * Call at the end of the body. Returns a trailing top-level number, which has no terminator, if there is
+   * one.
+   * @throws EtcdError InvalidArgument if a value is incomplete.
+   */
   end(): Uint8Array | undefined {
     if (!this.#begun) return undefined;
     if (this.#open.length === 0 && this.#isWholeNumber) return this.#take(new Uint8Array(0));
@@ -143,7 +149,7 @@ export class ValueSplitter {
     return value;
   }
 
-  /** Takes one character; false if it belongs to what follows, as the one behind a number does. */
+  /** Processes one byte. Returns false if the byte was not consumed because it only terminates a number. */
   #step(code: number): boolean {
     switch (this.#expect) {
       case Expect.value:

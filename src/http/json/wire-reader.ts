@@ -5,7 +5,7 @@
 import { assert } from "../../lib/assert.ts";
 import { concatBytes } from "../../lib/concat-bytes.ts";
 
-/** protobuf's numbers. */
+/** Protobuf wire types. */
 const varintType = 0;
 const lengthDelimitedType = 2;
 
@@ -16,7 +16,7 @@ export class WireReader {
   #nextPart = 0;
   #bytes: Uint8Array = empty;
   #at = 0;
-  /** Of a varint: its value, in two halves. */
+  /** The low and high 32 bits of the last varint. */
   #low = 0;
   #high = 0;
 
@@ -28,7 +28,7 @@ export class WireReader {
     this.#parts = parts;
   }
 
-  /** Goes to the next field; false at the end. */
+  /** Advances to the next field. Returns false at the end of the message. */
   next(): boolean {
     while (this.#parts[this.#nextPart]?.length === 0) this.#nextPart++;
     if (this.#at === this.#bytes.length) {
@@ -58,12 +58,12 @@ export class WireReader {
     return this.#low === 0 && this.#high === 0;
   }
 
-  /** The value as an unsigned number. */
+  /** The value as an unsigned integer. */
   get varint(): bigint {
     return (BigInt(this.#high >>> 0) << 32n) | BigInt(this.#low >>> 0);
   }
 
-  /** The value as the digits of a signed 64-bit number. */
+  /** The value as a signed 64-bit integer in decimal. */
   get signedText(): string {
     if (this.#high >= 0 && this.#high < 0x20_0000) {
       return String(this.#high * 0x1_0000_0000 + (this.#low >>> 0));

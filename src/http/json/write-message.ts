@@ -1,27 +1,28 @@
 /**
- * The bytes of a protobuf message as JSON, as protojson writes it for etcd: names of the .proto files, 64-bit numbers as
- * strings, bytes in base64, nothing for default values. It goes from the wire to text without making messages, piece by
- * piece, so that an answer of any size costs little memory and never holds the event loop.
+ * Transcodes protobuf bytes to JSON as protojson does for etcd: .proto field names, 64-bit integers as
+ * strings, bytes in base64, default values omitted. It converts the wire format directly to text in chunks,
+ * without building message objects, so a response of any size needs little memory and does not block the
+ * event loop.
  */
 import { type EnumTable, layoutOf, type MessageTable, type TableField } from "../../codec/message-table.ts";
 import { assert } from "../../lib/assert.ts";
 import { WireReader } from "./wire-reader.ts";
 
-/** About so many characters go into a piece. */
+/** Approximate size of an output chunk, in characters. */
 export const pieceCharacters = 32 * 1024;
 
-/** How bytes become text: base64, or for people plain text. */
+/** Converts a `bytes` field to text, replacing the default base64. */
 export type TextOf = (bytes: Uint8Array, field: TableField) => string;
 
 export interface WriteOptions {
-  /** Streams escape `<`, `>` and `&` as Go's encoding/json does. */
+  /** Escape `<`, `>` and `&` as Go's encoding/json does. Used for streaming responses. */
   readonly escapeHtml?: boolean;
   readonly textOf?: TextOf;
   /** Use protobuf's JSON names (`rangeEnd`), as Connect does, instead of the names in the .proto files. */
   readonly camelCase?: boolean;
 }
 
-/** Yields the JSON of a message that lies in `parts`. */
+/** Yields the JSON of the message that is the concatenation of `parts`. */
 export function* writeMessage(
   desc: MessageTable,
   parts: readonly Uint8Array[],
@@ -154,7 +155,7 @@ function nameOf({ numbers }: EnumTable, number: number): string | undefined {
 
 const decoder = new TextDecoder();
 
-/** What encoding/json escapes besides, so that its output may stand in HTML and in JavaScript. */
+/** Adds the escapes that Go's encoding/json uses to make its output safe to embed in HTML and JavaScript. */
 export function escapeHtml(json: string): string {
   return json.replaceAll(
     /[<>&\u2028\u2029]/g,
