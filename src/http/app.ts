@@ -154,7 +154,7 @@ function answerUnknown(app: Hono): void {
 function finish(app: Hono, logger: Logger): FetchHandler {
   answerUnknown(app);
   app.onError((error, context) => {
-    logger.warn("failed to answer an HTTP request", { path: context.req.path, error: error.message });
+    logger.warn("failed to serve HTTP request", { path: context.req.path, error: error.message });
     return refusal("Internal Server Error\n", 500);
   });
   return (request, peer) => app.fetch(request, { peer } satisfies Bindings);

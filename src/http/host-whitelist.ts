@@ -6,7 +6,7 @@
 import type { Context, MiddlewareHandler } from "hono";
 import { goQuote } from "../lib/go-quote.ts";
 import type { Logger } from "../lib/logger.ts";
-import { refusal as refuse } from "./whole-text.ts";
+import { httpError } from "./whole-text.ts";
 
 /** Rejects non-TLS requests whose host is not in `allowed`. An empty list or "*" allows every host. */
 export function checkHost(
@@ -21,7 +21,7 @@ export function checkHost(
     const host = hostName(context);
     if (names.has(host)) return next();
     logger.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host });
-    return refuse(`${refusal(host)}\n`, 421);
+    return httpError(`${refusal(host)}\n`, 421);
   };
 }
 

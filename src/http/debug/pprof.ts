@@ -20,12 +20,12 @@ const secondsMax = 600;
 /** Go profiles that have no equivalent here, with the reason. */
 const absent: Readonly<Record<string, string>> = {
   allocs: "allocations are not sampled: compare two heap snapshots",
-  block: "there are no goroutines that could be blocked",
+  block: "there are no goroutines to block",
   goroutine: "there are no goroutines",
   mutex: "there are no mutexes",
-  symbol: "profiles have names already",
-  threadcreate: "the runtime does not tell which code made a thread",
-  trace: "the runtime has no execution trace: take a profile",
+  symbol: "profiles are already symbolized",
+  threadcreate: "the runtime does not record where threads are created",
+  trace: "the runtime has no execution tracer: take a CPU profile instead",
 };
 
 export function addPprof(app: Hono, load: () => Promise<Profiles>): void {
@@ -70,9 +70,9 @@ function index() {
   return html`<!doctype html><html><head><title>${prefix}/</title></head><body>
 <p>Profiles of this process. They open in the developer tools of Chromium and in VS Code.</p>
 <ul>
-<li><a href="profile?seconds=30">profile</a>: where the processor's time goes (.cpuprofile); ?seconds= says for how long to look.</li>
-<li><a href="heap">heap</a>: what is in memory (.heapsnapshot). The server stands still while it is taken.</li>
+<li><a href="profile?seconds=30">profile</a>: CPU profile (.cpuprofile); ?seconds= sets the duration.</li>
+<li><a href="heap">heap</a>: heap snapshot (.heapsnapshot). The server is paused while it is taken.</li>
 <li><a href="cmdline">cmdline</a>: the command line.</li>
 </ul>
-<p>Not here:</p><ul>${rows}</ul></body></html>`;
+<p>Not available:</p><ul>${rows}</ul></body></html>`;
 }

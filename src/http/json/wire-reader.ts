@@ -40,7 +40,7 @@ export class WireReader {
     this.fieldNumber = this.#low >>> 3;
     if (type === varintType) this.#varint();
     else {
-      assert(type === lengthDelimitedType, "fields are varints or have a length");
+      assert(type === lengthDelimitedType, "expected a varint or length-delimited field");
       this.#varint();
       this.parts = this.#take(this.#low);
       this.#high = 0;
@@ -84,7 +84,7 @@ export class WireReader {
         high = bits >>> 4;
       } else high |= bits << (shift - 32);
       if (byte < 0x80) break;
-      assert(shift < 63, "a number is too long");
+      assert(shift < 63, "varint is longer than 10 bytes");
     }
     this.#low = low;
     this.#high = high;
