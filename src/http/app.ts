@@ -13,12 +13,12 @@ import { addConsole } from "./console/console.ts";
 import { allowOrigin, isOriginAllowed } from "./cors.ts";
 import { addPprof, type Profiles } from "./debug/pprof.ts";
 import { addVariables, type Variables } from "./debug/vars.ts";
-import { addHealth, type HealthSource, refuseOtherMethods } from "./health.ts";
+import { addHealth, type HealthSource, rejectOtherMethods } from "./health.ts";
 import { checkHost } from "./host-whitelist.ts";
 import { redirectToCleanPath } from "./redirect.ts";
 import { addScrape } from "./scrape.ts";
 import { addServices, type ServicesOptions } from "./services.ts";
-import { refusal, wholeText } from "./whole-text.ts";
+import { httpError, textResponse } from "./text-response.ts";
 
 export interface HttpOptions {
   readonly services: readonly ServiceTable[];
@@ -53,42 +53,42 @@ type Bindings = { peer: Peer };
 
 /** Creates the handler that `transport` calls for each HTTP request on the client port. */
 export function createHttpHandler(options: HttpOptions): FetchHandler {
-  const app = guardedApp(options);
+  const app = createBaseApp(options);
   app.get("/version", () =>
-    wholeText(versionPage(options.versions()), 200, { "Content-Type": "application/json" }),
+    textResponse(versionPage(options.versions()), 200, { "Content-Type": "application/json" }),
   );
-  refuseOtherMethods(app, "/version");
+  rejectOtherMethods(app, "/version");
   addScrape(app, options.metrics);
   addHealth(app, options.health, options.metrics, options.logger);
   addVariables(app, options.variables ?? {});
   if (options.profiles) addPprof(app, options.profiles);
   if (options.console) addConsole(app, options.gateway);
-  if (options.gateway) addServices(app, options, answerUnknown);
-  const handler = finish(app, options.logger);
-  return options.gateway ? Object.assign(handler, { webSockets: createGuard(options) }) : handler;
+  if (options.gateway) addServices(app, options, addNotFoundHandler);
+  const handler = toFetchHandler(app, options.logger);
+  return options.gateway ? Object.assign(handler, { webSockets: createWebSocketGuard(options) }) : handler;
 }
 
 /** Creates an application with the middleware that applies to every request. */
-function guardedApp(options: HttpOptions): Hono {
+function createBaseApp(options: HttpOptions): Hono {
   const app = new Hono();
   const peerOf = (context: Context) => (context.env as Bindings).peer;
   app.use(checkHost(options.hostWhitelist, (context) => peerOf(context).secure, options.logger));
   if (options.gateway) {
-    const refuseNames: MiddlewareHandler = async (context, next) => {
+    const rejectCommonName: MiddlewareHandler = async (context, next) => {
       // etcd rejects these too, because its gateway would call the server with its own certificate instead of
       // the client's.
-      const isNamed = Boolean(peerOf(context).certificateCommonName);
-      if (isNamed && options.isAuthEnabled?.() === true) return refuseCommonName();
+      const hasCommonName = Boolean(peerOf(context).certificateCommonName);
+      if (hasCommonName && options.isAuthEnabled?.() === true) return commonNameError();
       return next();
     };
-    app.use("/v3/*", refuseNames);
-    app.use("/v3beta/*", refuseNames);
+    app.use("/v3/*", rejectCommonName);
+    app.use("/v3beta/*", rejectCommonName);
   } else {
     // Ahead of the CORS middleware, so that a browser's preflight for these paths fails too.
     for (const { path } of options.services.flatMap(methodsOf)) app.all(path, gatewayDisabled);
   }
   app.use(async (context, next) => {
-    if (context.req.method === "OPTIONS") return allowOrigin(context, options.cors, wholeText("", 200));
+    if (context.req.method === "OPTIONS") return allowOrigin(context, options.cors, textResponse("", 200));
     await next();
     allowOrigin(context, options.cors, context.res);
     return undefined;
@@ -102,12 +102,12 @@ function guardedApp(options: HttpOptions): Hono {
  * Browsers enforce CORS for HTTP responses but not for WebSockets, so the server has to. etcd accepts every
  * origin.
  */
-function createGuard(options: HttpOptions): WebSocketGuard {
-  const app = guardedApp(options);
+function createWebSocketGuard(options: HttpOptions): WebSocketGuard {
+  const app = createBaseApp(options);
   app.use(async (context, next) => {
     return isOriginAllowed(context, options.cors)
       ? next()
-      : refusal("403 origin not allowed by --cors\n", 403);
+      : httpError("403 origin not allowed by --cors\n", 403);
   });
   app.all("*", () => new Response(null, { status: 204 }));
   return {
@@ -130,32 +130,32 @@ export function createMetricsHandler(
   app.use(redirectToCleanPath(false));
   addScrape(app, options.metrics);
   addHealth(app, options.health, options.metrics, options.logger);
-  return finish(app, options.logger);
+  return toFetchHandler(app, options.logger);
 }
 
 /** The error is in Connect's format, so that a console that is still open can display it. */
 function gatewayDisabled(): Response {
   const message = "Connect and gRPC-web are disabled by --enable-grpc-gateway=false";
-  return wholeText(JSON.stringify({ code: "unimplemented", message }), 404, {
+  return textResponse(JSON.stringify({ code: "unimplemented", message }), 404, {
     "Content-Type": "application/json",
   });
 }
 
-function refuseCommonName(): Response {
+function commonNameError(): Response {
   const text =
     "CommonName of client sending a request against gateway will be ignored and not used as expected\n";
-  return refusal(text, 400);
+  return httpError(text, 400);
 }
 
-function answerUnknown(app: Hono): void {
-  app.notFound(() => refusal("404 page not found\n", 404));
+function addNotFoundHandler(app: Hono): void {
+  app.notFound(() => httpError("404 page not found\n", 404));
 }
 
-function finish(app: Hono, logger: Logger): FetchHandler {
-  answerUnknown(app);
+function toFetchHandler(app: Hono, logger: Logger): FetchHandler {
+  addNotFoundHandler(app);
   app.onError((error, context) => {
     logger.warn("failed to serve HTTP request", { path: context.req.path, error: error.message });
-    return refusal("Internal Server Error\n", 500);
+    return httpError("Internal Server Error\n", 500);
   });
   return (request, peer) => app.fetch(request, { peer } satisfies Bindings);
 }

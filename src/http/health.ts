@@ -2,7 +2,7 @@
 import type { Context, Hono } from "hono";
 import type { Logger } from "../lib/logger.ts";
 import type { Metrics } from "../lib/metrics.ts";
-import { refusal, wholeText } from "./whole-text.ts";
+import { httpError, textResponse } from "./text-response.ts";
 
 /** The server state that the health checks need. */
 export interface HealthSource {
@@ -32,11 +32,11 @@ export function addHealth(app: Hono, source: HealthSource, metrics: Metrics, log
     const reason = await healthReason(context, source);
     const body = JSON.stringify({ health: reason === "" ? "true" : "false", reason });
     (reason === "" ? success : failures).inc();
-    if (reason === "") return wholeText(body);
+    if (reason === "") return textResponse(body);
     logger.warn("/health error", { output: body, "status-code": 503 });
-    return refusal(`${body}\n`, 503);
+    return httpError(`${body}\n`, 503);
   });
-  refuseOtherMethods(app, "/health");
+  rejectOtherMethods(app, "/health");
 
   const serializableRead: Check = () => source.tryRead(true);
   addChecks(app, "livez", { serializable_read: serializableRead }, metrics);
@@ -55,8 +55,8 @@ export function addHealth(app: Hono, source: HealthSource, metrics: Metrics, log
       },
       ...(source.splitBrain && {
         split_brain: async () => {
-          const rival = source.splitBrain?.();
-          if (rival !== undefined) throw new Error(`split brain: ${rival}`);
+          const peer = source.splitBrain?.();
+          if (peer !== undefined) throw new Error(`split brain: ${peer}`);
         },
       }),
     },
@@ -93,8 +93,8 @@ function addChecks(app: Hono, type: string, checks: Record<string, Check>, metri
       failed ||= error !== undefined;
       recordCheck(metrics, type, name, error === undefined);
     }
-    if (failed) return refusal(`${lines}\n`, 503);
-    return refusal(context.req.query("verbose") === undefined ? "ok\n" : `${lines}ok\n`, 200);
+    if (failed) return httpError(`${lines}\n`, 503);
+    return httpError(context.req.query("verbose") === undefined ? "ok\n" : `${lines}ok\n`, 200);
   };
   app.get(`/${type}`, (context) => {
     const excluded = new Set(context.req.queries("exclude"));
@@ -103,10 +103,10 @@ function addChecks(app: Hono, type: string, checks: Record<string, Check>, metri
       Object.keys(checks).filter((name) => !excluded.has(name)),
     );
   });
-  refuseOtherMethods(app, `/${type}`);
+  rejectOtherMethods(app, `/${type}`);
   for (const name of Object.keys(checks)) {
     app.get(`/${type}/${name}`, (context) => run(context, [name]));
-    refuseOtherMethods(app, `/${type}/${name}`);
+    rejectOtherMethods(app, `/${type}/${name}`);
   }
 }
 
@@ -121,6 +121,6 @@ function recordCheck(metrics: Metrics, type: string, name: string, ok: boolean):
 }
 
 /** Responds with 405 to the methods that have no handler at `path`, in the format of Go's `http.Error`. */
-export function refuseOtherMethods(app: Hono, path: string): void {
-  app.all(path, () => refusal("Method Not Allowed\n", 405, { Allow: "GET" }));
+export function rejectOtherMethods(app: Hono, path: string): void {
+  app.all(path, () => httpError("Method Not Allowed\n", 405, { Allow: "GET" }));
 }

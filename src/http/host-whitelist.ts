@@ -6,7 +6,7 @@
 import type { Context, MiddlewareHandler } from "hono";
 import { goQuote } from "../lib/go-quote.ts";
 import type { Logger } from "../lib/logger.ts";
-import { httpError } from "./whole-text.ts";
+import { httpError } from "./text-response.ts";
 
 /** Rejects non-TLS requests whose host is not in `allowed`. An empty list or "*" allows every host. */
 export function checkHost(
@@ -21,19 +21,19 @@ export function checkHost(
     const host = hostName(context);
     if (names.has(host)) return next();
     logger.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host });
-    return httpError(`${refusal(host)}\n`, 421);
+    return httpError(`${unrecognizedHostText(host)}\n`, 421);
   };
 }
 
 /** Returns the Host header without its port. A value that is not `host:port` is returned unchanged. */
 function hostName(context: Context): string {
   const host = context.req.header("host") ?? "";
-  const named = /^(?:\[([^[\]]*)\]|([^:[\]]*)):[^:[\]]*$/.exec(host);
-  return named ? (named[1] ?? named[2] ?? "") : host;
+  const match = /^(?:\[([^[\]]*)\]|([^:[\]]*)):[^:[\]]*$/.exec(host);
+  return match ? (match[1] ?? match[2] ?? "") : host;
 }
 
 /** etcd's exact text, because users search for it. */
-const refusal = (host: string): string => `
+const unrecognizedHostText = (host: string): string => `
 etcd received your request, but the Host header was unrecognized.
 
 To fix this, choose one of the following options:

@@ -3,7 +3,7 @@
  * trailing slash.
  */
 import type { MiddlewareHandler } from "hono";
-import { wholeText } from "./whole-text.ts";
+import { textResponse } from "./text-response.ts";
 
 /**
  * Uses status 307, which preserves the POST method. With `hasGateway`, `/v3` is also redirected to `/v3/`.
@@ -13,6 +13,6 @@ export function redirectToCleanPath(hasGateway: boolean): MiddlewareHandler {
     const { pathname, search } = new URL(context.req.url);
     const clean = hasGateway && pathname === "/v3" ? "/v3/" : pathname.replaceAll(/\/{2,}/g, "/");
     if (clean === pathname) return next();
-    return wholeText("", 307, { Location: `${clean}${search}` });
+    return textResponse("", 307, { Location: `${clean}${search}` });
   };
 }

@@ -15,7 +15,7 @@ export interface ServicesOptions extends ConnectOptions {
  * Adds the services' paths to `app`. `configure` gives the lazily loaded gateway the same fallback handler as
  * `app`.
  */
-export function addServices(app: Hono, options: ServicesOptions, finish: (part: Hono) => void): void {
+export function addServices(app: Hono, options: ServicesOptions, configure: (subApp: Hono) => void): void {
   const peerOf = (context: Context) => (context.env as { peer: Peer }).peer;
   let connect: typeof import("./connect/connect.ts") | undefined;
   for (const method of options.services.flatMap(methodsOf)) {
@@ -26,14 +26,14 @@ export function addServices(app: Hono, options: ServicesOptions, finish: (part: 
   }
   const loadGateway = async (): Promise<Hono> => {
     const { addGateway } = await import("./json/gateway.ts");
-    const part = new Hono();
-    addGateway(part, { ...options, peerOf });
-    finish(part);
+    const subApp = new Hono();
+    addGateway(subApp, { ...options, peerOf });
+    configure(subApp);
     // The enclosing application handles errors.
-    part.onError((error) => {
+    subApp.onError((error) => {
       throw error;
     });
-    return part;
+    return subApp;
   };
   let loaded: Promise<Hono> | undefined;
   const gateway = async (context: Context): Promise<Response> => {

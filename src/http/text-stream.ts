@@ -6,7 +6,7 @@ const encoder = new TextEncoder();
 /**
  * Setting this header to `no` makes nginx forward each response chunk immediately instead of buffering it.
  */
-export const bufferingField = "X-Accel-Buffering";
+export const bufferingHeader = "X-Accel-Buffering";
 
 /** Resolves in the next event-loop iteration if the time budget of this one is used up. */
 export function yieldIfOverBudget(): Promise<void> | undefined {
@@ -36,9 +36,9 @@ export function streamOf(
       async pull(controller) {
         // Otherwise a source that is always ready would starve the event loop.
         await yieldIfOverBudget();
-        const piece = await next();
-        if (piece === undefined) controller.close();
-        else controller.enqueue(typeof piece === "string" ? encoder.encode(piece) : piece);
+        const chunk = await next();
+        if (chunk === undefined) controller.close();
+        else controller.enqueue(typeof chunk === "string" ? encoder.encode(chunk) : chunk);
       },
       cancel,
     },

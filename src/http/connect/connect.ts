@@ -16,8 +16,8 @@ import { jsonBytesMax, parseDocument } from "../json/parse-message.ts";
 import { writeMessage } from "../json/write-message.ts";
 import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
-import { bufferingField, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
-import { wholeText } from "../whole-text.ts";
+import { textResponse } from "../text-response.ts";
+import { bufferingHeader, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
 import { checkHeaders, connectError, envelopePrefix, type Protocol, protocolOf } from "./protocols.ts";
 
 export interface ConnectOptions {
@@ -63,7 +63,7 @@ export async function serveConnect(
   } catch (cause) {
     const error = EtcdError.from(cause);
     if (protocol.trailer) return completeResponse(protocol, [protocol.trailer(error)]);
-    return wholeText(JSON.stringify(connectError(error)), httpStatusOf(error.code), {
+    return textResponse(JSON.stringify(connectError(error)), httpStatusOf(error.code), {
       "Content-Type": "application/json",
     });
   }
@@ -151,7 +151,7 @@ async function respond(exchange: Exchange): Promise<Response> {
     async () => (await chunks.next()).value,
     () => call.cancel(),
   );
-  return new Response(body, { headers: { "Content-Type": protocol.contentType, [bufferingField]: "no" } });
+  return new Response(body, { headers: { "Content-Type": protocol.contentType, [bufferingHeader]: "no" } });
 }
 
 function completeResponse({ contentType }: Protocol, parts: MessageParts): Response {

@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { gunzipSync } from "node:zlib";
 import type { Context, Hono } from "hono";
 import { consoleAssets } from "../../gen/console-assets.ts";
-import { refuseOtherMethods } from "../health.ts";
+import { rejectOtherMethods } from "../health.ts";
 
 /** Allows scripts, styles, images and API calls from this origin only, and nothing inline. */
 const securityPolicy = [
@@ -36,7 +36,7 @@ JSON, Connect, gRPC-web and WebSockets.</p>
 export function addConsole(app: Hono, hasGateway: boolean): void {
   // Only browsers, which accept HTML, are redirected; other clients get 404, as in etcd. The redirects are
   // relative because a reverse proxy may add a path prefix.
-  app.get("/", (context, next) => (wantsPage(context) ? context.redirect("console", 302) : next()));
+  app.get("/", (context, next) => (acceptsHtml(context) ? context.redirect("console", 302) : next()));
   app.get("/console/", (context) => context.redirect("../console", 308));
   if (!hasGateway) {
     const headers = { "Cache-Control": "no-cache", "Content-Security-Policy": securityPolicy };
@@ -45,21 +45,21 @@ export function addConsole(app: Hono, hasGateway: boolean): void {
   }
   for (const name of Object.keys(consoleAssets)) {
     const path = name === "index.html" ? "/console" : `/console/${name}`;
-    app.get(path, serverOf(name));
-    refuseOtherMethods(app, path);
+    app.get(path, createAssetHandler(name));
+    rejectOtherMethods(app, path);
   }
 }
 
-const wantsPage = (context: Context): boolean => /\btext\/html\b/.test(context.req.header("accept") ?? "");
+const acceptsHtml = (context: Context): boolean => /\btext\/html\b/.test(context.req.header("accept") ?? "");
 
-function serverOf(name: string): (context: Context) => Response {
+function createAssetHandler(name: string): (context: Context) => Response {
   const { type, gzip } = consoleAssets[name]!;
   const compressed = Buffer.from(gzip, "base64");
-  const tag = `"${createHash("sha256").update(compressed).digest("hex").slice(0, 16)}"`;
+  const etag = `"${createHash("sha256").update(compressed).digest("hex").slice(0, 16)}"`;
   return (context) => {
     const headers = {
       "Content-Type": type,
-      ETag: tag,
+      ETag: etag,
       Vary: "Accept-Encoding",
       // Revalidate on every load, so that a server upgrade takes effect immediately.
       "Cache-Control": "no-cache",
@@ -69,7 +69,7 @@ function serverOf(name: string): (context: Context) => Response {
       "Referrer-Policy": "no-referrer",
       "Cross-Origin-Opener-Policy": "same-origin",
     };
-    if (context.req.header("if-none-match") === tag) return new Response(null, { status: 304, headers });
+    if (context.req.header("if-none-match") === etag) return new Response(null, { status: 304, headers });
     if (/\bgzip\b/.test(context.req.header("accept-encoding") ?? "")) {
       return new Response(compressed, { headers: { ...headers, "Content-Encoding": "gzip" } });
     }

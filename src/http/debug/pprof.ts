@@ -18,7 +18,7 @@ const defaultSeconds = 30;
 const secondsMax = 600;
 
 /** Go profiles that have no equivalent here, with the reason. */
-const absent: Readonly<Record<string, string>> = {
+const unsupportedProfiles: Readonly<Record<string, string>> = {
   allocs: "allocations are not sampled: compare two heap snapshots",
   block: "there are no goroutines to block",
   goroutine: "there are no goroutines",
@@ -33,40 +33,40 @@ export function addPprof(app: Hono, load: () => Promise<Profiles>): void {
   app.get(`${prefix}/`, (context) => context.html(index()));
   app.get(`${prefix}/profile`, async (context) => profile(context, await load()));
   app.get(`${prefix}/heap`, async (context) => {
-    const headers = asFile("etclite.heapsnapshot");
+    const headers = downloadHeaders("etclite.heapsnapshot");
     return context.body((await load()).heap(), 200, headers);
   });
   app.get(`${prefix}/cmdline`, async (context) => {
-    const words = (await load()).commandLine();
-    return context.body(words.join("\0"), 200, { "Content-Type": "text/plain; charset=utf-8" });
+    const args = (await load()).commandLine();
+    return context.body(args.join("\0"), 200, { "Content-Type": "text/plain; charset=utf-8" });
   });
-  for (const [name, why] of Object.entries(absent)) {
-    app.all(`${prefix}/${name}`, (context) => context.text(`${name}: ${why}\n`, 404));
+  for (const [name, reason] of Object.entries(unsupportedProfiles)) {
+    app.all(`${prefix}/${name}`, (context) => context.text(`${name}: ${reason}\n`, 404));
   }
 }
 
 async function profile(context: Context, profiles: Profiles): Promise<Response> {
-  const given = context.req.query("seconds");
-  const seconds = given === undefined ? defaultSeconds : Number(given);
+  const secondsParam = context.req.query("seconds");
+  const seconds = secondsParam === undefined ? defaultSeconds : Number(secondsParam);
   if (!(seconds > 0 && seconds <= secondsMax)) {
     return context.text(`seconds: expected a number up to ${secondsMax}\n`, 400);
   }
   try {
     const text = await profiles.cpu(seconds * 1000, context.req.raw.signal);
-    return context.body(text, 200, asFile("etclite.cpuprofile"));
+    return context.body(text, 200, downloadHeaders("etclite.cpuprofile"));
   } catch (error) {
     return context.text(`${(error as Error).message}\n`, 500);
   }
 }
 
-const asFile = (name: string) => ({
+const downloadHeaders = (name: string) => ({
   "Content-Type": "application/json",
   "Content-Disposition": `attachment; filename="${name}"`,
   "X-Content-Type-Options": "nosniff",
 });
 
 function index() {
-  const rows = Object.entries(absent).map(([name, why]) => html`<li>${name}: ${why}</li>`);
+  const rows = Object.entries(unsupportedProfiles).map(([name, reason]) => html`<li>${name}: ${reason}</li>`);
   return html`<!doctype html><html><head><title>${prefix}/</title></head><body>
 <p>Profiles of this process. They open in the developer tools of Chromium and in VS Code.</p>
 <ul>

@@ -1,6 +1,6 @@
 /** /debug/vars: a JSON object of diagnostic variables, in the format of Go's expvar package. */
 import type { Hono } from "hono";
-import { refuseOtherMethods } from "../health.ts";
+import { rejectOtherMethods } from "../health.ts";
 
 /** Each function is evaluated per request. Names and values follow etcd where they apply. */
 export type Variables = Readonly<Record<string, () => unknown>>;
@@ -13,5 +13,5 @@ export function addVariables(app: Hono, variables: Variables): void {
     const headers = { "Content-Type": "application/json; charset=utf-8" };
     return context.body(`{\n${lines.join(",\n")}\n}\n`, 200, headers);
   });
-  refuseOtherMethods(app, "/debug/vars");
+  rejectOtherMethods(app, "/debug/vars");
 }

@@ -16,12 +16,12 @@ import { LocalCall } from "../../transport/local/local-call.ts";
 import { metadataOf } from "../metadata.ts";
 import { readBody } from "../request-body.ts";
 import { httpStatusOf, messageTooLarge } from "../status.ts";
-import { bufferingField, encodeJoined, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
+import { bufferingHeader, encodeJoined, runSteps, streamOf, yieldIfOverBudget } from "../text-stream.ts";
 import { fromBase64, jsonBytesMax, parseMessage } from "./parse-message.ts";
 import { gatewayPaths } from "./paths.ts";
 import { bytesOfPlainText, plainTextOf } from "./plain-text.ts";
 import { ValueSplitter } from "./value-splitter.ts";
-import { escapeHtml, pieceCharacters, type WriteOptions, writeMessage } from "./write-message.ts";
+import { chunkCharacters, escapeHtml, type WriteOptions, writeMessage } from "./write-message.ts";
 
 export interface GatewayOptions {
   readonly services: readonly ServiceTable[];
@@ -48,7 +48,7 @@ export function addGateway(app: Hono, options: GatewayOptions): void {
       return errorResponse(new EtcdError(GrpcCode.unimplemented, "Method Not Allowed"));
     }
     try {
-      return await new Exchange(context, method, options).answer();
+      return await new Exchange(context, method, options).respond();
     } catch (error) {
       return errorResponse(EtcdError.from(error));
     }
@@ -78,17 +78,17 @@ class Exchange {
     this.#peer = { ...options.peerOf(context), certificateCommonName: undefined };
   }
 
-  async answer(): Promise<Response> {
+  async respond(): Promise<Response> {
     const timeoutMs = timeoutOf(this.#request);
     if (this.#method.kind === "bidi_streaming") {
       const call = this.#open(timeoutMs);
       void this.#sendAll(call);
-      return this.#lines(call);
+      return this.#streamingResponse(call);
     }
-    const message = await this.#first();
+    const message = await this.#firstMessage();
     const call = this.#open(timeoutMs);
     void call.send(message);
-    return this.#method.kind === "unary" ? this.#whole(call) : this.#lines(call);
+    return this.#method.kind === "unary" ? this.#unaryResponse(call) : this.#streamingResponse(call);
   }
 
   #open(timeoutMs: number | undefined): LocalCall {
@@ -108,7 +108,7 @@ class Exchange {
    * Returns the first message of the body, or an empty message if there is none. The rest of the body is
    * ignored.
    */
-  async #first(): Promise<Uint8Array> {
+  async #firstMessage(): Promise<Uint8Array> {
     for await (const message of this.#messages()) return message;
     return new Uint8Array(0);
   }
@@ -153,11 +153,11 @@ class Exchange {
 
   // ---- response ----
 
-  async #whole(call: LocalCall): Promise<Response> {
+  async #unaryResponse(call: LocalCall): Promise<Response> {
     const message = (await call.next()) ?? [];
-    const pieces = writeMessage(this.#method.output, message, this.#writeOptions);
-    const first = pieces.next().value as string;
-    const second = pieces.next();
+    const chunks = writeMessage(this.#method.output, message, this.#writeOptions);
+    const first = chunks.next().value as string;
+    const second = chunks.next();
     if (second.done) {
       call.release();
       return new Response(first, { headers: { ...okHeaders, ...lengthOf(first) } });
@@ -165,14 +165,14 @@ class Exchange {
     const all = (function* () {
       yield first;
       yield second.value;
-      yield* pieces;
+      yield* chunks;
     })();
     return new Response(
       streamOf(
         async () => {
-          const piece = all.next().value as string | undefined;
-          if (piece === undefined) call.release();
-          return piece;
+          const chunk = all.next().value as string | undefined;
+          if (chunk === undefined) call.release();
+          return chunk;
         },
         () => call.release(),
       ),
@@ -181,7 +181,7 @@ class Exchange {
   }
 
   /** Streams the responses as lines. Waits for the first message, because it determines the HTTP status. */
-  async #lines(call: LocalCall): Promise<Response> {
+  async #streamingResponse(call: LocalCall): Promise<Response> {
     let first: readonly Uint8Array[] | undefined;
     try {
       first = await call.next();
@@ -207,21 +207,21 @@ class Exchange {
     let failed = false;
     return new Response(
       streamOf(next, () => call.cancel()),
-      { headers: { ...okHeaders, [bufferingField]: "no" } },
+      { headers: { ...okHeaders, [bufferingHeader]: "no" } },
     );
   }
 
   *#line(message: readonly Uint8Array[]): Generator<string, void, undefined> {
     const options = { ...this.#writeOptions, escapeHtml: true };
-    let held = '{"result":';
-    for (const piece of writeMessage(this.#method.output, message, options)) {
-      if (held.length >= pieceCharacters) {
-        yield held;
-        held = "";
+    let buffered = '{"result":';
+    for (const chunk of writeMessage(this.#method.output, message, options)) {
+      if (buffered.length >= chunkCharacters) {
+        yield buffered;
+        buffered = "";
       }
-      held += piece;
+      buffered += chunk;
     }
-    yield `${held}}\n`;
+    yield `${buffered}}\n`;
   }
 
   get #writeOptions(): WriteOptions {

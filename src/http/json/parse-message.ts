@@ -31,9 +31,10 @@ export function* parseDocument(desc: MessageTable, json: Uint8Array): Steps<Uint
   for (const value of splitter.pushInSteps(json)) {
     if (value === undefined) yield;
     else if (document === undefined) document = value;
-    else throw refusal("expected one JSON value, got several");
+    else throw invalidArgument("expected one JSON value, got several");
   }
-  if (splitter.end() !== undefined || document === undefined) throw refusal("expected one JSON object");
+  if (splitter.end() !== undefined || document === undefined)
+    throw invalidArgument("expected one JSON object");
   return yield* parseMessage(desc, document);
 }
 
@@ -50,13 +51,13 @@ export function* parseMessage(
   try {
     text = utf8.decode(json);
   } catch {
-    throw refusal("proto: syntax error: invalid UTF-8 in string");
+    throw invalidArgument("proto: syntax error: invalid UTF-8 in string");
   }
   const writer = new WireWriter();
   try {
     yield* new MessageParser(text, bytesOf).message(desc, writer);
   } catch (error) {
-    if (error instanceof RangeError) throw refusal("proto: exceeded max recursion depth");
+    if (error instanceof RangeError) throw invalidArgument("proto: exceeded max recursion depth");
     throw error;
   }
   return yield* writer.finish();
@@ -103,22 +104,22 @@ class MessageParser {
   }
 
   *message(desc: MessageTable, writer: WireWriter): Steps<void> {
-    this.#space();
+    this.#skipSpace();
     if (this.#text[this.#at] !== "{") throw this.#unexpectedToken();
     this.#at++;
     const seenFields = new Set<TableField>();
     const seenOneofs = new Set<string>();
     for (;;) {
       if (this.#isStepOver()) yield;
-      this.#space();
-      if (this.#skipOver("}")) return;
-      this.#skipOver(",");
-      this.#space();
+      this.#skipSpace();
+      if (this.#consume("}")) return;
+      this.#consume(",");
+      this.#skipSpace();
       const at = this.#at;
       const name = this.#string();
-      this.#space();
-      this.#skipOver(":");
-      this.#space();
+      this.#skipSpace();
+      this.#consume(":");
+      this.#skipSpace();
       const field = fieldNamed(desc, name);
       if (field === undefined) {
         yield* this.#skipValue();
@@ -132,8 +133,8 @@ class MessageParser {
       }
       const { oneof } = field;
       if (oneof !== undefined) {
-        const taken = `oneof ${desc.typeName}.${oneof.name} is already set`;
-        if (seenOneofs.has(oneof.name)) throw this.#error(at, `error parsing ${goQuote(name)}, ${taken}`);
+        const conflict = `oneof ${desc.typeName}.${oneof.name} is already set`;
+        if (seenOneofs.has(oneof.name)) throw this.#error(at, `error parsing ${goQuote(name)}, ${conflict}`);
         seenOneofs.add(oneof.name);
       }
       yield* field.isRepeated ? this.#list(field, writer) : this.#element(field, writer);
@@ -145,10 +146,10 @@ class MessageParser {
     this.#at++;
     for (;;) {
       if (this.#isStepOver()) yield;
-      this.#space();
-      if (this.#skipOver("]")) return;
-      this.#skipOver(",");
-      this.#space();
+      this.#skipSpace();
+      if (this.#consume("]")) return;
+      this.#consume(",");
+      this.#skipSpace();
       yield* this.#element(field, writer);
     }
   }
@@ -209,7 +210,7 @@ class MessageParser {
     return true;
   }
 
-  #space(): void {
+  #skipSpace(): void {
     if (this.#text.charCodeAt(this.#at) <= 0x20) this.#skipRun(spaces);
   }
 
@@ -219,7 +220,7 @@ class MessageParser {
     this.#at = run.lastIndex;
   }
 
-  #skipOver(character: string): boolean {
+  #consume(character: string): boolean {
     if (this.#text[this.#at] !== character) return false;
     this.#at++;
     return true;
@@ -259,7 +260,7 @@ class MessageParser {
     let depth = 0;
     do {
       if (this.#isStepOver()) yield;
-      this.#space();
+      this.#skipSpace();
       const character = this.#text[this.#at]!;
       if ("{[".includes(character)) {
         depth++;
@@ -276,19 +277,21 @@ class MessageParser {
 
   #unexpectedToken(): EtcdError {
     const at = this.#at;
-    return refusal(`proto: syntax error ${this.#place(at)}: unexpected token ${excerpt(this.#raw())}`);
+    return invalidArgument(
+      `proto: syntax error ${this.#position(at)}: unexpected token ${excerpt(this.#raw())}`,
+    );
   }
 
   #invalidValue(at: number, kind: string, field: TableField, raw: string): EtcdError {
     return this.#error(at, `invalid value for ${kind} field ${field.localName}: ${excerpt(raw)}`);
   }
 
-  #error(at: number, what: string): EtcdError {
-    return refusal(`proto: ${this.#place(at)}: ${what}`);
+  #error(at: number, message: string): EtcdError {
+    return invalidArgument(`proto: ${this.#position(at)}: ${message}`);
   }
 
   /** Formats an offset as line and column. Columns count code points, starting at 1. */
-  #place(at: number): string {
+  #position(at: number): string {
     let line = 1;
     let column = 1;
     for (let index = 0; index < at; index++) {
@@ -305,7 +308,7 @@ class MessageParser {
 /** An error quotes only the start of a token, which can be megabytes long. */
 const excerpt = (token: string): string => (token.length > 1024 ? `${token.slice(0, 1024)}...` : token);
 
-function refusal(message: string): EtcdError {
+function invalidArgument(message: string): EtcdError {
   return new EtcdError(GrpcCode.invalidArgument, message);
 }
 
@@ -316,24 +319,24 @@ const unquoted = (raw: string): string =>
  * Parses a JSON number that is an integer in any notation (`1e3`, `5.0`). Returns undefined if it is not an
  * integer or is out of range.
  */
-function integerOf(raw: string, [least, most]: readonly [bigint, bigint]): bigint | undefined {
+function integerOf(raw: string, [min, max]: readonly [bigint, bigint]): bigint | undefined {
   const match = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d{1,4}))?$/.exec(raw);
   if (!match) return undefined;
-  const [, sign, whole, fraction = "", exponentText = "0"] = match;
-  const digits = `${whole}${fraction}`.replace(/^0+/, "");
+  const [, sign, integerPart, fraction = "", exponentText = "0"] = match;
+  const digits = `${integerPart}${fraction}`.replace(/^0+/, "");
   if (digits === "") return 0n;
-  const zeros = zerosAtEnd(digits);
+  const zeros = countTrailingZeros(digits);
   const exponent = Number(exponentText) - fraction.length;
   if (exponent < -zeros || digits.length + exponent > 20) return undefined;
   const scaled = exponent < 0 ? digits.slice(0, exponent) : digits + "0".repeat(exponent);
   const value = BigInt(`${sign}${scaled}`);
-  return value < least || value > most ? undefined : value;
+  return value < min || value > max ? undefined : value;
 }
 
 /**
  * A regular expression ending in `$` would take quadratic time, and a request may contain a million zeros.
  */
-function zerosAtEnd(digits: string): number {
+function countTrailingZeros(digits: string): number {
   let at = digits.length;
   while (digits[at - 1] === "0") at--;
   return digits.length - at;

@@ -54,10 +54,10 @@ export class ValueSplitter {
   #inKey = false;
   #literal = "";
   #left = 0;
-  #begun = false;
+  #isInValue = false;
   /** The bytes of the current value that arrived in earlier chunks. */
-  #held: Uint8Array[] = [];
-  #heldBytes = 0;
+  #buffered: Uint8Array[] = [];
+  #bufferedBytes = 0;
 
   /** A value longer than `valueBytesMax` is rejected with ResourceExhausted. */
   constructor(valueBytesMax: number) {
@@ -66,7 +66,7 @@ export class ValueSplitter {
 
   /** The number of buffered bytes of the incomplete value. */
   get partialBytes(): number {
-    return this.#heldBytes;
+    return this.#bufferedBytes;
   }
 
   /**
@@ -78,25 +78,25 @@ export class ValueSplitter {
     let at = 0;
     while (at < chunk.length) {
       const code = chunk[at]!;
-      if (!this.#begun) {
+      if (!this.#isInValue) {
         if (isSpace(code)) {
           at++;
           continue;
         }
-        this.#begun = true;
+        this.#isInValue = true;
         start = at;
       }
       if (this.#expect === Expect.string && code !== quote && code !== backslash && code >= 0x20) {
         at++;
         continue;
       }
-      const taken = this.#step(code);
-      if (taken) at++;
+      const isConsumed = this.#step(code);
+      if (isConsumed) at++;
       if (this.#expect === Expect.afterValue && this.#open.length === 0) {
         yield this.#take(chunk.subarray(start, at));
       }
     }
-    if (this.#begun) this.#hold(chunk.subarray(start));
+    if (this.#isInValue) this.#buffer(chunk.subarray(start));
   }
 
   /** Like `push`, but also yields undefined wherever a caller may pause in a large chunk. */
@@ -113,12 +113,12 @@ export class ValueSplitter {
    * @throws EtcdError InvalidArgument if a value is incomplete.
    */
   end(): Uint8Array | undefined {
-    if (!this.#begun) return undefined;
-    if (this.#open.length === 0 && this.#isWholeNumber) return this.#take(new Uint8Array(0));
+    if (!this.#isInValue) return undefined;
+    if (this.#open.length === 0 && this.#isCompleteNumber) return this.#take(new Uint8Array(0));
     throw invalid("unexpected EOF");
   }
 
-  get #isWholeNumber(): boolean {
+  get #isCompleteNumber(): boolean {
     const expect = this.#expect;
     return (
       expect === Expect.zero ||
@@ -128,23 +128,23 @@ export class ValueSplitter {
     );
   }
 
-  #hold(bytes: Uint8Array): void {
-    this.#heldBytes += bytes.length;
-    if (this.#heldBytes > this.#valueBytesMax) {
+  #buffer(bytes: Uint8Array): void {
+    this.#bufferedBytes += bytes.length;
+    if (this.#bufferedBytes > this.#valueBytesMax) {
       throw new EtcdError(
         GrpcCode.resourceExhausted,
         `a JSON value is larger than ${this.#valueBytesMax} bytes`,
       );
     }
-    this.#held.push(bytes);
+    this.#buffered.push(bytes);
   }
 
   #take(last: Uint8Array): Uint8Array {
-    this.#hold(last);
-    const value = this.#held.length === 1 ? last : Buffer.concat(this.#held);
-    this.#held = [];
-    this.#heldBytes = 0;
-    this.#begun = false;
+    this.#buffer(last);
+    const value = this.#buffered.length === 1 ? last : Buffer.concat(this.#buffered);
+    this.#buffered = [];
+    this.#bufferedBytes = 0;
+    this.#isInValue = false;
     this.#expect = Expect.value;
     return value;
   }
@@ -170,7 +170,7 @@ export class ValueSplitter {
       case Expect.hex:
         return this.#string(code);
       case Expect.literal:
-        return this.#word(code);
+        return this.#continueLiteral(code);
       default:
         return this.#number(code);
     }
@@ -187,9 +187,9 @@ export class ValueSplitter {
     } else if (code === 0x2d) this.#expect = Expect.minus;
     else if (code === 0x30) this.#expect = Expect.zero;
     else if (isDigit(code)) this.#expect = Expect.integer;
-    else if (code === 0x74) this.#beginWord("true");
-    else if (code === 0x66) this.#beginWord("false");
-    else if (code === 0x6e) this.#beginWord("null");
+    else if (code === 0x74) this.#beginLiteral("true");
+    else if (code === 0x66) this.#beginLiteral("false");
+    else if (code === 0x6e) this.#beginLiteral("null");
     else throw unexpected(code, "looking for beginning of value");
     return true;
   }
@@ -240,13 +240,13 @@ export class ValueSplitter {
     return true;
   }
 
-  #beginWord(word: string): void {
-    this.#literal = word;
+  #beginLiteral(literal: string): void {
+    this.#literal = literal;
     this.#left = 1;
     this.#expect = Expect.literal;
   }
 
-  #word(code: number): boolean {
+  #continueLiteral(code: number): boolean {
     const expected = this.#literal[this.#left]!;
     if (code !== expected.charCodeAt(0)) {
       throw unexpected(code, `in literal ${this.#literal} (expecting '${expected}')`);

@@ -9,7 +9,7 @@ import { assert } from "../../lib/assert.ts";
 import { WireReader } from "./wire-reader.ts";
 
 /** Approximate size of an output chunk, in characters. */
-export const pieceCharacters = 32 * 1024;
+export const chunkCharacters = 32 * 1024;
 
 /** Converts a `bytes` field to text, replacing the default base64. */
 export type TextOf = (bytes: Uint8Array, field: TableField) => string;
@@ -62,7 +62,7 @@ class MessageWriter {
       else if (field.isMap) yield* this.#mapEntry(field.message, new WireReader(reader.parts));
       else if (layoutOf(field.message).isFlat) this.#flat(field.message, new WireReader(reader.parts));
       else yield* this.message(field.message, new WireReader(reader.parts));
-      if (this.#text.length >= pieceCharacters) yield this.take();
+      if (this.#text.length >= chunkCharacters) yield this.take();
     }
     this.#text += `${closerOf(written.at(-1))}}`;
   }

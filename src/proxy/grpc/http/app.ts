@@ -6,9 +6,9 @@ import { range } from "../../../client/methods/kv.ts";
 import { Watcher } from "../../../client/watcher.ts";
 import { errors } from "../../../errors/table.ts";
 import { addPprof, type Profiles } from "../../../http/debug/pprof.ts";
-import { refuseOtherMethods } from "../../../http/health.ts";
+import { rejectOtherMethods } from "../../../http/health.ts";
 import { redirectToCleanPath } from "../../../http/redirect.ts";
-import { refusal, wholeText } from "../../../http/whole-text.ts";
+import { httpError, textResponse } from "../../../http/text-response.ts";
 import { IoAwareTimer } from "../../../lib/io-aware-timer.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics.ts";
@@ -52,15 +52,15 @@ export function createProxyHttp(options: ProxyHttpOptions): FetchHandler {
   const answer = (reason: string): Response => {
     const body = JSON.stringify({ health: reason === "" ? "true" : "false", reason });
     (reason === "" ? success : failures).inc();
-    if (reason === "") return wholeText(body);
+    if (reason === "") return textResponse(body);
     logger.warn("/health error", { output: body, "status-code": 503 });
-    return wholeText(`${body}\n`, 503);
+    return textResponse(`${body}\n`, 503);
   };
   app.get("/health", async () => answer(await whyNotHealthy(client)));
   app.get("/proxy/health", async () => answer(await whyNotWorking(self)));
-  for (const path of ["/health", "/proxy/health"]) refuseOtherMethods(app, path);
+  for (const path of ["/health", "/proxy/health"]) rejectOtherMethods(app, path);
   if (profiles !== undefined) addPprof(app, profiles);
-  app.notFound(() => refusal("404 page not found\n", 404));
+  app.notFound(() => httpError("404 page not found\n", 404));
   return (request) => app.fetch(request);
 }
 
