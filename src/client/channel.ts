@@ -1,7 +1,7 @@
 /**
- * gRPC calls to a set of endpoints: connections are made to all of them, calls go round those that stand, and wait when
- * none does (grpc-go's round_robin with WaitForReady). A command is mostly done with the first that answers, so the
- * others are begun a little later, or as soon as one has failed.
+ * Balances gRPC calls over a set of endpoints, like grpc-go's round_robin with WaitForReady: calls rotate
+ * over the ready connections, and wait if there is none. A CLI command usually needs only one connection, so
+ * the remaining endpoints are dialed after a short delay, or as soon as an attempt fails.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import type { ConnectionOptions } from "node:tls";
@@ -15,64 +15,67 @@ import { HeadBlocks } from "./http2/head-blocks.ts";
 import type { StreamListener } from "./http2/stream.ts";
 
 export interface ChannelOptions {
-  /** Certificates and the like; undefined for connections without TLS, unless an endpoint says `https`. */
+  /** TLS options. If undefined, only endpoints with a TLS scheme such as `https` use TLS. */
   readonly tls?: ConnectionOptions | undefined;
   readonly keepAlive?: KeepAlive;
-  /** Larger requests are refused before they are sent. Default 2 MiB. */
+  /** Larger requests are rejected without being sent. Default: 2 MiB. */
   readonly maxSendBytes?: number;
-  /** Larger answers are refused. Default 2^31 - 1. */
+  /** Larger responses are rejected. Default: 2^31 - 1. */
   readonly maxReceiveBytes?: number;
-  /** How long after the first failure an endpoint is tried again. Default: a second, as grpc-go has it. */
+  /** Delay before reconnecting after the first failure. Default: 1 s, as in grpc-go. */
   readonly firstRetryMs?: number | undefined;
   /**
-   * Hears of each attempt to connect: of its error, or undefined if it succeeded. Gives true if it is of no use to try that
-   * endpoint again; when that is so for all, calls fail at once.
+   * Called after each connection attempt, with its error if it failed. Return true to stop retrying that
+   * endpoint. Once all endpoints are abandoned, calls fail immediately.
    */
   readonly onConnect?: ((endpoint: Endpoint, error: Error | undefined) => unknown) | undefined;
 }
 
 export interface CallOptions {
   readonly metadata?: readonly Field[];
-  /** When the call has to be over, by `performance.now()`. */
+  /** The call's deadline on the `performance.now()` clock. */
   readonly deadlineMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What a client asks of its channel. */
+/** The channel interface that a client depends on. */
 export type CallChannel = Pick<Channel, keyof Channel>;
 
-/** A call that is under way. */
+/** A call in progress. */
 export interface OpenCall {
   send(message: Uint8Array): void;
   halfClose(): void;
-  /** Gives it up. Its listener hears nothing more. */
+  /** Cancels the call. Its listener receives no further callbacks. */
   cancel(): void;
-  /** More messages may come, after the listener said no. */
+  /** Resumes delivery after the listener's `onMessage` returned false. */
   take(): void;
 }
 
 const connectTimeoutMs = 20_000;
-/** How often a waiting call looks for a connection by itself. Each change of a connection wakes it anyway. */
+/**
+ * Fallback polling interval for a call that waits for a connection. Every connection state change also wakes
+ * it.
+ */
 const lookMs = 60_000;
-/** grpc-go's: 1 s after the first failure, then 1.6 times as long each time. */
+/** grpc-go's reconnect backoff: 1 s after the first failure, then growing by a factor of 1.6. */
 const backoff = { firstMs: 1_000, factor: 1.6, maxMs: 120_000, jitter: 0.2 } as const;
-/** Between the beginnings of connections to two endpoints. */
+/** Delay between the first connection attempts to successive endpoints. */
 const staggerMs = 250;
 const noKeepAlive: KeepAlive = { timeMs: 0, timeoutMs: 20_000 };
 
-/** Where a call goes. */
+/** The connection chosen for a call. */
 interface Picked {
   readonly connection: ClientConnection;
   readonly heads: HeadBlocks;
 }
 
-/** The keeper of the connection to one endpoint. */
+/** Maintains the connection to one endpoint. */
 class Subchannel {
   readonly endpoint: Endpoint;
   readonly heads: HeadBlocks;
   connection: ClientConnection | undefined;
   lastError: string | undefined;
-  /** It is not tried again. */
+  /** Set when `onConnect` has stopped the retries. */
   isGivenUp = false;
   readonly #options: ChannelOptions;
   readonly #onChange: (subchannel: Subchannel) => void;
@@ -92,14 +95,14 @@ class Subchannel {
     return this.#isStarted;
   }
 
-  /** Begins to connect, unless it has. */
+  /** Starts connecting. Idempotent. */
   start(): void {
     if (this.#isStarted) return;
     this.#isStarted = true;
     void this.#run();
   }
 
-  /** Connects, and again when the connection ends, until it is closed. */
+  /** Connects, and reconnects whenever the connection is lost, until `close` is called. */
   async #run(): Promise<void> {
     const { firstRetryMs = backoff.firstMs } = this.#options;
     let waitMs = firstRetryMs;
@@ -153,7 +156,7 @@ export class Channel {
   #stagger: ReturnType<typeof setTimeout> | undefined;
   readonly #waiters = new Set<() => void>();
 
-  /** Throws if there is no endpoint. */
+  /** @throws Error if `endpoints` is empty. */
   constructor(endpoints: readonly string[], options: ChannelOptions = {}) {
     this.#options = options;
     this.setEndpoints(endpoints);
@@ -163,7 +166,7 @@ export class Channel {
     return this.#subchannels.map(({ endpoint }) => endpoint.text);
   }
 
-  /** Connections to endpoints that stay are kept. */
+  /** Replaces the endpoints, keeping the connections to those that remain. */
   setEndpoints(endpoints: readonly string[]): void {
     if (endpoints.length === 0) throw new Error("etcdclient: no available endpoints");
     const old = new Map(this.#subchannels.map((subchannel) => [subchannel.endpoint.text, subchannel]));
@@ -177,7 +180,7 @@ export class Channel {
     this.#startNext();
   }
 
-  /** The next in turn, and after a while the one behind it. */
+  /** Dials the next endpoint that has not been started, and schedules the one after it. */
   #startNext(): void {
     clearTimeout(this.#stagger);
     const { length } = this.#subchannels;
@@ -196,18 +199,19 @@ export class Channel {
     this.#wake();
   }
 
-  /** What keeps calls waiting, as grpc-go tells it; undefined if nothing failed. */
+  /** A current connection error in grpc-go's format, or undefined if there is none. */
   get connectError(): string | undefined {
     const text = this.#subchannels.find(({ lastError }) => lastError !== undefined)?.lastError;
     return text && `connection error: desc = ${JSON.stringify(text)}`;
   }
 
-  /** The addresses of the connection that the latest call went to. */
+  /** The connection that the latest call used. */
   latest: ClientConnection | undefined;
 
   /**
-   * Begins a call on the next connection that stands, waiting for one if need be. Rejects with an EtcdError when the
-   * deadline passes first, and with the signal's reason.
+   * Starts a call on the next ready connection, waiting for one if necessary.
+   * @throws EtcdError if the deadline passes, the signal aborts or the channel closes first, or if all
+   *   endpoints are abandoned.
    */
   async open(path: string, listener: StreamListener, options: CallOptions = {}): Promise<OpenCall> {
     return (
@@ -216,7 +220,7 @@ export class Channel {
     );
   }
 
-  /** As `open`, without a promise: undefined if no connection stands. What `open` rejects with is thrown. */
+  /** Synchronous version of `open`. Returns undefined if no connection is ready. */
   openNow(path: string, listener: StreamListener, options: CallOptions = {}): OpenCall | undefined {
     const picked = this.#pick();
     return picked && this.#openOn(picked, path, listener, options);
@@ -308,10 +312,10 @@ export class Channel {
     return new EtcdError(GrpcCode.deadlineExceeded, text);
   }
 
-  /** Waits until a connection stands or fails, at most that long. */
+  /** Waits until a connection becomes ready or fails, for at most `timeoutMs`. */
   #change(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
-      // Nothing else keeps a program alive that waits for its server to come back.
+      // This timer also keeps the process alive while it waits for a server to come back.
       const timer = new IoAwareTimer(timeoutMs, () => done());
       const done = (): void => {
         timer.cancel();
@@ -328,7 +332,7 @@ export class Channel {
     for (const waiter of this.#waiters) waiter();
   }
 
-  /** Ends all calls. */
+  /** Closes all connections and fails their calls. */
   close(): void {
     this.#isClosed = true;
     clearTimeout(this.#stagger);
@@ -337,7 +341,7 @@ export class Channel {
   }
 }
 
-/** Waits for the server's greeting, but not for ever: something else may listen there. */
+/** Waits for the server preface, with a timeout because the listener may not be an HTTP/2 server. */
 async function inTime(connection: ClientConnection): Promise<void> {
   const timer = new IoAwareTimer(connectTimeoutMs, () => connection.close());
   try {
@@ -347,7 +351,7 @@ async function inTime(connection: ClientConnection): Promise<void> {
   }
 }
 
-/** At most eight digits and a unit. */
+/** Formats a `grpc-timeout` value: at most eight digits and a unit. */
 function timeoutText(ms: number): string {
   const micros = Math.ceil(ms * 1000);
   if (micros < 1e8) return `${micros}u`;

@@ -1,13 +1,16 @@
-/** What a call of a client fails with. */
+/** The error type of client calls. */
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import { errors, goStatusText } from "../errors/table.ts";
 
-/** The message is what Go's client prints: etcd's own words where the error is one of etcd's, or gRPC's form. */
+/**
+ * `message` is what Go's clientv3 prints: the bare text for an etcd error, otherwise gRPC's `rpc error: ...`
+ * form.
+ */
 export class ClientError extends Error {
   readonly code: GrpcCode;
-  /** What the server said. */
+  /** The gRPC status message. */
   readonly text: string;
-  /** It is one of the errors that etcd names. */
+  /** Whether it is one of the errors that etcd defines. */
   readonly isKnown: boolean;
 
   constructor(error: EtcdError, message?: string) {
@@ -31,7 +34,10 @@ function knownTexts(): ReadonlySet<string> {
 export const deadlineText = "context deadline exceeded";
 export const canceledText = "context canceled";
 
-/** `error` as a call's caller gets it; `isOver` says that the caller's own time is up or that it gave up. */
+/**
+ * Converts `error` to the form that callers see. `isContextDone` means that the caller's deadline has passed
+ * or its signal has aborted.
+ */
 export function clientError(error: unknown, isOver: boolean): Error {
   if (!(error instanceof EtcdError)) return error instanceof Error ? error : new Error(String(error));
   if (isOver && error.code === GrpcCode.deadlineExceeded) return new ClientError(error, deadlineText);

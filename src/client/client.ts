@@ -1,8 +1,8 @@
 /**
- * A client of etcd's gRPC services: calls with retries and deadlines as clientv3 makes them, tokens that are asked for
- * again when the server has forgotten them, and streams.
+ * A client for etcd's gRPC services, with streams, clientv3's retry and deadline behaviour, and automatic
+ * renewal of auth tokens.
  *
- *     const client = await Client.connect({ endpoints: ["127.0.0.1:2379"] });
+ * const client = await Client.connect({ endpoints: ["127.0.0.1:2379"] });
  *     const { kvs } = await client.unary(range, { key }, { timeoutMs: 5_000 });
  *     client.close();
  */
@@ -27,15 +27,17 @@ import type { Method } from "./methods/method.ts";
 
 export interface ClientOptions extends ChannelOptions {
   readonly endpoints: readonly string[];
-  /** What carries the calls, in the place of connections to `endpoints`. */
+  /** A channel to use instead of connecting to `endpoints`. */
   readonly channel?: CallChannel;
   readonly user?: { readonly name: string; readonly password: string } | undefined;
-  /** A token of the caller's own, which is never renewed. Instead of a user. */
+  /** An auth token to use instead of `user`. It is never renewed. */
   readonly token?: string | undefined;
-  /** For the first token. No limit by default. */
+  /** Timeout for the initial authentication. Default: none. */
   readonly connectTimeoutMs?: number | undefined;
-  /** Hears of every attempt of a unary call that failed, also of the last. If it gives a promise, the call goes on, or fails,
-   * when that has ended. */
+  /**
+   * Called for every failed attempt of a unary call, including the last. A returned promise is awaited before
+   * the call is retried or fails.
+   */
   readonly onFailedAttempt?: ((attempt: FailedAttempt) => unknown) | undefined;
 }
 
@@ -43,16 +45,16 @@ export interface FailedAttempt {
   readonly path: string;
   readonly number: number;
   readonly error: EtcdError;
-  /** The server it went to; undefined if there was no connection. */
+  /** The connection that the attempt used; undefined if there was none. */
   readonly peer: { readonly remote: string; readonly local: string; readonly isSecure: boolean } | undefined;
 }
 
 export interface RequestOptions {
   readonly timeoutMs?: number | undefined;
-  /** Instead of `timeoutMs`: the time by `performance.now()`. For several calls that share a limit. */
+  /** A deadline on the `performance.now()` clock, which several calls can share. Overrides `timeoutMs`. */
   readonly deadlineMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** A member without a leader refuses the call. */
+  /** Makes a member without a leader reject the call. */
   readonly requireLeader?: boolean;
 }
 
@@ -67,14 +69,16 @@ export class Client {
   readonly #closed = new AbortController();
   #token: string | undefined;
 
-  /** Does not connect; use `connect` with a user. */
+  /** Does not authenticate. Use `connect` if there is a `user`. */
   constructor(options: ClientOptions) {
     this.#options = options;
     this.#token = options.token;
     this.channel = options.channel ?? new Channel(options.endpoints, options);
   }
 
-  /** Rejects if the user is refused or, with a user, nobody answers in time. */
+  /**
+   * Creates a client and, if there is a `user`, authenticates. Rejects if authentication fails or times out.
+   */
   static async connect(options: ClientOptions): Promise<Client> {
     const client = new Client(options);
     try {
@@ -98,13 +102,16 @@ export class Client {
     return this.#closed.signal;
   }
 
-  /** Ends all calls. */
+  /** Closes the channel and fails all calls. */
   close(): void {
     this.#closed.abort();
     this.channel.close();
   }
 
-  /** Rejects with a ClientError. */
+  /**
+   * Makes a unary call, retrying when that is safe.
+   * @throws ClientError
+   */
   async unary<Request, Response>(
     method: Method<"unary", Request, Response>,
     request: PlainInit<Request>,
@@ -149,7 +156,7 @@ export class Client {
     if (leftMs < waitMs) throw new EtcdError(GrpcCode.deadlineExceeded, "context deadline exceeded");
   }
 
-  /** One attempt; those that certainly did not reach a server are made again without a word. */
+  /** Makes one attempt. A request that the server certainly did not process is resent transparently. */
   async #once(path: string, request: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
     for (;;) {
       const ended = Promise.withResolvers<Uint8Array | "unseen">();
@@ -189,14 +196,20 @@ export class Client {
     await this.#options.onFailedAttempt?.({ path, number, error, peer });
   }
 
-  /** Whether what was refused with this text may be allowed after another login. Each new stream begins with one. */
+  /**
+   * Whether a request that failed with this error text may succeed with a new token. Every new stream fetches
+   * one.
+   */
   wantsNewToken(text: string): boolean {
     if (this.#options.token !== undefined) return false;
     if (text === errors.userEmpty.text) return this.#login !== undefined;
     return text === errors.invalidAuthToken.text || text === errors.authOldRevision.text;
   }
 
-  /** Undefined if there is nothing to log in with: a user without a password has a certificate. */
+  /**
+   * The name and password, or undefined if either is missing. A user without a password authenticates by
+   * certificate.
+   */
   get #login(): ClientOptions["user"] {
     const { user } = this.#options;
     return user === undefined || user.name === "" || user.password === "" ? undefined : user;
@@ -207,7 +220,7 @@ export class Client {
     return method.isRepeatable && error.code === GrpcCode.unavailable;
   }
 
-  /** Asks for a token, if there is a user. Without auth on the server there is none, and none is needed. */
+  /** Fetches a token if there are credentials. No token is needed if the server has auth disabled. */
   async #authenticate(options: RequestOptions): Promise<void> {
     const login = this.#login;
     if (login === undefined) return;
@@ -221,7 +234,10 @@ export class Client {
     }
   }
 
-  /** A stream of answers to one request. Iterating rejects with a ClientError; leaving the loop cancels the call. */
+  /**
+   * Starts a server-streaming call. Iteration throws ClientError on failure; leaving the loop cancels the
+   * call.
+   */
   async serverStream<Request, Response>(
     method: Method<"server_streaming", Request, Response>,
     request: PlainInit<Request>,
@@ -233,7 +249,7 @@ export class Client {
     return stream;
   }
 
-  /** Messages both ways. */
+  /** Starts a bidirectional streaming call. */
   duplex<Request, Response>(
     method: Method<"bidi_streaming", Request, Response>,
     options: RequestOptions = {},
@@ -265,7 +281,7 @@ function withDeadline(options: RequestOptions): RequestOptions {
 }
 
 function isOver({ deadlineMs, signal }: RequestOptions): boolean {
-  // Timers may be a little early.
+  // Timers can fire slightly early.
   return signal?.aborted === true || (deadlineMs !== undefined && performance.now() >= deadlineMs - 1);
 }
 

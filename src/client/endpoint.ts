@@ -1,20 +1,20 @@
-/** Where a member listens, as clientv3 reads it: `host:port`, `http://…`, `https://…`, `unix://…`, `unixs://…`. */
+/** Parses endpoints as clientv3 does: `host:port`, `http://…`, `https://…`, `unix://…`, `unixs://…`. */
 import { hostForRequest } from "../lib/request-host.ts";
 
 export interface Endpoint {
-  /** As it was given. */
+  /** The original text. */
   readonly text: string;
-  /** A TCP address or the path of a socket. */
+  /** A TCP address or the path of a Unix socket. */
   readonly address: { readonly host: string; readonly port: number } | { readonly path: string };
-  /** What Go's dialer names it: `tcp 127.0.0.1:2379`, `unix /run/etcd.sock`. */
+  /** The address as it appears in Go's dial errors: `tcp 127.0.0.1:2379`, `unix /run/etcd.sock`. */
   readonly place: string;
-  /** What a certificate has to be made for. */
+  /** The name that the server's certificate must match. */
   readonly serverName: string;
-  /** `:authority`. */
+  /** The value of the `:authority` header. */
   readonly authority: string;
-  /** The endpoint without its scheme: how logs name it. */
+  /** The endpoint without its scheme, as shown in logs. */
   readonly target: string;
-  /** TLS by the scheme: always, never, or when the client has something to do with it. */
+  /** Whether to use TLS, according to the scheme. `if-configured` uses it if the client has TLS options. */
   readonly tls: "always" | "never" | "if-configured";
 }
 
@@ -27,7 +27,7 @@ export function parseEndpoint(text: string): Endpoint {
       text,
       address: { path },
       place: `unix ${path}`,
-      // As if the file's name were a host, and a port perhaps: so a certificate can be made for it.
+      // Treat the file name as `host[:port]`, so that a certificate can be issued for it.
       serverName: fileName.replace(/:\d*$/, ""),
       authority: fileName,
       target: path,
@@ -48,7 +48,7 @@ export function parseEndpoint(text: string): Endpoint {
   };
 }
 
-/** Without a port it is https's, as grpc-go has it. The zone of an address may stand behind "%" or, as in a URL, "%25". */
+/** The port defaults to 443, as in grpc-go. An IPv6 zone may follow "%" or, as in a URL, "%25". */
 function splitHostPort(text: string): { host: string; port: number; authority: string } {
   const [, address, name = "", colonPort = ""] = /^(?:\[([^\]]*)\]|([^:]*))(:\d*)?$/.exec(text) ?? [];
   const host = address?.replace("%25", "%") ?? name;

@@ -1,4 +1,4 @@
-/** Keeps a lease alive: asks for its renewal three times in its time, over a stream that is made again when it breaks. */
+/** Keeps a lease alive by renewing it every third of its TTL. The stream is reopened when it breaks. */
 import { setTimeout as delay } from "node:timers/promises";
 import { errors } from "../errors/table.ts";
 import type { LeaseKeepAliveResponse } from "../gen/plain/etcdserverpb/rpc.ts";
@@ -7,12 +7,15 @@ import { ClientError } from "./client-error.ts";
 import { leaseKeepAlive } from "./methods/lease.ts";
 
 const retryMs = 500;
-/** For a lease whose time is not known yet. Go's client waits as long. */
+/** Timeout for the first response if the TTL is not known yet. clientv3 uses the same value. */
 const firstAnswerSeconds = 5;
-/** The longest that a timer can wait. */
+/** The longest delay that `setTimeout` supports. */
 const timerMsMax = 2 ** 31 - 1;
 
-/** One renewal. Rejects with etcd's error if there is no such lease. */
+/**
+ * Renews a lease once.
+ * @throws ClientError `leaseNotFound` if the lease does not exist.
+ */
 export async function keepAliveOnce(client: Client, id: bigint): Promise<LeaseKeepAliveResponse> {
   const stream = await client.duplex(leaseKeepAlive);
   try {
@@ -27,9 +30,11 @@ export async function keepAliveOnce(client: Client, id: bigint): Promise<LeaseKe
 }
 
 /**
- * Renewals until the lease has ended, the client is closed or `signal` says so; each answer is passed on. The first answer has to
- * come within `ttlSeconds`, and each later one before the lease would have ended: after that nobody knows whether it still lives.
- * Until then a refusal ends nothing. Most are over soon: the login has expired, and the next stream begins with a new one.
+ * Renews a lease and yields each response, until the lease expires, the client closes or `signal` aborts.
+ *
+ * The first response must arrive within `ttlSeconds`, and each later one before the lease would expire;
+ * otherwise the generator ends, because the lease may be gone. Until then, errors are retried. Most are
+ * transient, such as an expired token, which the next stream replaces.
  */
 export async function* keepAlive(
   client: Client,
@@ -57,7 +62,10 @@ export async function* keepAlive(
   }
 }
 
-/** How long a lease lives unless it is renewed: its signal ends whatever waits for an answer. */
+/**
+ * Tracks when a lease expires unless it is renewed. `signal` aborts at that time, which cancels any wait for
+ * a response.
+ */
 class LeaseLife {
   readonly #over = new AbortController();
   readonly signal: AbortSignal;

@@ -1,4 +1,4 @@
-/** A call with many messages: they are sent as they come, and read by iterating. */
+/** A streaming call: send requests with `send`, and read responses by iterating. */
 import type { MethodKind } from "../codec/message-table.ts";
 import { decode, encode } from "../codec/messages.ts";
 import type { PlainInit } from "../codec/plain-init.ts";
@@ -8,7 +8,7 @@ import { clientError } from "./client-error.ts";
 import type { StreamListener } from "./http2/stream.ts";
 import type { Method } from "./methods/method.ts";
 
-/** How many messages may wait for their reader before the server is held back. */
+/** The number of unread messages at which the stream applies backpressure to the server. */
 const queueMax = 16;
 
 export class MessageStream<Request, Response> implements AsyncIterable<Response>, StreamListener {
@@ -20,7 +20,7 @@ export class MessageStream<Request, Response> implements AsyncIterable<Response>
   #ended: { readonly error: EtcdError | undefined } | undefined;
   #wake: (() => void) | undefined;
 
-  /** Made by Client. */
+  /** For use by `Client`. */
   constructor(method: Method<MethodKind, Request, Response>, isOver: () => boolean) {
     this.#method = method;
     this.#isOver = isOver;
@@ -34,12 +34,12 @@ export class MessageStream<Request, Response> implements AsyncIterable<Response>
     this.#call?.send(encode(this.#method.request, request));
   }
 
-  /** Nothing more is sent. */
+  /** Signals that no more requests follow. */
   halfClose(): void {
     this.#call?.halfClose();
   }
 
-  /** Ends the call; a reader's loop ends too. */
+  /** Cancels the call and ends any iteration in progress. */
   cancel(): void {
     this.#call?.cancel();
     this.#ended ??= { error: undefined };
@@ -59,7 +59,10 @@ export class MessageStream<Request, Response> implements AsyncIterable<Response>
     this.#wake?.();
   }
 
-  /** The next message, or undefined at the end. Rejects with a ClientError. */
+  /**
+   * Returns the next message, or undefined at the end of the stream.
+   * @throws ClientError if the call failed.
+   */
   async next(): Promise<Response | undefined> {
     for (;;) {
       const message = this.#queue.shift();

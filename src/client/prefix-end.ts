@@ -1,4 +1,7 @@
-/** The keys that begin with `prefix` end before this one: `\0`, which means the end of all keys, if no key is greater. */
+/**
+ * Returns the exclusive range end for the keys that start with `prefix`, or `\0` (the end of the key space)
+ * if there is no such bound.
+ */
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
   const end = Buffer.from(prefix);
   for (let at = end.length - 1; at >= 0; at--) {

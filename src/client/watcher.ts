@@ -1,6 +1,6 @@
 /**
- * Watches over one stream, which is made again when it breaks: each watch then goes on behind the last revision that it
- * has seen. What is canceled by the server ends.
+ * Multiplexes watches over one stream. If the stream breaks, it is reopened and each watch resumes after the
+ * last revision that it received. A watch that the server cancels is not resumed.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import type { PlainInit } from "../codec/plain-init.ts";
@@ -21,19 +21,19 @@ import { watch as watchMethod } from "./methods/watch.ts";
 export interface WatchEvent {
   readonly header: ResponseHeader | undefined;
   readonly events: readonly Event[];
-  /** The server sent no list at all, not an empty one. */
+  /** The event list is absent (nil in clientv3) rather than empty. */
   readonly hasNoEvents: boolean;
-  /** Not zero if the watch began at a compacted revision: then the compact revision. */
+  /** The compact revision if the watch's start revision was compacted, otherwise 0. */
   readonly compactRevision: bigint;
-  /** The watch has ended with this event. */
+  /** Whether this is the watch's last event. */
   readonly isCanceled: boolean;
   readonly isCreated: boolean;
   readonly cancelReason: string;
-  /** Why the watch has ended, as clientv3 says it. */
+  /** Why the watch ended, in clientv3's wording. */
   readonly error: string | undefined;
 }
 
-/** Neither events nor an end: the server says up to where there was nothing. */
+/** Whether the event is a progress notification. */
 export function isProgress({ events, isCanceled, isCreated, compactRevision, header }: WatchEvent): boolean {
   const revision = header?.revision ?? 0n;
   return events.length === 0 && !isCanceled && !isCreated && compactRevision === 0n && revision !== 0n;
@@ -42,21 +42,23 @@ export function isProgress({ events, isCanceled, isCreated, compactRevision, hea
 export interface WatchRange {
   readonly key: Uint8Array;
   readonly rangeEnd?: Uint8Array | undefined;
-  /** 0 is from now on. */
+  /** 0 starts after the current revision. */
   readonly startRevision?: bigint;
   readonly prevKv?: boolean;
   readonly progressNotify?: boolean;
 }
 
 const resumeMs = 25;
-/** How many logins in a row may be refused before a watch ends. */
+/** A watch fails after this many consecutive token rejections. */
 const loginsMax = 100;
 const noRevision: ResponseHeader = { cluster_id: 0n, member_id: 0n, revision: 0n, raft_term: 0n };
 
-/** One watch: iterate it. Leaving the loop cancels it. */
+/** One watch, consumed by iterating. Leaving the loop cancels it. */
 export class Watch implements AsyncIterable<WatchEvent> {
   readonly request: WatchCreateRequest;
-  /** Where it goes on; 0 until the server has told where it is. */
+  /**
+   * The revision to resume from. Without a start revision, it is 0 until the server has created the watch.
+   */
   nextRevision: bigint;
   id: bigint | undefined;
   readonly #queue: WatchEvent[] = [];
@@ -122,7 +124,7 @@ export class Watcher {
   readonly #client: Client;
   readonly #requireLeader: boolean;
   readonly #watches = new Set<Watch>();
-  /** Watches that were asked for on this stream and not answered yet, in order. */
+  /** Watches that await their create response on this stream, in request order. */
   #unanswered: Watch[] = [];
   #stream: Stream | undefined;
   #isRunning = false;
@@ -142,7 +144,7 @@ export class Watcher {
     return watch;
   }
 
-  /** All watches are told how far they are, once they are that far. */
+  /** Requests a progress notification for all watches, which the server sends once they have caught up. */
   requestProgress(): void {
     if (this.#stream === undefined) this.#asksForProgress = true;
     else this.#stream.send({ progress_request: {} });
@@ -189,7 +191,10 @@ export class Watcher {
     }
   }
 
-  /** The login of the stream has ended since it began, so it takes no more watches. Those on it go on with a new stream. */
+  /**
+   * Whether the server rejected a new watch because the stream's token is no longer valid. All watches then
+   * move to a new stream.
+   */
   #wantsNewToken({ created, canceled, cancel_reason }: WatchResponse): boolean {
     const text = cancel_reason.replace(/^rpc error: code = \w+ desc = /, "");
     return created && canceled && this.#client.wantsNewToken(text);
@@ -250,7 +255,7 @@ export class Watcher {
   }
 }
 
-/** What a broken connection or a lost leader says; anything else stays as it is. */
+/** Whether the error indicates a broken connection or a lost leader. Other errors are permanent. */
 function mayResume(error: unknown): boolean {
   return (
     error instanceof ClientError && (error.code === GrpcCode.unavailable || error.code === GrpcCode.internal)
@@ -274,7 +279,7 @@ function eventFrom(answer: WatchResponse): WatchEvent {
   return {
     header: answer.header,
     events: answer.events,
-    // clientv3 makes up the end of a watch that came too late.
+    // clientv3 synthesizes the final response of a compacted watch, without an event list.
     hasNoEvents: answer.compact_revision !== 0n,
     compactRevision: answer.compact_revision,
     isCanceled: answer.canceled,

@@ -1,4 +1,4 @@
-/** Elections: who campaigned first leads, with a value that all can see. */
+/** Leader election: the earliest candidate is the leader and publishes a value. */
 import type { RangeResponse } from "../../gen/plain/etcdserverpb/rpc.ts";
 import type { Client } from "../client.ts";
 import { range } from "../methods/kv.ts";
@@ -19,7 +19,7 @@ export class Election {
     return this.#entry.key;
   }
 
-  /** Waits until we lead. */
+  /** Waits until this session is the leader. */
   async campaign(value: string, signal: AbortSignal): Promise<void> {
     await this.#entry.enter(value, { signal });
     try {
@@ -35,7 +35,7 @@ export class Election {
   }
 }
 
-/** Each leader, and each value a leader gives itself. Ends when the watch does. */
+/** Yields the leader's key whenever the leader or its value changes. Ends when the watch ends. */
 export async function* observe(
   client: Client,
   name: string,
@@ -70,7 +70,7 @@ export async function* observe(
   }
 }
 
-/** Nobody leads: the next one who does. */
+/** Waits for the next leader when there is currently none. */
 async function firstPut(
   client: Client,
   prefix: Uint8Array,

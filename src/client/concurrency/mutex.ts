@@ -1,4 +1,4 @@
-/** A lock that only one session holds at a time. */
+/** A distributed lock that one session holds at a time. */
 import { range } from "../methods/kv.ts";
 import { QueueEntry } from "./queue.ts";
 import type { Session } from "./session.ts";
@@ -6,7 +6,7 @@ import type { Session } from "./session.ts";
 export class Mutex {
   readonly #session: Session;
   readonly #entry: QueueEntry;
-  /** The store's revision when the lock was got. */
+  /** The store revision at which the lock was acquired. */
   revision = 0n;
 
   constructor(session: Session, name: string) {
@@ -18,7 +18,9 @@ export class Mutex {
     return this.#entry.key;
   }
 
-  /** Waits until it is ours. Rejects, without a key left behind, if `signal` says so. */
+  /**
+   * Waits until the lock is acquired. If `signal` aborts the wait, removes this session's key and rejects.
+   */
   async lock(signal?: AbortSignal): Promise<void> {
     const { answer, head } = await this.#entry.enter("", { signal });
     if (head === undefined || head.create_revision === this.#entry.createRevision) {

@@ -1,6 +1,6 @@
 /**
- * Places in a queue, as etcd's client library lays them out: keys `NAME/LEASE`, the lease in hexadecimal. Of the keys under a
- * name the one that was created first has its turn: it holds the lock, or leads.
+ * The key layout that clientv3 uses for locks and elections: `NAME/LEASE`, with the lease ID in hexadecimal.
+ * The key with the lowest create revision under a name is the lock holder or leader.
  */
 import type { PlainInit } from "../../codec/plain-init.ts";
 import type { Compare, RangeRequest } from "../../gen/plain/etcdserverpb/rpc.ts";
@@ -12,16 +12,16 @@ import {
 } from "../../gen/tables/etcdserverpb/rpc.ts";
 import { prefixEnd } from "../prefix-end.ts";
 
-/** What the keys of all places under a name begin with. */
+/** The common prefix of all waiter keys under `name`. */
 export const prefixOf = (name: Uint8Array): Uint8Array => Buffer.concat([name, Buffer.from("/")]);
 export const keyOf = (prefix: Uint8Array, lease: bigint): Uint8Array =>
   Buffer.concat([prefix, Buffer.from(lease.toString(16))]);
 
-/** Asks for the oldest place. */
+/** A range request for the oldest waiter key. */
 export const oldest = (prefix: Uint8Array): PlainInit<RangeRequest> =>
   byCreation(prefix, RangeRequest_SortOrder.ASCEND, 0n);
 
-/** Asks for the youngest of the places that are older than `createRevision`. */
+/** A range request for the last waiter key created before `createRevision`. */
 export const before = (prefix: Uint8Array, createRevision: bigint): PlainInit<RangeRequest> =>
   byCreation(prefix, RangeRequest_SortOrder.DESCEND, createRevision - 1n);
 
@@ -40,7 +40,7 @@ function byCreation(
   };
 }
 
-/** Whether the key is still the one that was created at `revision`; 0: whether there is none. */
+/** A comparison that holds if `key` was created at `revision`, or, for revision 0, if it does not exist. */
 export const createdAt = (key: Uint8Array, revision: bigint): PlainInit<Compare> => ({
   key,
   result: Compare_CompareResult.EQUAL,

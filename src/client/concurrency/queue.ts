@@ -1,4 +1,4 @@
-/** Keys under a prefix as a queue: whoever's key was created first is at its head. */
+/** A queue made of the keys under a prefix, ordered by create revision. */
 import type { TxnResponse } from "../../gen/plain/etcdserverpb/rpc.ts";
 import type { KeyValue } from "../../gen/plain/mvccpb/kv.ts";
 import type { Client, RequestOptions } from "../client.ts";
@@ -13,7 +13,7 @@ export class QueueEntry {
   readonly key: string;
   readonly #prefix: Uint8Array;
   readonly #session: Session;
-  /** The revision the key was created at; 0 while it is not. */
+  /** The key's create revision; 0 while it is not in the queue. */
   createRevision = 0n;
 
   constructor(session: Session, name: string) {
@@ -22,7 +22,7 @@ export class QueueEntry {
     this.key = Buffer.from(keyOf(this.#prefix, session.lease)).toString();
   }
 
-  /** Creates the key, unless it is there; and reads the head of the queue. */
+  /** Creates the key unless it exists, and reads the head of the queue. */
   async enter(
     value: string,
     options: RequestOptions,
@@ -44,7 +44,7 @@ export class QueueEntry {
     return { answer, head: answer.responses[1]?.response_range?.kvs[0] };
   }
 
-  /** Waits until all keys that were created earlier are gone. Watches only the last of them. */
+  /** Waits until all earlier keys are deleted, watching only the immediate predecessor. */
   async waitForTurn(options: RequestOptions): Promise<void> {
     const { client } = this.#session;
     for (;;) {
@@ -56,14 +56,14 @@ export class QueueEntry {
     }
   }
 
-  /** Gives the place up. */
+  /** Deletes the key. */
   async leave(): Promise<void> {
     if (this.createRevision === 0n) return;
     await this.#session.client.unary(deleteRange, { key: utf8(this.key) });
     this.createRevision = 0n;
   }
 
-  /** As `leave`, but only if the key is still the one that was created. */
+  /** Like `leave`, but only if the key still has the same create revision. */
   async leaveIfOwned(): Promise<void> {
     if (this.createRevision === 0n) return;
     const key = utf8(this.key);

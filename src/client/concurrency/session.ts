@@ -1,4 +1,4 @@
-/** A lease that is kept alive while its owner is: what locks and elections hang on. */
+/** A lease that is kept alive for as long as its owner runs. Locks and elections attach their keys to it. */
 import type { Client } from "../client.ts";
 import { keepAlive } from "../lease-keeper.ts";
 import { leaseGrant } from "../methods/lease.ts";
@@ -6,7 +6,7 @@ import { leaseGrant } from "../methods/lease.ts";
 export class Session {
   readonly client: Client;
   readonly lease: bigint;
-  /** Resolves when the lease has ended, or is no longer renewed. */
+  /** Resolves when the lease has expired or is no longer renewed. */
   readonly ended: Promise<void>;
   readonly #stop = new AbortController();
 
@@ -25,11 +25,11 @@ export class Session {
     try {
       for await (const _ of keepAlive(this.client, this.lease, this.#stop.signal, ttlSeconds));
     } catch {
-      // It is no longer renewed, which is all that matters here.
+      // Callers only need to know that renewal has stopped.
     }
   }
 
-  /** Stops the renewal; the lease ends by itself. */
+  /** Stops renewing the lease and lets it expire. */
   orphan(): void {
     this.#stop.abort();
   }

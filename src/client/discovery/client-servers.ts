@@ -1,17 +1,20 @@
-/** The servers of a cluster, for its clients, from DNS: the SRV records of etcd's client services in a domain. */
+/** Discovers a cluster's client endpoints from the DNS SRV records of a domain. */
 import { lookupSrv } from "../../runtime/lookup-srv.ts";
 
 export interface DiscoveredServer {
-  /** With the dot at its end, as clientv3 has it. */
+  /** Includes the trailing dot, as in clientv3. */
   readonly host: string;
   readonly port: number;
-  /** The lowest is taken first. */
+  /** Lower values are preferred. */
   readonly priority: number;
   readonly weight: number;
   readonly isSecure: boolean;
 }
 
-/** The servers with TLS, then those without. Rejects in etcd's words if DNS names none. `dnsServers`: default the system's. */
+/**
+ * Returns the TLS servers followed by the plaintext ones. `dnsServers` defaults to the system's resolvers.
+ * @throws Error with etcd's text if there are no records.
+ */
 export async function discoverServers(
   domain: string,
   serviceName: string,

@@ -1,6 +1,7 @@
 /**
- * v3 discovery: a member of a new cluster registers at a discovery service, waits until as many have as the cluster is to
- * have members, and learns from there who they are. Whoever keeps the service has put the size there before.
+ * v3 discovery. Each member of a new cluster registers with a discovery service, waits until the expected
+ * number of members have registered, and reads the initial cluster from the service. The operator stores the
+ * cluster size there beforehand.
  */
 import type { Logger } from "../../lib/logger.ts";
 import { memberKey, membersPrefix, type RegisteredMember, Registry, sizeKey } from "./registry.ts";
@@ -9,9 +10,9 @@ import type { DiscoveryService } from "./service.ts";
 export interface JoinOptions {
   readonly service: DiscoveryService;
   readonly token: string;
-  /** This member's id, in hexadecimal. */
+  /** This member's ID in hexadecimal. */
   readonly id: string;
-  /** `name=URL,name=URL`: its peer URLs. */
+  /** This member's peer URLs as `name=URL,name=URL`. */
   readonly urls: string;
   readonly logger: Logger;
   readonly sleep: (ms: number) => Promise<void>;
@@ -23,10 +24,13 @@ interface Found {
   readonly revision: bigint;
 }
 
-/** After the first failure, in milliseconds; each time twice as long, up to the last. */
+/** The retry delay doubles from `firstMs` up to `maxMs`. */
 const backoff = { firstMs: 2_000, maxMs: 256_000 } as const;
 
-/** Gives the cluster as in `--initial-cluster`. Rejects with etcd's words when it is full, or the service knows no size. */
+/**
+ * Registers this member and returns the cluster in the format of `--initial-cluster`.
+ * @throws Error with etcd's text if the cluster is full, or its size is missing or invalid.
+ */
 export async function joinByDiscovery(options: JoinOptions): Promise<string> {
   const { logger } = options;
   try {
@@ -44,7 +48,7 @@ export async function joinByDiscovery(options: JoinOptions): Promise<string> {
   }
 }
 
-/** The size in the service is none, or not there: no use in asking again. */
+/** The cluster size is missing or invalid. This error is not retried. */
 class BadSize extends Error {}
 
 class Discovery {
@@ -55,7 +59,10 @@ class Discovery {
     this.#options = options;
   }
 
-  /** Asks until there is an answer. Rejects if there is no place for this member. */
+  /**
+   * Reads the cluster size and the registered members, retrying until the service responds. Rejects if the
+   * cluster is full without this member.
+   */
   async check(): Promise<Found> {
     const { token, id } = this.#options;
     const size = await this.#persist("cluster status check", () => this.#size());
@@ -77,7 +84,7 @@ class Discovery {
     if (registry.count >= size) return;
     logger.info("waiting for peers from discovery service", counts());
     await this.#persist("wait for peers", async () => {
-      // From the same revision each time: whoever is known already is not counted twice.
+      // Every retry starts at the same revision; the registry ignores duplicates.
       for await (const member of service.changes(membersPrefix(token), revision + 1n)) {
         this.#add(registry, member);
         if (registry.count >= size) return;

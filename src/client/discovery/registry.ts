@@ -1,17 +1,17 @@
-/** What a discovery service holds of a new cluster: how many members it is to have, and who has come so far. */
+/** The state of a new cluster in a discovery service: its expected size and the members registered so far. */
 
-/** As etcd lays it out in the service's key space. */
+/** etcd's key layout in the discovery service. */
 const root = "/_etcd/registry";
 export const sizeKey = (token: string): string => `${root}/${token}/_config/size`;
 export const membersPrefix = (token: string): string => `${root}/${token}/members`;
-/** `id` in hexadecimal. */
+/** `id` is hexadecimal. */
 export const memberKey = (token: string, id: string): string => `${membersPrefix(token)}/${id}`;
 
 export interface RegisteredMember {
   readonly key: string;
-  /** `name=URL,name=URL`, a pair for each of its peer URLs. */
+  /** The member's peer URLs as `name=URL,name=URL`. */
   readonly urls: string;
-  /** The revision at which the member registered. The first members to register are taken. */
+  /** The revision at which the member registered. The earliest registrations form the cluster. */
   readonly createRevision: bigint;
 }
 
@@ -22,7 +22,7 @@ export class Registry {
     return this.#members.length;
   }
 
-  /** Why the member is not taken; undefined if it is. */
+  /** Adds a member. Returns the reason if it is rejected, otherwise undefined. */
   add(member: RegisteredMember): string | undefined {
     if (!member.urls.includes("=")) return "invalid peer info returned from discovery service";
     if (this.#members.some(({ key }) => key === member.key)) {
@@ -33,13 +33,13 @@ export class Registry {
     return undefined;
   }
 
-  /** Whether a cluster of `size` has no place left for the member of this key. */
+  /** Whether a cluster of `size` members is full without the member registered under `key`. */
   isFullFor(key: string, size: number): boolean {
     const place = this.#members.findIndex((member) => member.key === key);
     return place < 0 ? this.#members.length >= size : place >= size;
   }
 
-  /** The first `size` members, as in `--initial-cluster`. */
+  /** The first `size` members, in the format of `--initial-cluster`. */
   initialCluster(size: number): string {
     return this.#members
       .slice(0, size)

@@ -1,4 +1,4 @@
-/** A discovery service, which is another etcd cluster: the few calls that a new member makes there. */
+/** The calls that a new member makes to a discovery service, which is another etcd cluster. */
 import type { KeyValue } from "../../gen/plain/mvccpb/kv.ts";
 import type { Client } from "../client.ts";
 import { put, range } from "../methods/kv.ts";
@@ -10,7 +10,9 @@ export interface DiscoveryService {
   get(key: string): Promise<string | undefined>;
   list(prefix: string): Promise<{ readonly members: RegisteredMember[]; readonly revision: bigint }>;
   put(key: string, value: string): Promise<void>;
-  /** What is put below `prefix` from `revision` on, until the loop is left. Ends or throws when the connection is lost. */
+  /**
+   * Yields the changes under `prefix`, starting at `revision`. Ends or throws when the connection is lost.
+   */
   changes(prefix: string, revision: bigint): AsyncIterable<RegisteredMember>;
 }
 
@@ -48,7 +50,7 @@ async function* changes(client: Client, prefix: string, revision: bigint): Async
   stream.send({ create_request: { key, range_end: prefixEnd(key), start_revision: revision } });
   for await (const answer of stream) {
     if (answer.canceled) throw new Error(answer.cancel_reason || "the watch was canceled");
-    // A deletion has no value, and is refused as a member.
+    // A delete event has no value, so the registry rejects it.
     for (const { kv } of answer.events) if (kv) yield memberOf(kv);
   }
 }

@@ -1,7 +1,8 @@
 /**
- * The client's end of an HTTP/2 connection that carries gRPC. It sends literal header fields, gives windows back as
- * bytes are taken, answers pings, and sends its own when the connection is silent while calls wait. What it has to say
- * gathers as the server's output does, and leaves in one write a turn.
+ * The client side of an HTTP/2 connection for gRPC. It sends headers as HPACK literals, replenishes
+ * flow-control windows as data is consumed, acknowledges pings, and sends keepalive pings when the connection
+ * is idle while calls are open. As in the server, output is buffered and written once per event-loop
+ * iteration.
  */
 import type { Socket } from "node:net";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
@@ -36,27 +37,32 @@ import {
 } from "../../transport/http2/protocol.ts";
 import { ClientStream, type StreamListener } from "./stream.ts";
 
-/** The window of a stream: how many bytes of one answer a server may send before the client has read some. */
+/** The receive window of a stream: the number of bytes that a server may send ahead of the reader. */
 export const streamWindowBytes = 1024 * 1024;
-/** The window of the connection, for all answers together. It is given back as bytes come: streams have their own. */
+/**
+ * The receive window of the connection. It is replenished on receipt, because the stream windows provide the
+ * backpressure.
+ */
 const connectionWindowBytes = 64 * 1024 * 1024;
-/** The connection's window is given back in portions of this size. */
+/** The connection sends a WINDOW_UPDATE after receiving this many bytes. */
 const connectionPortionBytes = 1024 * 1024;
 const maxHeaderListBytes = 64 * 1024;
-/** The most bytes of one header block, in its HEADERS and CONTINUATION frames together. */
+/** Maximum size of a header block, across its HEADERS and CONTINUATION frames. */
 const maxHeaderBlockBytes = 64 * 1024;
 const maxHeaderPieces = 33;
-/** When this much waits in the socket, streams keep what they have to send. */
+/** Streams stop writing while the socket has this many bytes buffered. */
 const socketHighWaterBytes = 256 * 1024;
-/** Stream ids end here; long before, the connection is replaced. */
+/**
+ * The connection accepts no new calls once its stream IDs reach this value, just below the protocol's limit.
+ */
 const lastUsableStreamId = 0x7ffffff0;
 
 export interface KeepAlive {
-  /** Silence after which the server is asked whether it is there; 0 is never. */
+  /** Idle time after which the client pings the server; 0 disables pings. */
   readonly timeMs: number;
-  /** How long its answer may take. */
+  /** How long to wait for the acknowledgement. */
   readonly timeoutMs: number;
-  /** Asks also while no call waits. */
+  /** Send pings even when no call is open. */
   readonly withoutCalls?: boolean;
 }
 
@@ -67,7 +73,7 @@ const flushQueue = new FlushQueue(systemClock);
 export class ClientConnection {
   readonly #socket: Socket;
   readonly #output: Output;
-  /** Encodes frames into the output, which leaves at the end of the turn. */
+  /** Encodes frames into the output buffer, which is flushed at the end of the event-loop iteration. */
   readonly frames: FrameWriter;
   readonly #reader: FrameReader;
   readonly #decoder = new HpackDecoder({
@@ -76,9 +82,9 @@ export class ClientConnection {
   });
   readonly #streams = new Map<number, ClientStream>();
   readonly #waiting: ClientStream[] = [];
-  /** Streams with something to send that had to stop: the connection's window or the socket was full. */
+  /** Streams with pending data that are blocked by the connection's window or a full socket. */
   readonly #stopped = new Set<ClientStream>();
-  /** Bytes that came and that the connection's window was not given back for. */
+  /** Bytes received since the connection's last WINDOW_UPDATE. */
   #owedBytes = 0;
   #nextId = 1;
   #maxStreams = 100;
@@ -92,11 +98,11 @@ export class ClientConnection {
   #onClosed: (() => void) | undefined;
   readonly #greeted = Promise.withResolvers<void>();
   /**
-   * Resolves when the server has sent its settings: only then does it take calls, and a server may refuse a certificate
-   * after the handshake. Rejects if it ends before.
+   * Resolves when the server's SETTINGS frame arrives, and rejects if the connection closes first. A
+   * completed TLS handshake is not enough, because the server may still reject the client certificate.
    */
   readonly ready: Promise<void> = this.#greeted.promise;
-  /** What may still be sent on the whole connection. */
+  /** The connection-level send window, in bytes. */
   sendWindow = defaultInitialWindow;
   initialSendWindow = defaultInitialWindow;
 
@@ -138,12 +144,12 @@ export class ClientConnection {
     }
   }
 
-  /** False once no further calls should begin on it. */
+  /** Whether new calls may start on this connection. */
   get isUsable(): boolean {
     return this.#ended === undefined && !this.#isDraining && this.#nextId < lastUsableStreamId;
   }
 
-  /** `ip:port` of both ends, as far as the socket knows. */
+  /** The `ip:port` of both ends; empty if the socket does not know it. */
   get addresses(): { remote: string; local: string } {
     const { remoteAddress, remotePort, localAddress, localPort } = this.#socket;
     const join = (address: string | undefined, port: number | undefined): string =>
@@ -155,7 +161,10 @@ export class ClientConnection {
     return "encrypted" in this.#socket && this.#socket.encrypted === true;
   }
 
-  /** Begins a call with these header fields, encoded. It waits if the server allows no more at once. */
+  /**
+   * Starts a call with an encoded header block. The call is queued while the server's concurrent stream limit
+   * is reached.
+   */
   open(head: Uint8Array, listener: StreamListener): ClientStream {
     const stream = new ClientStream(this, head, listener);
     if (this.#streams.size >= this.#maxStreams) this.#waiting.push(stream);
@@ -171,7 +180,7 @@ export class ClientConnection {
     stream.begin(id, this.initialSendWindow);
   }
 
-  /** Hands to the socket what has gathered. */
+  /** Writes the buffered output to the socket. */
   flush(): void {
     this.#output.send();
   }
@@ -180,18 +189,18 @@ export class ClientConnection {
     return this.#output.blocked;
   }
 
-  /** One DATA frame. The caller has looked at the windows. */
+  /** Writes one DATA frame. The caller must have checked the send windows. */
   writeData(streamId: number, bytes: Uint8Array, isEnd: boolean): void {
     const at = this.frames.data(streamId, bytes.length, isEnd);
     this.#output.bytes.set(bytes, at);
   }
 
-  /** `stream` has to stop, and is told to go on. */
+  /** Registers a blocked stream, to be flushed when the connection can send again. */
   stopped(stream: ClientStream): void {
     this.#stopped.add(stream);
   }
 
-  /** Forgets a stream, and begins one that waits for its place. */
+  /** Removes a finished stream and starts queued streams as the limit allows. */
   release(stream: ClientStream): void {
     if (stream.id === 0) {
       const at = this.#waiting.indexOf(stream);
@@ -209,7 +218,7 @@ export class ClientConnection {
     }
   }
 
-  /** Ends it at once, and all of its calls. */
+  /** Closes the connection immediately and fails all its calls. */
   close(): void {
     this.#end(new EtcdError(GrpcCode.canceled, "grpc: the client connection is closing"));
   }
@@ -219,7 +228,7 @@ export class ClientConnection {
     this.#ended = error;
     this.#greeted.reject(new Error(error.message.replace("from server", "server preface")));
     clearInterval(this.#timer);
-    // The last words, a cancellation for one, as far as the socket takes them.
+    // Make a best effort to send the remaining frames, such as a cancellation.
     if (!this.#socket.destroyed) this.#output.send();
     this.#output.close();
     this.#socket.destroy();
@@ -247,7 +256,7 @@ export class ClientConnection {
     if (pingedAt !== undefined) {
       if (now - pingedAt < this.#keepAlive.timeoutMs) return;
       const late = new EtcdError(GrpcCode.unavailable, "keepalive ping failed to receive ACK within timeout");
-      // The answer may have come while this process stood still: it is read first.
+      // The ACK may have arrived while this process was paused, so process pending I/O first.
       new IoAwareTimer(0, () => {
         if (this.#pingedAt === pingedAt) this.#end(late);
       });
@@ -275,7 +284,8 @@ export class ClientConnection {
   }
 
   #onPing(bytes: Buffer, start: number): void {
-    // A server that pings and does not read gets no more answers than the socket holds.
+    // Skip the ACK while the socket is full, so that a server that pings without reading cannot grow the
+    // output buffer.
     if (!this.#output.blocked) this.frames.ping(bytes, start, true);
   }
 

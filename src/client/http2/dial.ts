@@ -1,4 +1,4 @@
-/** Opens the socket of a connection. What fails is told in the words of Go's dialer. */
+/** Opens the socket for a connection. Errors use the texts of Go's dialer. */
 import { connect, isIP, type LookupFunction, type Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { IoAwareTimer } from "../../lib/io-aware-timer.ts";
@@ -6,12 +6,15 @@ import { certificateFaultOf } from "../../transport/tls/client-error.ts";
 import type { Endpoint } from "../endpoint.ts";
 
 export interface DialOptions {
-  /** Certificates; undefined for a client without TLS. */
+  /** TLS options; undefined if the client has none. */
   readonly tls: ConnectionOptions | undefined;
   readonly timeoutMs: number;
 }
 
-/** Rejects with an Error worded as grpc-go words it. */
+/**
+ * Connects to `endpoint` and performs the TLS handshake if required.
+ * @throws Error with grpc-go's text.
+ */
 export async function dial(endpoint: Endpoint, { tls, timeoutMs }: DialOptions): Promise<Socket> {
   const isSecure = endpoint.tls === "always" || (endpoint.tls === "if-configured" && tls !== undefined);
   if ("port" in endpoint.address && endpoint.address.port > 65_535) {
@@ -41,7 +44,7 @@ export async function dial(endpoint: Endpoint, { tls, timeoutMs }: DialOptions):
   return secure;
 }
 
-/** Loaded for names only: most commands go to an address. */
+/** Loads the resolver only for host names; most commands connect to an IP address. */
 async function lookupFor({ address }: Endpoint): Promise<LookupFunction | undefined> {
   if (!("host" in address) || isIP(address.host) !== 0) return undefined;
   return (await import("../../runtime/lookup-host.ts")).lookupForSocket;

@@ -1,7 +1,10 @@
-/** Header blocks of calls to one endpoint: what all calls of a method have in common is encoded once. */
+/**
+ * Builds the request header blocks for one endpoint. The headers common to all calls of a method are encoded
+ * once.
+ */
 import { encodeFields, type Field } from "../../transport/hpack/encoder.ts";
 
-/** Methods that are remembered; a client has no more. */
+/** Maximum number of cached methods, more than any client uses. */
 const methodsMax = 256;
 
 export class HeadBlocks {
@@ -14,10 +17,10 @@ export class HeadBlocks {
     this.#authority = options.authority;
   }
 
-  /** The block of one call: `fields` are those that are its own. */
+  /** Returns the header block for one call; `fields` are its call-specific headers. */
   blockOf(path: string, fields: readonly Field[]): Uint8Array {
     const common = this.#common.get(path) ?? this.#encode(path);
-    // Fields that enter no table mean the same wherever they stand, so that blocks may be joined.
+    // The fields are encoded without the HPACK dynamic table, so blocks can be concatenated.
     return fields.length === 0 ? common : Buffer.concat([common, encodeFields(fields)]);
   }
 

@@ -1,25 +1,25 @@
-/** One gRPC call on a connection: messages out, messages in, and a status at its end. */
+/** One gRPC call on a connection: request messages, response messages and the final status. */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { Deframer, messagePrefixBytes } from "../../transport/grpc-server/deframer.ts";
 import { defaultMaxFrameBytes, ErrorCode } from "../../transport/http2/protocol.ts";
 import type { ClientConnection } from "./connection.ts";
 
-/** A stream's window is given back in portions of this size, a quarter of the window. */
+/** A stream sends a WINDOW_UPDATE after this many bytes, a quarter of its window. */
 const streamPortionBytes = 256 * 1024;
 const nothing = new Uint8Array(0);
 
 export interface StreamListener {
-  /** One message. Says whether more may come; otherwise `take` has to be called when they may. */
+  /** Receives one message. Return false to pause delivery until `resume` is called. */
   onMessage(message: Uint8Array): boolean;
   /**
-   * The end: undefined is status 0. `isUnseen` says that the server certainly did nothing for this call, so that it may
-   * be made again elsewhere.
+   * Called when the call ends; `error` is undefined for status OK. `isUnprocessed` means that the server
+   * certainly did not process the call, so it is safe to retry.
    */
   onEnd(error: EtcdError | undefined, isUnseen: boolean): void;
 }
 
 export class ClientStream {
-  /** Its header fields, encoded. */
+  /** The encoded request headers. */
   readonly head: Uint8Array;
   readonly #connection: ClientConnection;
   readonly #listener: StreamListener;
@@ -28,14 +28,14 @@ export class ClientStream {
   #isHalfClosed = false;
   #sentEnd = false;
   #isDone = false;
-  /** Bytes that came and that the window was not given back for. */
+  /** Bytes received since the stream's last WINDOW_UPDATE. */
   #owedBytes = 0;
   #isPaused = false;
   #httpStatus: string | undefined;
-  /** 0 until it begins. */
+  /** 0 until the stream has started. */
   id = 0;
   sendWindow = 0;
-  /** Larger answers are refused. */
+  /** Larger response messages are rejected. */
   maxMessageBytes = 0x7fffffff;
 
   constructor(connection: ClientConnection, head: Uint8Array, listener: StreamListener) {
@@ -59,13 +59,13 @@ export class ClientStream {
     this.flush();
   }
 
-  /** No more messages from us. */
+  /** Signals that no more request messages follow. */
   halfClose(): void {
     this.#isHalfClosed = true;
     this.flush();
   }
 
-  /** Sends what the windows and the socket allow. */
+  /** Sends as much queued data as the windows and the socket allow. */
   flush(): void {
     const connection = this.#connection;
     if (this.id === 0 || this.#isDone || this.#sentEnd) return;
@@ -91,7 +91,7 @@ export class ClientStream {
     }
   }
 
-  /** Gives the call up. Nothing is heard of it after that. */
+  /** Cancels the call. The listener receives no further callbacks. */
   cancel(): void {
     if (this.#isDone) return;
     this.#isDone = true;
@@ -99,7 +99,7 @@ export class ClientStream {
     this.#connection.release(this);
   }
 
-  /** More messages may come, after `onMessage` said no. */
+  /** Resumes delivery after `onMessage` returned false. */
   take(): void {
     this.#isPaused = false;
     this.#deliver();
@@ -132,7 +132,10 @@ export class ClientStream {
     this.#giveBack();
   }
 
-  /** A message that is not whole needs the window to become whole. */
+  /**
+   * A paused stream still replenishes its window while it holds only a partial message, so that the message
+   * can complete.
+   */
   #giveBack(): void {
     if (this.#ending !== undefined || this.#owedBytes < streamPortionBytes || this.#isDone) return;
     if (this.#isPaused && this.#deframer.hasMessage) return;
@@ -140,7 +143,10 @@ export class ClientStream {
     this.#owedBytes = 0;
   }
 
-  /** The usual case: exactly one message, copied so that whoever keeps it does not keep the socket's chunk. */
+  /**
+   * Fast path for a frame with exactly one message. The message is copied so that it does not retain the
+   * socket's buffer.
+   */
   #deliverWhole(bytes: Buffer): boolean {
     if (this.#isPaused || this.#isDone || this.#deframer.heldBytes > 0) return false;
     const length = bytes.length - messagePrefixBytes;
@@ -191,14 +197,14 @@ export class ClientStream {
   }
 
   #finish(error: EtcdError | undefined): void {
-    // The server has ended it; what it does not need to read is not sent.
+    // The server has finished the call, so reset the stream instead of sending the rest of the request.
     if (!this.#sentEnd && this.id > 0) {
       this.#connection.frames.rstStream(this.id, ErrorCode.noError);
     }
     this.#end({ error, isUnseen: false });
   }
 
-  /** The messages that came before the end are delivered before it. */
+  /** Messages that were already received are delivered before the status. */
   #end(ending: { error: EtcdError | undefined; isUnseen: boolean }): void {
     if (this.#isDone || this.#ending !== undefined) return;
     this.#sentEnd = true;
@@ -224,7 +230,10 @@ function codeFrom(text: string): GrpcCode {
   return number >= 0 && number <= 16 ? (number as GrpcCode) : GrpcCode.unknown;
 }
 
-/** What an answer that is not gRPC's means (grpc/doc/http-grpc-status-mapping.md). */
+/**
+ * Maps a non-gRPC response to an error.
+ * @see doc/http-grpc-status-mapping.md in the gRPC repository.
+ */
 function notGrpc(httpStatus: string | undefined, contentType: string | undefined): EtcdError {
   const codes: Readonly<Record<string, GrpcCode>> = {
     "400": GrpcCode.internal,
@@ -243,7 +252,7 @@ function notGrpc(httpStatus: string | undefined, contentType: string | undefined
   );
 }
 
-/** `grpc-message` is UTF-8 in percent escapes. */
+/** `grpc-message` is percent-encoded UTF-8. */
 function decodeText(text: string): string {
   const bytes = Buffer.from(text, "latin1");
   if (!bytes.includes(0x25)) return bytes.toString("utf8");

@@ -1,4 +1,4 @@
-/** The methods of our own service, which etcd does not have. */
+/** The methods of the Explore service, an etclite extension. */
 import { Explore } from "../../gen/tables/etclitepb/explore.ts";
 import { clientMethods } from "./method.ts";
 

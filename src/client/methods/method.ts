@@ -1,4 +1,4 @@
-/** What a gRPC method takes and gives. */
+/** Client-side descriptors of gRPC methods. */
 import { type MethodKind, methodsOf, type PlainTable, type ServiceTable } from "../../codec/message-table.ts";
 
 export interface Method<Kind extends MethodKind, Request, Response> {
@@ -7,7 +7,7 @@ export interface Method<Kind extends MethodKind, Request, Response> {
   readonly path: string;
   readonly request: PlainTable<Request>;
   readonly response: PlainTable<Response>;
-  /** Doing it twice does no harm, so a call that got lost is made again (clientv3's "repeatable"). */
+  /** Whether the method is safe to retry after a call was lost (clientv3's "repeatable"). */
   readonly isRepeatable: boolean;
 }
 
@@ -17,7 +17,7 @@ type Methods<Service> = {
     : never;
 };
 
-/** The methods of a service, by their names with a small first letter. */
+/** Returns the methods of a service, keyed by their names in lowerCamelCase. */
 export function clientMethods<Service>(
   service: ServiceTable<Service>,
   repeatable: readonly (keyof Service)[],
