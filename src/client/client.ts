@@ -159,7 +159,7 @@ export class Client {
   /** Makes one attempt. A request that the server certainly did not process is resent transparently. */
   async #once(path: string, request: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
     for (;;) {
-      const ended = Promise.withResolvers<Uint8Array | "unseen">();
+      const ended = Promise.withResolvers<Uint8Array | "unprocessed">();
       let answer: Uint8Array | undefined;
       const call = await this.channel.open(
         path,
@@ -170,8 +170,11 @@ export class Client {
           },
           onEnd: (error, isUnseen) => {
             if (error === undefined && answer !== undefined) ended.resolve(answer);
-            else if (isUnseen) ended.resolve("unseen");
-            else ended.reject(error ?? new EtcdError(GrpcCode.internal, "cardinality violation: no answer"));
+            else if (isUnseen) ended.resolve("unprocessed");
+            else
+              ended.reject(
+                error ?? new EtcdError(GrpcCode.internal, "cardinality violation: no response message"),
+              );
           },
         },
         this.#callOptions(options),
@@ -179,7 +182,7 @@ export class Client {
       call.send(request);
       call.halfClose();
       const result = await ended.promise;
-      if (result !== "unseen") return result;
+      if (result !== "unprocessed") return result;
     }
   }
 

@@ -21,7 +21,7 @@ export async function keepAliveOnce(client: Client, id: bigint): Promise<LeaseKe
   try {
     stream.send({ ID: id });
     const answer = await stream.next();
-    if (answer === undefined) throw new Error("the stream ended without an answer");
+    if (answer === undefined) throw new Error("keepalive stream closed without a response");
     if (answer.TTL <= 0n) throw new ClientError(errors.leaseNotFound());
     return answer;
   } finally {

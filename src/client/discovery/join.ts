@@ -89,7 +89,7 @@ class Discovery {
         this.#add(registry, member);
         if (registry.count >= size) return;
       }
-      throw new Error("the watch ended");
+      throw new Error("watch stream closed");
     });
     logger.info("found all needed peers from discovery service", counts());
   }

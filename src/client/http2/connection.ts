@@ -311,7 +311,7 @@ export class ClientConnection {
     block.pieces.push(bytes.subarray(start, end));
     block.bytes += end - start;
     if (block.bytes > maxHeaderBlockBytes || block.pieces.length > maxHeaderPieces) {
-      throw new Error("a header block is too large");
+      throw new Error("header block is too large");
     }
     if ((flags & flagEndHeaders) === 0) return;
     this.#headerBlock = undefined;

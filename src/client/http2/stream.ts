@@ -166,7 +166,12 @@ export class ClientStream {
       }
       if (!deframer.hasMessage) return;
       if (deframer.messageFlag !== 0) {
-        this.#abandon(new EtcdError(GrpcCode.internal, "grpc: compressed answer that was not asked for"));
+        this.#abandon(
+          new EtcdError(
+            GrpcCode.internal,
+            "grpc: received a compressed response, but compression was not requested",
+          ),
+        );
         return;
       }
       this.#isPaused = !this.#listener.onMessage(deframer.take());
