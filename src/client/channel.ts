@@ -11,7 +11,7 @@ import type { Field } from "../transport/hpack/encoder.ts";
 import { type Endpoint, parseEndpoint } from "./endpoint.ts";
 import { ClientConnection, type KeepAlive } from "./http2/connection.ts";
 import { dial } from "./http2/dial.ts";
-import { HeadBlocks } from "./http2/head-blocks.ts";
+import { HeaderBlockCache } from "./http2/header-block-cache.ts";
 import type { StreamListener } from "./http2/stream.ts";
 
 export interface ChannelOptions {
@@ -48,7 +48,7 @@ export interface OpenCall {
   /** Cancels the call. Its listener receives no further callbacks. */
   cancel(): void;
   /** Resumes delivery after the listener's `onMessage` returned false. */
-  take(): void;
+  resume(): void;
 }
 
 const connectTimeoutMs = 20_000;
@@ -56,7 +56,7 @@ const connectTimeoutMs = 20_000;
  * Fallback polling interval for a call that waits for a connection. Every connection state change also wakes
  * it.
  */
-const lookMs = 60_000;
+const pollIntervalMs = 60_000;
 /** grpc-go's reconnect backoff: 1 s after the first failure, then growing by a factor of 1.6. */
 const backoff = { firstMs: 1_000, factor: 1.6, maxMs: 120_000, jitter: 0.2 } as const;
 /** Delay between the first connection attempts to successive endpoints. */
@@ -66,27 +66,30 @@ const noKeepAlive: KeepAlive = { timeMs: 0, timeoutMs: 20_000 };
 /** The connection chosen for a call. */
 interface Picked {
   readonly connection: ClientConnection;
-  readonly heads: HeadBlocks;
+  readonly headerBlocks: HeaderBlockCache;
 }
 
 /** Maintains the connection to one endpoint. */
 class Subchannel {
   readonly endpoint: Endpoint;
-  readonly heads: HeadBlocks;
+  readonly headerBlocks: HeaderBlockCache;
   connection: ClientConnection | undefined;
   lastError: string | undefined;
   /** Set when `onConnect` has stopped the retries. */
-  isGivenUp = false;
+  isAbandoned = false;
   readonly #options: ChannelOptions;
   readonly #onChange: (subchannel: Subchannel) => void;
   readonly #closed = new AbortController();
   #isStarted = false;
 
-  constructor(endpoint: Endpoint, options: ChannelOptions, onChange: (one: Subchannel) => void) {
+  constructor(endpoint: Endpoint, options: ChannelOptions, onChange: (subchannel: Subchannel) => void) {
     this.endpoint = endpoint;
     const isSecure =
       endpoint.tls === "always" || (endpoint.tls === "if-configured" && options.tls !== undefined);
-    this.heads = new HeadBlocks({ scheme: isSecure ? "https" : "http", authority: endpoint.authority });
+    this.headerBlocks = new HeaderBlockCache({
+      scheme: isSecure ? "https" : "http",
+      authority: endpoint.authority,
+    });
     this.#options = options;
     this.#onChange = onChange;
   }
@@ -117,7 +120,7 @@ class Subchannel {
         const ended = Promise.withResolvers<void>();
         const { keepAlive = noKeepAlive } = this.#options;
         const connection = new ClientConnection(socket, keepAlive, ended.resolve);
-        await inTime(connection);
+        await waitUntilReady(connection);
         this.connection = connection;
         this.#options.onConnect?.(this.endpoint, undefined);
         this.lastError = undefined;
@@ -129,15 +132,15 @@ class Subchannel {
       } catch (error) {
         this.lastError = (error as Error).message;
         this.#onChange(this);
-        this.isGivenUp = (await this.#options.onConnect?.(this.endpoint, error as Error)) === true;
-        if (this.isGivenUp) {
+        this.isAbandoned = (await this.#options.onConnect?.(this.endpoint, error as Error)) === true;
+        if (this.isAbandoned) {
           this.#onChange(this);
           return;
         }
       }
       const jittered = waitMs * (1 + backoff.jitter * (2 * Math.random() - 1));
-      const restMs = Math.max(0, jittered - (performance.now() - startedMs));
-      await delay(restMs, undefined, { signal: this.#closed.signal, ref: false }).catch(() => {});
+      const remainingMs = Math.max(0, jittered - (performance.now() - startedMs));
+      await delay(remainingMs, undefined, { signal: this.#closed.signal, ref: false }).catch(() => {});
       waitMs = Math.min(backoff.maxMs, waitMs * backoff.factor);
     }
   }
@@ -151,7 +154,7 @@ class Subchannel {
 export class Channel {
   readonly #options: ChannelOptions;
   #subchannels: Subchannel[] = [];
-  #turn = 0;
+  #nextIndex = 0;
   #isClosed = false;
   #stagger: ReturnType<typeof setTimeout> | undefined;
   readonly #waiters = new Set<() => void>();
@@ -171,12 +174,15 @@ export class Channel {
     if (endpoints.length === 0) throw new Error("etcdclient: no available endpoints");
     const old = new Map(this.#subchannels.map((subchannel) => [subchannel.endpoint.text, subchannel]));
     this.#subchannels = [...new Set(endpoints)].map((text) => {
-      const kept = old.get(text);
+      const existing = old.get(text);
       old.delete(text);
-      return kept ?? new Subchannel(parseEndpoint(text), this.#options, (one) => this.#onChange(one));
+      return (
+        existing ??
+        new Subchannel(parseEndpoint(text), this.#options, (subchannel) => this.#onChange(subchannel))
+      );
     });
-    for (const gone of old.values()) gone.close();
-    this.#turn = Math.floor(Math.random() * this.#subchannels.length);
+    for (const removed of old.values()) removed.close();
+    this.#nextIndex = Math.floor(Math.random() * this.#subchannels.length);
     this.#startNext();
   }
 
@@ -185,7 +191,7 @@ export class Channel {
     clearTimeout(this.#stagger);
     const { length } = this.#subchannels;
     for (let tried = 0; tried < length && !this.#isClosed; tried++) {
-      const subchannel = this.#subchannels[(this.#turn + tried) % length]!;
+      const subchannel = this.#subchannels[(this.#nextIndex + tried) % length]!;
       if (subchannel.isStarted) continue;
       subchannel.start();
       this.#stagger = setTimeout(() => this.#startNext(), staggerMs);
@@ -216,7 +222,7 @@ export class Channel {
   async open(path: string, listener: StreamListener, options: CallOptions = {}): Promise<OpenCall> {
     return (
       this.openNow(path, listener, options) ??
-      this.#openOn(await this.#ready(options), path, listener, options)
+      this.#openOn(await this.#waitForConnection(options), path, listener, options)
     );
   }
 
@@ -230,37 +236,40 @@ export class Channel {
     this.latest = picked.connection;
     const { deadlineMs, signal } = options;
     if (signal?.aborted) throw new EtcdError(GrpcCode.canceled, "context canceled");
-    const leftMs = deadlineMs === undefined ? undefined : deadlineMs - performance.now();
-    if (leftMs !== undefined && leftMs <= 0) throw this.#late();
-    const settled = { timer: undefined as IoAwareTimer | undefined };
-    const settle = (): void => {
-      settled.timer?.cancel();
+    const remainingMs = deadlineMs === undefined ? undefined : deadlineMs - performance.now();
+    if (remainingMs !== undefined && remainingMs <= 0) throw this.#deadlineError();
+    const deadline = { timer: undefined as IoAwareTimer | undefined };
+    const cleanUp = (): void => {
+      deadline.timer?.cancel();
       signal?.removeEventListener("abort", onAbort);
     };
-    const stream = picked.connection.open(this.#block(path, picked.heads, leftMs, options), {
-      onMessage: (message) => listener.onMessage(message),
-      onEnd: (error, isUnseen) => {
-        settle();
-        listener.onEnd(error, isUnseen);
+    const stream = picked.connection.open(
+      this.#headerBlock(path, picked.headerBlocks, remainingMs, options),
+      {
+        onMessage: (message) => listener.onMessage(message),
+        onEnd: (error, isUnprocessed) => {
+          cleanUp();
+          listener.onEnd(error, isUnprocessed);
+        },
       },
-    });
+    );
     stream.maxMessageBytes = this.#options.maxReceiveBytes ?? 0x7fffffff;
-    const giveUp = (error: EtcdError): void => {
-      settle();
+    const abort = (error: EtcdError): void => {
+      cleanUp();
       stream.cancel();
       listener.onEnd(error, false);
     };
-    const onAbort = (): void => giveUp(new EtcdError(GrpcCode.canceled, "context canceled"));
-    if (leftMs !== undefined && leftMs < 0x7fffffff) {
-      const late = new EtcdError(GrpcCode.deadlineExceeded, "context deadline exceeded");
-      settled.timer = new IoAwareTimer(leftMs, () => giveUp(late));
+    const onAbort = (): void => abort(new EtcdError(GrpcCode.canceled, "context canceled"));
+    if (remainingMs !== undefined && remainingMs < 0x7fffffff) {
+      const deadlineError = new EtcdError(GrpcCode.deadlineExceeded, "context deadline exceeded");
+      deadline.timer = new IoAwareTimer(remainingMs, () => abort(deadlineError));
     }
     signal?.addEventListener("abort", onAbort, { once: true });
     return {
       send: (message) => {
         const limit = this.#options.maxSendBytes ?? 2 * 1024 * 1024;
         if (message.length > limit) {
-          giveUp(
+          abort(
             new EtcdError(
               GrpcCode.resourceExhausted,
               `trying to send message larger than max (${message.length} vs. ${limit})`,
@@ -270,50 +279,55 @@ export class Channel {
       },
       halfClose: () => stream.halfClose(),
       cancel: () => {
-        settle();
+        cleanUp();
         stream.cancel();
       },
-      take: () => stream.take(),
+      resume: () => stream.resume(),
     };
   }
 
-  #block(path: string, heads: HeadBlocks, leftMs: number | undefined, { metadata }: CallOptions): Uint8Array {
-    if (leftMs === undefined) return heads.blockOf(path, metadata ?? []);
-    return heads.blockOf(path, [["grpc-timeout", timeoutText(leftMs)], ...(metadata ?? [])]);
+  #headerBlock(
+    path: string,
+    headerBlocks: HeaderBlockCache,
+    remainingMs: number | undefined,
+    { metadata }: CallOptions,
+  ): Uint8Array {
+    if (remainingMs === undefined) return headerBlocks.blockOf(path, metadata ?? []);
+    return headerBlocks.blockOf(path, [["grpc-timeout", timeoutText(remainingMs)], ...(metadata ?? [])]);
   }
 
   #pick(): Picked | undefined {
     for (let tried = 0; tried < this.#subchannels.length; tried++) {
-      const { connection, heads } = this.#subchannels[this.#turn++ % this.#subchannels.length]!;
-      if (connection?.isUsable) return { connection, heads };
+      const { connection, headerBlocks } = this.#subchannels[this.#nextIndex++ % this.#subchannels.length]!;
+      if (connection?.isUsable) return { connection, headerBlocks };
     }
     return undefined;
   }
 
-  async #ready(options: CallOptions): Promise<Picked> {
+  async #waitForConnection(options: CallOptions): Promise<Picked> {
     const { deadlineMs, signal } = options;
     for (;;) {
       if (this.#isClosed) throw new EtcdError(GrpcCode.canceled, "grpc: the client connection is closing");
       if (signal?.aborted) throw new EtcdError(GrpcCode.canceled, "context canceled");
       const found = this.#pick();
       if (found !== undefined) return found;
-      if (this.#subchannels.every(({ isGivenUp }) => isGivenUp)) {
+      if (this.#subchannels.every(({ isAbandoned }) => isAbandoned)) {
         throw new EtcdError(GrpcCode.failedPrecondition, this.connectError ?? "no connection");
       }
-      const leftMs = deadlineMs === undefined ? undefined : deadlineMs - performance.now();
-      if (leftMs !== undefined && leftMs <= 0) throw this.#late();
-      await this.#change(Math.min(leftMs ?? lookMs, lookMs), signal);
+      const remainingMs = deadlineMs === undefined ? undefined : deadlineMs - performance.now();
+      if (remainingMs !== undefined && remainingMs <= 0) throw this.#deadlineError();
+      await this.#waitForChange(Math.min(remainingMs ?? pollIntervalMs, pollIntervalMs), signal);
     }
   }
 
-  #late(): EtcdError {
-    const why = this.connectError;
-    const text = why === undefined ? "context deadline exceeded" : `latest balancer error: ${why}`;
+  #deadlineError(): EtcdError {
+    const cause = this.connectError;
+    const text = cause === undefined ? "context deadline exceeded" : `latest balancer error: ${cause}`;
     return new EtcdError(GrpcCode.deadlineExceeded, text);
   }
 
   /** Waits until a connection becomes ready or fails, for at most `timeoutMs`. */
-  #change(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+  #waitForChange(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       // This timer also keeps the process alive while it waits for a server to come back.
       const timer = new IoAwareTimer(timeoutMs, () => done());
@@ -342,7 +356,7 @@ export class Channel {
 }
 
 /** Waits for the server preface, with a timeout because the listener may not be an HTTP/2 server. */
-async function inTime(connection: ClientConnection): Promise<void> {
+async function waitUntilReady(connection: ClientConnection): Promise<void> {
   const timer = new IoAwareTimer(connectTimeoutMs, () => connection.close());
   try {
     await connection.ready;

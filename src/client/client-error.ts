@@ -38,9 +38,9 @@ export const canceledText = "context canceled";
  * Converts `error` to the form that callers see. `isContextDone` means that the caller's deadline has passed
  * or its signal has aborted.
  */
-export function clientError(error: unknown, isOver: boolean): Error {
+export function clientError(error: unknown, isContextDone: boolean): Error {
   if (!(error instanceof EtcdError)) return error instanceof Error ? error : new Error(String(error));
-  if (isOver && error.code === GrpcCode.deadlineExceeded) return new ClientError(error, deadlineText);
-  if (isOver && error.code === GrpcCode.canceled) return new ClientError(error, canceledText);
+  if (isContextDone && error.code === GrpcCode.deadlineExceeded) return new ClientError(error, deadlineText);
+  if (isContextDone && error.code === GrpcCode.canceled) return new ClientError(error, canceledText);
   return new ClientError(error);
 }

@@ -117,15 +117,18 @@ export class Client {
     request: PlainInit<Request>,
     options: RequestOptions = {},
   ): Promise<Response> {
-    const limited = withDeadline(options);
+    const callOptions = withDeadline(options);
     try {
-      return decode(method.response, await this.#attempts(method, encode(method.request, request), limited));
+      return decode(
+        method.response,
+        await this.#callWithRetries(method, encode(method.request, request), callOptions),
+      );
     } catch (error) {
-      throw clientError(error, isOver(limited));
+      throw clientError(error, isContextDone(callOptions));
     }
   }
 
-  async #attempts(
+  async #callWithRetries(
     method: Method<MethodKind, unknown, unknown>,
     request: Uint8Array,
     options: RequestOptions,
@@ -133,16 +136,16 @@ export class Client {
     for (let number = 0; ; number++) {
       await this.#backOff(number, options);
       this.channel.latest = undefined;
-      const error = await this.#once(method.path, request, options).catch((failure) =>
+      const error = await this.#attempt(method.path, request, options).catch((failure) =>
         EtcdError.from(failure),
       );
       if (!(error instanceof EtcdError)) return error;
       await this.#report(method.path, number, error);
       if (number + 1 >= maxAttempts || this.closed.aborted) throw error;
       if (isContextError(error)) {
-        if (isOver(options)) throw error;
-      } else if (this.wantsNewToken(error.message)) await this.#authenticate(options);
-      else if (!this.#mayRepeat(method, error)) throw error;
+        if (isContextDone(options)) throw error;
+      } else if (this.needsNewToken(error.message)) await this.#authenticate(options);
+      else if (!this.#isRetryable(method, error)) throw error;
     }
   }
 
@@ -150,27 +153,29 @@ export class Client {
     const quorum = quorumOf(this.endpoints.length);
     if (attempt === 0 || attempt % quorum !== 0) return;
     const waitMs = backoffMs * (1 + backoffJitter * (2 * Math.random() - 1));
-    const leftMs = deadlineMs === undefined ? waitMs : deadlineMs - performance.now();
-    await delay(Math.max(0, Math.min(waitMs, leftMs)), undefined, signal ? { signal } : {}).catch(() => {});
+    const remainingMs = deadlineMs === undefined ? waitMs : deadlineMs - performance.now();
+    await delay(Math.max(0, Math.min(waitMs, remainingMs)), undefined, signal ? { signal } : {}).catch(
+      () => {},
+    );
     if (signal?.aborted) throw new EtcdError(GrpcCode.canceled, "context canceled");
-    if (leftMs < waitMs) throw new EtcdError(GrpcCode.deadlineExceeded, "context deadline exceeded");
+    if (remainingMs < waitMs) throw new EtcdError(GrpcCode.deadlineExceeded, "context deadline exceeded");
   }
 
   /** Makes one attempt. A request that the server certainly did not process is resent transparently. */
-  async #once(path: string, request: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
+  async #attempt(path: string, request: Uint8Array, options: RequestOptions): Promise<Uint8Array> {
     for (;;) {
       const ended = Promise.withResolvers<Uint8Array | "unprocessed">();
-      let answer: Uint8Array | undefined;
+      let response: Uint8Array | undefined;
       const call = await this.channel.open(
         path,
         {
           onMessage: (message) => {
-            answer = message;
+            response = message;
             return true;
           },
-          onEnd: (error, isUnseen) => {
-            if (error === undefined && answer !== undefined) ended.resolve(answer);
-            else if (isUnseen) ended.resolve("unprocessed");
+          onEnd: (error, isUnprocessed) => {
+            if (error === undefined && response !== undefined) ended.resolve(response);
+            else if (isUnprocessed) ended.resolve("unprocessed");
             else
               ended.reject(
                 error ?? new EtcdError(GrpcCode.internal, "cardinality violation: no response message"),
@@ -203,9 +208,9 @@ export class Client {
    * Whether a request that failed with this error text may succeed with a new token. Every new stream fetches
    * one.
    */
-  wantsNewToken(text: string): boolean {
+  needsNewToken(text: string): boolean {
     if (this.#options.token !== undefined) return false;
-    if (text === errors.userEmpty.text) return this.#login !== undefined;
+    if (text === errors.userEmpty.text) return this.#credentials !== undefined;
     return text === errors.invalidAuthToken.text || text === errors.authOldRevision.text;
   }
 
@@ -213,23 +218,23 @@ export class Client {
    * The name and password, or undefined if either is missing. A user without a password authenticates by
    * certificate.
    */
-  get #login(): ClientOptions["user"] {
+  get #credentials(): ClientOptions["user"] {
     const { user } = this.#options;
     return user === undefined || user.name === "" || user.password === "" ? undefined : user;
   }
 
-  #mayRepeat(method: Method<MethodKind, unknown, unknown>, error: EtcdError): boolean {
+  #isRetryable(method: Method<MethodKind, unknown, unknown>, error: EtcdError): boolean {
     if (error.message === errors.notSupportedForLearner.text && this.endpoints.length > 1) return true;
     return method.isRepeatable && error.code === GrpcCode.unavailable;
   }
 
   /** Fetches a token if there are credentials. No token is needed if the server has auth disabled. */
   async #authenticate(options: RequestOptions): Promise<void> {
-    const login = this.#login;
-    if (login === undefined) return;
+    const credentials = this.#credentials;
+    if (credentials === undefined) return;
     const { authenticate } = await import("./methods/auth.ts");
     try {
-      const { name, password } = login;
+      const { name, password } = credentials;
       this.#token = (await this.unary(authenticate, { name, password }, options)).token;
     } catch (error) {
       if ((error as Error).message !== errors.authNotEnabled.text) throw error;
@@ -264,15 +269,15 @@ export class Client {
     method: Method<Kind, Request, Response>,
     options: RequestOptions,
   ): Promise<MessageStream<Request, Response>> {
-    const limited = withDeadline(options);
-    await this.#authenticate(limited);
-    const stream = new MessageStream(method, () => isOver(limited));
+    const callOptions = withDeadline(options);
+    await this.#authenticate(callOptions);
+    const stream = new MessageStream(method, () => isContextDone(callOptions));
     try {
-      const call: OpenCall = await this.channel.open(method.path, stream, this.#callOptions(limited));
-      stream.begin(call);
+      const call: OpenCall = await this.channel.open(method.path, stream, this.#callOptions(callOptions));
+      stream.attach(call);
       return stream;
     } catch (error) {
-      throw clientError(error, isOver(limited));
+      throw clientError(error, isContextDone(callOptions));
     }
   }
 }
@@ -283,7 +288,7 @@ function withDeadline(options: RequestOptions): RequestOptions {
   return { ...options, deadlineMs: performance.now() + timeoutMs };
 }
 
-function isOver({ deadlineMs, signal }: RequestOptions): boolean {
+function isContextDone({ deadlineMs, signal }: RequestOptions): boolean {
   // Timers can fire slightly early.
   return signal?.aborted === true || (deadlineMs !== undefined && performance.now() >= deadlineMs - 1);
 }

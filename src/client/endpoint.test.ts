@@ -31,8 +31,8 @@ describe("an endpoint", () => {
 
   for (const [text, ...expected] of table) {
     it(`is read from ${text}`, () => {
-      const { place, serverName, authority, target, tls } = parseEndpoint(text);
-      assert.deepEqual([place, serverName, authority, target, tls], expected);
+      const { dialAddress, serverName, authority, target, tls } = parseEndpoint(text);
+      assert.deepEqual([dialAddress, serverName, authority, target, tls], expected);
     });
   }
 });

@@ -7,7 +7,7 @@ export interface Endpoint {
   /** A TCP address or the path of a Unix socket. */
   readonly address: { readonly host: string; readonly port: number } | { readonly path: string };
   /** The address as it appears in Go's dial errors: `tcp 127.0.0.1:2379`, `unix /run/etcd.sock`. */
-  readonly place: string;
+  readonly dialAddress: string;
   /** The name that the server's certificate must match. */
   readonly serverName: string;
   /** The value of the `:authority` header. */
@@ -26,7 +26,7 @@ export function parseEndpoint(text: string): Endpoint {
     return {
       text,
       address: { path },
-      place: `unix ${path}`,
+      dialAddress: `unix ${path}`,
       // Treat the file name as `host[:port]`, so that a certificate can be issued for it.
       serverName: fileName.replace(/:\d*$/, ""),
       authority: fileName,
@@ -40,7 +40,7 @@ export function parseEndpoint(text: string): Endpoint {
   return {
     text,
     address: { host, port },
-    place: `tcp ${url?.[2] ?? text}`,
+    dialAddress: `tcp ${url?.[2] ?? text}`,
     serverName: hostForRequest(host),
     authority,
     target: text.replace(/^[^/]*?:\/\//, ""),
@@ -53,6 +53,10 @@ function splitHostPort(text: string): { host: string; port: number; authority: s
   const [, address, name = "", colonPort = ""] = /^(?:\[([^\]]*)\]|([^:]*))(:\d*)?$/.exec(text) ?? [];
   const host = address?.replace("%25", "%") ?? name;
   if (host === "" && colonPort === "") return { host: text || "localhost", port: 443, authority: text };
-  const sent = address === undefined ? hostForRequest(host) : `[${hostForRequest(host)}]`;
-  return { host: host || "localhost", port: Number(colonPort.slice(1)) || 443, authority: sent + colonPort };
+  const authorityHost = address === undefined ? hostForRequest(host) : `[${hostForRequest(host)}]`;
+  return {
+    host: host || "localhost",
+    port: Number(colonPort.slice(1)) || 443,
+    authority: authorityHost + colonPort,
+  };
 }

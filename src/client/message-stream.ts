@@ -13,20 +13,20 @@ const queueMax = 16;
 
 export class MessageStream<Request, Response> implements AsyncIterable<Response>, StreamListener {
   readonly #method: Method<MethodKind, Request, Response>;
-  readonly #isOver: () => boolean;
+  readonly #isContextDone: () => boolean;
   readonly #queue: Uint8Array[] = [];
   #call: OpenCall | undefined;
-  #isHeldBack = false;
+  #isPaused = false;
   #ended: { readonly error: EtcdError | undefined } | undefined;
   #wake: (() => void) | undefined;
 
   /** For use by `Client`. */
-  constructor(method: Method<MethodKind, Request, Response>, isOver: () => boolean) {
+  constructor(method: Method<MethodKind, Request, Response>, isContextDone: () => boolean) {
     this.#method = method;
-    this.#isOver = isOver;
+    this.#isContextDone = isContextDone;
   }
 
-  begin(call: OpenCall): void {
+  attach(call: OpenCall): void {
     this.#call = call;
   }
 
@@ -50,8 +50,8 @@ export class MessageStream<Request, Response> implements AsyncIterable<Response>
   onMessage(message: Uint8Array): boolean {
     this.#queue.push(message);
     this.#wake?.();
-    this.#isHeldBack = this.#queue.length >= queueMax;
-    return !this.#isHeldBack;
+    this.#isPaused = this.#queue.length >= queueMax;
+    return !this.#isPaused;
   }
 
   onEnd(error: EtcdError | undefined): void {
@@ -67,15 +67,15 @@ export class MessageStream<Request, Response> implements AsyncIterable<Response>
     for (;;) {
       const message = this.#queue.shift();
       if (message !== undefined) {
-        if (this.#isHeldBack && this.#queue.length === 0) {
-          this.#isHeldBack = false;
-          this.#call?.take();
+        if (this.#isPaused && this.#queue.length === 0) {
+          this.#isPaused = false;
+          this.#call?.resume();
         }
         return decode(this.#method.response, message);
       }
       if (this.#ended !== undefined) {
         if (this.#ended.error === undefined) return undefined;
-        throw clientError(this.#ended.error, this.#isOver());
+        throw clientError(this.#ended.error, this.#isContextDone());
       }
       await new Promise<void>((resolve) => {
         this.#wake = resolve;

@@ -50,7 +50,7 @@ export interface WatchRange {
 
 const resumeMs = 25;
 /** A watch fails after this many consecutive token rejections. */
-const loginsMax = 100;
+const tokenRetriesMax = 100;
 const noRevision: ResponseHeader = { cluster_id: 0n, member_id: 0n, revision: 0n, raft_term: 0n };
 
 /** One watch, consumed by iterating. Leaving the loop cancels it. */
@@ -125,11 +125,11 @@ export class Watcher {
   readonly #requireLeader: boolean;
   readonly #watches = new Set<Watch>();
   /** Watches that await their create response on this stream, in request order. */
-  #unanswered: Watch[] = [];
+  #pendingCreates: Watch[] = [];
   #stream: Stream | undefined;
   #isRunning = false;
   #isClosed = false;
-  #asksForProgress = false;
+  #isProgressPending = false;
 
   constructor(client: Client, { requireLeader = true }: { readonly requireLeader?: boolean } = {}) {
     this.#client = client;
@@ -137,7 +137,7 @@ export class Watcher {
   }
 
   watch(range: WatchRange): Watch {
-    const watch = new Watch(range, (ended) => this.#forget(ended));
+    const watch = new Watch(range, (ended) => this.#remove(ended));
     this.#watches.add(watch);
     if (this.#stream !== undefined) this.#create(this.#stream, watch);
     this.#start();
@@ -146,7 +146,7 @@ export class Watcher {
 
   /** Requests a progress notification for all watches, which the server sends once they have caught up. */
   requestProgress(): void {
-    if (this.#stream === undefined) this.#asksForProgress = true;
+    if (this.#stream === undefined) this.#isProgressPending = true;
     else this.#stream.send({ progress_request: {} });
     this.#start();
   }
@@ -167,27 +167,27 @@ export class Watcher {
   }
 
   async #run(): Promise<void> {
-    let refusedLogins = 0;
+    let tokenRetries = 0;
     while (!this.#isClosed) {
-      let isSilent = true;
+      let receivedNothing = true;
       try {
         const stream = await this.#client.duplex(watchMethod, { requireLeader: this.#requireLeader });
-        this.#begin(stream);
-        for await (const answer of stream) {
-          if (this.#wantsNewToken(answer) && ++refusedLogins < loginsMax) break;
-          refusedLogins = 0;
-          isSilent = false;
-          this.#onAnswer(stream, answer);
+        this.#attach(stream);
+        for await (const response of stream) {
+          if (this.#needsNewToken(response) && ++tokenRetries < tokenRetriesMax) break;
+          tokenRetries = 0;
+          receivedNothing = false;
+          this.#onResponse(stream, response);
         }
       } catch (error) {
-        if (!mayResume(error)) {
+        if (!isResumable(error)) {
           this.#endAll((error as Error).message);
           return;
         }
       } finally {
         this.#stream = undefined;
       }
-      if (isSilent) await delay(resumeMs);
+      if (receivedNothing) await delay(resumeMs);
     }
   }
 
@@ -195,74 +195,74 @@ export class Watcher {
    * Whether the server rejected a new watch because the stream's token is no longer valid. All watches then
    * move to a new stream.
    */
-  #wantsNewToken({ created, canceled, cancel_reason }: WatchResponse): boolean {
+  #needsNewToken({ created, canceled, cancel_reason }: WatchResponse): boolean {
     const text = cancel_reason.replace(/^rpc error: code = \w+ desc = /, "");
-    return created && canceled && this.#client.wantsNewToken(text);
+    return created && canceled && this.#client.needsNewToken(text);
   }
 
-  #begin(stream: Stream): void {
+  #attach(stream: Stream): void {
     this.#stream = stream;
-    this.#unanswered = [];
+    this.#pendingCreates = [];
     for (const watch of this.#watches) this.#create(stream, watch);
-    if (this.#asksForProgress) stream.send({ progress_request: {} });
-    this.#asksForProgress = false;
+    if (this.#isProgressPending) stream.send({ progress_request: {} });
+    this.#isProgressPending = false;
   }
 
   #create(stream: Stream, watch: Watch): void {
     watch.id = undefined;
-    this.#unanswered.push(watch);
+    this.#pendingCreates.push(watch);
     const request: PlainInit<WatchCreateRequest> = { ...watch.request, start_revision: watch.nextRevision };
     stream.send({ create_request: request });
   }
 
-  #forget(watch: Watch): void {
+  #remove(watch: Watch): void {
     this.#watches.delete(watch);
     if (watch.id !== undefined) this.#stream?.send({ cancel_request: { watch_id: watch.id } });
   }
 
-  #onAnswer(stream: Stream, answer: WatchResponse): void {
-    if (answer.created) {
-      this.#onCreated(stream, answer);
+  #onResponse(stream: Stream, response: WatchResponse): void {
+    if (response.created) {
+      this.#onCreated(stream, response);
       return;
     }
-    const progressForAll = answer.watch_id === -1n;
+    const progressForAll = response.watch_id === -1n;
     for (const watch of [...this.#watches]) {
-      if (watch.id === undefined || !(progressForAll || watch.id === answer.watch_id)) continue;
-      const last = answer.events.at(-1)?.kv?.mod_revision ?? answer.header?.revision ?? 0n;
-      if (!answer.canceled && last >= watch.nextRevision) watch.nextRevision = last + 1n;
-      if (answer.canceled) this.#watches.delete(watch);
-      watch.push(eventFrom(answer));
+      if (watch.id === undefined || !(progressForAll || watch.id === response.watch_id)) continue;
+      const last = response.events.at(-1)?.kv?.mod_revision ?? response.header?.revision ?? 0n;
+      if (!response.canceled && last >= watch.nextRevision) watch.nextRevision = last + 1n;
+      if (response.canceled) this.#watches.delete(watch);
+      watch.push(eventFrom(response));
     }
   }
 
-  #onCreated(stream: Stream, answer: WatchResponse): void {
-    const watch = this.#unanswered.shift();
+  #onCreated(stream: Stream, response: WatchResponse): void {
+    const watch = this.#pendingCreates.shift();
     if (watch === undefined) return;
-    if (answer.canceled && answer.cancel_reason !== "") {
+    if (response.canceled && response.cancel_reason !== "") {
       this.#watches.delete(watch);
-      watch.push(closed(answer.cancel_reason));
+      watch.push(canceledEvent(response.cancel_reason));
     } else if (!this.#watches.has(watch)) {
-      stream.send({ cancel_request: { watch_id: answer.watch_id } });
+      stream.send({ cancel_request: { watch_id: response.watch_id } });
     } else {
-      watch.id = answer.watch_id;
-      if (watch.nextRevision === 0n) watch.nextRevision = (answer.header?.revision ?? 0n) + 1n;
+      watch.id = response.watch_id;
+      if (watch.nextRevision === 0n) watch.nextRevision = (response.header?.revision ?? 0n) + 1n;
     }
   }
 
   #endAll(reason: string): void {
-    for (const watch of this.#watches) watch.push(closed(reason));
+    for (const watch of this.#watches) watch.push(canceledEvent(reason));
     this.#watches.clear();
   }
 }
 
 /** Whether the error indicates a broken connection or a lost leader. Other errors are permanent. */
-function mayResume(error: unknown): boolean {
+function isResumable(error: unknown): boolean {
   return (
     error instanceof ClientError && (error.code === GrpcCode.unavailable || error.code === GrpcCode.internal)
   );
 }
 
-function closed(error: string): WatchEvent {
+function canceledEvent(error: string): WatchEvent {
   return {
     header: noRevision,
     events: [],
@@ -275,17 +275,17 @@ function closed(error: string): WatchEvent {
   };
 }
 
-function eventFrom(answer: WatchResponse): WatchEvent {
+function eventFrom(response: WatchResponse): WatchEvent {
   return {
-    header: answer.header,
-    events: answer.events,
+    header: response.header,
+    events: response.events,
     // clientv3 synthesizes the final response of a compacted watch, without an event list.
-    hasNoEvents: answer.compact_revision !== 0n,
-    compactRevision: answer.compact_revision,
-    isCanceled: answer.canceled,
+    hasNoEvents: response.compact_revision !== 0n,
+    compactRevision: response.compact_revision,
+    isCanceled: response.canceled,
     isCreated: false,
-    cancelReason: answer.cancel_reason,
-    error: reasonOf(answer),
+    cancelReason: response.cancel_reason,
+    error: reasonOf(response),
   };
 }
 

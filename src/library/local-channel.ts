@@ -109,7 +109,7 @@ class ListenedCall implements OpenCall {
     else this.#call.halfClose();
   }
 
-  take(): void {
+  resume(): void {
     this.#onTake();
   }
 

@@ -4,9 +4,9 @@ import type { Client } from "../client.ts";
 import { range } from "../methods/kv.ts";
 import { prefixEnd } from "../prefix-end.ts";
 import { type WatchEvent, Watcher } from "../watcher.ts";
-import { oldest, prefixOf } from "./place.ts";
 import { QueueEntry } from "./queue.ts";
 import type { Session } from "./session.ts";
+import { oldest, prefixOf } from "./waiter-keys.ts";
 
 export class Election {
   readonly #entry: QueueEntry;
@@ -45,7 +45,9 @@ export async function* observe(
   while (!signal.aborted) {
     const head = await client.unary(range, oldest(prefix), { signal });
     const leader =
-      head.kvs.length > 0 ? only(head.header, head.kvs[0]) : await firstPut(client, prefix, head, signal);
+      head.kvs.length > 0
+        ? toRangeResponse(head.header, head.kvs[0])
+        : await firstPut(client, prefix, head, signal);
     if (leader === undefined) return;
     yield leader;
     const watcher = new Watcher(client, { requireLeader: false });
@@ -53,16 +55,16 @@ export async function* observe(
     signal.addEventListener("abort", stop, { once: true });
     try {
       const startRevision = (leader.header?.revision ?? 0n) + 1n;
-      let isGone = false;
+      let isDeleted = false;
       for await (const event of watcher.watch({ key: leader.kvs[0]!.key, startRevision })) {
         for (const { type, kv } of event.events) {
-          if (type === 1) isGone = true;
-          if (isGone) break;
-          yield only(event.header, kv);
+          if (type === 1) isDeleted = true;
+          if (isDeleted) break;
+          yield toRangeResponse(event.header, kv);
         }
-        if (isGone) break;
+        if (isDeleted) break;
       }
-      if (!isGone) return;
+      if (!isDeleted) return;
     } finally {
       signal.removeEventListener("abort", stop);
       watcher.close();
@@ -89,7 +91,7 @@ async function firstPut(
     for await (const { error, events, header } of watch) {
       if (error !== undefined) return undefined;
       const put = events.find(({ type }) => type === 0)?.kv;
-      if (put && header) return only({ ...header, revision: put.mod_revision }, put);
+      if (put && header) return toRangeResponse({ ...header, revision: put.mod_revision }, put);
     }
     return undefined;
   } finally {
@@ -98,6 +100,9 @@ async function firstPut(
   }
 }
 
-function only(header: WatchEvent["header"], kv: RangeResponse["kvs"][number] | undefined): RangeResponse {
+function toRangeResponse(
+  header: WatchEvent["header"],
+  kv: RangeResponse["kvs"][number] | undefined,
+): RangeResponse {
   return { header, kvs: kv === undefined ? [] : [kv], more: false, count: 0n };
 }

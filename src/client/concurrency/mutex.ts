@@ -22,9 +22,9 @@ export class Mutex {
    * Waits until the lock is acquired. If `signal` aborts the wait, removes this session's key and rejects.
    */
   async lock(signal?: AbortSignal): Promise<void> {
-    const { answer, head } = await this.#entry.enter("", { signal });
+    const { response, head } = await this.#entry.enter("", { signal });
     if (head === undefined || head.create_revision === this.#entry.createRevision) {
-      this.revision = answer.header?.revision ?? 0n;
+      this.revision = response.header?.revision ?? 0n;
       return;
     }
     try {

@@ -4,8 +4,8 @@ import type { KeyValue } from "../../gen/plain/mvccpb/kv.ts";
 import type { Client, RequestOptions } from "../client.ts";
 import { deleteRange, range, txn } from "../methods/kv.ts";
 import { Watcher } from "../watcher.ts";
-import { before, createdAt, keyOf, oldest, prefixOf } from "./place.ts";
 import type { Session } from "./session.ts";
+import { before, createdAt, keyOf, oldest, prefixOf } from "./waiter-keys.ts";
 
 const utf8 = (text: string): Uint8Array => Buffer.from(text);
 
@@ -26,10 +26,10 @@ export class QueueEntry {
   async enter(
     value: string,
     options: RequestOptions,
-  ): Promise<{ answer: TxnResponse; head: KeyValue | undefined }> {
+  ): Promise<{ response: TxnResponse; head: KeyValue | undefined }> {
     const key = utf8(this.key);
     const head = { request_range: oldest(this.#prefix) };
-    const answer = await this.#session.client.unary(
+    const response = await this.#session.client.unary(
       txn,
       {
         compare: [createdAt(key, 0n)],
@@ -38,10 +38,10 @@ export class QueueEntry {
       },
       options,
     );
-    this.createRevision = answer.succeeded
-      ? (answer.header?.revision ?? 0n)
-      : (answer.responses[0]?.response_range?.kvs[0]?.create_revision ?? 0n);
-    return { answer, head: answer.responses[1]?.response_range?.kvs[0] };
+    this.createRevision = response.succeeded
+      ? (response.header?.revision ?? 0n)
+      : (response.responses[0]?.response_range?.kvs[0]?.create_revision ?? 0n);
+    return { response, head: response.responses[1]?.response_range?.kvs[0] };
   }
 
   /** Waits until all earlier keys are deleted, watching only the immediate predecessor. */

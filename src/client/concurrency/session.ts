@@ -1,6 +1,6 @@
 /** A lease that is kept alive for as long as its owner runs. Locks and elections attach their keys to it. */
 import type { Client } from "../client.ts";
-import { keepAlive } from "../lease-keeper.ts";
+import { keepAlive } from "../lease-keep-alive.ts";
 import { leaseGrant } from "../methods/lease.ts";
 
 export class Session {
@@ -13,7 +13,7 @@ export class Session {
   private constructor(client: Client, lease: bigint, ttlSeconds: number) {
     this.client = client;
     this.lease = lease;
-    this.ended = this.#keep(ttlSeconds);
+    this.ended = this.#keepAlive(ttlSeconds);
   }
 
   static async open(client: Client, ttlSeconds: number): Promise<Session> {
@@ -21,7 +21,7 @@ export class Session {
     return new Session(client, ID, Number(TTL));
   }
 
-  async #keep(ttlSeconds: number): Promise<void> {
+  async #keepAlive(ttlSeconds: number): Promise<void> {
     try {
       for await (const _ of keepAlive(this.client, this.lease, this.#stop.signal, ttlSeconds));
     } catch {

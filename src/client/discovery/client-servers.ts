@@ -22,7 +22,7 @@ export async function discoverServers(
 ): Promise<DiscoveredServer[]> {
   const suffix = serviceName === "" ? "" : `-${serviceName}`;
   const found: DiscoveredServer[] = [];
-  const problems: string[] = [];
+  const failures: string[] = [];
   for (const [service, isSecure] of [
     [`_etcd-client-ssl${suffix}`, true],
     [`_etcd-client${suffix}`, false],
@@ -31,10 +31,10 @@ export async function discoverServers(
       for (const { name: host, ...record } of await lookupSrv(`${service}._tcp.${domain}`, dnsServers))
         found.push({ host, ...record, isSecure });
     } catch (error) {
-      problems.push((error as Error).message);
+      failures.push((error as Error).message);
     }
   }
-  if (found.length === 0) throw new Error(`dns lookup errors: ${problems.join(" and ")}`);
+  if (found.length === 0) throw new Error(`dns lookup errors: ${failures.join(" and ")}`);
   return found;
 }
 

@@ -18,7 +18,7 @@ export interface JoinOptions {
   readonly sleep: (ms: number) => Promise<void>;
 }
 
-interface Found {
+interface ClusterState {
   readonly registry: Registry;
   readonly size: number;
   readonly revision: bigint;
@@ -37,9 +37,9 @@ export async function joinByDiscovery(options: JoinOptions): Promise<string> {
     const discovery = new Discovery(options);
     await discovery.check();
     await discovery.register();
-    const found = await discovery.check();
-    await discovery.waitForAll(found);
-    const cluster = found.registry.initialCluster(found.size);
+    const state = await discovery.check();
+    await discovery.waitForAll(state);
+    const cluster = state.registry.initialCluster(state.size);
     logger.info("discovery joined cluster successfully", { cluster });
     return cluster;
   } catch (error) {
@@ -49,7 +49,7 @@ export async function joinByDiscovery(options: JoinOptions): Promise<string> {
 }
 
 /** The cluster size is missing or invalid. This error is not retried. */
-class BadSize extends Error {}
+class ClusterSizeError extends Error {}
 
 class Discovery {
   readonly #options: JoinOptions;
@@ -63,27 +63,27 @@ class Discovery {
    * Reads the cluster size and the registered members, retrying until the service responds. Rejects if the
    * cluster is full without this member.
    */
-  async check(): Promise<Found> {
+  async check(): Promise<ClusterState> {
     const { token, id } = this.#options;
-    const size = await this.#persist("cluster status check", () => this.#size());
-    const found = await this.#persist("cluster status check", () => this.#members(size));
-    if (found.registry.isFullFor(memberKey(token, id), size)) throw new Error("discovery: cluster is full");
-    return found;
+    const size = await this.#retry("cluster status check", () => this.#size());
+    const state = await this.#retry("cluster status check", () => this.#members(size));
+    if (state.registry.isFullFor(memberKey(token, id), size)) throw new Error("discovery: cluster is full");
+    return state;
   }
 
   async register(): Promise<void> {
     const { service, token, id, urls, logger } = this.#options;
     const key = memberKey(token, id);
-    await this.#persist("register member itself", () => service.put(key, urls));
+    await this.#retry("register member itself", () => service.put(key, urls));
     logger.info("register member itself successfully", { memberKey: key, memberInfo: urls });
   }
 
-  async waitForAll({ registry, size, revision }: Found): Promise<void> {
+  async waitForAll({ registry, size, revision }: ClusterState): Promise<void> {
     const { service, token, logger } = this.#options;
     const counts = () => ({ clusterSize: size, "found-peers": registry.count });
     if (registry.count >= size) return;
     logger.info("waiting for peers from discovery service", counts());
-    await this.#persist("wait for peers", async () => {
+    await this.#retry("wait for peers", async () => {
       // Every retry starts at the same revision; the registry ignores duplicates.
       for await (const member of service.changes(membersPrefix(token), revision + 1n)) {
         this.#add(registry, member);
@@ -105,12 +105,12 @@ class Discovery {
       logger.warn("failed to get cluster size from discovery service", fields);
       throw error;
     }
-    if (text === undefined) throw new BadSize("discovery: size key not found");
-    if (!/^\+?0*[1-9]\d{0,8}$/.test(text)) throw new BadSize("discovery: size key is bad");
+    if (text === undefined) throw new ClusterSizeError("discovery: size key not found");
+    if (!/^\+?0*[1-9]\d{0,8}$/.test(text)) throw new ClusterSizeError("discovery: size key is bad");
     return Number(text);
   }
 
-  async #members(size: number): Promise<Found> {
+  async #members(size: number): Promise<ClusterState> {
     const { service, token } = this.#options;
     const { members, revision } = await service.list(membersPrefix(token));
     const registry = new Registry();
@@ -121,19 +121,19 @@ class Discovery {
   #add(registry: Registry, member: RegisteredMember): void {
     const { logger } = this.#options;
     const fields = { memberKey: member.key, memberInfo: member.urls };
-    const refusal = registry.add(member);
-    if (refusal === undefined) logger.info("found peer from discovery service", fields);
-    else logger.warn(refusal, fields);
+    const rejection = registry.add(member);
+    if (rejection === undefined) logger.info("found peer from discovery service", fields);
+    else logger.warn(rejection, fields);
   }
 
-  async #persist<T>(step: string, attempt: () => Promise<T>): Promise<T> {
+  async #retry<T>(step: string, attempt: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
         const result = await attempt();
         this.#waitMs = backoff.firstMs;
         return result;
       } catch (error) {
-        if (error instanceof BadSize) throw error;
+        if (error instanceof ClusterSizeError) throw error;
         const waitMs = this.#waitMs;
         this.#waitMs = Math.min(backoff.maxMs, 2 * waitMs);
         this.#options.logger.warn("retry connecting to discovery service", {

@@ -35,8 +35,8 @@ export class Registry {
 
   /** Whether a cluster of `size` members is full without the member registered under `key`. */
   isFullFor(key: string, size: number): boolean {
-    const place = this.#members.findIndex((member) => member.key === key);
-    return place < 0 ? this.#members.length >= size : place >= size;
+    const index = this.#members.findIndex((member) => member.key === key);
+    return index < 0 ? this.#members.length >= size : index >= size;
   }
 
   /** The first `size` members, in the format of `--initial-cluster`. */

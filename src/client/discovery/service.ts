@@ -48,9 +48,9 @@ async function* changes(client: Client, prefix: string, revision: bigint): Async
   const stream = await client.duplex(watch);
   const key = encoder.encode(prefix);
   stream.send({ create_request: { key, range_end: prefixEnd(key), start_revision: revision } });
-  for await (const answer of stream) {
-    if (answer.canceled) throw new Error(answer.cancel_reason || "the watch was canceled");
+  for await (const response of stream) {
+    if (response.canceled) throw new Error(response.cancel_reason || "the watch was canceled");
     // A delete event has no value, so the registry rejects it.
-    for (const { kv } of answer.events) if (kv) yield memberOf(kv);
+    for (const { kv } of response.events) if (kv) yield memberOf(kv);
   }
 }

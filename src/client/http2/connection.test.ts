@@ -185,7 +185,7 @@ describe("the client's connection", () => {
     await say(40);
     assert.equal(updates(), 1);
     wants = true;
-    stream.take();
+    stream.resume();
     await nextTurn();
     assert.equal(updates(), 2);
     connection.close();

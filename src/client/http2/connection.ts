@@ -45,11 +45,11 @@ export const streamWindowBytes = 1024 * 1024;
  */
 const connectionWindowBytes = 64 * 1024 * 1024;
 /** The connection sends a WINDOW_UPDATE after receiving this many bytes. */
-const connectionPortionBytes = 1024 * 1024;
+const connectionWindowUpdateBytes = 1024 * 1024;
 const maxHeaderListBytes = 64 * 1024;
 /** Maximum size of a header block, across its HEADERS and CONTINUATION frames. */
 const maxHeaderBlockBytes = 64 * 1024;
-const maxHeaderPieces = 33;
+const maxHeaderFragments = 33;
 /** Streams stop writing while the socket has this many bytes buffered. */
 const socketHighWaterBytes = 256 * 1024;
 /**
@@ -83,25 +83,25 @@ export class ClientConnection {
   readonly #streams = new Map<number, ClientStream>();
   readonly #waiting: ClientStream[] = [];
   /** Streams with pending data that are blocked by the connection's window or a full socket. */
-  readonly #stopped = new Set<ClientStream>();
+  readonly #blocked = new Set<ClientStream>();
   /** Bytes received since the connection's last WINDOW_UPDATE. */
-  #owedBytes = 0;
+  #unackedBytes = 0;
   #nextId = 1;
   #maxStreams = 100;
   #isDraining = false;
   #ended: EtcdError | undefined;
-  #headerBlock: { id: number; isEnd: boolean; pieces: Buffer[]; bytes: number } | undefined;
+  #headerBlock: { id: number; isEnd: boolean; fragments: Buffer[]; bytes: number } | undefined;
   #keepAlive: KeepAlive;
-  #heardAt = performance.now();
+  #lastReadAt = performance.now();
   #timer: ReturnType<typeof setInterval> | undefined;
   #pingedAt: number | undefined;
   #onClosed: (() => void) | undefined;
-  readonly #greeted = Promise.withResolvers<void>();
+  readonly #prefaceReceived = Promise.withResolvers<void>();
   /**
    * Resolves when the server's SETTINGS frame arrives, and rejects if the connection closes first. A
    * completed TLS handshake is not enough, because the server may still reject the client certificate.
    */
-  readonly ready: Promise<void> = this.#greeted.promise;
+  readonly ready: Promise<void> = this.#prefaceReceived.promise;
   /** The connection-level send window, in bytes. */
   sendWindow = defaultInitialWindow;
   initialSendWindow = defaultInitialWindow;
@@ -139,7 +139,7 @@ export class ClientConnection {
     ]);
     this.frames.windowUpdate(0, connectionWindowBytes - defaultInitialWindow);
     if (keepAlive.timeMs > 0) {
-      this.#timer = setInterval(() => this.#beat(), Math.max(100, keepAlive.timeMs / 2));
+      this.#timer = setInterval(() => this.#checkKeepAlive(), Math.max(100, keepAlive.timeMs / 2));
       this.#timer.unref?.();
     }
   }
@@ -165,19 +165,19 @@ export class ClientConnection {
    * Starts a call with an encoded header block. The call is queued while the server's concurrent stream limit
    * is reached.
    */
-  open(head: Uint8Array, listener: StreamListener): ClientStream {
-    const stream = new ClientStream(this, head, listener);
+  open(headerBlock: Uint8Array, listener: StreamListener): ClientStream {
+    const stream = new ClientStream(this, headerBlock, listener);
     if (this.#streams.size >= this.#maxStreams) this.#waiting.push(stream);
-    else this.#begin(stream);
+    else this.#start(stream);
     return stream;
   }
 
-  #begin(stream: ClientStream): void {
+  #start(stream: ClientStream): void {
     const id = this.#nextId;
     this.#nextId += 2;
     this.#streams.set(id, stream);
-    this.frames.headers(id, stream.head, false);
-    stream.begin(id, this.initialSendWindow);
+    this.frames.headers(id, stream.headerBlock, false);
+    stream.start(id, this.initialSendWindow);
   }
 
   /** Writes the buffered output to the socket. */
@@ -196,8 +196,8 @@ export class ClientConnection {
   }
 
   /** Registers a blocked stream, to be flushed when the connection can send again. */
-  stopped(stream: ClientStream): void {
-    this.#stopped.add(stream);
+  markBlocked(stream: ClientStream): void {
+    this.#blocked.add(stream);
   }
 
   /** Removes a finished stream and starts queued streams as the limit allows. */
@@ -208,13 +208,13 @@ export class ClientConnection {
       return;
     }
     this.#streams.delete(stream.id);
-    this.#stopped.delete(stream);
+    this.#blocked.delete(stream);
     if (this.#isDraining && this.#streams.size === 0) {
       this.close();
       return;
     }
     while (this.#waiting.length > 0 && this.#streams.size < this.#maxStreams) {
-      this.#begin(this.#waiting.shift()!);
+      this.#start(this.#waiting.shift()!);
     }
   }
 
@@ -226,7 +226,7 @@ export class ClientConnection {
   #end(error: EtcdError): void {
     if (this.#ended !== undefined) return;
     this.#ended = error;
-    this.#greeted.reject(new Error(error.message.replace("from server", "server preface")));
+    this.#prefaceReceived.reject(new Error(error.message.replace("from server", "server preface")));
     clearInterval(this.#timer);
     // Make a best effort to send the remaining frames, such as a cancellation.
     if (!this.#socket.destroyed) this.#output.send();
@@ -234,14 +234,14 @@ export class ClientConnection {
     this.#socket.destroy();
     const streams = [...this.#streams.values(), ...this.#waiting];
     this.#streams.clear();
-    this.#stopped.clear();
+    this.#blocked.clear();
     this.#waiting.length = 0;
-    for (const stream of streams) stream.fail(error, { isUnseen: stream.id === 0 });
+    for (const stream of streams) stream.fail(error, { isUnprocessed: stream.id === 0 });
     this.#onClosed?.();
   }
 
   #read(chunk: Buffer): void {
-    this.#heardAt = performance.now();
+    this.#lastReadAt = performance.now();
     this.#pingedAt = undefined;
     try {
       this.#reader.read(chunk, 0);
@@ -250,19 +250,22 @@ export class ClientConnection {
     }
   }
 
-  #beat(): void {
+  #checkKeepAlive(): void {
     const now = performance.now();
     const pingedAt = this.#pingedAt;
     if (pingedAt !== undefined) {
       if (now - pingedAt < this.#keepAlive.timeoutMs) return;
-      const late = new EtcdError(GrpcCode.unavailable, "keepalive ping failed to receive ACK within timeout");
+      const timeoutError = new EtcdError(
+        GrpcCode.unavailable,
+        "keepalive ping failed to receive ACK within timeout",
+      );
       // The ACK may have arrived while this process was paused, so process pending I/O first.
       new IoAwareTimer(0, () => {
-        if (this.#pingedAt === pingedAt) this.#end(late);
+        if (this.#pingedAt === pingedAt) this.#end(timeoutError);
       });
     } else if (
       (this.#streams.size > 0 || this.#keepAlive.withoutCalls === true) &&
-      now - this.#heardAt >= this.#keepAlive.timeMs
+      now - this.#lastReadAt >= this.#keepAlive.timeMs
     ) {
       this.#pingedAt = now;
       this.frames.ping(Buffer.alloc(8), 0, false);
@@ -291,10 +294,10 @@ export class ClientConnection {
 
   #onData(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
     const size = end - start;
-    this.#owedBytes += size;
-    if (this.#owedBytes >= connectionPortionBytes) {
-      this.frames.windowUpdate(0, this.#owedBytes);
-      this.#owedBytes = 0;
+    this.#unackedBytes += size;
+    if (this.#unackedBytes >= connectionWindowUpdateBytes) {
+      this.frames.windowUpdate(0, this.#unackedBytes);
+      this.#unackedBytes = 0;
     }
     if ((flags & flagPadded) !== 0) end -= bytes[start++]!;
     this.#streams.get(id)?.onData(bytes.subarray(start, end), size, (flags & flagEndStream) !== 0);
@@ -304,19 +307,19 @@ export class ClientConnection {
     if (type === frameHeaders) {
       if ((flags & flagPadded) !== 0) end -= bytes[start++]!;
       if ((flags & flagPriority) !== 0) start += 5;
-      this.#headerBlock = { id, isEnd: (flags & flagEndStream) !== 0, pieces: [], bytes: 0 };
+      this.#headerBlock = { id, isEnd: (flags & flagEndStream) !== 0, fragments: [], bytes: 0 };
     }
     const block = this.#headerBlock;
     if (block === undefined) throw new Error("CONTINUATION without HEADERS");
-    block.pieces.push(bytes.subarray(start, end));
+    block.fragments.push(bytes.subarray(start, end));
     block.bytes += end - start;
-    if (block.bytes > maxHeaderBlockBytes || block.pieces.length > maxHeaderPieces) {
+    if (block.bytes > maxHeaderBlockBytes || block.fragments.length > maxHeaderFragments) {
       throw new Error("header block is too large");
     }
     if ((flags & flagEndHeaders) === 0) return;
     this.#headerBlock = undefined;
-    const whole = block.pieces.length === 1 ? block.pieces[0]! : Buffer.concat(block.pieces);
-    const { fields } = this.#decoder.decode(whole, 0, whole.length);
+    const encoded = block.fragments.length === 1 ? block.fragments[0]! : Buffer.concat(block.fragments);
+    const { fields } = this.#decoder.decode(encoded, 0, encoded.length);
     this.#streams.get(block.id)?.onHeaders(fields, block.isEnd);
   }
 
@@ -332,7 +335,7 @@ export class ClientConnection {
       }
     }
     this.frames.settingsAck();
-    this.#greeted.resolve();
+    this.#prefaceReceived.resolve();
     for (const stream of this.#streams.values()) stream.flush();
   }
 
@@ -349,9 +352,9 @@ export class ClientConnection {
   }
 
   #resumeSending(): void {
-    const stopped = [...this.#stopped];
-    this.#stopped.clear();
-    for (const stream of stopped) stream.flush();
+    const blocked = [...this.#blocked];
+    this.#blocked.clear();
+    for (const stream of blocked) stream.flush();
   }
 
   #onReset(id: number, code: number): void {
@@ -362,12 +365,13 @@ export class ClientConnection {
     this.#isDraining = true;
     const code = bytes.readUInt32BE(start + 4);
     const text = bytes.toString("latin1", start + 8, end);
-    const why = new EtcdError(
+    const error = new EtcdError(
       GrpcCode.unavailable,
       `closing transport due to: connection error: desc = "error reading from server: EOF", received prior goaway: code: ${goawayName(code)}, debug data: ${JSON.stringify(text)}`,
     );
-    const unseen = [...this.#streams.values()].filter((stream) => stream.id > lastId);
-    for (const stream of [...unseen, ...this.#waiting.splice(0)]) stream.fail(why, { isUnseen: true });
+    const unprocessed = [...this.#streams.values()].filter((stream) => stream.id > lastId);
+    for (const stream of [...unprocessed, ...this.#waiting.splice(0)])
+      stream.fail(error, { isUnprocessed: true });
     if (this.#streams.size === 0) this.close();
   }
 }
@@ -380,11 +384,11 @@ function goawayName(code: number): string {
 function readError(error: Error): EtcdError {
   const code = (error as { code?: string }).code;
   const alert = /ALERT_([A-Z_]+)/.exec(error.message)?.[1];
-  const what =
+  const detail =
     code === "ECONNRESET"
       ? "read: connection reset by peer"
       : alert === undefined
         ? error.message
         : `remote error: tls: ${alert.toLowerCase().replaceAll("_", " ")}`;
-  return new EtcdError(GrpcCode.unavailable, `error reading from server: ${what}`);
+  return new EtcdError(GrpcCode.unavailable, `error reading from server: ${detail}`);
 }

@@ -23,7 +23,7 @@ export async function dial(endpoint: Endpoint, { tls, timeoutMs }: DialOptions):
   }
   const lookup = await lookupFor(endpoint);
   const connecting = connect({ ...endpoint.address, ...(lookup && { lookup }) });
-  const socket = await opened(connecting, "connect", timeoutMs, (error) => dialText(endpoint, error));
+  const socket = await waitForSocket(connecting, "connect", timeoutMs, (error) => dialText(endpoint, error));
   socket.setNoDelay(true);
   if (!isSecure) return socket;
   const { connectVerified, verified } = await import("../../transport/tls/connect-verified.ts");
@@ -35,7 +35,7 @@ export async function dial(endpoint: Endpoint, { tls, timeoutMs }: DialOptions):
     ALPNProtocols: ["h2"],
     ...tls,
   });
-  await opened(
+  await waitForSocket(
     secure,
     verified,
     timeoutMs,
@@ -50,29 +50,29 @@ async function lookupFor({ address }: Endpoint): Promise<LookupFunction | undefi
   return (await import("../../runtime/lookup-host.ts")).lookupForSocket;
 }
 
-function opened<S extends Socket>(
+function waitForSocket<S extends Socket>(
   socket: S,
   event: string,
   timeoutMs: number,
-  wording: (error: Error) => string,
+  formatError: (error: Error) => string,
 ): Promise<S> {
   return new Promise((resolve, reject) => {
     const timer = new IoAwareTimer(timeoutMs, () => fail(new Error("i/o timeout")));
-    const settle = (): void => {
+    const cleanUp = (): void => {
       timer.cancel();
       socket.removeListener("error", fail);
       socket.removeListener("close", onClose);
       socket.removeListener(event, onReady);
     };
     const fail = (error: Error): void => {
-      settle();
+      cleanUp();
       socket.on("error", () => {});
       socket.destroy();
-      reject(new Error(wording(error), { cause: error }));
+      reject(new Error(formatError(error), { cause: error }));
     };
     const onClose = (): void => fail(new Error("EOF"));
     const onReady = (): void => {
-      settle();
+      cleanUp();
       resolve(socket);
     };
     socket.once("error", fail);
@@ -81,7 +81,7 @@ function opened<S extends Socket>(
   });
 }
 
-const dialWords: Readonly<Record<string, string>> = {
+const dialErrorTexts: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connect: connection refused",
   ECONNRESET: "connect: connection reset by peer",
   EHOSTUNREACH: "connect: no route to host",
@@ -93,11 +93,11 @@ const dialWords: Readonly<Record<string, string>> = {
 const codeOf = (error: Error): string => (error as { code?: string }).code ?? "";
 
 function dialText(endpoint: Endpoint, error: Error): string {
-  const what =
+  const detail =
     error.name === "LookupError"
       ? `dial tcp: ${error.message}`
-      : `dial ${endpoint.place}: ${dialWords[codeOf(error)] ?? error.message}`;
-  return `transport: Error while dialing: ${what}`;
+      : `dial ${endpoint.dialAddress}: ${dialErrorTexts[codeOf(error)] ?? error.message}`;
+  return `transport: Error while dialing: ${detail}`;
 }
 
 function handshakeText(error: Error): string {

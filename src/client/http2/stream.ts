@@ -5,8 +5,8 @@ import { defaultMaxFrameBytes, ErrorCode } from "../../transport/http2/protocol.
 import type { ClientConnection } from "./connection.ts";
 
 /** A stream sends a WINDOW_UPDATE after this many bytes, a quarter of its window. */
-const streamPortionBytes = 256 * 1024;
-const nothing = new Uint8Array(0);
+const streamWindowUpdateBytes = 256 * 1024;
+const emptyPayload = new Uint8Array(0);
 
 export interface StreamListener {
   /** Receives one message. Return false to pause delivery until `resume` is called. */
@@ -15,12 +15,12 @@ export interface StreamListener {
    * Called when the call ends; `error` is undefined for status OK. `isUnprocessed` means that the server
    * certainly did not process the call, so it is safe to retry.
    */
-  onEnd(error: EtcdError | undefined, isUnseen: boolean): void;
+  onEnd(error: EtcdError | undefined, isUnprocessed: boolean): void;
 }
 
 export class ClientStream {
   /** The encoded request headers. */
-  readonly head: Uint8Array;
+  readonly headerBlock: Uint8Array;
   readonly #connection: ClientConnection;
   readonly #listener: StreamListener;
   readonly #deframer = new Deframer();
@@ -29,7 +29,7 @@ export class ClientStream {
   #sentEnd = false;
   #isDone = false;
   /** Bytes received since the stream's last WINDOW_UPDATE. */
-  #owedBytes = 0;
+  #unackedBytes = 0;
   #isPaused = false;
   #httpStatus: string | undefined;
   /** 0 until the stream has started. */
@@ -40,11 +40,11 @@ export class ClientStream {
 
   constructor(connection: ClientConnection, head: Uint8Array, listener: StreamListener) {
     this.#connection = connection;
-    this.head = head;
+    this.headerBlock = head;
     this.#listener = listener;
   }
 
-  begin(id: number, window: number): void {
+  start(id: number, window: number): void {
     this.id = id;
     this.sendWindow = window;
     this.flush();
@@ -72,22 +72,22 @@ export class ClientStream {
     for (;;) {
       const [head] = this.#output;
       if (head === undefined) break;
-      const room = Math.min(defaultMaxFrameBytes, this.sendWindow, connection.sendWindow, head.length);
-      if (room <= 0 || connection.isSocketFull) {
-        if (this.sendWindow > 0) connection.stopped(this);
+      const size = Math.min(defaultMaxFrameBytes, this.sendWindow, connection.sendWindow, head.length);
+      if (size <= 0 || connection.isSocketFull) {
+        if (this.sendWindow > 0) connection.markBlocked(this);
         return;
       }
-      if (room === head.length) this.#output.shift();
-      else this.#output[0] = head.subarray(room);
-      this.sendWindow -= room;
-      connection.sendWindow -= room;
+      if (size === head.length) this.#output.shift();
+      else this.#output[0] = head.subarray(size);
+      this.sendWindow -= size;
+      connection.sendWindow -= size;
       const isLast = this.#isHalfClosed && this.#output.length === 0;
       if (isLast) this.#sentEnd = true;
-      connection.writeData(this.id, room === head.length ? head : head.subarray(0, room), isLast);
+      connection.writeData(this.id, size === head.length ? head : head.subarray(0, size), isLast);
     }
     if (this.#isHalfClosed && !this.#sentEnd) {
       this.#sentEnd = true;
-      connection.writeData(this.id, nothing, true);
+      connection.writeData(this.id, emptyPayload, true);
     }
   }
 
@@ -100,10 +100,10 @@ export class ClientStream {
   }
 
   /** Resumes delivery after `onMessage` returned false. */
-  take(): void {
+  resume(): void {
     this.#isPaused = false;
     this.#deliver();
-    this.#giveBack();
+    this.#updateWindow();
   }
 
   onHeaders(fields: readonly string[], isEnd: boolean): void {
@@ -114,14 +114,14 @@ export class ClientStream {
     this.#httpStatus ??= get(":status");
     if (!isEnd) return;
     const status = get("grpc-status");
-    if (status === undefined) this.#finish(notGrpc(this.#httpStatus, get("content-type")));
+    if (status === undefined) this.#finish(nonGrpcError(this.#httpStatus, get("content-type")));
     else if (status === "0") this.#finish(undefined);
     else this.#finish(new EtcdError(codeFrom(status), decodeText(get("grpc-message") ?? "")));
   }
 
   onData(bytes: Buffer, flowBytes: number, isEnd: boolean): void {
-    this.#owedBytes += flowBytes;
-    if (!this.#deliverWhole(bytes)) {
+    this.#unackedBytes += flowBytes;
+    if (!this.#deliverSingleMessage(bytes)) {
       this.#deframer.append(bytes, 0, bytes.length);
       this.#deliver();
     }
@@ -129,25 +129,25 @@ export class ClientStream {
       this.#finish(new EtcdError(GrpcCode.internal, "server closed the stream without sending trailers"));
       return;
     }
-    this.#giveBack();
+    this.#updateWindow();
   }
 
   /**
    * A paused stream still replenishes its window while it holds only a partial message, so that the message
    * can complete.
    */
-  #giveBack(): void {
-    if (this.#ending !== undefined || this.#owedBytes < streamPortionBytes || this.#isDone) return;
+  #updateWindow(): void {
+    if (this.#status !== undefined || this.#unackedBytes < streamWindowUpdateBytes || this.#isDone) return;
     if (this.#isPaused && this.#deframer.hasMessage) return;
-    this.#connection.frames.windowUpdate(this.id, this.#owedBytes);
-    this.#owedBytes = 0;
+    this.#connection.frames.windowUpdate(this.id, this.#unackedBytes);
+    this.#unackedBytes = 0;
   }
 
   /**
    * Fast path for a frame with exactly one message. The message is copied so that it does not retain the
    * socket's buffer.
    */
-  #deliverWhole(bytes: Buffer): boolean {
+  #deliverSingleMessage(bytes: Buffer): boolean {
     if (this.#isPaused || this.#isDone || this.#deframer.heldBytes > 0) return false;
     const length = bytes.length - messagePrefixBytes;
     if (length < 0 || bytes[0] !== 0 || bytes.readUInt32BE(1) !== length) return false;
@@ -176,29 +176,31 @@ export class ClientStream {
       }
       this.#isPaused = !this.#listener.onMessage(deframer.take());
     }
-    if (this.#ending !== undefined && !this.#isPaused && !deframer.hasMessage) this.#settle(this.#ending);
+    if (this.#status !== undefined && !this.#isPaused && !deframer.hasMessage) this.#notifyEnd(this.#status);
   }
 
-  #ending: { readonly error: EtcdError | undefined; readonly isUnseen: boolean } | undefined;
+  #status: { readonly error: EtcdError | undefined; readonly isUnprocessed: boolean } | undefined;
 
   onReset(code: number): void {
-    const isUnseen = code === ErrorCode.refusedStream;
+    const isUnprocessed = code === ErrorCode.refusedStream;
     const name = Object.entries(ErrorCode).find(([, value]) => value === code)?.[0] ?? String(code);
-    const words = name.replaceAll(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase();
+    const codeName = name.replaceAll(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase();
     const grpc =
       code === ErrorCode.cancel
         ? GrpcCode.canceled
         : code === ErrorCode.enhanceYourCalm
           ? GrpcCode.resourceExhausted
-          : isUnseen
+          : isUnprocessed
             ? GrpcCode.unavailable
             : GrpcCode.internal;
-    this.fail(new EtcdError(grpc, `stream terminated by RST_STREAM with error code: ${words}`), { isUnseen });
+    this.fail(new EtcdError(grpc, `stream terminated by RST_STREAM with error code: ${codeName}`), {
+      isUnprocessed,
+    });
   }
 
   #abandon(error: EtcdError): void {
     if (this.id > 0) this.#connection.frames.rstStream(this.id, ErrorCode.cancel);
-    this.#settle({ error, isUnseen: false });
+    this.#notifyEnd({ error, isUnprocessed: false });
   }
 
   #finish(error: EtcdError | undefined): void {
@@ -206,27 +208,33 @@ export class ClientStream {
     if (!this.#sentEnd && this.id > 0) {
       this.#connection.frames.rstStream(this.id, ErrorCode.noError);
     }
-    this.#end({ error, isUnseen: false });
+    this.#end({ error, isUnprocessed: false });
   }
 
   /** Messages that were already received are delivered before the status. */
-  #end(ending: { error: EtcdError | undefined; isUnseen: boolean }): void {
-    if (this.#isDone || this.#ending !== undefined) return;
+  #end(status: { error: EtcdError | undefined; isUnprocessed: boolean }): void {
+    if (this.#isDone || this.#status !== undefined) return;
     this.#sentEnd = true;
-    this.#ending = ending;
+    this.#status = status;
     this.#connection.release(this);
     this.#deliver();
   }
 
-  #settle({ error, isUnseen }: { readonly error: EtcdError | undefined; readonly isUnseen: boolean }): void {
+  #notifyEnd({
+    error,
+    isUnprocessed,
+  }: {
+    readonly error: EtcdError | undefined;
+    readonly isUnprocessed: boolean;
+  }): void {
     if (this.#isDone) return;
     this.#isDone = true;
     this.#connection.release(this);
-    this.#listener.onEnd(error, isUnseen);
+    this.#listener.onEnd(error, isUnprocessed);
   }
 
-  fail(error: EtcdError, { isUnseen }: { readonly isUnseen: boolean }): void {
-    this.#end({ error, isUnseen });
+  fail(error: EtcdError, { isUnprocessed }: { readonly isUnprocessed: boolean }): void {
+    this.#end({ error, isUnprocessed });
   }
 }
 
@@ -239,7 +247,7 @@ function codeFrom(text: string): GrpcCode {
  * Maps a non-gRPC response to an error.
  * @see doc/http-grpc-status-mapping.md in the gRPC repository.
  */
-function notGrpc(httpStatus: string | undefined, contentType: string | undefined): EtcdError {
+function nonGrpcError(httpStatus: string | undefined, contentType: string | undefined): EtcdError {
   const codes: Readonly<Record<string, GrpcCode>> = {
     "400": GrpcCode.internal,
     "401": GrpcCode.unauthenticated,

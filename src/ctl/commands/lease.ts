@@ -60,7 +60,7 @@ export async function list(call: CtlCall): Promise<undefined> {
 export async function keepAlive(call: CtlCall): Promise<undefined> {
   const id = onlyId(call, "lease keep-alive command needs lease ID as argument");
   const client = await call.client();
-  const keepAliveModule = await import("../../client/lease-keeper.ts");
+  const keepAliveModule = await import("../../client/lease-keep-alive.ts");
   if (call.flags.bool("once")) {
     await call.display(
       "keepAlive",

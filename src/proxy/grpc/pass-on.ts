@@ -90,7 +90,7 @@ class Passage {
       this.#open?.cancel();
     });
     if (isStream) {
-      call.onDrain(() => this.#open?.take());
+      call.onDrain(() => this.#open?.resume());
       call.sendHeaders();
     }
     this.#begin(request, isStream, { metadata: forwarded(call), deadlineMs: deadlineOf(call) });

@@ -1,5 +1,5 @@
 /** Election.Leader: returns the current leader. */
-import { oldest, prefixOf } from "../../client/concurrency/place.ts";
+import { oldest, prefixOf } from "../../client/concurrency/waiter-keys.ts";
 import { LeaderRequestSchema, LeaderResponseSchema } from "../../gen/tables/v3electionpb/v3election.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import type { RpcMethod } from "../method.ts";

@@ -1,5 +1,5 @@
 /** Election.Observe: streams the current leader and every change until the client cancels. */
-import { oldest, prefixOf } from "../../client/concurrency/place.ts";
+import { oldest, prefixOf } from "../../client/concurrency/waiter-keys.ts";
 import { prefixEnd } from "../../client/prefix-end.ts";
 import { decode, encode } from "../../codec/messages.ts";
 import type { ResponseHeader } from "../../gen/plain/etcdserverpb/rpc.ts";

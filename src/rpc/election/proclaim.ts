@@ -1,5 +1,5 @@
 /** Election.Proclaim: updates the leader's value without a new election. */
-import { createdAt } from "../../client/concurrency/place.ts";
+import { createdAt } from "../../client/concurrency/waiter-keys.ts";
 import { ProclaimRequestSchema, ProclaimResponseSchema } from "../../gen/tables/v3electionpb/v3election.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import type { RpcMethod } from "../method.ts";

@@ -1,5 +1,5 @@
 /** Election.Resign. As in etcd, it succeeds without effect if the caller is no longer the leader. */
-import { createdAt } from "../../client/concurrency/place.ts";
+import { createdAt } from "../../client/concurrency/waiter-keys.ts";
 import { ResignRequestSchema, ResignResponseSchema } from "../../gen/tables/v3electionpb/v3election.ts";
 import type { SingleRequestHandler } from "../../transport/grpc.ts";
 import type { RpcMethod } from "../method.ts";

@@ -4,7 +4,7 @@
  */
 import { type Caller, rootName } from "../../auth/caller.ts";
 import { checkRange, checkWrite } from "../../auth/permission.ts";
-import { before } from "../../client/concurrency/place.ts";
+import { before } from "../../client/concurrency/waiter-keys.ts";
 import { prefixEnd } from "../../client/prefix-end.ts";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import { errors } from "../../errors/table.ts";

@@ -2,7 +2,7 @@
  * Transactions that add a waiter to a queue and remove it. The key layout is that of etcd's `concurrency`
  * package, whose users may share the queue.
  */
-import { createdAt, keyOf, oldest, prefixOf } from "../../client/concurrency/place.ts";
+import { createdAt, keyOf, oldest, prefixOf } from "../../client/concurrency/waiter-keys.ts";
 import type { PlainInit } from "../../codec/plain-init.ts";
 import type { RequestOp, ResponseHeader, ResponseOp } from "../../gen/plain/etcdserverpb/rpc.ts";
 import type { KeyValue } from "../../gen/plain/mvccpb/kv.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { keepAliveOnce } from "../../../src/client/lease-keeper.ts";
+import { keepAliveOnce } from "../../../src/client/lease-keep-alive.ts";
 import { leaseGrant, leaseKeepAlive, leaseRevoke } from "../../../src/client/methods/lease.ts";
 import { metricIn, withProxy } from "./with-proxy.ts";
 

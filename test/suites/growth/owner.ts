@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import type { Client } from "../../../src/client/client.ts";
-import { createdAt } from "../../../src/client/concurrency/place.ts";
+import { createdAt } from "../../../src/client/concurrency/waiter-keys.ts";
 import { deleteRange, put, range, txn } from "../../../src/client/methods/kv.ts";
 import type { KeyValue } from "../../../src/gen/plain/mvccpb/kv.ts";
 import type { Random } from "../../support/random.ts";

@@ -8,7 +8,7 @@ import { leaseKeepAlive } from "./methods/lease.ts";
 
 const retryMs = 500;
 /** Timeout for the first response if the TTL is not known yet. clientv3 uses the same value. */
-const firstAnswerSeconds = 5;
+const firstResponseSeconds = 5;
 /** The longest delay that `setTimeout` supports. */
 const timerMsMax = 2 ** 31 - 1;
 
@@ -20,10 +20,10 @@ export async function keepAliveOnce(client: Client, id: bigint): Promise<LeaseKe
   const stream = await client.duplex(leaseKeepAlive);
   try {
     stream.send({ ID: id });
-    const answer = await stream.next();
-    if (answer === undefined) throw new Error("keepalive stream closed without a response");
-    if (answer.TTL <= 0n) throw new ClientError(errors.leaseNotFound());
-    return answer;
+    const response = await stream.next();
+    if (response === undefined) throw new Error("keepalive stream closed without a response");
+    if (response.TTL <= 0n) throw new ClientError(errors.leaseNotFound());
+    return response;
   } finally {
     stream.cancel();
   }
@@ -40,25 +40,25 @@ export async function* keepAlive(
   client: Client,
   id: bigint,
   signal: AbortSignal,
-  ttlSeconds = firstAnswerSeconds,
+  ttlSeconds = firstResponseSeconds,
 ): AsyncGenerator<LeaseKeepAliveResponse, void, undefined> {
-  const life = new LeaseLife([signal, client.closed], ttlSeconds);
+  const deadline = new LeaseDeadline([signal, client.closed], ttlSeconds);
   try {
-    while (!life.isOver) {
+    while (!deadline.isDone) {
       try {
-        for await (const answer of renewals(client, id, life.signal)) {
-          if (answer.TTL <= 0n) return;
-          life.renew(Number(answer.TTL));
-          yield answer;
+        for await (const response of renewals(client, id, deadline.signal)) {
+          if (response.TTL <= 0n) return;
+          deadline.renew(Number(response.TTL));
+          yield response;
         }
       } catch (error) {
-        if (life.isOver) return;
+        if (deadline.isDone) return;
         if (!(error instanceof ClientError)) throw error;
       }
-      await delay(retryMs, undefined, { signal: life.signal }).catch(() => {});
+      await delay(retryMs, undefined, { signal: deadline.signal }).catch(() => {});
     }
   } finally {
-    life.end();
+    deadline.clear();
   }
 }
 
@@ -66,26 +66,26 @@ export async function* keepAlive(
  * Tracks when a lease expires unless it is renewed. `signal` aborts at that time, which cancels any wait for
  * a response.
  */
-class LeaseLife {
-  readonly #over = new AbortController();
+class LeaseDeadline {
+  readonly #expired = new AbortController();
   readonly signal: AbortSignal;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(signals: readonly AbortSignal[], ttlSeconds: number) {
-    this.signal = AbortSignal.any([...signals, this.#over.signal]);
+    this.signal = AbortSignal.any([...signals, this.#expired.signal]);
     this.renew(ttlSeconds);
   }
 
-  get isOver(): boolean {
+  get isDone(): boolean {
     return this.signal.aborted;
   }
 
   renew(ttlSeconds: number): void {
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#over.abort(), Math.min(ttlSeconds * 1000, timerMsMax));
+    this.#timer = setTimeout(() => this.#expired.abort(), Math.min(ttlSeconds * 1000, timerMsMax));
   }
 
-  end(): void {
+  clear(): void {
     clearTimeout(this.#timer);
   }
 }
@@ -99,11 +99,11 @@ async function* renewals(
   try {
     while (!signal.aborted) {
       stream.send({ ID: id });
-      const answer = await stream.next();
-      if (answer === undefined) return;
-      yield answer;
-      if (answer.TTL <= 0n) return;
-      await delay((Number(answer.TTL) * 1000) / 3, undefined, { signal }).catch(() => {});
+      const response = await stream.next();
+      if (response === undefined) return;
+      yield response;
+      if (response.TTL <= 0n) return;
+      await delay((Number(response.TTL) * 1000) / 3, undefined, { signal }).catch(() => {});
     }
   } finally {
     stream.cancel();

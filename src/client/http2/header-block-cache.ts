@@ -7,7 +7,7 @@ import { encodeFields, type Field } from "../../transport/hpack/encoder.ts";
 /** Maximum number of cached methods, more than any client uses. */
 const methodsMax = 256;
 
-export class HeadBlocks {
+export class HeaderBlockCache {
   readonly #scheme: string;
   readonly #authority: string;
   readonly #common = new Map<string, Uint8Array>();

@@ -6,7 +6,7 @@ import { LeaseKeepAliveResponseSchema } from "../gen/tables/etcdserverpb/rpc.ts"
 import type { GrpcHandler } from "../transport/grpc.ts";
 import { TestServer } from "../transport/testing/test-server.ts";
 import { Client } from "./client.ts";
-import { keepAlive } from "./lease-keeper.ts";
+import { keepAlive } from "./lease-keep-alive.ts";
 import { withLogins } from "./testing/login-server.ts";
 
 /** Answers the first `answers` requests for a lease of so many seconds. */
