@@ -1,4 +1,4 @@
-/** An npm registry on this machine, which has nothing but the package `etclite`. */
+/** A local npm registry that contains only the `etclite` package. */
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +9,7 @@ import { freePort } from "../../support/ports.ts";
 import { eventually } from "../../support/report.ts";
 import { fetchProgram, node, verdaccio } from "../../support/runtimes.ts";
 
-/** Starts one that ends with this process, and publishes the package there. Resolves to its URL. */
+/** Starts a registry that exits with this process and publishes the package to it. Resolves to its URL. */
 export async function startRegistry(dir: string): Promise<string> {
   const port = await freePort();
   const settings = {
@@ -18,7 +18,7 @@ export async function startRegistry(dir: string): Promise<string> {
     log: { type: "stdout", level: "error" },
   };
   const file = join(dir, "registry.yml");
-  writeFileSync(file, JSON.stringify(settings)); // JSON is YAML
+  writeFileSync(file, JSON.stringify(settings)); // JSON is valid YAML
   const program = [await fetchProgram(verdaccio), "--config", file, "--listen", `127.0.0.1:${port}`];
   killOnExit(spawn(await fetchProgram(node), program, { stdio: "ignore" }));
   const isUp = () =>
@@ -28,7 +28,7 @@ export async function startRegistry(dir: string): Promise<string> {
     );
   await eventually("the registry answers", isUp);
   const url = `http://127.0.0.1:${port}`;
-  // npm does not publish without a name, whatever the registry asks for.
+  // npm requires a token to publish, even if the registry does not.
   const flags = ["--registry", url, `--//127.0.0.1:${port}/:_authToken=nobody`, "--loglevel=error"];
   await mustExec("npm", ["publish", ...flags], { cwd: repository, timeoutMs: 300_000 });
   return url;

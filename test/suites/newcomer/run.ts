@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- newcomer`: how long it takes from the first command to the first key that is written, for somebody who
- * copies the documents' commands on a machine that has nothing else. Each way begins on a fresh Debian.
+ * `npm run suite -- newcomer`: measures the time from the first command to the first written key for a user
+ * who copies the commands from the documentation. Each installation method starts on a fresh Debian system.
  */
 import assert from "node:assert/strict";
 import { copyFileSync, existsSync, statSync } from "node:fs";
@@ -23,7 +23,7 @@ const report = new Report({ prefix: "newcomer" });
 const minutesMax = 15;
 const home = "root";
 
-/** Where a network signs with a certificate of its own, this machine knows it, and the new one has to. */
+/** If the network intercepts TLS with a private CA, the fresh system must trust that CA as this host does. */
 const certificates = process.env["NODE_EXTRA_CA_CERTS"];
 
 async function machine(name: string): Promise<Debian> {
@@ -34,7 +34,7 @@ async function machine(name: string): Promise<Debian> {
   return debian;
 }
 
-/** With Node and npm, as from an installer for Node. */
+/** Creates a fresh system with Node and npm, as a Node installer would provide them. */
 async function machineWithNode(name: string): Promise<Debian> {
   const debian = await machine(name);
   const prefix = join(debian.root, "usr/local");
@@ -45,8 +45,8 @@ async function machineWithNode(name: string): Promise<Debian> {
 }
 
 /**
- * Runs the commands in the folder `where` up to the first `put`, and resolves to the milliseconds that they took.
- * Throws if one of them fails.
+ * Runs `commands` in `cwd` up to and including the first `put`, and resolves to the elapsed milliseconds.
+ * Throws if a command fails.
  */
 async function firstPut(debian: Debian, where: string, commands: string, registry?: string): Promise<number> {
   const put = /^.*\bctl put .*$/m.exec(commands);

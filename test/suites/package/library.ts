@@ -1,6 +1,6 @@
-/** Programs that use the library as a project of one's own would. */
+/** Sample applications that use the package as a library. */
 
-/** Prints `ok` and what it measured. */
+/** Prints `ok` and the startup times. */
 export const program = `
 import { Etcd } from "etclite";
 import { cluster } from "etclite/methods";
@@ -31,7 +31,7 @@ rmSync(dir, { recursive: true, force: true });
 console.log(value === "v" && members.length === 1 && version.etcdserver === "3.7.5" ? "ok" : "wrong", "ready in " + first.ms + " ms, then in " + second.ms + " ms");
 `;
 
-/** For the type checker. */
+/** Input for the type checker. */
 export const typed = `
 import { Etcd, type KeyValue } from "etclite";
 import { cluster } from "etclite/methods";

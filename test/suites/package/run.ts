@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- package`: packs the package as it would be published, installs it in an empty folder, and uses its
- * program and its library there, on each runtime and under the type checker.
+ * `npm run suite -- package`: packs the npm package as for publishing, installs it in an empty directory, and
+ * tests its CLI and library on each runtime and its type declarations.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -39,9 +39,9 @@ await report.check("is one package, which installs without a registry and runs n
 
 interface Runtime {
   readonly name: string;
-  /** Runs a module. */
+  /** Command that runs a module. */
   readonly module: readonly string[];
-  /** Runs the package's program, as somebody would who has it installed here. */
+  /** Command that runs the CLI of the locally installed package. */
   readonly etclite: readonly string[];
   readonly path?: string;
 }
@@ -83,7 +83,7 @@ for (const { name, module, etclite, path } of runtimes) {
 }
 
 await report.check("`etclite dev` says where it is, and ends with SIGINT", async () => {
-  // Not by npx, which keeps a signal to itself when there is no terminal.
+  // Avoids npx, which does not forward signals when there is no terminal.
   const words = [join(modules, "etclite", "src/cmd/npm/etclite.cjs"), "dev"];
   const child = spawn(await fetchProgram(node), words, { cwd: dir, stdio: ["ignore", "pipe", "inherit"] });
   killOnExit(child);
@@ -113,7 +113,7 @@ await report.check("an older Node is told what is needed, in one line", async ()
 });
 
 await report.check("the types", async () => {
-  // What a project in TypeScript has itself.
+  // A TypeScript project provides @types/node itself.
   const link = join(modules, "@types", "node");
   mkdirSync(dirname(link), { recursive: true });
   symlinkSync(join(repository, "node_modules", "@types", "node"), link);

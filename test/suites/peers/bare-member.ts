@@ -1,6 +1,6 @@
 /**
- * A member made of Raft and the peer transport alone, with its log and its state in memory: just enough to be one of a
- * cluster of real etcds. It never restarts.
+ * A minimal member built from only Raft and the peer transport, with its log and state in memory. It
+ * implements just enough to join a cluster of real etcd members, and cannot restart.
  */
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
@@ -33,19 +33,19 @@ import { lookupHost } from "../../../src/runtime/lookup-host.ts";
 import { systemClock } from "../../../src/runtime/system-clock.ts";
 
 export interface JoinOptions {
-  /** Its peer URL, under which it was added to the cluster. */
+  /** The peer URL with which the member was added to the cluster. */
   readonly url: string;
   readonly others: readonly string[];
-  /** Where snapshots are kept. */
+  /** Directory for snapshots. */
   readonly folder: string;
   readonly logger: Logger;
-  /** A database file of the state at `index`, for a member that needs one. */
+  /** Returns a database file with the state at `index`, to send as a snapshot. */
   readonly database: (index: RaftIndex) => Promise<Uint8Array>;
 }
 
 const tickMs = 100;
 const electionTicks = 10;
-/** What every lease is said to have left, to see that it was this member who said so. */
+/** The TTL reported for every lease. The distinctive value shows that a response came from this member. */
 export const pretendedTtlSeconds = 4711;
 
 export class BareMember {
@@ -55,7 +55,7 @@ export class BareMember {
   readonly server: PeerServer;
   readonly members = new Map<MemberId, Member>();
   readonly metrics: Metrics;
-  /** The newest value of each key that a put in the log has set. */
+  /** The latest value of each key, from the puts in the log. */
   readonly values = new Map<string, Uint8Array>();
   readonly snapshots: RaftIndex[] = [];
   readonly received = { messages: 0, entries: 0 };
@@ -127,7 +127,7 @@ export class BareMember {
     });
   }
 
-  /** Learns the cluster from those that are there, checks that it fits, and begins. */
+  /** Fetches the membership from the existing members, checks the cluster version, and starts. */
   static async join(options: JoinOptions): Promise<BareMember> {
     const { logger, folder: dir } = options;
     const names = new HostNames({ lookup: lookupHost, logger });
@@ -146,7 +146,7 @@ export class BareMember {
     throw new Error("incompatible with current running cluster");
   }
 
-  /** The database that came with the last snapshot. */
+  /** Path of the database received with the last snapshot. */
   get snapshotFile(): string {
     return join(this.#options.folder, "received.db");
   }
@@ -166,7 +166,7 @@ export class BareMember {
     await this.server.close(500);
   }
 
-  /** Tells the cluster its name, as every member does when it has started: a proposal that the leader gets. */
+  /** Proposes the member's name and client URLs through the leader, as every member does at startup. */
   publish(name: string): void {
     const memberAttributes = { name, clientUrls: [this.#options.url] };
     const request = create(ClusterMemberAttrSetRequestSchema, { memberID: this.id, memberAttributes });
@@ -179,7 +179,7 @@ export class BareMember {
     this.#process();
   }
 
-  /** From now on members that need what is older than the newest entry get a snapshot. */
+  /** Compacts the log up to the applied index, so that followers that are behind it receive a snapshot. */
   compact(): void {
     this.node.createSnapshot(this.node.appliedIndex, this.node.confState);
     this.node.compactLog(this.node.appliedIndex);
@@ -189,7 +189,7 @@ export class BareMember {
     this.received.messages++;
     this.received.entries += message.entries.length;
     this.node.step(message);
-    // What came in one turn is worked on together.
+    // Messages that arrive in one event-loop iteration are processed as a batch.
     if (this.#turn) return;
     this.#turn = true;
     setImmediate(() => {
@@ -204,7 +204,8 @@ export class BareMember {
       const isSnapshot = ({ type }: Message) => type === MessageType.snap;
       this.transport.send(ready.messages.filter((message) => !isSnapshot(message)));
       for (const message of ready.messages.filter(isSnapshot)) {
-        // Raft asks again: the other etcd may have applied more, or less, than this member when it was asked for its database.
+        // The etcd member that supplies the database may be at a different applied index. Raft retries after
+        // the failure.
         this.#sendSnapshot(message).catch(() => this.node.reportSnapshot(message.to, false));
       }
       if (ready.token !== 0) this.node.persisted(ready.token);

@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- peers`: a member with our Raft and our transport in a cluster of real etcds. Needs Go the
- * first time, to build etcd.
+ * `npm run suite -- peers`: runs etclite's Raft and peer transport as a member of a real etcd cluster. The
+ * first run needs Go to build etcd.
  */
 import assert from "node:assert/strict";
 import { readFileSync, rmSync } from "node:fs";
@@ -31,7 +31,7 @@ if (options.help) {
   process.exit(0);
 }
 
-/** A snapshot after so many entries, and so many kept behind it: a member that joins needs a snapshot soon. */
+/** Snapshot often and retain few entries, so that a joining member soon needs a snapshot. */
 const snapshotFlags = ["--snapshot-count=100", "--snapshot-catchup-entries=20"];
 
 class EtcdMember {
@@ -110,7 +110,7 @@ async function ctl(member: EtcdMember, ...args: string[]): Promise<string> {
   return result.stdout;
 }
 
-/** etcd's word for how it stands. */
+/** Returns the member's status as reported by etcdctl. */
 async function statusOf(member: EtcdMember): Promise<{ leader: bigint; appliedIndex: number; id: bigint }> {
   const text = await ctl(member, "endpoint", "status", "-w", "json");
   const number = (name: string): bigint => BigInt(new RegExp(`"${name}":(\\d+)`).exec(text)?.[1] ?? 0);
@@ -130,7 +130,7 @@ const ourValue = (key: string): string | undefined => {
   return value && new TextDecoder().decode(value);
 };
 
-/** Puts again and again until one goes through: while there is no leader they fail. */
+/** Retries a put until it succeeds. Puts fail while there is no leader. */
 async function putSoon(member: EtcdMember, key: string, value: string): Promise<void> {
   await eventually(
     `a put through ${member.name} goes through`,
@@ -142,7 +142,7 @@ async function putSoon(member: EtcdMember, key: string, value: string): Promise<
   );
 }
 
-/** A's database, when it has applied what we have: nothing may happen meanwhile. */
+/** Returns member a's database, which must be at applied index `index`. The cluster must be idle. */
 async function databaseAt(index: RaftIndex): Promise<Uint8Array> {
   const status = await statusOf(a);
   assert.equal(status.appliedIndex, index, "etcd has applied something else");
@@ -150,12 +150,15 @@ async function databaseAt(index: RaftIndex): Promise<Uint8Array> {
   rmSync(file, { force: true });
   await ctl(a, "snapshot", "save", file);
   const bytes = readFileSync(file);
-  // Behind the database comes its checksum, which members do not send each other.
+  // Strip the trailing checksum, which is not sent between peers.
   assert.equal(bytes.length % 512, 32);
   return bytes.subarray(0, bytes.length - 32);
 }
 
-/** As `ctl`, until it works: a cluster is not healthy enough for changes until its members have been seen for a while. */
+/**
+ * Like `ctl`, but retries until it succeeds. etcd rejects membership changes until all members have been
+ * connected for a while.
+ */
 async function ctlSoon(member: EtcdMember, ...args: string[]): Promise<void> {
   const all = [`--endpoints=${member.clientUrl}`, "--command-timeout=5s", ...args];
   let why = "";
@@ -172,7 +175,7 @@ async function ctlSoon(member: EtcdMember, ...args: string[]): Promise<void> {
   });
 }
 
-/** One check after the other, as they build on each other. */
+/** Runs a check, or skips it if an earlier one failed, because each step depends on the previous ones. */
 async function step(name: string, body: () => Promise<void>): Promise<void> {
   await report.check(name, async () => {
     if (report.failures.length > 0) skip("an earlier step failed");
@@ -247,7 +250,7 @@ await step("its acknowledgements commit, with one etcd down", async () => {
 
 await step("its vote elects, when the leader goes down", async () => {
   const { leader, id } = await statusOf(a);
-  // If it leads itself by now, this asks nothing of its vote.
+  // If etclite were already the leader, this step would not test its vote.
   assert.notEqual(leader, ours.id);
   const [leading, other] = leader === id ? [a, b] : [b, a];
   await leading.process.kill();
@@ -258,7 +261,7 @@ await step("its vote elects, when the leader goes down", async () => {
   await leading.process.ready();
 });
 
-/** On a busy machine it may have lost leadership since it was handed to it. */
+/** Makes etclite the leader. On a busy host it may have lost leadership since the last transfer. */
 async function letOursLead(): Promise<void> {
   const { leader, id } = await statusOf(a);
   if (leader !== ours.id) await ctl(leader === id ? a : b, "move-leader", formatId(ours.id));

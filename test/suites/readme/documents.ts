@@ -1,12 +1,15 @@
-/** The documents whose code blocks are run, and what has to come out: in any order, because servers and watches speak meanwhile. */
+/**
+ * The documents whose code blocks are executed, and the expected output. Patterns may match in any order,
+ * because servers and watches print concurrently.
+ */
 
 export interface Document {
   readonly path: string;
-  /** Where the reader stands: in a clone of the repository, or in an empty folder with the program on the path. */
+  /** The working directory: a clone of the repository, or an empty directory with the binary in PATH. */
   readonly begins: "in a clone" | "in an empty folder";
-  /** A server is running on port 2379 already. */
+  /** The document assumes a server running on port 2379. */
   readonly hasServer?: true;
-  /** The machine's Node may be older than the document asks for. */
+  /** The document may require a newer Node version than the host has. */
   readonly needsNewNode?: true;
   readonly expected: Readonly<Record<string, RegExp>>;
 }

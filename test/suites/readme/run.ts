@@ -1,7 +1,8 @@
 /**
- * `npm run suite -- readme`: the code blocks of README.md and of some documents, each document from top to bottom in one shell. The
- * README begins in a fresh copy of the repository, and so installs, compiles and starts what is tested. Only the ports are
- * others than in the text, so that a server of the machine is not in the way.
+ * `npm run suite -- readme`: executes the code blocks of README.md and other documents, each document from
+ * top to bottom in one shell. The README runs in a fresh copy of the repository, so it installs, compiles and
+ * starts the code under test. Only the ports are changed, to avoid conflicts with a server running on the
+ * host.
  */
 import assert from "node:assert/strict";
 import { copyFileSync, existsSync, mkdirSync } from "node:fs";
@@ -39,7 +40,7 @@ if (options.help) {
 const minutesMax = 20;
 const scratch = scratchDir("readme", options);
 const clone = join(scratch, "etclite");
-/** The README makes the program in the copy; without the README it is the one that is there. */
+/** The README builds the binary in the copy. With `--only`, the repository's existing binary is used. */
 const programDir = join(options.only === undefined ? clone : repository, "dist");
 const reports: Report[] = [];
 
@@ -63,7 +64,7 @@ async function tryDocument(document: Document): Promise<void> {
     PATH: path,
     HOME: process.env["HOME"],
     ETCDCTL_ENDPOINTS: `127.0.0.1:${ports.client}`,
-    // Machines of tests may be busy: etcdctl gives up after five seconds by itself.
+    // etcdctl's default timeout of five seconds is too short for a busy test host.
     ETCDCTL_COMMAND_TIMEOUT: "30s",
   });
   try {
@@ -99,12 +100,12 @@ function scriptOf({ path }: Document, ports: PortNames): string {
   return `${serve}\n${script.replace(/^npm start$/m, `serve $& -- ${flags}`).replace(/^etclite --config-file .*/m, "serve $&")}`;
 }
 
-/** The files that git has or would take, with changes that are not committed. */
+/** Copies the tracked and untracked files that git does not ignore, including uncommitted changes. */
 async function copyRepository(target: string): Promise<void> {
   const flags = ["ls-files", "-z", "--cached", "--others", "--exclude-standard", "--deduplicate"];
   const { stdout } = await mustExec("git", flags, { cwd: repository });
   for (const path of stdout.split("\0")) {
-    if (path === "" || !existsSync(join(repository, path))) continue; // removed, and not committed yet
+    if (path === "" || !existsSync(join(repository, path))) continue; // an uncommitted deletion
     mkdirSync(dirname(join(target, path)), { recursive: true });
     copyFileSync(join(repository, path), join(target, path));
   }

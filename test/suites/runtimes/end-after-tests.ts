@@ -1,10 +1,11 @@
 /**
- * Loaded before each test file on Node. A test that fails leaves its server open. Node would wait for that server for ever,
- * and never print why the test failed. `--test-force-exit` is no help: it drops the results that are not written yet.
+ * Loaded before each test file on Node to force an exit after the tests. A failing test leaves its server
+ * open, and Node would wait for it forever without printing the failure. `--test-force-exit` is unsuitable
+ * because it drops results that have not been written yet.
  */
 import { isMainThread } from "node:worker_threads";
 
-/** Longer than the timers that tests leave behind. */
+/** Longer than any timer that the tests leave pending. */
 const graceMs = 90_000;
 
 const file = process.argv[1];

@@ -1,5 +1,6 @@
 /**
- * `npm run suite -- runtimes`: the unit tests, the same files that `npm test` runs on Bun, on Deno and on a current Node.
+ * `npm run suite -- runtimes`: runs the test files of `npm test`, which uses Bun, on Deno and on a current
+ * Node version.
  */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -15,13 +16,13 @@ interface Counts {
 
 interface Tested extends NpmProgram {
   readonly test: readonly string[];
-  /** Where what a run prints turns to what failed. */
+  /** Matches the start of the failure details in the output. */
   readonly failures: RegExp;
-  /** The counts in what a test run printed. */
+  /** Parses the test counts from the output. */
   readonly counts: (output: string) => Counts | undefined;
 }
 
-/** Less than `.ci/run` waits, so that what was going on is still told. */
+/** Shorter than the timeout in `.ci/run`, so that the last output can still be printed. */
 const runMsMax = 1_750_000;
 
 const runtimes: readonly Tested[] = [
@@ -29,7 +30,8 @@ const runtimes: readonly Tested[] = [
     ...deno,
     test: ["test", "-A", "--no-check", "--quiet"],
     failures: /^ ERRORS $/m,
-    // "ok | 12 passed (30 steps) | 0 failed (1s)": a describe is a test, and what is in it are its steps.
+    // Parses "ok | 12 passed (30 steps) | 0 failed (1s)". Deno counts a `describe` as a test and its contents
+    // as steps.
     counts: (output) => {
       const last = [
         ...output.matchAll(/(\d+) passed(?: \((\d+) steps?\))? \| (\d+) failed(?: \((\d+) steps?\))?/g),
@@ -83,7 +85,7 @@ const files = ["src", "test"]
 
 const wanted = runtimes.filter(({ name }) => options.only === undefined || options.only === name);
 const programs = await Promise.all(wanted.map(fetchProgram));
-// Side by side: neither uses more than a core for most of the time.
+// Run in parallel, because each runtime mostly uses a single core.
 const totals = await Promise.all(wanted.map((runtime, at) => run(runtime, programs[at]!)));
 const sum = (of: (counts: Counts) => number): number => totals.reduce((total, one) => total + of(one), 0);
 const [passed, failed] = [sum((counts) => counts.passed), sum((counts) => counts.failed)];
@@ -97,14 +99,14 @@ async function run(runtime: Tested, program: string): Promise<Counts> {
     env: {
       ...process.env,
       DENO_DIR: join(toolsDir, "deno-cache"),
-      // Node runs each file in a process of its own, and would read and compile the same modules in each.
+      // Node runs each file in a separate process, which would otherwise recompile the same modules.
       NODE_COMPILE_CACHE: join(toolsDir, "node-compile-cache"),
       NO_COLOR: "1",
     },
   });
   const output = result.stdout + result.stderr;
   const counts = runtime.counts(output) ?? { passed: 0, failed: 1 };
-  // A run that ended badly without saying which test failed has failed all the same.
+  // A non-zero exit status counts as a failure even if no test was reported as failed.
   if (result.status !== 0 && counts.failed === 0) counts.failed = 1;
   if (result.timedOut) {
     console.log(`${output.slice(-3_000)}\n${runtime.name} ran out of its ${runMsMax / 1000} seconds`);

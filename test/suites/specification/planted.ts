@@ -1,11 +1,11 @@
 /**
- * Which of the bugs that simulations are given on purpose break etcd's specification, and which it has no words for. The
- * table in DESIGN.md says why.
+ * Lists which of the simulation's injected bugs violate etcd's specification and which it does not model. The
+ * table in DESIGN.md gives the reasons.
  */
 export interface SeenBug {
-  /** The first seed to try: one whose trace is known to show the bug. */
+  /** The first seed to try. Its trace is known to expose the bug. */
   readonly seed: number;
-  /** How long writes take at most, for a bug that needs them to be slow. */
+  /** Maximum disk write latency, for a bug that needs slow writes. */
   readonly diskMaxMs?: number;
 }
 

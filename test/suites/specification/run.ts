@@ -1,6 +1,6 @@
 /**
- * `npm run suite -- specification`: simulated clusters write traces, and etcd's own TLA+ specification of Raft judges them.
- * Needs Java, Go and Maven.
+ * `npm run suite -- specification`: validates traces of simulated clusters against etcd's TLA+ specification
+ * of Raft. Needs Java, Go and Maven.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -41,9 +41,9 @@ const traces = wholeNumber("traces", 0);
 const jobs = wholeNumber("jobs", 1);
 const firstSeed = options.seed === undefined ? Math.floor(Math.random() * 1e9) : wholeNumber("seed", 0);
 
-/** Traces that are judged together. */
+/** Maximum number of traces per TLC run. */
 const batchMax = 20;
-/** Long enough for an election or two, and short enough to be judged in seconds. */
+/** Long enough for one or two elections, and short enough to be checked in seconds. */
 const linesMax = options.auto ? 400 : 200;
 
 const dir = scratchDir("specification", { keep: options.keep });
@@ -90,7 +90,7 @@ async function judgeSeeds(judge: Judge): Promise<void> {
   }
 }
 
-/** A bug has to be refused, or be one of those that the specification has no words for. */
+/** Checks that the specification rejects the bug, unless the bug is listed as undetectable. */
 async function judgeBug(bug: InjectedBug): Promise<void> {
   const seen = seenBugs.get(bug.name);
   if (seen === undefined) {
@@ -101,7 +101,10 @@ async function judgeBug(bug: InjectedBug): Promise<void> {
   await report.check(`refuses "${bug.name}"`, () => findBug(bug, seen), 1_800_000);
 }
 
-/** The known seed shows a bug as long as nothing changes the order in which chance is asked; others show it too. */
+/**
+ * The known seed exposes the bug only while the order of random draws is unchanged, so the following seeds
+ * are tried too.
+ */
 async function findBug(bug: InjectedBug, { seed, ...run }: SeenBug): Promise<void> {
   for (const [from, count] of [
     [seed, 1],
