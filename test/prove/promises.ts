@@ -39,7 +39,7 @@ export const promises: readonly Guarantee[] = [
     promise: "Members agree by the rules of Raft.",
     how: "etcd's own TLA+ specification judges what the members of simulated clusters do.",
     command: "npm run suite -- specification --traces 300",
-    pattern: /^PASS (\d+) of \d+ traces are allowed[\s\S]*^(\d+) planted bugs were refused/m,
+    pattern: /^PASS (\d+) of \d+ traces are allowed[\s\S]*^(\d+) injected bugs were rejected/m,
     words: "$1 traces allowed, $2 planted bugs refused",
   },
   {

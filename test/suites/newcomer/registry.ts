@@ -26,7 +26,7 @@ export async function startRegistry(dir: string): Promise<string> {
       ({ status }) => status === 200,
       () => false,
     );
-  await eventually("the registry answers", isUp);
+  await eventually("the registry responds", isUp);
   const url = `http://127.0.0.1:${port}`;
   // npm requires a token to publish, even if the registry does not.
   const flags = ["--registry", url, `--//127.0.0.1:${port}/:_authToken=nobody`, "--loglevel=error"];

@@ -50,7 +50,7 @@ async function machineWithNode(name: string): Promise<Debian> {
  */
 async function firstPut(debian: Debian, where: string, commands: string, registry?: string): Promise<number> {
   const put = /^.*\bctl put .*$/m.exec(commands);
-  assert.ok(put, "the document writes no key");
+  assert.ok(put, "the document contains no put command");
   const ports = await freePortNames();
   const script = withPorts(commands.slice(0, put.index + put[0].length), ports);
   const variables = {
@@ -93,17 +93,17 @@ await way("with Node and npm, from a clone", async () => {
   );
   // npm writes this file last.
   const installedMs = statSync(join(clone, "node_modules/.package-lock.json")).mtimeMs - startedMs;
-  return `${seconds(allMs)}, ${seconds(installedMs)} of them for npm's downloads and their installation`;
+  return `${seconds(allMs)}, including ${seconds(installedMs)} for npm to download and install packages`;
 });
 
-await way("with the archive alone", async () => {
+await way("from the release archive", async () => {
   const debian = await machine("archive");
   copyFileSync(archive, join(debian.root, home, basename(archive)));
   const commands = sessionOf("docs/deploy/README.md", "The archives") + firstSteps;
   return seconds(await firstPut(debian, `/${home}`, commands));
 });
 
-await way("with Node and npm, by npx from a registry", async () => {
+await way("with Node and npm, using npx and a registry", async () => {
   const debian = await machineWithNode("npx");
   const registry = await startRegistry(dir);
   const commands = sessionOf("docs/library.md", "Command line");

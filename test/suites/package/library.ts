@@ -41,6 +41,6 @@ export const text: string | undefined = kv?.value;
 await using lock = await etcd.client.lock("l", { ttlSeconds: 5 });
 const { members } = await etcd.client.raw.unary(cluster.memberList, {});
 export const facts: [string, string | undefined] = [lock.key, members[0]?.name];
-// @ts-expect-error: a number is no value
+// @ts-expect-error: a number is not a valid value
 await etcd.client.kv.put("a", 1);
 `;

@@ -26,7 +26,7 @@ writeFileSync(join(dir, "package.json"), '{ "type": "module", "private": true }\
 writeFileSync(join(dir, "use.js"), program);
 writeFileSync(join(dir, "typed.ts"), typed);
 
-await report.check("is one package, which installs without a registry and runs no script", async () => {
+await report.check("installs offline as a single package without install scripts", async () => {
   const args = ["install", "--offline", "--no-audit", "--no-fund", "--loglevel=error", join(dir, archive)];
   await mustExec("npm", args, { cwd: dir });
   assert.deepEqual(
@@ -82,7 +82,7 @@ for (const { name, module, etclite, path } of runtimes) {
   });
 }
 
-await report.check("`etclite dev` says where it is, and ends with SIGINT", async () => {
+await report.check("`etclite dev` prints its endpoint and exits on SIGINT", async () => {
   // Avoids npx, which does not forward signals when there is no terminal.
   const words = [join(modules, "etclite", "src/cmd/npm/etclite.cjs"), "dev"];
   const child = spawn(await fetchProgram(node), words, { cwd: dir, stdio: ["ignore", "pipe", "inherit"] });
@@ -99,20 +99,30 @@ await report.check("`etclite dev` says where it is, and ends with SIGINT", async
   assert.equal(await status, 0);
 });
 
-await report.check("an older Node is told what is needed, in one line", async () => {
-  const old = await fetchProgram({ name: "node", version: "20.19.5" });
-  const { status, stdout, stderr } = await exec(old, [join(modules, "etclite", "src/cmd/npm/etclite.cjs")], {
-    cwd: dir,
-  });
-  assert.equal(status, 1);
-  assert.equal(stdout, "");
-  const words = "etclite needs Node 22.18 or newer, and this is Node 20.19.5.";
-  assert.equal(stderr, `${words}\n`);
-  const library = await exec(old, ["use.js"], { cwd: dir });
-  assert.ok(library.stderr.includes(`\nError: ${words}\n`) && library.stderr.length < 2_000, library.stderr);
-});
+await report.check(
+  "an unsupported Node version gets a one-line error naming the required version",
+  async () => {
+    const old = await fetchProgram({ name: "node", version: "20.19.5" });
+    const { status, stdout, stderr } = await exec(
+      old,
+      [join(modules, "etclite", "src/cmd/npm/etclite.cjs")],
+      {
+        cwd: dir,
+      },
+    );
+    assert.equal(status, 1);
+    assert.equal(stdout, "");
+    const words = "etclite needs Node 22.18 or newer, and this is Node 20.19.5.";
+    assert.equal(stderr, `${words}\n`);
+    const library = await exec(old, ["use.js"], { cwd: dir });
+    assert.ok(
+      library.stderr.includes(`\nError: ${words}\n`) && library.stderr.length < 2_000,
+      library.stderr,
+    );
+  },
+);
 
-await report.check("the types", async () => {
+await report.check("the type declarations compile", async () => {
   // A TypeScript project provides @types/node itself.
   const link = join(modules, "@types", "node");
   mkdirSync(dirname(link), { recursive: true });

@@ -74,7 +74,7 @@ export class BareMember {
     this.#options = options;
     this.metrics = metrics;
     const local = cluster.members.find(({ peerUrls }) => peerUrls.includes(options.url));
-    if (local === undefined) throw new Error(`the cluster has no member with ${options.url}`);
+    if (local === undefined) throw new Error(`the cluster has no member with peer URL ${options.url}`);
     this.id = local.id;
     for (const member of cluster.members) this.members.set(member.id, member);
     const { logger } = options;

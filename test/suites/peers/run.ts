@@ -26,8 +26,8 @@ const { values: options } = parseArgs({
 });
 if (options.help) {
   console.log(`usage: npm run suite -- peers [options]
-  --keep          the folder stays
-  --verbose       what members log`);
+  --keep          keep the temporary directory
+  --verbose       print the member's log`);
   process.exit(0);
 }
 
@@ -133,7 +133,7 @@ const ourValue = (key: string): string | undefined => {
 /** Retries a put until it succeeds. Puts fail while there is no leader. */
 async function putSoon(member: EtcdMember, key: string, value: string): Promise<void> {
   await eventually(
-    `a put through ${member.name} goes through`,
+    `a put through ${member.name} succeeds`,
     async () => {
       const args = [`--endpoints=${member.clientUrl}`, "--command-timeout=2s", "put", key, value];
       return (await exec(etcdctl, args, { env: cleanEnvironment() })).status === 0;
@@ -145,7 +145,7 @@ async function putSoon(member: EtcdMember, key: string, value: string): Promise<
 /** Returns member a's database, which must be at applied index `index`. The cluster must be idle. */
 async function databaseAt(index: RaftIndex): Promise<Uint8Array> {
   const status = await statusOf(a);
-  assert.equal(status.appliedIndex, index, "etcd has applied something else");
+  assert.equal(status.appliedIndex, index, "etcd is at a different applied index");
   const file = join(dir, "saved.db");
   rmSync(file, { force: true });
   await ctl(a, "snapshot", "save", file);
@@ -163,7 +163,7 @@ async function ctlSoon(member: EtcdMember, ...args: string[]): Promise<void> {
   const all = [`--endpoints=${member.clientUrl}`, "--command-timeout=5s", ...args];
   let why = "";
   await eventually(
-    `etcdctl ${args.join(" ")} works`,
+    `etcdctl ${args.join(" ")} succeeds`,
     async () => {
       const result = await exec(etcdctl, all, { env: cleanEnvironment() });
       why = result.stderr;
@@ -187,7 +187,7 @@ const initial = `a=${a.peerUrl},b=${b.peerUrl}`;
 await Promise.all([a.start(initial, "new"), b.start(initial, "new")]);
 await Promise.all([a.process.ready(), b.process.ready()]);
 
-await step("etcd sends a member of ours its snapshot", async () => {
+await step("etclite receives a snapshot from etcd", async () => {
   for (let i = 0; i < 150; i++) await put(a, `early ${i}`, "x");
   await ctlSoon(a, "member", "add", "ours", `--peer-urls=${ourUrl}`);
   ours = await BareMember.join({
@@ -197,7 +197,7 @@ await step("etcd sends a member of ours its snapshot", async () => {
     logger: loggerOf(),
     database: databaseAt,
   });
-  await eventually("a snapshot came", () => ours.snapshots.length > 0);
+  await eventually("a snapshot is received", () => ours.snapshots.length > 0);
   const text = (
     await mustExec(await tool("etcdutl"), ["snapshot", "status", ours.snapshotFile, "-w", "json"])
   ).stdout;
@@ -205,14 +205,14 @@ await step("etcd sends a member of ours its snapshot", async () => {
   assert.ok(totalKey >= 100 && revision >= 100, text);
 });
 
-await step("etcd sends it appends and heartbeats, over both streams", async () => {
+await step("etclite receives appends and heartbeats from etcd over both streams", async () => {
   const { leader } = await statusOf(a);
-  await eventually("we know the leader", () => ours.node.leader === leader);
+  await eventually("etclite knows the leader", () => ours.node.leader === leader);
   for (let i = 0; i < 20; i++) await put(i % 2 === 0 ? a : b, `key ${i}`, `value ${i}`);
-  await eventually("all is applied", () => ourValue("key 19") === "value 19");
+  await eventually("all entries are applied", () => ourValue("key 19") === "value 19");
   for (let i = 0; i < 20; i++) assert.equal(ourValue(`key ${i}`), `value ${i}`);
   const before = ours.received.messages;
-  await eventually("heartbeats come", () => ours.received.messages > before + 5);
+  await eventually("heartbeats arrive", () => ours.received.messages > before + 5);
   const leading = leader === (await statusOf(a)).id ? a : b;
   for (const type of ["stream MsgApp v2", "stream Message"]) {
     const line = new RegExp(
@@ -222,40 +222,42 @@ await step("etcd sends it appends and heartbeats, over both streams", async () =
   }
 });
 
-await step("etcd takes a proposal from it", async () => {
+await step("etcd accepts a proposal from etclite", async () => {
   assert.match(await ctl(a, "member", "list"), new RegExp(`^${formatId(ours.id)}, unstarted,`, "m"));
   ours.publish("ours");
   const started = new RegExp(`^${formatId(ours.id)}, started, ours, ${ourUrl}, ${ourUrl}, false$`, "m");
-  await eventually("it is started", async () => started.test(await ctl(a, "member", "list")));
+  await eventually("the member is listed as started", async () =>
+    started.test(await ctl(a, "member", "list")),
+  );
 });
 
-await step("large values come through", async () => {
+await step("large values are replicated to etclite", async () => {
   const value = "v".repeat(1_000_000);
   await mustExec(etcdctl, [`--endpoints=${a.clientUrl}`, "put", "large"], {
     env: cleanEnvironment(),
     input: value,
   });
-  await eventually("it is applied", () => ourValue("large") === value);
+  await eventually("the put is applied", () => ourValue("large") === value);
 });
 
-await step("its acknowledgements commit, with one etcd down", async () => {
+await step("etclite's acknowledgements complete the quorum while one etcd member is down", async () => {
   const { leader, id } = await statusOf(a);
   const [leading, other] = leader === id ? [a, b] : [b, a];
   await other.process.kill();
   for (let i = 0; i < 10; i++) await put(leading, `two ${i}`, "of three");
-  await eventually("all is applied", () => ourValue("two 9") === "of three");
+  await eventually("all entries are applied", () => ourValue("two 9") === "of three");
   await other.start(initial, "existing");
   await other.process.ready();
 });
 
-await step("its vote elects, when the leader goes down", async () => {
+await step("etclite's vote elects a new leader when the leader fails", async () => {
   const { leader, id } = await statusOf(a);
   // If etclite were already the leader, this step would not test its vote.
   assert.notEqual(leader, ours.id);
   const [leading, other] = leader === id ? [a, b] : [b, a];
   await leading.process.kill();
   await putSoon(other, "after", "election");
-  await eventually("it is applied", () => ourValue("after") === "election");
+  await eventually("the put is applied", () => ourValue("after") === "election");
   assert.notEqual(ours.node.leader, leader);
   await leading.start(initial, "existing");
   await leading.process.ready();
@@ -265,20 +267,23 @@ await step("its vote elects, when the leader goes down", async () => {
 async function letOursLead(): Promise<void> {
   const { leader, id } = await statusOf(a);
   if (leader !== ours.id) await ctl(leader === id ? a : b, "move-leader", formatId(ours.id));
-  await eventually("it leads", () => ours.node.role === "leader");
+  await eventually("etclite is the leader", () => ours.node.role === "leader");
   for (const member of [a, b]) {
-    await eventually(`${member.name} knows`, async () => (await statusOf(member)).leader === ours.id);
+    await eventually(
+      `${member.name} knows the new leader`,
+      async () => (await statusOf(member)).leader === ours.id,
+    );
   }
 }
 
-await step("it leads etcds, when leadership is handed to it", async () => {
+await step("etclite leads etcd followers after a leadership transfer", async () => {
   await letOursLead();
   for (let i = 0; i < 50; i++) await put(i % 2 === 0 ? a : b, `led ${i}`, `by us ${i}`);
   assert.equal(await ctl(b, "get", "led 48", "--print-value-only"), "by us 48\n");
   assert.equal(await ctl(a, "get", "led 49", "--print-value-only"), "by us 49\n");
 });
 
-await step("it replicates large appends to etcds", async () => {
+await step("etclite replicates large appends to etcd", async () => {
   const values = Array.from({ length: 40 }, (_, i) => `${i}:${"w".repeat(200_000)}`);
   const env = cleanEnvironment();
   const puts = values.map((value, i) =>
@@ -289,7 +294,7 @@ await step("it replicates large appends to etcds", async () => {
   );
   await Promise.all(puts);
   for (const member of [a, b]) {
-    await eventually(`${member.name} has all`, async () => {
+    await eventually(`${member.name} has all values`, async () => {
       const text = await ctl(member, "get", "bulk ", "--prefix", "--print-value-only", "--consistency=s");
       return text.trimEnd().split("\n").sort().join() === values.toSorted().join();
     });
@@ -301,7 +306,7 @@ await step("it replicates large appends to etcds", async () => {
   assert.equal(found[0], found[1]);
 });
 
-await step("etcds ask it about leases, as their leader", async () => {
+await step("etcd followers forward lease requests to the etclite leader", async () => {
   await letOursLead();
   const granted = /lease ([0-9a-f]+) granted/.exec(await ctl(a, "lease", "grant", "600"))?.[1] as string;
   for (const member of [a, b]) {
@@ -316,35 +321,38 @@ await step("etcds ask it about leases, as their leader", async () => {
   }
 });
 
-await step("etcd takes a snapshot from it", async () => {
+await step("etcd accepts a snapshot from etclite", async () => {
   const { id } = await statusOf(b);
   await b.process.kill();
   await ctlSoon(a, "member", "remove", formatId(id));
   rmSync(b.process.dataDir, { recursive: true });
   await ctlSoon(a, "member", "add", "b", `--peer-urls=${b.peerUrl}`);
-  await eventually("we have applied that", () =>
+  await eventually("etclite has applied the membership change", () =>
     [...ours.members.values()].some((member) => member.name === "" && member.id !== id),
   );
-  await eventually("a has too", async () => (await statusOf(a)).appliedIndex === ours.node.appliedIndex);
+  await eventually(
+    "a has applied the membership change",
+    async () => (await statusOf(a)).appliedIndex === ours.node.appliedIndex,
+  );
   ours.compact();
   await b.start(`a=${a.peerUrl},b=${b.peerUrl},ours=${ourUrl}`, "existing");
   await b.process.ready();
   assert.match(b.log(), /received and saved database snapshot/);
   assert.match(b.log(), /applied snapshot/);
   await put(a, "after the snapshot", "too");
-  await eventually("b has what was before and after", async () => {
+  await eventually("b has the keys from before and after the snapshot", async () => {
     const text = await ctl(b, "get", "", "--prefix", "--keys-only", "--consistency=s");
     return /^early 149$/m.test(text) && /^after the snapshot$/m.test(text);
   });
   assert.match(ours.metrics.expose(), /^etcd_network_snapshot_send_success\{To="[0-9a-f]+"\} 1$/m);
 });
 
-await step("it hands leadership back, and is told when it is removed", async () => {
+await step("etclite transfers leadership back and is notified of its removal", async () => {
   const { id } = await statusOf(a);
   ours.node.transferLeader(id as MemberId);
-  await eventually("a leads", async () => (await statusOf(a)).leader === id);
+  await eventually("a is the leader", async () => (await statusOf(a)).leader === id);
   await ctlSoon(a, "member", "remove", formatId(ours.id));
-  await eventually("it is told", () => ours.isRemoved, { timeoutMs: 20_000 });
+  await eventually("etclite is notified of its removal", () => ours.isRemoved, { timeoutMs: 20_000 });
   await put(a, "without", "us");
 });
 

@@ -6,7 +6,7 @@
 export interface Document {
   readonly path: string;
   /** The working directory: a clone of the repository, or an empty directory with the binary in PATH. */
-  readonly begins: "in a clone" | "in an empty folder";
+  readonly begins: "clone" | "empty";
   /** The document assumes a server running on port 2379. */
   readonly hasServer?: true;
   /** The document may require a newer Node version than the host has. */
@@ -18,7 +18,7 @@ export interface Document {
 export const documents: readonly Document[] = [
   {
     path: "README.md",
-    begins: "in a clone",
+    begins: "clone",
     expected: {
       "npm start reports the installation": /^Installing dependencies.* done in \d+ s$/m,
       "npm start prints the console URL": /http:\/\/127\.0\.0\.1:\d+\/console/,
@@ -30,22 +30,22 @@ export const documents: readonly Document[] = [
   },
   {
     path: "docs/getting-started.md",
-    begins: "in a clone",
+    begins: "clone",
     expected: {
-      "the program says its version": /^etclite Version: /m,
+      "the binary prints its version": /^etclite Version: /m,
       "a key is written and read": /^OK\ngreeting\nhello$/m,
-      "a watch tells what was and what comes":
-        /^PUT\ngreeting\nhello\n(?:OK\n)?PUT\ngreeting\ngood morning$/m,
-      "curl reads it": /"key":"greeting",.*"value":"good morning"/,
-      "Python writes and reads it": /^b'hello from Python'$/m,
-      "three members answer": /(?:│ +127\.0\.0\.1:\d+ │.*\n){3}/,
-      "a cluster with TLS and users answers": /^Authentication Enabled\nOK$/m,
-      "a user stays within the rights given": /^Error: etcdserver: permission denied\ndenied, as expected$/m,
+      "a watch reports past and new events": /^PUT\ngreeting\nhello\n(?:OK\n)?PUT\ngreeting\ngood morning$/m,
+      "curl reads the key": /"key":"greeting",.*"value":"good morning"/,
+      "Python writes and reads the key": /^b'hello from Python'$/m,
+      "three members respond": /(?:│ +127\.0\.0\.1:\d+ │.*\n){3}/,
+      "a cluster with TLS and authentication responds": /^Authentication Enabled\nOK$/m,
+      "a user is limited to the granted permissions":
+        /^Error: etcdserver: permission denied\ndenied, as expected$/m,
     },
   },
   {
     path: "docs/clients.md",
-    begins: "in an empty folder",
+    begins: "empty",
     hasServer: true,
     expected: {
       "a key with a lease": /^OK$/m,
@@ -55,22 +55,22 @@ export const documents: readonly Document[] = [
   },
   {
     path: "docs/clusters.md",
-    begins: "in an empty folder",
+    begins: "empty",
     expected: {
       "a learner is added": /^Member \w+ added as learner to cluster/m,
-      "it becomes a full member": /^Member \w+ promoted in cluster/m,
-      "it is removed": /^Member \w+ removed from cluster/m,
+      "the learner is promoted": /^Member \w+ promoted in cluster/m,
+      "the member is removed": /^Member \w+ removed from cluster/m,
     },
   },
   {
     path: "docs/backup.md",
-    begins: "in a clone",
+    begins: "clone",
     expected: {
       "the backup lists recovery points": /^\S+ to \S+: revisions \d+ to \d+, 1 snapshot, /m,
       "the history of a key shows its deletion": /^ +4 .* deleted$/m,
       "the preceding revision is restored":
         /, revision 5 [\s\S]*^Left out, .*: delete_range:<[\s\S]*^greeting\ngood morning$/m,
-      "its files are intact": /^All \d+ files are intact\.$/m,
+      "the backup files are intact": /^All \d+ files are intact\.$/m,
       "a snapshot is saved and readable": /^Snapshot saved at backup\.db$[\s\S]*│ +3\.7\.0 │/m,
       "the restored data directory is intact": /^no problems found$/m,
       "the script keeps a backup": /^000001-\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ\.db$/m,
@@ -78,7 +78,7 @@ export const documents: readonly Document[] = [
   },
   {
     path: "docs/maintenance.md",
-    begins: "in an empty folder",
+    begins: "empty",
     expected: {
       "compaction removes the old version and keeps the current one":
         /^compacted revision 3\nError: etcdserver: mvcc: required revision has been compacted\ncolor\ngreen$/m,
@@ -90,7 +90,7 @@ export const documents: readonly Document[] = [
   },
   {
     path: "docs/full-disk.md",
-    begins: "in an empty folder",
+    begins: "empty",
     expected: {
       "the quota is exceeded":
         /^Error: etcdserver: mvcc: database space exceeded\nmemberID:\d+ alarm:NOSPACE$/m,
@@ -100,8 +100,10 @@ export const documents: readonly Document[] = [
   },
   {
     path: "docs/library.md",
-    begins: "in a clone",
+    begins: "clone",
     needsNewNode: true,
-    expected: { "a program with a server inside": /^hello\nput app\/a 1\nhttp:\/\/127\.0\.0\.1:\d+$/m },
+    expected: {
+      "an application runs an embedded server": /^hello\nput app\/a 1\nhttp:\/\/127\.0\.0\.1:\d+$/m,
+    },
   },
 ];

@@ -30,9 +30,9 @@ const { values: options } = parseArgs({
 });
 if (options.help) {
   console.log(`usage: npm run suite -- readme [options]
-  --only PATH     one of ${documents.map(({ path }) => path).join(", ")}; with the program in dist
-  --dir PATH      where the temporary folder goes (default: the system's)
-  --keep          leave the temporary folder`);
+  --only PATH     one of ${documents.map(({ path }) => path).join(", ")}; uses the binary in dist
+  --dir PATH      parent of the temporary directory (default: the system's)
+  --keep          keep the temporary directory`);
   process.exit(0);
 }
 
@@ -55,7 +55,7 @@ async function tryDocument(document: Document): Promise<void> {
   const report = new Report({ prefix: document.path });
   reports.push(report);
   const ports = await freePortNames();
-  const dir = document.begins === "in a clone" ? clone : join(scratch, basename(document.path, ".md"));
+  const dir = document.begins === "clone" ? clone : join(scratch, basename(document.path, ".md"));
   mkdirSync(dir, { recursive: true });
   const server = document.hasServer && (await startServer(ports));
   const node = document.needsNewNode && dirname(await fetchProgram(newNode));
@@ -74,11 +74,11 @@ async function tryDocument(document: Document): Promise<void> {
       output = ended.output;
       assert.equal(ended.status, 0, output.slice(-6000));
     };
-    await report.check("each command ends well", ends, minutesMax * 60_000);
+    await report.check("every command succeeds", ends, minutesMax * 60_000);
     for (const [what, pattern] of Object.entries(document.expected))
       await report.check(what, () => assert.match(output, pattern));
     if (document.path === "docs/getting-started.md")
-      await report.check("nobody gets in without TLS or without a user", () => refusesStrangers(ports));
+      await report.check("clients without TLS or without a user are rejected", () => refusesStrangers(ports));
   } finally {
     await run.end();
     if (server) await server.stop(5_000);
@@ -120,7 +120,7 @@ function startServer({ client, peer }: PortNames): Promise<ServerProcess> {
 async function refusesStrangers({ client }: PortNames): Promise<void> {
   const port = `1${client}`;
   const plain = await httpGet(Number(port), "/version").catch(() => undefined);
-  assert.notEqual(plain?.status, 200, "an answer without TLS");
+  assert.notEqual(plain?.status, 200, "the server responded without TLS");
   const env = { ETCDCTL_CACERT: "ca.crt", ETCDCTL_ENDPOINTS: `https://127.0.0.1:${port}` };
   const { status, stderr } = await exec(join(programDir, "etclite"), ["ctl", "get", "app/greeting"], {
     cwd: join(scratch, "try-etclite", "secure"),

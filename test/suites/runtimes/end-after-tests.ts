@@ -14,7 +14,9 @@ if (isMainThread && file?.endsWith(".test.ts")) {
   const { after } = await import("node:test");
   after(() => {
     setTimeout(() => {
-      console.error(`${file} is over, but has left open: ${process.getActiveResourcesInfo().join(", ")}`);
+      console.error(
+        `${file} finished but left resources open: ${process.getActiveResourcesInfo().join(", ")}`,
+      );
       process.exit(1);
     }, graceMs).unref();
   });

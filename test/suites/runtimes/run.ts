@@ -109,7 +109,7 @@ async function run(runtime: Tested, program: string): Promise<Counts> {
   // A non-zero exit status counts as a failure even if no test was reported as failed.
   if (result.status !== 0 && counts.failed === 0) counts.failed = 1;
   if (result.timedOut) {
-    console.log(`${output.slice(-3_000)}\n${runtime.name} ran out of its ${runMsMax / 1000} seconds`);
+    console.log(`${output.slice(-3_000)}\n${runtime.name} timed out after ${runMsMax / 1000} seconds`);
   } else if (counts.failed > 0) {
     const from = output.search(runtime.failures);
     console.log(output.slice(from < 0 ? -3_000 : from));

@@ -58,7 +58,7 @@ export class Judge {
     }
     const broken = /^Error: Invariant (.+?) is violated/m.exec(output);
     if (!broken && (/^Error: /m.test(output) || matched.includes(-1)))
-      throw new Error(`TLC could not judge a trace:\n${output.slice(0, 4_000)}`);
+      throw new Error(`TLC could not check a trace:\n${output.slice(0, 4_000)}`);
     const verdicts: Verdict[] = [];
     for (const [i, trace] of traces.entries()) {
       if (matched[i]! >= trace.length) verdicts.push({ isAllowed: true });
@@ -67,7 +67,7 @@ export class Judge {
       else {
         const why = broken
           ? `${broken[1]!.replace(keptName(""), "")} is violated`
-          : "nothing that the specification allows looks like this";
+          : "no step of the specification matches";
         verdicts.push({ isAllowed: false, line: Math.min(trace.length, matched[i]! + 1), why });
       }
     }
@@ -84,7 +84,7 @@ export class Judge {
     const files = ["-metadir", join(this.#dir, "states"), "-config", "Judge.cfg", "Judge.tla"];
     const args = ["-n", "15", "java", ...java, ...memory, ...tlc, ...files];
     const { stdout, timedOut } = await exec("nice", args, { cwd: this.#dir, timeoutMs });
-    if (timedOut) throw new Error(`TLC did not end within ${timeoutMs} ms`);
+    if (timedOut) throw new Error(`TLC timed out after ${timeoutMs} ms`);
     return stdout;
   }
 }
@@ -118,7 +118,7 @@ function splitSettings(text: string): { settings: string; invariants: string[] }
 function change(text: string, what: RegExp, times: number, to: string): string {
   const found = text.match(what)?.length ?? 0;
   if (found !== times)
-    throw new Error(`the specification has changed: ${what} is in it ${found} times, not ${times}`);
+    throw new Error(`the specification has changed: expected ${times} matches of ${what}, found ${found}`);
   return text.replace(what, to);
 }
 

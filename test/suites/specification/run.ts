@@ -29,12 +29,12 @@ const { values: options } = parseArgs({
 });
 if (options.help) {
   console.log(`usage: npm run suite -- specification [options]
-  --traces N      how many traces of our Raft are judged (100)
-  --seed N        the first one's seed (any)
-  --jobs N        how many are judged at a time (1); each takes up to 1 GB
-  --auto          members look after themselves, and lose disks, move, come and go
-  --no-bugs       leaves out the traces with bugs put in on purpose
-  --keep          the folder with the traces stays`);
+  --traces N      number of traces to check (100)
+  --seed N        seed of the first trace (random)
+  --jobs N        number of parallel TLC processes (1); each uses up to 1 GB
+  --auto          use automatic membership, with disk loss, address changes, joins and leaves
+  --no-bugs       skip the traces with injected bugs
+  --keep          keep the trace directory`);
   process.exit(0);
 }
 const traces = wholeNumber("traces", 0);
@@ -55,18 +55,18 @@ const kinds = new Map<string, number>();
 const ends = new Map<string, number>();
 let [allowed, lines, refused] = [0, 0, 0];
 
-console.log(`traces from seed ${firstSeed} on`);
+console.log(`traces start at seed ${firstSeed}`);
 const seeds = Array.from({ length: traces }, (_, i) => firstSeed + i);
 await Promise.all(judges.map((judge) => judgeSeeds(judge)));
 if (traces > 0) {
   const count = `${allowed} of ${traces} traces are allowed`;
   if (allowed === traces) report.pass(count, `(${lines} lines, ${seconds()} s)`);
-  else report.fail(count, "the seeds are above");
-  printTable(["kind of event", "times"], sorted(kinds));
-  printTable(["why traces ended", "times"], sorted(ends));
+  else report.fail(count, "the failing seeds are listed above");
+  printTable(["event type", "times"], sorted(kinds));
+  printTable(["reason the trace ended", "times"], sorted(ends));
 }
 if (options.bugs) for (const bug of bugs) await judgeBug(bug);
-console.log(`${refused} planted bugs were refused; ${seconds()} s`);
+console.log(`${refused} injected bugs were rejected; ${seconds()} s`);
 report.finish();
 
 async function judgeSeeds(judge: Judge): Promise<void> {
@@ -77,7 +77,7 @@ async function judgeSeeds(judge: Judge): Promise<void> {
     const verdicts = await judge.judge(runs.map(({ events }) => events));
     for (const [i, { seed, events, end, fatal }] of runs.entries()) {
       const verdict = verdicts[i]!;
-      if (fatal) report.fail(`seed ${seed}`, `a member could not go on: ${fatal.stack}`);
+      if (fatal) report.fail(`seed ${seed}`, `a member failed fatally: ${fatal.stack}`);
       else if (!verdict.isAllowed) report.fail(`seed ${seed}`, describe(seed, verdict, events));
       else {
         allowed++;
@@ -94,11 +94,16 @@ async function judgeSeeds(judge: Judge): Promise<void> {
 async function judgeBug(bug: InjectedBug): Promise<void> {
   const seen = seenBugs.get(bug.name);
   if (seen === undefined) {
-    if (unseenBugs.includes(bug.name)) console.log(`cannot see "${bug.name}": it has no words for it`);
-    else report.fail(`refuses "${bug.name}"`, "planted.ts does not say whether the specification can see it");
+    if (unseenBugs.includes(bug.name))
+      console.log(`cannot detect "${bug.name}": not modelled by the specification`);
+    else
+      report.fail(
+        `rejects "${bug.name}"`,
+        "injected-bugs.ts does not list the bug as detectable or undetectable",
+      );
     return;
   }
-  await report.check(`refuses "${bug.name}"`, () => findBug(bug, seen), 1_800_000);
+  await report.check(`rejects "${bug.name}"`, () => findBug(bug, seen), 1_800_000);
 }
 
 /**
@@ -118,13 +123,13 @@ async function findBug(bug: InjectedBug, { seed, ...run }: SeenBug): Promise<voi
     refused++;
     return;
   }
-  throw new Error(`all traces from seed ${seed} on are allowed`);
+  throw new Error(`the specification allowed all traces starting at seed ${seed}`);
 }
 
 async function trace(options: Omit<TracedRunOptions, "linesMax">) {
   const { seed } = options;
   const run = new TracedRun({ ...options, linesMax });
-  const { events, end = "time was up" } = await run.run();
+  const { events, end = "time limit reached" } = await run.run();
   if (events.length === 0) throw new Error(`the trace of seed ${seed} has no lines: ${end}`);
   return { seed, events, end, fatal: run.fatal };
 }
@@ -139,7 +144,7 @@ function describe(
   writeFileSync(file, events.map((event) => `${JSON.stringify({ tag: "trace", event })}\n`).join(""));
   return `${verdict.why}
 line ${verdict.line} of ${file}: ${JSON.stringify(events[verdict.line - 1])}
-again: npm run suite -- specification${options.auto ? " --auto" : ""} --seed ${seed} --traces 1 --no-bugs`;
+reproduce: npm run suite -- specification${options.auto ? " --auto" : ""} --seed ${seed} --traces 1 --no-bugs`;
 }
 
 function sorted(counts: ReadonlyMap<string, number>): [string, number][] {
@@ -153,6 +158,6 @@ function seconds(): number {
 function wholeNumber(name: "traces" | "seed" | "jobs", least: number): number {
   const value = Number(options[name]);
   if (Number.isSafeInteger(value) && value >= least) return value;
-  console.error(`--${name} is a whole number from ${least} on, not "${options[name]}"`);
+  console.error(`--${name} must be an integer of at least ${least}, got "${options[name]}"`);
   process.exit(2);
 }

@@ -1,13 +1,13 @@
 ------------------------------- MODULE BagsExt ------------------------------
-\* What etcd's specification uses of the module of this name in TLA+'s community modules.
+\* The subset of this TLA+ community module that etcd's specification uses.
 LOCAL INSTANCE Naturals
 LOCAL INSTANCE TLC
 
-\* A bag is a function from its elements to how often each is in it.
+\* A bag is a function from elements to their multiplicities.
 BagAdd(bag, element) ==
   IF element \in DOMAIN bag THEN [bag EXCEPT ![element] = @ + 1] ELSE bag @@ (element :> 1)
 
-\* In any order, and once for each time that an element is in the bag: next(result so far, element).
+\* Applies next(accumulator, element) once per occurrence, in unspecified order.
 FoldBag(next(_, _), start, bag) ==
   LET RECURSIVE Over(_, _), Again(_, _, _)
       Again(element, times, result) ==

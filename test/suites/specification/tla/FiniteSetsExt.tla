@@ -1,5 +1,5 @@
 ---------------------------- MODULE FiniteSetsExt ---------------------------
-\* What etcd's specification uses of the module of this name in TLA+'s community modules.
+\* The subset of this TLA+ community module that etcd's specification uses.
 LOCAL INSTANCE Integers
 
 Max(numbers) == CHOOSE most \in numbers : \A other \in numbers : other <= most

@@ -1,5 +1,5 @@
 ------------------------------- MODULE IOUtils ------------------------------
-\* The trace comes with the module Json, so there is nothing to be read from the environment.
+\* A stub: the Json module supplies the traces, so nothing is read from the environment.
 IOEnv == [nothing |-> ""]
 atoi(digits) == 0
 =============================================================================
