@@ -19,8 +19,8 @@ export async function startRegistry(dir: string): Promise<string> {
   };
   const file = join(dir, "registry.yml");
   writeFileSync(file, JSON.stringify(settings)); // JSON is valid YAML
-  const program = [await fetchProgram(verdaccio), "--config", file, "--listen", `127.0.0.1:${port}`];
-  killOnExit(spawn(await fetchProgram(node), program, { stdio: "ignore" }));
+  const args = [await fetchProgram(verdaccio), "--config", file, "--listen", `127.0.0.1:${port}`];
+  killOnExit(spawn(await fetchProgram(node), args, { stdio: "ignore" }));
   const isUp = () =>
     httpGet(port, "/-/ping").then(
       ({ status }) => status === 200,

@@ -26,7 +26,7 @@ const home = "root";
 /** If the network intercepts TLS with a private CA, the fresh system must trust that CA as this host does. */
 const certificates = process.env["NODE_EXTRA_CA_CERTS"];
 
-async function machine(name: string): Promise<Debian> {
+async function freshSystem(name: string): Promise<Debian> {
   const debian = await Debian.create(join(dir, name));
   copyFileSync("/etc/resolv.conf", join(debian.root, "etc/resolv.conf"));
   if (certificates && existsSync(certificates))
@@ -35,8 +35,8 @@ async function machine(name: string): Promise<Debian> {
 }
 
 /** Creates a fresh system with Node and npm, as a Node installer would provide them. */
-async function machineWithNode(name: string): Promise<Debian> {
-  const debian = await machine(name);
+async function freshSystemWithNode(name: string): Promise<Debian> {
+  const debian = await freshSystem(name);
   const prefix = join(debian.root, "usr/local");
   copyFileSync(await fetchProgram(node), join(prefix, "bin/node"));
   const flags = ["--global", "--prefix", prefix, "--loglevel=error"];
@@ -48,7 +48,7 @@ async function machineWithNode(name: string): Promise<Debian> {
  * Runs `commands` in `cwd` up to and including the first `put`, and resolves to the elapsed milliseconds.
  * Throws if a command fails.
  */
-async function firstPut(debian: Debian, where: string, commands: string, registry?: string): Promise<number> {
+async function firstPut(debian: Debian, cwd: string, commands: string, registry?: string): Promise<number> {
   const put = /^.*\bctl put .*$/m.exec(commands);
   assert.ok(put, "the document contains no put command");
   const ports = await freePortNames();
@@ -60,16 +60,16 @@ async function firstPut(debian: Debian, where: string, commands: string, registr
   };
   const startedMs = performance.now();
   const { status, stdout, stderr } = await debian.run(
-    ["sh", "-e", "-c", `cd '${where}'\n${script}`],
+    ["sh", "-e", "-c", `cd '${cwd}'\n${script}`],
     variables,
   );
-  const tookMs = performance.now() - startedMs;
+  const elapsedMs = performance.now() - startedMs;
   assert.equal(status, 0, `${script}\n${stdout}${stderr}`);
   assert.match(stdout, /^OK$/m);
-  return tookMs;
+  return elapsedMs;
 }
 
-async function way(name: string, body: () => Promise<string>): Promise<void> {
+async function measure(name: string, body: () => Promise<string>): Promise<void> {
   let times = "";
   const timed = async () => {
     times = await body();
@@ -81,30 +81,30 @@ async function way(name: string, body: () => Promise<string>): Promise<void> {
 const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`;
 const firstSteps = sessionOf("docs/getting-started.md", "First steps");
 
-await way("with Node and npm, from a clone", async () => {
-  const debian = await machineWithNode("clone");
+await measure("with Node and npm, from a clone", async () => {
+  const debian = await freshSystemWithNode("clone");
   const clone = join(debian.root, home, "etclite");
   await mustExec("git", ["clone", "--quiet", repository, clone]);
   const startedMs = Date.now();
-  const allMs = await firstPut(
+  const totalMs = await firstPut(
     debian,
     `/${home}/etclite`,
     sessionOf("docs/getting-started.md", "Install") + firstSteps,
   );
   // npm writes this file last.
   const installedMs = statSync(join(clone, "node_modules/.package-lock.json")).mtimeMs - startedMs;
-  return `${seconds(allMs)}, including ${seconds(installedMs)} for npm to download and install packages`;
+  return `${seconds(totalMs)}, including ${seconds(installedMs)} for npm to download and install packages`;
 });
 
-await way("from the release archive", async () => {
-  const debian = await machine("archive");
+await measure("from the release archive", async () => {
+  const debian = await freshSystem("archive");
   copyFileSync(archive, join(debian.root, home, basename(archive)));
   const commands = sessionOf("docs/deploy/README.md", "The archives") + firstSteps;
   return seconds(await firstPut(debian, `/${home}`, commands));
 });
 
-await way("with Node and npm, using npx and a registry", async () => {
-  const debian = await machineWithNode("npx");
+await measure("with Node and npm, using npx and a registry", async () => {
+  const debian = await freshSystemWithNode("npx");
   const registry = await startRegistry(dir);
   const commands = sessionOf("docs/library.md", "Command line");
   return seconds(await firstPut(debian, `/${home}`, commands, registry));

@@ -1,7 +1,7 @@
 /** Sample applications that use the package as a library. */
 
 /** Prints `ok` and the startup times. */
-export const program = `
+export const librarySample = `
 import { Etcd } from "etclite";
 import { cluster } from "etclite/methods";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -32,7 +32,7 @@ console.log(value === "v" && members.length === 1 && version.etcdserver === "3.7
 `;
 
 /** Input for the type checker. */
-export const typed = `
+export const typedSample = `
 import { Etcd, type KeyValue } from "etclite";
 import { cluster } from "etclite/methods";
 await using etcd = await Etcd.start({ memory: true, heartbeatIntervalMs: 50 });

@@ -11,7 +11,7 @@ import { repository } from "../../support/paths.ts";
 import { Report } from "../../support/report.ts";
 import { deno, fetchProgram, node } from "../../support/runtimes.ts";
 import { scratchDir } from "../../support/scratch.ts";
-import { program, typed } from "./library.ts";
+import { librarySample, typedSample } from "./library.ts";
 
 const dir = scratchDir("package");
 const modules = join(dir, "node_modules");
@@ -23,8 +23,8 @@ const packed = await mustExec("npm", ["pack", "--pack-destination", dir], {
 });
 const archive = packed.stdout.trim().split("\n").at(-1) ?? "";
 writeFileSync(join(dir, "package.json"), '{ "type": "module", "private": true }\n');
-writeFileSync(join(dir, "use.js"), program);
-writeFileSync(join(dir, "typed.ts"), typed);
+writeFileSync(join(dir, "use.js"), librarySample);
+writeFileSync(join(dir, "typed.ts"), typedSample);
 
 await report.check("installs offline as a single package without install scripts", async () => {
   const args = ["install", "--offline", "--no-audit", "--no-fund", "--loglevel=error", join(dir, archive)];
@@ -49,21 +49,25 @@ interface Runtime {
 const bun = process.execPath;
 const runtimes: Runtime[] = [{ name: "Bun", module: [bun], etclite: [bun, "x", "--bun", "etclite"] }];
 for (const version of ["22.18.0", node.version]) {
-  const program = await fetchProgram({ name: "node", version });
+  const nodeBinary = await fetchProgram({ name: "node", version });
   runtimes.push({
     name: `Node ${version}`,
-    module: [program],
+    module: [nodeBinary],
     etclite: ["npx", "etclite"],
-    path: dirname(program),
+    path: dirname(nodeBinary),
   });
 }
-const denoRuns = [await fetchProgram(deno), "run", "-A"];
-runtimes.push({ name: `Deno ${deno.version}`, module: denoRuns, etclite: [...denoRuns, "npm:etclite"] });
+const denoCommand = [await fetchProgram(deno), "run", "-A"];
+runtimes.push({
+  name: `Deno ${deno.version}`,
+  module: denoCommand,
+  etclite: [...denoCommand, "npm:etclite"],
+});
 
 for (const { name, module, etclite, path } of runtimes) {
   const env = { ...process.env, PATH: [path ?? [], process.env["PATH"]].flat().join(delimiter) };
-  const run = ([command = "", ...words]: readonly string[], ...args: string[]) =>
-    exec(command, [...words, ...args], { cwd: dir, env });
+  const run = ([command = "", ...prefix]: readonly string[], ...args: string[]) =>
+    exec(command, [...prefix, ...args], { cwd: dir, env });
   await report.check(`the library on ${name}`, async () => {
     const { stdout, stderr } = await run(module, "use.js");
     assert.match(stdout, /^ok/, stderr);
@@ -87,13 +91,13 @@ await report.check("`etclite dev` prints its endpoint and exits on SIGINT", asyn
   const words = [join(modules, "etclite", "src/cmd/npm/etclite.cjs"), "dev"];
   const child = spawn(await fetchProgram(node), words, { cwd: dir, stdio: ["ignore", "pipe", "inherit"] });
   killOnExit(child);
-  let said = "";
+  let output = "";
   for await (const chunk of child.stdout) {
-    said += chunk;
-    if (said.includes("Ctrl+C")) break;
+    output += chunk;
+    if (output.includes("Ctrl+C")) break;
   }
-  const endpoint = /ETCDCTL_ENDPOINTS=(\S+)/.exec(said)?.[1] ?? "";
-  assert.equal((await fetch(`${endpoint}/health`)).status, 200, said);
+  const endpoint = /ETCDCTL_ENDPOINTS=(\S+)/.exec(output)?.[1] ?? "";
+  assert.equal((await fetch(`${endpoint}/health`)).status, 200, output);
   const status = new Promise((resolve) => child.once("exit", resolve));
   child.kill("SIGINT");
   assert.equal(await status, 0);

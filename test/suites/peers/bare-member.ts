@@ -35,9 +35,9 @@ import { systemClock } from "../../../src/runtime/system-clock.ts";
 export interface JoinOptions {
   /** The peer URL with which the member was added to the cluster. */
   readonly url: string;
-  readonly others: readonly string[];
+  readonly peerUrls: readonly string[];
   /** Directory for snapshots. */
-  readonly folder: string;
+  readonly dir: string;
   readonly logger: Logger;
   /** Returns a database file with the state at `index`, to send as a snapshot. */
   readonly database: (index: RaftIndex) => Promise<Uint8Array>;
@@ -46,7 +46,7 @@ export interface JoinOptions {
 const tickMs = 100;
 const electionTicks = 10;
 /** The TTL reported for every lease. The distinctive value shows that a response came from this member. */
-export const pretendedTtlSeconds = 4711;
+export const fakeTtlSeconds = 4711;
 
 export class BareMember {
   readonly id: MemberId;
@@ -62,7 +62,7 @@ export class BareMember {
   isRemoved = false;
   readonly #removed = new Set<MemberId>();
   readonly #options: JoinOptions;
-  #turn = false;
+  #isProcessScheduled = false;
   #timer: ReturnType<typeof setInterval> | undefined;
 
   private constructor(
@@ -118,10 +118,10 @@ export class BareMember {
       wasRemoved: () => {
         this.isRemoved = true;
       },
-      renewLeasesHere: async (ids) => ids.map(() => pretendedTtlSeconds),
+      renewLeasesHere: async (ids) => ids.map(() => fakeTtlSeconds),
       leaseTimesHere: async (id) => ({
-        remainingSeconds: pretendedTtlSeconds,
-        grantedTtlSeconds: pretendedTtlSeconds + 1,
+        remainingSeconds: fakeTtlSeconds,
+        grantedTtlSeconds: fakeTtlSeconds + 1,
         keys: [new TextEncoder().encode(`key of ${id}`)],
       }),
     });
@@ -129,10 +129,10 @@ export class BareMember {
 
   /** Fetches the membership from the existing members, checks the cluster version, and starts. */
   static async join(options: JoinOptions): Promise<BareMember> {
-    const { logger, folder: dir } = options;
+    const { logger, dir } = options;
     const names = new HostNames({ lookup: lookupHost, logger });
     const finder = clusterFinder({ clock: systemClock, logger, names, dialTimeoutMs: 1_000 });
-    const cluster = await finder.cluster(options.others, 5_000);
+    const cluster = await finder.cluster(options.peerUrls, 5_000);
     const metrics = new Metrics();
     const snapshots = await SnapshotDir.open({ disk: nodeDisk, dir, clock: systemClock, metrics });
     const member = new BareMember(options, cluster, snapshots, metrics);
@@ -148,7 +148,7 @@ export class BareMember {
 
   /** Path of the database received with the last snapshot. */
   get snapshotFile(): string {
-    return join(this.#options.folder, "received.db");
+    return join(this.#options.dir, "received.db");
   }
 
   async #start(): Promise<void> {
@@ -174,8 +174,8 @@ export class BareMember {
     const bytes = toBinary(ClusterMemberAttrSetRequestSchema, request);
     const data = encodeRaftRequest(header, clusterMemberAttrSet.field, bytes);
     const entry: Entry = { type: EntryType.normal, term: 0 as Term, index: 0 as RaftIndex, data };
-    const refusal = this.node.propose([entry]);
-    if (refusal !== undefined) throw new Error(`cannot propose: ${refusal}`);
+    const error = this.node.propose([entry]);
+    if (error !== undefined) throw new Error(`cannot propose: ${error}`);
     this.#process();
   }
 
@@ -190,10 +190,10 @@ export class BareMember {
     this.received.entries += message.entries.length;
     this.node.step(message);
     // Messages that arrive in one event-loop iteration are processed as a batch.
-    if (this.#turn) return;
-    this.#turn = true;
+    if (this.#isProcessScheduled) return;
+    this.#isProcessScheduled = true;
     setImmediate(() => {
-      this.#turn = false;
+      this.#isProcessScheduled = false;
       this.#process();
     });
   }

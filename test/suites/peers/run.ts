@@ -15,7 +15,7 @@ import { eventually, Report, skip } from "../../support/report.ts";
 import { scratchDir } from "../../support/scratch.ts";
 import { cleanEnvironment, ServerProcess } from "../../support/server-process.ts";
 import { tool } from "../../support/tools.ts";
-import { BareMember, pretendedTtlSeconds } from "./bare-member.ts";
+import { BareMember, fakeTtlSeconds } from "./bare-member.ts";
 
 const { values: options } = parseArgs({
   options: {
@@ -38,13 +38,13 @@ class EtcdMember {
   readonly name: string;
   readonly clientPort: number;
   readonly peerPort: number;
-  readonly folder: string;
+  readonly dir: string;
   process!: ServerProcess;
 
   constructor(name: string, ports: readonly [number, number], dir: string) {
     this.name = name;
     [this.clientPort, this.peerPort] = ports;
-    this.folder = dir;
+    this.dir = dir;
   }
 
   get clientUrl(): string {
@@ -55,7 +55,7 @@ class EtcdMember {
   }
 
   async start(initialCluster: string, state: "new" | "existing"): Promise<void> {
-    const { clientPort, peerPort, folder: dir } = this;
+    const { clientPort, peerPort, dir } = this;
     const flags = [
       `--name=${this.name}`,
       `--initial-cluster=${initialCluster}`,
@@ -72,7 +72,7 @@ class EtcdMember {
   }
 
   log(): string {
-    return readFileSync(join(this.folder, "log"), "utf8");
+    return readFileSync(join(this.dir, "log"), "utf8");
   }
 }
 
@@ -82,9 +82,9 @@ const etcdctl = await tool("etcdctl");
 const ports = async (): Promise<[number, number]> => [await freePort(), await freePort()];
 const a = new EtcdMember("a", await ports(), join(dir, "a"));
 const b = new EtcdMember("b", await ports(), join(dir, "b"));
-const ourUrl = `http://127.0.0.1:${await freePort()}`;
+const etcliteUrl = `http://127.0.0.1:${await freePort()}`;
 const warnings: string[] = [];
-let ours!: BareMember;
+let etclite!: BareMember;
 
 function loggerOf(): Logger {
   return createLogger({
@@ -125,13 +125,13 @@ async function put(member: EtcdMember, key: string, value: string): Promise<void
   await ctl(member, "put", key, value);
 }
 
-const ourValue = (key: string): string | undefined => {
-  const value = ours.values.get(key);
+const etcliteValue = (key: string): string | undefined => {
+  const value = etclite.values.get(key);
   return value && new TextDecoder().decode(value);
 };
 
 /** Retries a put until it succeeds. Puts fail while there is no leader. */
-async function putSoon(member: EtcdMember, key: string, value: string): Promise<void> {
+async function putWithRetry(member: EtcdMember, key: string, value: string): Promise<void> {
   await eventually(
     `a put through ${member.name} succeeds`,
     async () => {
@@ -159,19 +159,19 @@ async function databaseAt(index: RaftIndex): Promise<Uint8Array> {
  * Like `ctl`, but retries until it succeeds. etcd rejects membership changes until all members have been
  * connected for a while.
  */
-async function ctlSoon(member: EtcdMember, ...args: string[]): Promise<void> {
+async function ctlWithRetry(member: EtcdMember, ...args: string[]): Promise<void> {
   const all = [`--endpoints=${member.clientUrl}`, "--command-timeout=5s", ...args];
-  let why = "";
+  let stderr = "";
   await eventually(
     `etcdctl ${args.join(" ")} succeeds`,
     async () => {
       const result = await exec(etcdctl, all, { env: cleanEnvironment() });
-      why = result.stderr;
+      stderr = result.stderr;
       return result.status === 0;
     },
     { timeoutMs: 20_000, intervalMs: 500 },
   ).catch((error: Error) => {
-    throw new Error(`${error.message}: ${why}`);
+    throw new Error(`${error.message}: ${stderr}`);
   });
 }
 
@@ -189,17 +189,17 @@ await Promise.all([a.process.ready(), b.process.ready()]);
 
 await step("etclite receives a snapshot from etcd", async () => {
   for (let i = 0; i < 150; i++) await put(a, `early ${i}`, "x");
-  await ctlSoon(a, "member", "add", "ours", `--peer-urls=${ourUrl}`);
-  ours = await BareMember.join({
-    url: ourUrl,
-    others: [a.peerUrl, b.peerUrl],
-    folder: join(dir, "ours"),
+  await ctlWithRetry(a, "member", "add", "ours", `--peer-urls=${etcliteUrl}`);
+  etclite = await BareMember.join({
+    url: etcliteUrl,
+    peerUrls: [a.peerUrl, b.peerUrl],
+    dir: join(dir, "ours"),
     logger: loggerOf(),
     database: databaseAt,
   });
-  await eventually("a snapshot is received", () => ours.snapshots.length > 0);
+  await eventually("a snapshot is received", () => etclite.snapshots.length > 0);
   const text = (
-    await mustExec(await tool("etcdutl"), ["snapshot", "status", ours.snapshotFile, "-w", "json"])
+    await mustExec(await tool("etcdutl"), ["snapshot", "status", etclite.snapshotFile, "-w", "json"])
   ).stdout;
   const { totalKey, revision } = JSON.parse(text) as { totalKey: number; revision: number };
   assert.ok(totalKey >= 100 && revision >= 100, text);
@@ -207,25 +207,28 @@ await step("etclite receives a snapshot from etcd", async () => {
 
 await step("etclite receives appends and heartbeats from etcd over both streams", async () => {
   const { leader } = await statusOf(a);
-  await eventually("etclite knows the leader", () => ours.node.leader === leader);
+  await eventually("etclite knows the leader", () => etclite.node.leader === leader);
   for (let i = 0; i < 20; i++) await put(i % 2 === 0 ? a : b, `key ${i}`, `value ${i}`);
-  await eventually("all entries are applied", () => ourValue("key 19") === "value 19");
-  for (let i = 0; i < 20; i++) assert.equal(ourValue(`key ${i}`), `value ${i}`);
-  const before = ours.received.messages;
-  await eventually("heartbeats arrive", () => ours.received.messages > before + 5);
-  const leading = leader === (await statusOf(a)).id ? a : b;
+  await eventually("all entries are applied", () => etcliteValue("key 19") === "value 19");
+  for (let i = 0; i < 20; i++) assert.equal(etcliteValue(`key ${i}`), `value ${i}`);
+  const before = etclite.received.messages;
+  await eventually("heartbeats arrive", () => etclite.received.messages > before + 5);
+  const leaderMember = leader === (await statusOf(a)).id ? a : b;
   for (const type of ["stream MsgApp v2", "stream Message"]) {
     const line = new RegExp(
-      `established TCP streaming connection with remote peer","stream-writer-type":"${type}".*"remote-peer-id":"${formatId(ours.id)}"`,
+      `established TCP streaming connection with remote peer","stream-writer-type":"${type}".*"remote-peer-id":"${formatId(etclite.id)}"`,
     );
-    assert.match(leading.log(), line);
+    assert.match(leaderMember.log(), line);
   }
 });
 
 await step("etcd accepts a proposal from etclite", async () => {
-  assert.match(await ctl(a, "member", "list"), new RegExp(`^${formatId(ours.id)}, unstarted,`, "m"));
-  ours.publish("ours");
-  const started = new RegExp(`^${formatId(ours.id)}, started, ours, ${ourUrl}, ${ourUrl}, false$`, "m");
+  assert.match(await ctl(a, "member", "list"), new RegExp(`^${formatId(etclite.id)}, unstarted,`, "m"));
+  etclite.publish("ours");
+  const started = new RegExp(
+    `^${formatId(etclite.id)}, started, ours, ${etcliteUrl}, ${etcliteUrl}, false$`,
+    "m",
+  );
   await eventually("the member is listed as started", async () =>
     started.test(await ctl(a, "member", "list")),
   );
@@ -237,15 +240,15 @@ await step("large values are replicated to etclite", async () => {
     env: cleanEnvironment(),
     input: value,
   });
-  await eventually("the put is applied", () => ourValue("large") === value);
+  await eventually("the put is applied", () => etcliteValue("large") === value);
 });
 
 await step("etclite's acknowledgements complete the quorum while one etcd member is down", async () => {
   const { leader, id } = await statusOf(a);
-  const [leading, other] = leader === id ? [a, b] : [b, a];
+  const [leaderMember, other] = leader === id ? [a, b] : [b, a];
   await other.process.kill();
-  for (let i = 0; i < 10; i++) await put(leading, `two ${i}`, "of three");
-  await eventually("all entries are applied", () => ourValue("two 9") === "of three");
+  for (let i = 0; i < 10; i++) await put(leaderMember, `two ${i}`, "of three");
+  await eventually("all entries are applied", () => etcliteValue("two 9") === "of three");
   await other.start(initial, "existing");
   await other.process.ready();
 });
@@ -253,31 +256,31 @@ await step("etclite's acknowledgements complete the quorum while one etcd member
 await step("etclite's vote elects a new leader when the leader fails", async () => {
   const { leader, id } = await statusOf(a);
   // If etclite were already the leader, this step would not test its vote.
-  assert.notEqual(leader, ours.id);
-  const [leading, other] = leader === id ? [a, b] : [b, a];
-  await leading.process.kill();
-  await putSoon(other, "after", "election");
-  await eventually("the put is applied", () => ourValue("after") === "election");
-  assert.notEqual(ours.node.leader, leader);
-  await leading.start(initial, "existing");
-  await leading.process.ready();
+  assert.notEqual(leader, etclite.id);
+  const [leaderMember, other] = leader === id ? [a, b] : [b, a];
+  await leaderMember.process.kill();
+  await putWithRetry(other, "after", "election");
+  await eventually("the put is applied", () => etcliteValue("after") === "election");
+  assert.notEqual(etclite.node.leader, leader);
+  await leaderMember.start(initial, "existing");
+  await leaderMember.process.ready();
 });
 
 /** Makes etclite the leader. On a busy host it may have lost leadership since the last transfer. */
-async function letOursLead(): Promise<void> {
+async function makeEtcliteLeader(): Promise<void> {
   const { leader, id } = await statusOf(a);
-  if (leader !== ours.id) await ctl(leader === id ? a : b, "move-leader", formatId(ours.id));
-  await eventually("etclite is the leader", () => ours.node.role === "leader");
+  if (leader !== etclite.id) await ctl(leader === id ? a : b, "move-leader", formatId(etclite.id));
+  await eventually("etclite is the leader", () => etclite.node.role === "leader");
   for (const member of [a, b]) {
     await eventually(
       `${member.name} knows the new leader`,
-      async () => (await statusOf(member)).leader === ours.id,
+      async () => (await statusOf(member)).leader === etclite.id,
     );
   }
 }
 
 await step("etclite leads etcd followers after a leadership transfer", async () => {
-  await letOursLead();
+  await makeEtcliteLeader();
   for (let i = 0; i < 50; i++) await put(i % 2 === 0 ? a : b, `led ${i}`, `by us ${i}`);
   assert.equal(await ctl(b, "get", "led 48", "--print-value-only"), "by us 48\n");
   assert.equal(await ctl(a, "get", "led 49", "--print-value-only"), "by us 49\n");
@@ -307,16 +310,13 @@ await step("etclite replicates large appends to etcd", async () => {
 });
 
 await step("etcd followers forward lease requests to the etclite leader", async () => {
-  await letOursLead();
+  await makeEtcliteLeader();
   const granted = /lease ([0-9a-f]+) granted/.exec(await ctl(a, "lease", "grant", "600"))?.[1] as string;
   for (const member of [a, b]) {
     const kept = await ctl(member, "lease", "keep-alive", "--once", granted);
-    assert.match(kept, new RegExp(`keepalived with TTL\\(${pretendedTtlSeconds}\\)`));
+    assert.match(kept, new RegExp(`keepalived with TTL\\(${fakeTtlSeconds}\\)`));
     const left = await ctl(member, "lease", "timetolive", granted, "--keys");
-    assert.match(
-      left,
-      new RegExp(`TTL\\(${pretendedTtlSeconds + 1}s\\), remaining\\(${pretendedTtlSeconds}s\\)`),
-    );
+    assert.match(left, new RegExp(`TTL\\(${fakeTtlSeconds + 1}s\\), remaining\\(${fakeTtlSeconds}s\\)`));
     assert.ok(left.includes(`key of ${BigInt(`0x${granted}`)}`), left);
   }
 });
@@ -324,18 +324,18 @@ await step("etcd followers forward lease requests to the etclite leader", async 
 await step("etcd accepts a snapshot from etclite", async () => {
   const { id } = await statusOf(b);
   await b.process.kill();
-  await ctlSoon(a, "member", "remove", formatId(id));
+  await ctlWithRetry(a, "member", "remove", formatId(id));
   rmSync(b.process.dataDir, { recursive: true });
-  await ctlSoon(a, "member", "add", "b", `--peer-urls=${b.peerUrl}`);
+  await ctlWithRetry(a, "member", "add", "b", `--peer-urls=${b.peerUrl}`);
   await eventually("etclite has applied the membership change", () =>
-    [...ours.members.values()].some((member) => member.name === "" && member.id !== id),
+    [...etclite.members.values()].some((member) => member.name === "" && member.id !== id),
   );
   await eventually(
     "a has applied the membership change",
-    async () => (await statusOf(a)).appliedIndex === ours.node.appliedIndex,
+    async () => (await statusOf(a)).appliedIndex === etclite.node.appliedIndex,
   );
-  ours.compact();
-  await b.start(`a=${a.peerUrl},b=${b.peerUrl},ours=${ourUrl}`, "existing");
+  etclite.compact();
+  await b.start(`a=${a.peerUrl},b=${b.peerUrl},ours=${etcliteUrl}`, "existing");
   await b.process.ready();
   assert.match(b.log(), /received and saved database snapshot/);
   assert.match(b.log(), /applied snapshot/);
@@ -344,19 +344,19 @@ await step("etcd accepts a snapshot from etclite", async () => {
     const text = await ctl(b, "get", "", "--prefix", "--keys-only", "--consistency=s");
     return /^early 149$/m.test(text) && /^after the snapshot$/m.test(text);
   });
-  assert.match(ours.metrics.expose(), /^etcd_network_snapshot_send_success\{To="[0-9a-f]+"\} 1$/m);
+  assert.match(etclite.metrics.expose(), /^etcd_network_snapshot_send_success\{To="[0-9a-f]+"\} 1$/m);
 });
 
 await step("etclite transfers leadership back and is notified of its removal", async () => {
   const { id } = await statusOf(a);
-  ours.node.transferLeader(id as MemberId);
+  etclite.node.transferLeader(id as MemberId);
   await eventually("a is the leader", async () => (await statusOf(a)).leader === id);
-  await ctlSoon(a, "member", "remove", formatId(ours.id));
-  await eventually("etclite is notified of its removal", () => ours.isRemoved, { timeoutMs: 20_000 });
+  await ctlWithRetry(a, "member", "remove", formatId(etclite.id));
+  await eventually("etclite is notified of its removal", () => etclite.isRemoved, { timeoutMs: 20_000 });
   await put(a, "without", "us");
 });
 
-await ours?.stop();
+await etclite?.stop();
 await Promise.all([a.process.kill(), b.process.kill()]);
 if (report.failures.length > 0) console.log(warnings.slice(-20).join(""));
 report.finish();

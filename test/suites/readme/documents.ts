@@ -6,7 +6,7 @@
 export interface Document {
   readonly path: string;
   /** The working directory: a clone of the repository, or an empty directory with the binary in PATH. */
-  readonly begins: "clone" | "empty";
+  readonly workDir: "clone" | "empty";
   /** The document assumes a server running on port 2379. */
   readonly hasServer?: true;
   /** The document may require a newer Node version than the host has. */
@@ -18,7 +18,7 @@ export interface Document {
 export const documents: readonly Document[] = [
   {
     path: "README.md",
-    begins: "clone",
+    workDir: "clone",
     expected: {
       "npm start reports the installation": /^Installing dependencies.* done in \d+ s$/m,
       "npm start prints the console URL": /http:\/\/127\.0\.0\.1:\d+\/console/,
@@ -30,7 +30,7 @@ export const documents: readonly Document[] = [
   },
   {
     path: "docs/getting-started.md",
-    begins: "clone",
+    workDir: "clone",
     expected: {
       "the binary prints its version": /^etclite Version: /m,
       "a key is written and read": /^OK\ngreeting\nhello$/m,
@@ -45,7 +45,7 @@ export const documents: readonly Document[] = [
   },
   {
     path: "docs/clients.md",
-    begins: "empty",
+    workDir: "empty",
     hasServer: true,
     expected: {
       "a key with a lease": /^OK$/m,
@@ -55,7 +55,7 @@ export const documents: readonly Document[] = [
   },
   {
     path: "docs/clusters.md",
-    begins: "empty",
+    workDir: "empty",
     expected: {
       "a learner is added": /^Member \w+ added as learner to cluster/m,
       "the learner is promoted": /^Member \w+ promoted in cluster/m,
@@ -64,7 +64,7 @@ export const documents: readonly Document[] = [
   },
   {
     path: "docs/backup.md",
-    begins: "clone",
+    workDir: "clone",
     expected: {
       "the backup lists recovery points": /^\S+ to \S+: revisions \d+ to \d+, 1 snapshot, /m,
       "the history of a key shows its deletion": /^ +4 .* deleted$/m,
@@ -78,7 +78,7 @@ export const documents: readonly Document[] = [
   },
   {
     path: "docs/maintenance.md",
-    begins: "empty",
+    workDir: "empty",
     expected: {
       "compaction removes the old version and keeps the current one":
         /^compacted revision 3\nError: etcdserver: mvcc: required revision has been compacted\ncolor\ngreen$/m,
@@ -90,7 +90,7 @@ export const documents: readonly Document[] = [
   },
   {
     path: "docs/full-disk.md",
-    begins: "empty",
+    workDir: "empty",
     expected: {
       "the quota is exceeded":
         /^Error: etcdserver: mvcc: database space exceeded\nmemberID:\d+ alarm:NOSPACE$/m,
@@ -100,7 +100,7 @@ export const documents: readonly Document[] = [
   },
   {
     path: "docs/library.md",
-    begins: "clone",
+    workDir: "clone",
     needsNewNode: true,
     expected: {
       "an application runs an embedded server": /^hello\nput app\/a 1\nhttp:\/\/127\.0\.0\.1:\d+$/m,

@@ -41,25 +41,25 @@ const minutesMax = 20;
 const scratch = scratchDir("readme", options);
 const clone = join(scratch, "etclite");
 /** The README builds the binary in the copy. With `--only`, the repository's existing binary is used. */
-const programDir = join(options.only === undefined ? clone : repository, "dist");
+const binaryDir = join(options.only === undefined ? clone : repository, "dist");
 const reports: Report[] = [];
 
 await copyRepository(clone);
 for (const document of documents)
-  if (options.only === undefined || options.only === document.path) await tryDocument(document);
+  if (options.only === undefined || options.only === document.path) await runDocument(document);
 const total = new Report();
 total.addAll(reports);
 total.finish();
 
-async function tryDocument(document: Document): Promise<void> {
+async function runDocument(document: Document): Promise<void> {
   const report = new Report({ prefix: document.path });
   reports.push(report);
   const ports = await freePortNames();
-  const dir = document.begins === "clone" ? clone : join(scratch, basename(document.path, ".md"));
+  const dir = document.workDir === "clone" ? clone : join(scratch, basename(document.path, ".md"));
   mkdirSync(dir, { recursive: true });
   const server = document.hasServer && (await startServer(ports));
   const node = document.needsNewNode && dirname(await fetchProgram(newNode));
-  const path = [node, programDir, process.env["PATH"]].filter(Boolean).join(":");
+  const path = [node, binaryDir, process.env["PATH"]].filter(Boolean).join(":");
   const run = new ScriptRun(scriptOf(document, ports), dir, {
     PATH: path,
     HOME: process.env["HOME"],
@@ -69,16 +69,18 @@ async function tryDocument(document: Document): Promise<void> {
   });
   try {
     let output = "";
-    const ends = async () => {
-      const ended = await run.ended;
-      output = ended.output;
-      assert.equal(ended.status, 0, output.slice(-6000));
+    const succeeds = async () => {
+      const result = await run.ended;
+      output = result.output;
+      assert.equal(result.status, 0, output.slice(-6000));
     };
-    await report.check("every command succeeds", ends, minutesMax * 60_000);
+    await report.check("every command succeeds", succeeds, minutesMax * 60_000);
     for (const [what, pattern] of Object.entries(document.expected))
       await report.check(what, () => assert.match(output, pattern));
     if (document.path === "docs/getting-started.md")
-      await report.check("clients without TLS or without a user are rejected", () => refusesStrangers(ports));
+      await report.check("clients without TLS or without a user are rejected", () =>
+        rejectsAnonymousClients(ports),
+      );
   } finally {
     await run.end();
     if (server) await server.stop(5_000);
@@ -114,15 +116,15 @@ async function copyRepository(target: string): Promise<void> {
 function startServer({ client, peer }: PortNames): Promise<ServerProcess> {
   const dir = join(scratch, `server-${client}`);
   const [clientPort, peerPort] = [Number(client), Number(peer)];
-  return ServerProcess.ready({ program: join(programDir, "etclite"), dir, clientPort, peerPort });
+  return ServerProcess.ready({ program: join(binaryDir, "etclite"), dir, clientPort, peerPort });
 }
 
-async function refusesStrangers({ client }: PortNames): Promise<void> {
+async function rejectsAnonymousClients({ client }: PortNames): Promise<void> {
   const port = `1${client}`;
   const plain = await httpGet(Number(port), "/version").catch(() => undefined);
   assert.notEqual(plain?.status, 200, "the server responded without TLS");
   const env = { ETCDCTL_CACERT: "ca.crt", ETCDCTL_ENDPOINTS: `https://127.0.0.1:${port}` };
-  const { status, stderr } = await exec(join(programDir, "etclite"), ["ctl", "get", "app/greeting"], {
+  const { status, stderr } = await exec(join(binaryDir, "etclite"), ["ctl", "get", "app/greeting"], {
     cwd: join(scratch, "try-etclite", "secure"),
     env,
   });

@@ -14,7 +14,7 @@ interface Counts {
   failed: number;
 }
 
-interface Tested extends NpmProgram {
+interface Runtime extends NpmProgram {
   readonly test: readonly string[];
   /** Matches the start of the failure details in the output. */
   readonly failures: RegExp;
@@ -25,7 +25,7 @@ interface Tested extends NpmProgram {
 /** Shorter than the timeout in `.ci/run`, so that the last output can still be printed. */
 const runMsMax = 1_750_000;
 
-const runtimes: readonly Tested[] = [
+const runtimes: readonly Runtime[] = [
   {
     ...deno,
     test: ["test", "-A", "--no-check", "--quiet"],
@@ -52,7 +52,7 @@ const runtimes: readonly Tested[] = [
       "--test",
       "--test-reporter=spec",
       "--disable-warning=ExperimentalWarning",
-      `--import=${new URL("./end-after-tests.ts", import.meta.url)}`,
+      `--import=${new URL("./exit-after-tests.ts", import.meta.url)}`,
     ],
     failures: /^✖ failing tests:/m,
     counts: (output) => {
@@ -83,17 +83,17 @@ const files = ["src", "test"]
   .filter((name) => positionals.length === 0 || positionals.some((part) => name.includes(part)))
   .toSorted();
 
-const wanted = runtimes.filter(({ name }) => options.only === undefined || options.only === name);
-const programs = await Promise.all(wanted.map(fetchProgram));
+const selected = runtimes.filter(({ name }) => options.only === undefined || options.only === name);
+const binaries = await Promise.all(selected.map(fetchProgram));
 // Run in parallel, because each runtime mostly uses a single core.
-const totals = await Promise.all(wanted.map((runtime, at) => run(runtime, programs[at]!)));
+const totals = await Promise.all(selected.map((runtime, at) => run(runtime, binaries[at]!)));
 const sum = (of: (counts: Counts) => number): number => totals.reduce((total, one) => total + of(one), 0);
 const [passed, failed] = [sum((counts) => counts.passed), sum((counts) => counts.failed)];
 console.log(`${passed} passed, ${failed} failed`);
 process.exitCode = failed > 0 || passed === 0 ? 1 : 0;
 
-async function run(runtime: Tested, program: string): Promise<Counts> {
-  const result = await exec(program, [...runtime.test, ...files], {
+async function run(runtime: Runtime, binary: string): Promise<Counts> {
+  const result = await exec(binary, [...runtime.test, ...files], {
     cwd: repository,
     timeoutMs: runMsMax,
     env: {

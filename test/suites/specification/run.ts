@@ -12,8 +12,8 @@ import { TracedRun, type TracedRunOptions } from "../../sim/trace/traced-run.ts"
 import { Report } from "../../support/report.ts";
 import { keepScratchDirs, scratchDir } from "../../support/scratch.ts";
 import { printTable } from "../../support/table.ts";
-import { Judge, type Verdict } from "./judge.ts";
-import { type SeenBug, seenBugs, unseenBugs } from "./planted.ts";
+import { type DetectableBug, detectableBugs, undetectableBugs } from "./injected-bugs.ts";
+import { TraceChecker, type Verdict } from "./trace-checker.ts";
 
 const { values: options } = parseArgs({
   options: {
@@ -37,9 +37,9 @@ if (options.help) {
   --keep          keep the trace directory`);
   process.exit(0);
 }
-const traces = wholeNumber("traces", 0);
-const jobs = wholeNumber("jobs", 1);
-const firstSeed = options.seed === undefined ? Math.floor(Math.random() * 1e9) : wholeNumber("seed", 0);
+const traces = integerOption("traces", 0);
+const jobs = integerOption("jobs", 1);
+const firstSeed = options.seed === undefined ? Math.floor(Math.random() * 1e9) : integerOption("seed", 0);
 
 /** Maximum number of traces per TLC run. */
 const batchMax = 20;
@@ -47,34 +47,34 @@ const batchMax = 20;
 const linesMax = options.auto ? 400 : 200;
 
 const dir = scratchDir("specification", { keep: options.keep });
-const judges: Judge[] = [];
-for (let i = 0; i < jobs; i++) judges.push(await Judge.prepare(join(dir, `judge-${i + 1}`)));
+const checkers: TraceChecker[] = [];
+for (let i = 0; i < jobs; i++) checkers.push(await TraceChecker.prepare(join(dir, `judge-${i + 1}`)));
 const startedMs = performance.now();
 const report = new Report();
 const kinds = new Map<string, number>();
-const ends = new Map<string, number>();
-let [allowed, lines, refused] = [0, 0, 0];
+const endReasons = new Map<string, number>();
+let [allowed, lines, rejected] = [0, 0, 0];
 
 console.log(`traces start at seed ${firstSeed}`);
 const seeds = Array.from({ length: traces }, (_, i) => firstSeed + i);
-await Promise.all(judges.map((judge) => judgeSeeds(judge)));
+await Promise.all(checkers.map((checker) => checkSeeds(checker)));
 if (traces > 0) {
   const count = `${allowed} of ${traces} traces are allowed`;
   if (allowed === traces) report.pass(count, `(${lines} lines, ${seconds()} s)`);
   else report.fail(count, "the failing seeds are listed above");
   printTable(["event type", "times"], sorted(kinds));
-  printTable(["reason the trace ended", "times"], sorted(ends));
+  printTable(["reason the trace ended", "times"], sorted(endReasons));
 }
-if (options.bugs) for (const bug of bugs) await judgeBug(bug);
-console.log(`${refused} injected bugs were rejected; ${seconds()} s`);
+if (options.bugs) for (const bug of bugs) await checkBug(bug);
+console.log(`${rejected} injected bugs were rejected; ${seconds()} s`);
 report.finish();
 
-async function judgeSeeds(judge: Judge): Promise<void> {
+async function checkSeeds(checker: TraceChecker): Promise<void> {
   while (seeds.length > 0) {
     const runs = await Promise.all(
       seeds.splice(0, batchMax).map((seed) => trace({ seed, isAuto: options.auto })),
     );
-    const verdicts = await judge.judge(runs.map(({ events }) => events));
+    const verdicts = await checker.check(runs.map(({ events }) => events));
     for (const [i, { seed, events, end, fatal }] of runs.entries()) {
       const verdict = verdicts[i]!;
       if (fatal) report.fail(`seed ${seed}`, `a member failed fatally: ${fatal.stack}`);
@@ -83,7 +83,7 @@ async function judgeSeeds(judge: Judge): Promise<void> {
         allowed++;
         lines += events.length;
         countKinds(events, kinds);
-        ends.set(end, (ends.get(end) ?? 0) + 1);
+        endReasons.set(end, (endReasons.get(end) ?? 0) + 1);
       }
     }
     console.log(`${allowed} traces are allowed (${seconds()} s)`);
@@ -91,10 +91,10 @@ async function judgeSeeds(judge: Judge): Promise<void> {
 }
 
 /** Checks that the specification rejects the bug, unless the bug is listed as undetectable. */
-async function judgeBug(bug: InjectedBug): Promise<void> {
-  const seen = seenBugs.get(bug.name);
-  if (seen === undefined) {
-    if (unseenBugs.includes(bug.name))
+async function checkBug(bug: InjectedBug): Promise<void> {
+  const detectable = detectableBugs.get(bug.name);
+  if (detectable === undefined) {
+    if (undetectableBugs.includes(bug.name))
       console.log(`cannot detect "${bug.name}": not modelled by the specification`);
     else
       report.fail(
@@ -103,14 +103,14 @@ async function judgeBug(bug: InjectedBug): Promise<void> {
       );
     return;
   }
-  await report.check(`rejects "${bug.name}"`, () => findBug(bug, seen), 1_800_000);
+  await report.check(`rejects "${bug.name}"`, () => findBug(bug, detectable), 1_800_000);
 }
 
 /**
  * The known seed exposes the bug only while the order of random draws is unchanged, so the following seeds
  * are tried too.
  */
-async function findBug(bug: InjectedBug, { seed, ...run }: SeenBug): Promise<void> {
+async function findBug(bug: InjectedBug, { seed, ...run }: DetectableBug): Promise<void> {
   for (const [from, count] of [
     [seed, 1],
     [seed + 1, batchMax],
@@ -118,9 +118,9 @@ async function findBug(bug: InjectedBug, { seed, ...run }: SeenBug): Promise<voi
   ] as const) {
     const seeds = Array.from({ length: count }, (_, i) => from + i);
     const runs = await Promise.all(seeds.map((one) => trace({ ...run, seed: one, bug })));
-    const verdicts = await judges[0]!.judge(runs.map(({ events }) => events));
+    const verdicts = await checkers[0]!.check(runs.map(({ events }) => events));
     if (verdicts.every(({ isAllowed }) => isAllowed)) continue;
-    refused++;
+    rejected++;
     return;
   }
   throw new Error(`the specification allowed all traces starting at seed ${seed}`);
@@ -142,7 +142,7 @@ function describe(
   keepScratchDirs();
   const file = join(dir, `seed-${seed}.ndjson`);
   writeFileSync(file, events.map((event) => `${JSON.stringify({ tag: "trace", event })}\n`).join(""));
-  return `${verdict.why}
+  return `${verdict.reason}
 line ${verdict.line} of ${file}: ${JSON.stringify(events[verdict.line - 1])}
 reproduce: npm run suite -- specification${options.auto ? " --auto" : ""} --seed ${seed} --traces 1 --no-bugs`;
 }
@@ -155,9 +155,9 @@ function seconds(): number {
   return Math.round((performance.now() - startedMs) / 1000);
 }
 
-function wholeNumber(name: "traces" | "seed" | "jobs", least: number): number {
+function integerOption(name: "traces" | "seed" | "jobs", min: number): number {
   const value = Number(options[name]);
-  if (Number.isSafeInteger(value) && value >= least) return value;
-  console.error(`--${name} must be an integer of at least ${least}, got "${options[name]}"`);
+  if (Number.isSafeInteger(value) && value >= min) return value;
+  console.error(`--${name} must be an integer of at least ${min}, got "${options[name]}"`);
   process.exit(2);
 }

@@ -2,21 +2,21 @@
  * Lists which of the simulation's injected bugs violate etcd's specification and which it does not model. The
  * table in DESIGN.md gives the reasons.
  */
-export interface SeenBug {
+export interface DetectableBug {
   /** The first seed to try. Its trace is known to expose the bug. */
   readonly seed: number;
   /** Maximum disk write latency, for a bug that needs slow writes. */
   readonly diskMaxMs?: number;
 }
 
-export const seenBugs: ReadonlyMap<string, SeenBug> = new Map([
+export const detectableBugs: ReadonlyMap<string, DetectableBug> = new Map([
   ["vote twice", { seed: 2 }],
   ["answer before sync", { seed: 7, diskMaxMs: 60 }],
   ["commit without a quorum", { seed: 1 }],
   ["believe in one's own log", { seed: 2 }],
 ]);
 
-export const unseenBugs: readonly string[] = [
+export const undetectableBugs: readonly string[] = [
   "skip read index",
   "read own state",
   "apply twice",

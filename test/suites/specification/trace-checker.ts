@@ -8,7 +8,7 @@ import { goModule, mavenJar } from "../../support/tools.ts";
 export type Verdict =
   | { readonly isAllowed: true }
   /** `line` is the first trace line (1-based) that no behaviour matches. */
-  | { readonly isAllowed: false; readonly line: number; readonly why: string };
+  | { readonly isAllowed: false; readonly line: number; readonly reason: string };
 
 /** TLC 2.18 as published by the ProB project. TLC's authors do not publish it on Maven Central. */
 const checker = {
@@ -22,7 +22,7 @@ const wrongInvariant = "MoreUpToDateCorrectInv";
 /** Timeout per batch. A typical trace takes one second. */
 const timeoutMs = 1_800_000;
 
-export class Judge {
+export class TraceChecker {
   readonly #dir: string;
   readonly #jar: string;
 
@@ -32,7 +32,7 @@ export class Judge {
   }
 
   /** Downloads the specification and TLC, and writes the TLA+ modules to `dir`. */
-  static async prepare(dir: string): Promise<Judge> {
+  static async prepare(dir: string): Promise<TraceChecker> {
     const jar = await mavenJar(checker.artifact, checker.sha256);
     const specification = join(await goModule("etcd", "go.etcd.io/raft/v3"), "tla");
     mkdirSync(dir, { recursive: true });
@@ -41,40 +41,40 @@ export class Judge {
     put("etcdraft.tla", read("etcdraft.tla"));
     put("Traceetcdraft.tla", forManyTraces(read("Traceetcdraft.tla")));
     const { settings, invariants } = splitSettings(read("Traceetcdraft.cfg"));
-    put("Judge.tla", judgeModule(invariants));
+    put("Judge.tla", checkerModule(invariants));
     put("Judge.cfg", `${settings}INVARIANTS Reached ${invariants.map(keptName).join(" ")}\n`);
     const own = join(import.meta.dirname, "tla");
     for (const name of readdirSync(own)) copyFileSync(join(own, name), join(dir, name));
-    return new Judge(dir, jar);
+    return new TraceChecker(dir, jar);
   }
 
   /** Returns one verdict per trace. A batch is much faster than checking the traces one by one. */
-  async judge(traces: readonly (readonly TraceEvent[])[]): Promise<Verdict[]> {
-    const output = await this.#check(traces);
+  async check(traces: readonly (readonly TraceEvent[])[]): Promise<Verdict[]> {
+    const output = await this.#runTlc(traces);
     const matched = traces.map(() => -1);
     for (const [, trace, lines] of output.matchAll(/^<<"lines matched", (\d+), (\d+)>>$/gm)) {
       const at = Number(trace) - 1;
       matched[at] = Math.max(matched[at]!, Number(lines));
     }
-    const broken = /^Error: Invariant (.+?) is violated/m.exec(output);
-    if (!broken && (/^Error: /m.test(output) || matched.includes(-1)))
+    const violation = /^Error: Invariant (.+?) is violated/m.exec(output);
+    if (!violation && (/^Error: /m.test(output) || matched.includes(-1)))
       throw new Error(`TLC could not check a trace:\n${output.slice(0, 4_000)}`);
     const verdicts: Verdict[] = [];
     for (const [i, trace] of traces.entries()) {
       if (matched[i]! >= trace.length) verdicts.push({ isAllowed: true });
       // An invariant violation aborts the whole batch, so check this trace on its own.
-      else if (broken && traces.length > 1) verdicts.push(...(await this.judge([trace])));
+      else if (violation && traces.length > 1) verdicts.push(...(await this.check([trace])));
       else {
-        const why = broken
-          ? `${broken[1]!.replace(keptName(""), "")} is violated`
+        const reason = violation
+          ? `${violation[1]!.replace(keptName(""), "")} is violated`
           : "no step of the specification matches";
-        verdicts.push({ isAllowed: false, line: Math.min(trace.length, matched[i]! + 1), why });
+        verdicts.push({ isAllowed: false, line: Math.min(trace.length, matched[i]! + 1), reason });
       }
     }
     return verdicts;
   }
 
-  async #check(traces: readonly (readonly TraceEvent[])[]): Promise<string> {
+  async #runTlc(traces: readonly (readonly TraceEvent[])[]): Promise<string> {
     writeFileSync(join(this.#dir, "Json.tla"), traceModule(traces));
     // TLC unpacks its standard modules into the temporary directory, where a concurrent TLC could delete
     // them.
@@ -95,31 +95,31 @@ export class Judge {
  */
 function forManyTraces(module: string): string {
   // In this TLC build, TLCGet does not support the names for its configuration and its queue.
-  module = change(module, /^ASSUME TLCGet\(.*$/gm, 2, "");
-  module = change(module, /^TraceMatched ==\n(?: {4}\\\*.*\n)* {4}\[\].*$/gm, 1, "");
-  module = change(module, /^ASSUME TraceInitServer .*$/gm, 1, "");
-  module = change(module, /^TraceLog ==\n.*$/gm, 1, "VARIABLES which, starts\nTraceLog == Traces[which]");
-  return change(module, /(?<=\/\\ l \\(?:in|notin) )BootstrapLogIndices$/gm, 2, "starts");
+  module = patch(module, /^ASSUME TLCGet\(.*$/gm, 2, "");
+  module = patch(module, /^TraceMatched ==\n(?: {4}\\\*.*\n)* {4}\[\].*$/gm, 1, "");
+  module = patch(module, /^ASSUME TraceInitServer .*$/gm, 1, "");
+  module = patch(module, /^TraceLog ==\n.*$/gm, 1, "VARIABLES which, starts\nTraceLog == Traces[which]");
+  return patch(module, /(?<=\/\\ l \\(?:in|notin) )BootstrapLogIndices$/gm, 2, "starts");
 }
 
 function splitSettings(text: string): { settings: string; invariants: string[] } {
   // Drop the check that every step is a step of the specification. It holds by construction and would double
   // the run time.
-  text = change(text, /^PROPERTIES\s+(?:TraceMatched|etcdSpec)$/gm, 2, "");
-  text = change(text, /^ +TraceSpec$/gm, 1, "    JudgeSpec");
-  text = change(text, /^ +TraceView$/gm, 1, "    JudgeView");
-  text = change(text, /(?<=^ +(?:Init)?Server +<- )\w+$/gm, 2, "Servers");
+  text = patch(text, /^PROPERTIES\s+(?:TraceMatched|etcdSpec)$/gm, 2, "");
+  text = patch(text, /^ +TraceSpec$/gm, 1, "    JudgeSpec");
+  text = patch(text, /^ +TraceView$/gm, 1, "    JudgeView");
+  text = patch(text, /(?<=^ +(?:Init)?Server +<- )\w+$/gm, 2, "Servers");
   const [settings, list] = text.split(/^INVARIANTS$/m) as [string, string];
   const invariants = list.trim().split(/\s+/);
   return { settings, invariants: invariants.filter((name) => name !== wrongInvariant) };
 }
 
 /** Replaces `pattern` in `text`. Throws unless it matches exactly `times` times. */
-function change(text: string, what: RegExp, times: number, to: string): string {
-  const found = text.match(what)?.length ?? 0;
+function patch(text: string, pattern: RegExp, times: number, to: string): string {
+  const found = text.match(pattern)?.length ?? 0;
   if (found !== times)
-    throw new Error(`the specification has changed: expected ${times} matches of ${what}, found ${found}`);
-  return text.replace(what, to);
+    throw new Error(`the specification has changed: expected ${times} matches of ${pattern}, found ${found}`);
+  return text.replace(pattern, to);
 }
 
 const keptName = (invariant: string) => `Kept_${invariant}`;
@@ -130,7 +130,7 @@ const keptName = (invariant: string) => `Kept_${invariant}`;
  * after relevant events: a new leader, a leader's commit, a configuration change, or a member's initial
  * state.
  */
-function judgeModule(invariants: readonly string[]): string {
+function checkerModule(invariants: readonly string[]): string {
   return `---- MODULE Judge ----
 EXTENDS Traceetcdraft
 JudgeSpec ==
@@ -147,7 +147,7 @@ ${invariants.map((name) => `${keptName(name)} == IsNew => ${name}`).join("\n")}
 /** Encodes the traces as the TLA+ module from which the specification reads them. */
 function traceModule(traces: readonly (readonly TraceEvent[])[]): string {
   const servers = [...new Set(traces.flatMap((events) => events.map(({ nid }) => nid)))];
-  const whole = traces.map((events) => {
+  const encoded = traces.map((events) => {
     // Every trace needs an initial state for every server, including servers that occur only in other traces.
     const missing = servers.filter((server) => !events.some(({ nid }) => nid === server));
     const lines = [...events, ...missing.map(emptyServer)].map(
@@ -158,7 +158,7 @@ function traceModule(traces: readonly (readonly TraceEvent[])[]): string {
   return `---- MODULE Json ----
 ndJsonDeserialize(file) == <<>>
 Servers == {${servers.map(tla).join(", ")}}
-Traces == <<${whole.join(", ")}>>
+Traces == <<${encoded.join(", ")}>>
 ====
 `;
 }
