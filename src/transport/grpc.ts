@@ -1,9 +1,10 @@
 /**
- * What the transport offers to those above it: gRPC calls as bytes. It knows nothing of messages or services.
+ * The transport's interface to higher layers: gRPC calls with messages as bytes. The transport knows nothing
+ * about message types or services.
  *
- * Everything is a callback and not a promise because a server that answers 200,000 calls a second cannot afford
- * several promises for each: a unary handler that knows the answer calls `respond` before it returns, and all the
- * answers of one event-loop turn leave in one write per connection.
+ * The API uses callbacks because a server handling 200,000 calls per second cannot afford several promises
+ * per call. A unary handler that has its result calls `respond` before returning, and all responses from one
+ * event-loop iteration are sent in one write per connection.
  */
 import type { EtcdError } from "../errors/etcd-error.ts";
 import { errors } from "../errors/table.ts";
@@ -11,19 +12,25 @@ import type { ConnectionSendBudget } from "../lib/connection-send-budget.ts";
 import type { Histogram } from "../lib/metrics.ts";
 import type { RequestAccount } from "./request-budget.ts";
 
-/** What may come around a request of the largest allowed size. An etcd splits what it tells watches by the same sum. */
+/**
+ * Allowance for encoding overhead on top of the maximum request size. etcd fragments watch responses at the
+ * same total.
+ */
 export const grpcOverheadBytes = 512 * 1024;
 
-/** Who is at the other end of a connection. */
+/** The remote end of a connection. */
 export interface Peer {
   /** `ip:port`, or the path of a unix socket. */
   readonly address: string;
   readonly secure: boolean;
-  /** The subject common name of a verified client certificate, if there was one; empty if that has none. */
+  /**
+   * Subject common name of the verified client certificate. Undefined without such a certificate; empty if it
+   * has no common name.
+   */
   readonly certificateCommonName?: string | undefined;
-  /** What answers on its connection take up until they are read. None for whoever is in this process. */
+  /** The connection's budget for unread responses. Absent for an in-process caller. */
   readonly room?: ConnectionSendBudget | undefined;
-  /** Its connection's use of the memory for requests. Absent for a caller in this process. */
+  /** The connection's share of the request budget. Absent for an in-process caller. */
   readonly requests?: RequestAccount | undefined;
 }
 
@@ -33,57 +40,77 @@ export interface Metadata {
   entries(): Iterable<readonly [string, string]>;
 }
 
-/** One call, seen by its handler. After `respond`, `end` or `fail`, or once `cancelled`, writes do nothing. */
+/**
+ * One call, as seen by its handler. Writes are ignored after `respond`, `end` or `fail`, or once `cancelled`
+ * is set.
+ */
 export interface GrpcCall {
   /** `/package.Service/Method`. */
   readonly path: string;
   readonly metadata: Metadata;
   readonly peer: Peer;
-  /** The message of a call that has but one, once it has come and until the call is over. */
+  /** The request message of a single-request call, from its arrival until the call ends. */
   readonly request?: Uint8Array | undefined;
-  /** Milliseconds left of the client's `grpc-timeout`, or undefined without one. */
+  /** Milliseconds remaining of the client's `grpc-timeout`, or undefined if it set none. */
   readonly timeoutMs: number | undefined;
-  /** True once the client went away, reset the stream, or its deadline passed, and once the call was failed. */
+  /**
+   * True once the client has disconnected or reset the stream, the deadline has expired, or `fail` was
+   * called.
+   */
   readonly cancelled: boolean;
-  /** True once the call has its status, whoever ended it, where that is known. */
+  /**
+   * True once the call has a final status, regardless of which side ended it. Not all implementations provide
+   * it.
+   */
   readonly isOver?: boolean;
-  /** `callback` runs once when the call becomes cancelled (at once if it is already). */
+  /** Runs `callback` once when the call is cancelled, or immediately if it already is. */
   onCancel(callback: () => void): void;
 
-  /** The whole answer of a unary call: headers, one message, trailers with status 0. The bytes may be kept until
-   * they are written, so they must not change afterwards. */
+  /**
+   * Sends the complete response of a unary call: headers, one message, and trailers with status OK. `message`
+   * may be retained until it is written, so the caller must not modify it.
+   */
   respond(message: Uint8Array): void;
-  /** As `respond`, for an answer too large to be one array: the message is the concatenation of `parts`. */
+  /** Like `respond`, for a response too large for one array. The message is the concatenation of `parts`. */
   respondParts(parts: readonly Uint8Array[]): void;
 
-  /** Sends the response headers now (a watch stream answers before its first message). Optional. */
+  /**
+   * Sends the response headers now, as a watch stream does before its first message. Calling it is optional.
+   */
   sendHeaders(): void;
   /**
-   * Queues one message of a streaming answer. Returns false when more than the high-water mark (256 KiB) of this
-   * call waits to be sent (peer's window closed, socket full): then a careful producer waits for `onDrain`.
+   * Queues one message of a streaming response. Returns false once the call's pending bytes reach the
+   * high-water mark (256 KiB) because the peer's window is closed or the socket is full. The producer should
+   * then wait for `onDrain`.
    */
   write(message: Uint8Array): boolean;
   /**
-   * As `write`, for what many are told at once: the message is `head` and `news` together, and all may have the same `news`.
-   * It leaves before the answers that other connections get in the same turn, so that a watch seldom knows less than whoever
-   * made the change.
+   * Like `write`, for fan-out: the message is `head` followed by `payload`, which many calls may share. It is
+   * flushed before the responses to other connections from the same event-loop iteration, so a watcher rarely
+   * learns of a change later than the client that made it.
    */
   writeNews(head: Uint8Array, news: readonly Uint8Array[]): boolean;
-  /** Bytes of this call that wait to be sent. */
+  /** Bytes of this call that are queued for sending. */
   readonly pendingBytes: number;
-  /** `callback` runs each time the waiting bytes fall under half of the high-water mark after `write` said false. */
+  /**
+   * Runs `callback` whenever pending bytes fall below half of the high-water mark after `write` returned
+   * false.
+   */
   onDrain(callback: () => void): void;
   /**
    * Returns true if the producer should wait for `onDrain` before it writes, because this call is one of the unread
    * streams that have used up their connection's allowance. `write` returns false in that case too.
    */
   waitIfUnread?(): boolean;
-  /** Ends a streaming answer with status 0. */
+  /** Ends a streaming response with status OK. */
   end(): void;
-  /** Ends the call with an error status, headers first if none were sent. */
+  /** Ends the call with an error status, sending headers first if necessary. */
   fail(error: EtcdError): void;
 
-  /** Stops reading the client's messages (its stream window then fills up), and goes on. Streaming requests only. */
+  /**
+   * Stops delivering the client's messages until `resume`, so that its stream window fills up. For streaming
+   * requests only.
+   */
   pause(): void;
   resume(): void;
 }
@@ -110,13 +137,16 @@ export function deferCall(call: GrpcCall, requestBytes: number, start: () => voi
   });
 }
 
-/** A method with one request message: unary or server-streaming. `message` may be kept: it is never overwritten. */
+/**
+ * A method with one request message: unary or server-streaming. `message` is never overwritten, so it may be
+ * retained.
+ */
 export interface SingleRequestHandler {
   readonly kind: "single";
   onRequest(call: GrpcCall, message: Uint8Array): void;
 }
 
-/** A method with a stream of requests: what `open` returns gets them in order. */
+/** A method with a stream of requests. The object returned by `open` receives them in order. */
 export interface StreamRequestHandler {
   readonly kind: "stream";
   open(call: GrpcCall): { onMessage(message: Uint8Array): void; onHalfClose(): void };
@@ -124,56 +154,61 @@ export interface StreamRequestHandler {
 
 export type GrpcHandler = SingleRequestHandler | StreamRequestHandler;
 
-/** Path to handler. What is not in it is answered with `Unimplemented` ("unknown service X" / "unknown method Y for
- * service X", as grpc-go says it). */
+/**
+ * Maps method paths to handlers. Other paths fail with `Unimplemented` and grpc-go's message ("unknown
+ * service X" or "unknown method Y for service X").
+ */
 export type GrpcRoutes = ReadonlyMap<string, GrpcHandler>;
 
-/** Who wants to know how long calls take. */
+/** Hooks for measuring call latency. */
 export interface CallTimes {
-  /** Milliseconds of a clock that never goes back; may be a little behind. */
+  /** Monotonic time in milliseconds. May be slightly stale. */
   now(): number;
-  /** Where the seconds of a method's calls are counted, if anywhere. Asked once for each path. */
+  /** Returns the latency histogram (in seconds) of a method, if it has one. Called once per path. */
   histogramOf(path: string): Histogram | undefined;
-  /** A call with one request that takes longer is told of. */
+  /** Single-request calls that take longer than this are reported to `onSlow`. */
   readonly slowMs: number;
   onSlow(call: EndedCall): void;
 }
 
-/** A call with one request, when it has its status. */
+/** A completed single-request call. */
 export interface EndedCall {
   readonly path: string;
   readonly peer: Peer;
   readonly tookMs: number;
   readonly request: Uint8Array;
-  /** The parts of its answer, or none. */
+  /** The parts of the response message; empty if there was none. */
   readonly response: readonly Uint8Array[];
 }
 
 export interface GrpcLimits {
-  /** A larger request message is refused with ResourceExhausted, in grpc-go's words. */
+  /** A larger request message is rejected with ResourceExhausted and grpc-go's error message. */
   readonly maxReceiveBytes: number;
   /** `--max-concurrent-streams`: SETTINGS_MAX_CONCURRENT_STREAMS. */
   readonly maxConcurrentStreams: number;
-  /** `--grpc-keepalive-min-time`: pings closer together than this end the connection with "too_many_pings". */
+  /** `--grpc-keepalive-min-time`: a client that pings more often is disconnected with "too_many_pings". */
   readonly keepaliveMinTimeMs: number;
-  /** `--grpc-keepalive-interval`: how long a silent connection waits before it is pinged; 0 is never. */
+  /** `--grpc-keepalive-interval`: idle time after which the server pings the client; 0 disables pings. */
   readonly keepaliveIntervalMs: number;
-  /** `--grpc-keepalive-timeout`: how long the answer to that ping may take. */
+  /** `--grpc-keepalive-timeout`: how long to wait for the acknowledgement of that ping. */
   readonly keepaliveTimeoutMs: number;
-  /** These three hold for connections without TLS alone. */
+  /** If set, the three keepalive settings apply only to connections without TLS. */
   readonly isKeepaliveForPlain?: boolean;
 }
 
-/** Answers everything on the port that is not gRPC: Hono's `fetch`. */
+/** Handles all non-gRPC requests on the port. Compatible with Hono's `fetch`. */
 export interface FetchHandler {
   (request: Request, peer: Peer): Response | Promise<Response>;
-  /** Who may have WebSockets; without, nobody, and who asks for one is answered as anybody else. */
+  /** Controls WebSocket upgrades. If absent, upgrade requests are handled as ordinary requests. */
   readonly webSockets?: WebSocketGuard;
 }
 
-/** A WebSocket carries a POST to its path: messages are lines of the request, lines of the answer are messages. */
+/**
+ * Decides which WebSocket upgrades are allowed. A WebSocket carries a POST to its path, with one message per
+ * line of the request or response body.
+ */
 export interface WebSocketGuard {
   hasPath(path: string): boolean;
-  /** Resolves to the answer of who is refused. */
+  /** Resolves to an error response if the upgrade is denied, otherwise undefined. */
   check(request: Request, peer: Peer): Promise<Response | undefined>;
 }

@@ -1,15 +1,16 @@
 /**
- * Memory for requests that are incomplete or not yet processed. At every limit the sender waits; DESIGN.md has the reasons.
+ * Memory budget for requests that are incomplete or not yet processed. At every limit the sender waits; see
+ * DESIGN.md for the reasons.
  *
- * A small message is *buffered* without asking, within its stream's window. A larger one needs a *reservation* of its full
- * size before the rest of it is read, so a message that was admitted can always complete.
+ * A small message is *buffered* within its stream's window, without a reservation. A larger one needs a
+ * *reservation* of its full size before the rest of it is read, so an admitted message can always complete.
  */
 import { EtcdError, GrpcCode } from "../errors/etcd-error.ts";
 import type { Clock } from "../lib/clock.ts";
 
 const KiB = 1024;
 
-/** What a stream may send without a reservation, normally and while its connection is throttled. */
+/** Bytes that a stream may send without a reservation, normally and while its connection is throttled. */
 export const unreservedBytesMax = 64 * KiB;
 export const throttledBytesMax = 1 * KiB;
 
@@ -50,7 +51,7 @@ export interface Reservation {
   isGranted: boolean;
   /** Bytes of the message received so far. The holder updates it. */
   receivedBytes: number;
-  /** `receivedBytes` when it last made progress, and the checks since then. */
+  /** `receivedBytes` at the last check that saw progress, and the number of checks since then. */
   checkedBytes: number;
   stalledChecks: number;
 }
@@ -96,7 +97,10 @@ export class RequestBudget {
     return this.reservedBytes === 0 || this.reservedBytes + bytes <= this.#limitBytes(share);
   }
 
-  /** Buffered bytes beyond their share, which HTTP/1.1 cannot prevent, take up to three quarters of the reservations'. */
+  /**
+   * Returns the reservation limit for `share`. Buffered bytes beyond their own share, which HTTP/1.1 cannot
+   * prevent, reduce it by up to three quarters.
+   */
   #limitBytes(share: number): number {
     const excess = Math.max(0, this.bufferedBytes / this.maxBytes - bufferedShare);
     return Math.floor(this.maxBytes * share * Math.max(1 / 4, 1 - excess / shares.first));
@@ -113,7 +117,7 @@ export class RequestBudget {
     this.#isGrantScheduled = true;
     this.#clock.nextTurn(() => {
       this.#isGrantScheduled = false;
-      // An account that is added again is visited again.
+      // Set iteration revisits an account that is deleted and added again.
       for (const account of this.#waiting) {
         if (account.next !== undefined && !account.grantNext()) continue;
         this.#waiting.delete(account);
@@ -164,7 +168,8 @@ export class RequestBudget {
         reservation.holder.onEvicted();
       }
     }
-    // The longest waiters probably belong to the same flood as the evicted ones, so the latest go first.
+    // The oldest waiters probably belong to the same flood as the evicted ones, so serve the most recent
+    // first.
     if (this.reservedBytes < reservedBefore) this.#waiting = new Set([...this.#waiting].reverse());
   }
 }
@@ -195,7 +200,7 @@ export class RequestAccount {
     return this.#queued.values().next().value;
   }
 
-  /** Counts `bytes` more as buffered, or fewer if negative. */
+  /** Adds `bytes` to the buffered total. A negative value releases them. */
   changeBuffered(bytes: number): void {
     if (this.#isClosed) return;
     this.#bufferedBytes += bytes;

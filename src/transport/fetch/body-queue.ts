@@ -1,12 +1,12 @@
-/** A chunk of this size is kept as it is, without a copy. */
+/** Chunks of at least this size are kept by reference instead of being copied. */
 const uncopiedBytesMin = 32 * 1024;
 
 /**
- * A request body between the connection and its reader. Pieces are copied together, so that a body that comes an
- * octet at a time costs no more than one that comes at once.
+ * Buffers a request body between the connection and its reader. Small chunks are coalesced, so a body that
+ * arrives one byte at a time uses no more memory than one that arrives at once.
  */
 export class BodyQueue {
-  /** For the Request. */
+  /** The body to pass to the `Request` constructor. */
   readonly stream: ReadableStream<Uint8Array>;
   #bytes: Uint8Array = new Uint8Array(0);
   #length = 0;
@@ -18,8 +18,8 @@ export class BodyQueue {
   readonly #onRemoved: (bytes: number) => void;
 
   /**
-   * `onRemoved` is told how many bytes are no longer kept here: read, or dropped because nobody will read them.
-   * `onStarved` is called when the reader has to wait for more.
+   * `onRemoved` receives the number of bytes that left the queue, whether read or discarded. `onStarved` is
+   * called when the reader has to wait for more data.
    */
   constructor(onRemoved: (bytes: number) => void, onStarved?: () => void) {
     this.#onRemoved = onRemoved;
@@ -54,7 +54,7 @@ export class BodyQueue {
     );
   }
 
-  /** False once the reader has everything, or wants no more. */
+  /** False once the body has been fully read, was cancelled, or has failed. */
   get isWanted(): boolean {
     return !this.#isSettled;
   }
@@ -81,7 +81,7 @@ export class BodyQueue {
     this.#notify();
   }
 
-  /** The rest will not come. */
+  /** Fails the stream with `cause` and discards buffered data. */
   fail(cause: Error): void {
     if (this.#isSettled) return;
     this.#settle();

@@ -1,15 +1,23 @@
-/** Limits of ordinary HTTP requests, those that go to the fetch handler. */
+/** Limits for non-gRPC HTTP requests, which go to the fetch handler. */
 export interface FetchLimits {
-  /** A larger request body is answered with 413, or its connection is cut. An answer that has begun is of a stream that
-   * takes its messages one by one, however many. */
+  /**
+   * A larger request body is rejected with 413, or its connection is closed. The limit no longer applies once
+   * the response has started, because the request is then a stream whose messages are consumed one at a time.
+   */
   readonly maxBodyBytes: number;
-  /** Bytes of a request body, or of a response body, that wait for whoever is slower. */
+  /** Bytes of a request or response body that may be buffered before backpressure applies. */
   readonly bodyHighWaterBytes: number;
-  /** HTTP/1.1: a longer head of a request is refused with 431. */
+  /** HTTP/1.1: a larger request head is rejected with 431. */
   readonly maxHeadBytes: number;
-  /** HTTP/1.1: connections that have not sent the head of a request. One more, and the oldest of them is closed. */
+  /**
+   * HTTP/1.1: maximum number of connections that have not yet sent a request head. At the limit, the oldest
+   * is closed.
+   */
   readonly newcomersMax: number;
-  /** HTTP/1.1: connections between two requests. One more, and the one that has waited longest is closed. */
+  /**
+   * HTTP/1.1: maximum number of connections that are idle between requests. At the limit, the one idle
+   * longest is closed.
+   */
   readonly idleMax: number;
 }
 

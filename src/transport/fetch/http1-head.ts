@@ -1,4 +1,4 @@
-/** The head of an HTTP/1.1 request, as fetch handlers see it. */
+/** Converts the head of an HTTP/1.1 request to the form that fetch handlers use. */
 import type { IncomingMessage } from "node:http";
 import { parseTarget } from "./request-target.ts";
 
@@ -7,10 +7,16 @@ export interface Http1Head {
   readonly headers: Headers;
 }
 
-/** Go's server takes no others (RFC 3986, 3.2.2, but for where they stand). Two fields are joined by a space, which is none. */
+/**
+ * The characters that Go's server accepts in a Host header (those of RFC 3986, 3.2.2, in any position).
+ * Duplicate headers fail this test, because they are joined with a space.
+ */
 const hostField = /^[\w!$%&'()*+,.:;=[\]~-]*$/;
 
-/** Throws what Go's server would say about a head that it does not take. */
+/**
+ * Returns the URL and headers of a request.
+ * @throws Error with Go's message if Go's server would reject the head.
+ */
 export function readHead(incoming: IncomingMessage, isSecure: boolean): Http1Head {
   const { rawHeaders, httpVersion, url: target = "/" } = incoming;
   const headers = new Headers();

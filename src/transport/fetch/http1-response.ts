@@ -3,14 +3,14 @@ import type { Unsent } from "../http2/unsent.ts";
 import type { ResponseSink } from "./respond.ts";
 
 export interface Http1ResponseOptions {
-  /** What may wait in the socket before the next piece has to. */
+  /** Bytes that may be buffered in the socket before `write` applies backpressure. */
   readonly highWaterBytes: number;
   readonly unsent: Unsent;
-  /** Whether the connection ends with this answer; asked when its head is made. */
+  /** Whether to close the connection after this response. Called when the response head is built. */
   readonly isLast: () => boolean;
 }
 
-/** A Response on its way out over HTTP/1.1. */
+/** Sends a `Response` over HTTP/1.1. */
 export class Http1Response implements ResponseSink {
   readonly #outgoing: ServerResponse;
   readonly #options: Http1ResponseOptions;
@@ -33,7 +33,7 @@ export class Http1Response implements ResponseSink {
     return this.#outgoing.destroyed || this.#outgoing.socket?.destroyed === true;
   }
 
-  /** Whether the client was told that the connection ends with this answer. */
+  /** Whether the response carried `Connection: close`. */
   get wasLast(): boolean {
     return this.#outgoing.getHeader("connection") === "close";
   }
@@ -64,13 +64,16 @@ export class Http1Response implements ResponseSink {
 
   end(last?: Uint8Array): void {
     this.#atOnce(() => {
-      // A response without a length is sent as a stream, as in etcd, even if all of it is there.
+      // As in etcd, a response without a Content-Length is chunked even if the entire body is available.
       if (last !== undefined) this.#outgoing.write(last);
       this.#outgoing.end();
     });
   }
 
-  /** Head, sizes and pieces in one packet: Bun writes each by itself. */
+  /**
+   * Runs `write` with the socket corked. Otherwise Bun sends the head, chunk sizes and chunks in separate
+   * packets.
+   */
   #atOnce<Result>(write: () => Result): Result {
     const { socket } = this.#outgoing;
     socket?.cork();

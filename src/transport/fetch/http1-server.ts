@@ -23,28 +23,28 @@ type BunSocket = Socket & { readonly _handle?: { pause?(): void } };
 interface Connection {
   readonly peer: Peer;
   readonly unsent: Unsent;
-  /** Requests that are being answered, or a WebSocket. */
+  /** Number of requests in progress. An open WebSocket counts as one. */
   underWay: number;
 }
 
 /**
- * HTTP/1.1 for the sockets that turn out to speak it. node:http parses; it never listens by itself, so its timeouts do
- * not run. There are no others: clients keep connections for when they need them, and a head that comes an octet at a
- * time costs no more than a connection on which none comes.
+ * Serves the sockets that the listener has identified as HTTP/1.1. node:http parses the requests but never
+ * listens, so its timeouts are inactive. No other timeouts apply: clients keep idle connections for later
+ * use, and a head that arrives byte by byte costs no more than an idle connection.
  */
 export class Http1Server {
   readonly #service: FetchService;
   readonly #timers: CoarseTimers;
   #madeServer: Server | undefined;
   readonly #connections = new Map<Socket, Connection>();
-  /** Those that have not sent the head of a request. */
+  /** Connections that have not yet sent a request head. */
   readonly newcomers: Waiting;
-  /** Those between two requests. */
+  /** Connections that are idle between requests. */
   readonly idle: Waiting;
   readonly #onIdle: () => void;
   #discardedBytes = 0;
   #isStopping = false;
-  /** Nobody is waited for any more. */
+  /** Set by `closeIdle`: connections are closed as soon as they become idle. */
   #isOver = false;
 
   /** `onIdle` is called when the last connection is closed. */
@@ -56,7 +56,10 @@ export class Http1Server {
     this.idle = new Waiting(service.limits.idleMax, timers);
   }
 
-  /** Made for the first connection: who is only ever spoken to in gRPC, or in its own process, need not load node:http. */
+  /**
+   * Created on the first connection, so that a server used only over gRPC or in-process never loads
+   * node:http.
+   */
   get #server(): Server {
     this.#madeServer ??= this.#makeServer();
     return this.#madeServer;
@@ -64,7 +67,7 @@ export class Http1Server {
 
   #makeServer(): Server {
     const service = this.#service;
-    // `import()` would take a turn, and the socket would have to be stopped until then.
+    // `import()` is asynchronous, and the socket would have to be paused until it resolved.
     const { createServer } = createRequire(import.meta.url)("node:http") as typeof import("node:http");
     const shouldUpgradeCallback = (incoming: IncomingMessage): boolean => this.#isForWebSocket(incoming);
     const server = createServer(
@@ -76,20 +79,20 @@ export class Http1Server {
         void this.#onUpgrade(incoming, socket as Socket, head).catch(service.onError);
       });
     }
-    // Deno closes a connection after its first answer unless its server seems to listen.
+    // Deno closes a connection after the first response unless the server appears to be listening.
     Object.defineProperty(server, "listening", { value: true });
     server.on("clientError", (cause, socket) => refuseMalformed(cause, socket as Socket));
     return server;
   }
 
-  /** Takes over a socket. `first` is what was read from it already. */
+  /** Takes ownership of a socket. `first` holds the bytes already read from it. */
   accept(socket: Socket, peer: Peer, first: Buffer): void {
     const unsent = new Unsent(socket, peer.room);
     this.#connections.set(socket, { peer, unsent, underWay: 0 });
     this.newcomers.add(socket);
     const { room } = peer;
     if (room !== undefined) {
-      // Ends the connection when other connections need the memory that its unread answers take up.
+      // Close the connection when other connections need the memory held by its unread responses.
       room.shed = () => {
         unsent.count();
         if (room.pendingBytes > 0) socket.destroy();
@@ -113,12 +116,12 @@ export class Http1Server {
     return this.#connections.size;
   }
 
-  /** Each answer is the last on its connection from now on, and says so. */
+  /** Adds `Connection: close` to all further responses. */
   stop(): void {
     this.#isStopping = true;
   }
 
-  /** Ends idle connections now, and the others after the answer they are at. */
+  /** Closes idle connections now, and the others after their current response. */
   endIdle(): void {
     this.#isOver = true;
     for (const [socket, { underWay }] of this.#connections) {
@@ -130,7 +133,7 @@ export class Http1Server {
     for (const socket of this.#connections.keys()) socket.destroy();
   }
 
-  /** Somebody asks for something. */
+  /** Marks the connection as busy with a request. */
   #begin(socket: Socket, connection: Connection): void {
     connection.underWay++;
     this.newcomers.delete(socket);
@@ -182,15 +185,14 @@ export class Http1Server {
 
   async #onUpgrade(incoming: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
     const connection = this.#connections.get(socket);
-    // A client that asks for another protocol while an answer is under way does not mean well.
+    // A well-behaved client does not request an upgrade while a response is in progress.
     if (connection?.underWay !== 0 || this.#isStopping) {
       socket.destroy();
       return;
     }
     socket.pause();
     if (!this.#isForWebSocket(incoming)) {
-      // For runtimes that do not ask `shouldUpgradeCallback`: the request is read again without its wish for another
-      // protocol.
+      // Some runtimes ignore `shouldUpgradeCallback`. Parse the request again without its upgrade headers.
       socket.unshift(Buffer.concat([writePlainly(incoming), head]));
       this.#server.emit("connection", socket);
       socket.resume();
@@ -235,7 +237,7 @@ export class Http1Server {
     collectSoon();
   }
 
-  /** The request's body as a stream that makes the client wait for its reader. */
+  /** Returns the request body as a stream that applies backpressure to the client. */
   #readBody(incoming: IncomingMessage, outgoing: ServerResponse): ReadableStream<Uint8Array> {
     const { maxBodyBytes } = this.#service.limits;
     let received = 0;

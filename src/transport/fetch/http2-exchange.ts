@@ -9,16 +9,16 @@ import type { FetchLimits } from "./fetch-limits.ts";
 import { parseTarget } from "./request-target.ts";
 import { answer, plainResponse, type ResponseSink } from "./respond.ts";
 
-/** What exchanges of a server share. */
+/** State shared by all HTTP exchanges of a server. */
 export interface FetchService {
   readonly handler: FetchHandler;
   readonly limits: FetchLimits;
   readonly onError: (cause: unknown) => void;
-  /** Of the requests that are being answered. */
+  /** Abort controllers of the requests in progress. */
   readonly underWay: Set<AbortController>;
 }
 
-/** Fields of a Response that HTTP/2 has no place for (RFC 9113, 8.2.2). */
+/** Connection-specific response headers, which HTTP/2 forbids (RFC 9113, 8.2.2). */
 const hopFields: ReadonlySet<string> = new Set([
   "connection",
   "keep-alive",
@@ -27,14 +27,13 @@ const hopFields: ReadonlySet<string> = new Set([
   "upgrade",
 ]);
 
-/** One ordinary HTTP request over HTTP/2: becomes a Request, and a Response becomes frames. */
+/** One non-gRPC request over HTTP/2. Converts frames to a `Request`, and the `Response` back to frames. */
 export class Http2Exchange extends Http2Stream implements ResponseSink {
   readonly #service: FetchService;
   readonly #controller = new AbortController();
   #body: BodyQueue | undefined = undefined;
   /** Body bytes that the handler has not read. */
   #bufferedBytes = 0;
-  /** The answer has. */
   #hasBegun = false;
   #writable: (() => void) | undefined = undefined;
 
@@ -73,7 +72,7 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
       if (fields[at] === "cookie") cookies.push(fields[at + 1]!);
       else headers.append(fields[at]!, fields[at + 1]!);
     }
-    // Clients may cut cookies into several fields so that they compress better (RFC 9113, 8.2.3).
+    // Clients may split cookies into several fields for better compression (RFC 9113, 8.2.3).
     if (cookies.length > 0) headers.set("cookie", cookies.join("; "));
     if (authority) headers.set("host", authority);
     const { url } = parseTarget(path, (this.connection.peer as Peer).secure);
@@ -163,7 +162,7 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
     writable();
   }
 
-  /** Everything of a turn leaves together, and at its end. */
+  /** Nothing to do: all output is flushed at the end of the event-loop iteration. */
   flush(): void {}
 
   end(last?: Uint8Array): void {
@@ -179,7 +178,7 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
   override closeLocal(): void {
     super.closeLocal();
     this.#service.underWay.delete(this.#controller);
-    // The answer is complete: what is left of the request is of no use, and must not be kept.
+    // The response is complete, so release any unread part of the request body.
     this.#body?.fail(new Error("the request was answered"));
   }
 }

@@ -1,36 +1,41 @@
 /**
- * What a request asks for, as the URL by which fetch handlers find their way. Path and query are the client's, the name of
- * the host is not: with `Host: x/v3/kv/put?` in it, the URL would be that of another request. What the client calls this
- * server is in the field `host` of a Request and nowhere else, and many a name there is one that no URL can hold.
+ * A request target, as the URL that fetch handlers route on. The path and query come from the client, but the
+ * host does not: `Host: x/v3/kv/put?` would otherwise produce the URL of a different request, and many valid
+ * host names cannot be represented in a URL. The client's host name appears only in the `host` header of the
+ * `Request`.
  */
 
 export interface RequestTarget {
   readonly url: URL;
-  /** The host of a target that names one ("http://host/path"): it counts, and not the field. */
+  /** The host of an absolute-form target ("http://host/path"). It overrides the Host header. */
   readonly host: string | undefined;
 }
 
 const absoluteForm = /^[a-z][a-z\d+.-]*:\/\/(?:[^/?#]*@)?([^/?#]*)/i;
 
-/** A segment of the path that means this folder or the one above. */
+/** Matches a "." or ".." path segment, including percent-encoded forms. */
 const dotSegment = /^[^?]*\/(?:\.|%2e){1,2}(?:[/?]|$)/i;
 
-/** What the parser of URLs cuts off or leaves out, or takes for a slash. */
+/** Characters that the URL parser would strip, treat as the end of the path, or treat as a slash. */
 const misread = /[\\#\s]/g;
 
-/** Throws if the target is none. */
+/**
+ * Parses the target of an HTTP request.
+ * @throws Error if the target is invalid.
+ */
 export function parseTarget(target: string, isSecure: boolean): RequestTarget {
   const named = absoluteForm.exec(target);
   let path = named ? target.slice(named[0].length) : target;
-  // "*" is the server as a whole.
+  // "*" refers to the server itself.
   if (path === "*") path = "/";
   else if (named && !path.startsWith("/")) path = `/${path}`;
   if (!path.startsWith("/")) throw new Error("invalid URI for request");
   const url = new URL(
     `${isSecure ? "https" : "http"}://localhost${path.replace(misread, encodeURIComponent)}`,
   );
-  // The URL is without such segments, and so it is not what somebody before this server may have let pass. With a slash
-  // too many it is nobody's path: who asks is sent to the clean one, as by etcd.
+  // The URL parser removes dot segments, so the result may differ from the path that a proxy allowed. An
+  // extra leading slash ensures that no route matches, and the client is redirected to the clean path, as in
+  // etcd.
   if (dotSegment.test(path)) url.pathname = `/${url.pathname}`;
   return { url, host: named?.[1] || undefined };
 }

@@ -1,22 +1,26 @@
-/**
- * What both HTTP versions have in common on the way from a request to a fetch handler and back.
- */
+/** Runs a fetch handler and sends its response. Shared by HTTP/1.1 and HTTP/2. */
 import { systemClock } from "../../runtime/system-clock.ts";
 import type { FetchHandler, Peer } from "../grpc.ts";
 
-/** Where a response goes. */
+/** The protocol-specific destination of a response. */
 export interface ResponseSink {
-  /** Status and headers. `hasBody` false: that is all. Otherwise they may wait for the body, or for `flush`. */
+  /**
+   * Sets the status and headers. If `hasBody` is false, this completes the response. Otherwise the head may
+   * be buffered until the first body chunk or `flush`.
+   */
   begin(status: number, headers: Headers, hasBody: boolean): void;
-  /** A piece of the body. Resolves when the next one is welcome. */
+  /**
+   * Writes a body chunk. Under backpressure, returns a promise that resolves when the next chunk may be
+   * written.
+   */
   write(bytes: Uint8Array): Promise<void> | undefined;
-  /** What has begun must not wait for the body any longer. */
+  /** Sends the head now, without waiting for the body. */
   flush(): void;
-  /** `last`: the rest of the body, if there is any. */
+  /** Completes the response, with `last` as the final chunk if given. */
   end(last?: Uint8Array): void;
-  /** The response cannot be completed. */
+  /** Aborts a response that cannot be completed. */
   abort(): void;
-  /** Whether anybody still wants the rest. */
+  /** Whether the stream or connection has closed, so that further output would be discarded. */
   readonly isGone: boolean;
 }
 
@@ -26,8 +30,8 @@ function forbidsBody(status: number): boolean {
 }
 
 /**
- * Runs `handler` and streams what it answers into `sink`. Never rejects: a handler that throws is answered with 500,
- * and told to `onError`.
+ * Runs `handler` and streams its response into `sink`. Never rejects: if the handler throws, the client
+ * receives a 500 and the error goes to `onError`.
  */
 export async function answer(
   handler: FetchHandler,
@@ -71,7 +75,8 @@ async function send(response: Response, method: string, sink: ResponseSink): Pro
       const { done, value } = await reader.read();
       if (done) return out.end();
       await out.write(value);
-      // A body that is there already, and a client that takes all of it at once, would hold the event loop to the end.
+      // Yield periodically. A fully available body and a fast client would otherwise block the event loop
+      // until the end.
       if (out.isStreamed && turnBudget.isOver()) await new Promise<void>(nextTurn);
       if (!sink.isGone) continue;
       await reader.cancel().catch(() => {});
@@ -83,15 +88,15 @@ async function send(response: Response, method: string, sink: ResponseSink): Pro
 }
 
 /**
- * An answer that is there as a whole goes as a whole, in one packet, so that a client that gives up as soon as it knows
- * the status has the text too. One that is still being made waits for no more than a turn of the event loop, and then
- * its head and what there is go first.
+ * Sends a response that is already complete in a single packet, so that a client that disconnects as soon as
+ * it sees the status still has the body. A response that is still being produced is buffered for at most one
+ * event-loop iteration, and then streamed.
  */
 class WholeOrStreamed {
   readonly #sink: ResponseSink;
   readonly #turn: NodeJS.Immediate;
   #held: Uint8Array | undefined;
-  /** Whether its head has left. */
+  /** Whether the head has been sent. */
   isStreamed = false;
 
   constructor(sink: ResponseSink) {
@@ -123,13 +128,13 @@ class WholeOrStreamed {
     this.stopWaiting();
     const held = this.#held;
     this.#held = undefined;
-    // One piece is written without waiting for room. That does no harm: the next piece waits.
+    // Ignoring backpressure for one chunk is harmless, because the next write waits.
     if (held === undefined) this.#sink.flush();
     else void this.#sink.write(held);
   }
 }
 
-/** A plain answer of the transport itself. */
+/** Creates a plain-text response for errors raised by the transport itself. */
 export function plainResponse(status: number, text: string): Response {
   return new Response(text, { status, headers: { "content-type": "text/plain; charset=utf-8" } });
 }

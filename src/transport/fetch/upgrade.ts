@@ -1,17 +1,16 @@
-/** Requests that would rather speak another protocol (RFC 9110, 7.8). */
+/** HTTP/1.1 protocol upgrade requests (RFC 9110, 7.8). */
 import type { IncomingMessage } from "node:http";
 
 const tokens = (value: string | undefined): string[] =>
   (value ?? "").split(",").map((token) => token.trim().toLowerCase());
 
-/** Whether it is a WebSocket that is wanted. */
 export function asksForWebSocket({ headers }: Pick<IncomingMessage, "headers">): boolean {
   return tokens(headers.connection).includes("upgrade") && tokens(headers.upgrade).includes("websocket");
 }
 
 const wishes: ReadonlySet<string> = new Set(["upgrade", "connection", "http2-settings"]);
 
-/** The head of the request as it came, without what it would rather speak. */
+/** Serializes the request head as received, minus the upgrade headers. */
 export function writePlainly({ method, url, httpVersion, rawHeaders }: IncomingMessage): Buffer {
   let text = `${method} ${url} HTTP/${httpVersion}\r\n`;
   for (let at = 0; at < rawHeaders.length; at += 2) {

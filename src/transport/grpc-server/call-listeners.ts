@@ -1,11 +1,11 @@
 /**
- * The callbacks that are told when a call is cancelled or has room again. What one throws goes to `onError` and stops
- * no other.
+ * The cancel and drain callbacks of a call. An exception from one callback goes to `onError` and does not
+ * affect the others.
  */
 export class CallListeners {
   readonly onCancel: (() => void)[] = [];
   readonly onDrain: (() => void)[] = [];
-  /** `write` has said false, and nobody was told yet that there is room again. */
+  /** Set when `write` has returned false and the drain callbacks have not yet run. */
   wantsDrain = false;
 
   cancelled(onError: (cause: unknown) => void): void {

@@ -2,28 +2,28 @@ import type { GrpcCode } from "../../errors/etcd-error.ts";
 import type { Histogram } from "../../lib/metrics.ts";
 import type { CallTimes, EndedCall } from "../grpc.ts";
 
-/** What go-grpc-prometheus counts of a method. */
+/** The per-method counters that go-grpc-prometheus exports. */
 export interface MethodCounters {
   started: number;
   messagesReceived: number;
   messagesSent: number;
-  /** Ended calls by gRPC code (index 0 to 16). */
+  /** Completed calls, indexed by gRPC status code (0 to 16). */
   readonly handled: number[];
 }
 
 export interface MethodRecord {
   readonly counters: MethodCounters;
-  /** Of the seconds that calls take, if somebody wants to know. */
+  /** Call latency in seconds, if latency is recorded. */
   readonly seconds: Histogram | undefined;
 }
 
-/** Bytes of messages, without prefixes (etcd_network_client_grpc_{received,sent}_bytes_total). */
+/** Message bytes, excluding length prefixes (etcd_network_client_grpc_{received,sent}_bytes_total). */
 export interface GrpcCounters {
   receivedBytes: number;
   sentBytes: number;
 }
 
-/** What there is to tell of the calls of a server, whether they come from a socket or by another protocol. */
+/** Metrics for all calls of a server, whether they arrive over gRPC or another protocol. */
 export class CallRecords {
   readonly methods: ReadonlyMap<string, MethodRecord>;
   readonly bytes: GrpcCounters = { receivedBytes: 0, sentBytes: 0 };
@@ -39,14 +39,17 @@ export class CallRecords {
     this.times = times;
   }
 
-  /** Undefined for a method that is not served. */
+  /** Records the start of a call. Returns undefined for an unknown method. */
   begin(path: string): CallRecord | undefined {
     const method = this.methods.get(path);
     return method && new CallRecord(this, method);
   }
 }
 
-/** Of one call. (Those that come by gRPC count for themselves: they are many.) */
+/**
+ * Records the metrics of one call. Native gRPC calls update the counters directly, because they are the hot
+ * path.
+ */
 export class CallRecord {
   readonly #records: CallRecords;
   readonly #method: MethodRecord;
@@ -69,7 +72,7 @@ export class CallRecord {
     this.#records.bytes.sentBytes += bytes;
   }
 
-  /** `request` is that of a call which has one. */
+  /** Records the end of the call. `request` is set only for single-request calls. */
   ended(
     code: GrpcCode,
     call: Omit<EndedCall, "tookMs" | "request"> & { readonly request: Uint8Array | undefined },

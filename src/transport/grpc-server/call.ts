@@ -23,33 +23,35 @@ import type { ServedCallPlan } from "./plan.ts";
 import { headersFor, type ResponseBlocks, trailersFor, trailersOnly } from "./response-blocks.ts";
 import { putMessage, putSmallAnswer, smallAnswerOverhead } from "./small-answer.ts";
 
-/** Above this `write` says false; under half of it `onDrain` is called. */
+/** At this many pending bytes `write` returns false. `onDrain` callbacks run below half of it. */
 export const callHighWaterBytes = 256 * 1024;
-/** A streaming answer whose producer goes on although `write` says false is ended when this much waits. */
+/** A streaming call whose producer ignores backpressure is terminated at this many pending bytes. */
 export const callPendingMaxBytes = 128 * 1024 * 1024;
 
-/** Smaller ones are all counted against the connection's room. */
+/** Responses up to this size are never exempt from the connection's send budget. */
 const largeAnswerBytes = 1024 * 1024;
 
 const nothing: readonly Uint8Array[] = [];
 
 type StreamSink = { onMessage(message: Uint8Array): void; onHalfClose(): void };
 
-/** One gRPC call: a stream that cuts messages out of DATA frames and wraps answers into them. */
+/**
+ * One gRPC call: an HTTP/2 stream that extracts request messages from DATA frames and frames the responses.
+ */
 export class Call extends Http2Stream implements GrpcCall, ReservationHolder, TimerTarget {
   readonly #plan: ServedCallPlan;
   #sink: StreamSink | undefined = undefined;
   #buffer: MessageBuffer | undefined = undefined;
   #deadline: Deadline | undefined = undefined;
   #listeners: CallListeners | undefined = undefined;
-  /** A single request was handed up. */
+  /** Whether the request of a single-request call has been dispatched. */
   #isDispatched = false;
   #areHeadersSent = false;
-  /** A status was queued, or the call was cancelled: nothing more goes out. */
+  /** Set once a status is queued or the call is cancelled. Later writes are ignored. */
   isOver = false;
   cancelled = false;
   #startMs = 0;
-  /** Kept for logs, as long as the call goes on. */
+  /** Retained for slow-call logging until the call ends. */
   #request: Uint8Array | undefined = undefined;
   #answer: Uint8Array | readonly Uint8Array[] | undefined = undefined;
 
@@ -75,11 +77,12 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
   }
 
   get timeoutMs(): number | undefined {
-    // A call that is over has no deadline any more. It has 0 ms left, lest a handler takes its time for unlimited.
+    // The deadline is cleared when the call ends. Report 0 ms then, so that a handler does not assume it has
+    // no timeout.
     return this.#deadline?.leftMs ?? (this.#plan.timeoutMs === undefined ? undefined : 0);
   }
 
-  // ---- the request ----
+  // ---- request ----
 
   onOpen(): void {
     const { route, timeoutMs, service } = this.#plan;
@@ -101,7 +104,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     const count = end - start;
     if (this.#buffer === undefined && count >= messagePrefixBytes && bytes[start] === 0) {
       const length = count - messagePrefixBytes;
-      // The most common case by far: a frame that is one message.
+      // Fast path: the frame contains exactly one message.
       if (bytes.readUInt32BE(start + 1) === length && length <= this.#plan.service.maxReceiveBytes) {
         this.#deliver(new Uint8Array(bytes.buffer, bytes.byteOffset + start + messagePrefixBytes, length));
         return;
@@ -183,9 +186,9 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     });
   }
 
-  /** The client has said everything, and everything was handed up. */
+  /** Handles the client's half-close, after all its messages have been delivered. */
   #deliverEnd(): void {
-    // The codes and words are grpc-go's, which differ between its unary and its streaming path.
+    // Codes and messages match grpc-go, whose unary and streaming paths differ.
     if (this.#sink === undefined) {
       if (this.#isDispatched) return;
       const text = this.#buffer?.deframer.hasPrefix === true ? "unexpected EOF" : "EOF";
@@ -203,7 +206,6 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     }
   }
 
-  /** A handler threw. */
   #onFault(cause: unknown): void {
     if (!(cause instanceof EtcdError)) this.#plan.service.onError(cause);
     this.fail(EtcdError.from(cause));
@@ -224,7 +226,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     if (this.remoteClosed && !this.isOver && this.#buffer?.isPaused !== true) this.#deliverEnd();
   }
 
-  // ---- the answer ----
+  // ---- response ----
 
   respond(message: Uint8Array): void {
     if (this.isOver) return;
@@ -247,7 +249,10 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     this.end();
   }
 
-  /** Whether a body of `count` bytes fits the windows, a frame and the socket, with nothing before it. */
+  /**
+   * Whether `count` body bytes can be sent at once: nothing is queued, they fit one frame and both windows,
+   * and the socket is not blocked.
+   */
   #canSendNow(count: number): boolean {
     return (
       this.outgoing === undefined &&
@@ -330,7 +335,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     this.#listeners.wantsDrain = true;
   }
 
-  /** Ends a call whose producer goes on although `write` says false. */
+  /** Terminates a call whose producer ignores backpressure. */
   #overflow(): void {
     const { service } = this.#plan;
     service.onError(new Error(`${this.path}: ${this.pendingBytes} bytes of a streaming answer wait`));
@@ -373,7 +378,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
         ? trailersFor(error.code, error.message)
         : trailersOnly(200, plan.contentType, error.code, error.message),
     );
-    // It may not be the handler who fails it.
+    // The handler may not be the caller, so notify it.
     this.#cancel();
   }
 
@@ -382,7 +387,7 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     this.#plan.service.counters.sentBytes += messageBytes;
   }
 
-  /** The call has its status. */
+  /** Marks the call as ended with `code`, records metrics and releases its resources. */
   #finishWith(code: GrpcCode): void {
     this.isOver = true;
     this.#plan.route.counters.handled[code]!++;
@@ -422,17 +427,17 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
     this.#listeners.onCancel.push(callback);
   }
 
-  /** The client reset the stream or went away. */
+  /** The client reset the stream or disconnected. */
   onAborted(): void {
     if (!this.isOver) this.#finishWith(GrpcCode.canceled);
     this.#cancel();
   }
 
-  /** The deadline passed. */
+  /** The deadline expired. */
   onTimer(): void {
     if (this.isOver) return;
     if (this.pendingBytes > 0) {
-      // Part of a message was sent, and behind it there is no place for a status.
+      // A message is partially sent, so trailers cannot follow. Reset the stream instead.
       this.#finishWith(GrpcCode.deadlineExceeded);
       this.reset(ErrorCode.cancel);
     } else {

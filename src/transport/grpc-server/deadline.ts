@@ -1,6 +1,6 @@
 import type { CoarseTimers, TimerEntry, TimerTarget } from "../timers/coarse-timers.ts";
 
-/** The deadline of a call that has one. */
+/** The deadline of a call with a `grpc-timeout`. */
 export class Deadline {
   readonly #timers: CoarseTimers;
   readonly #atMs: number;

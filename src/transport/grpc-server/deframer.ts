@@ -1,19 +1,23 @@
-/** Octets before each message: a flag and the length (gRPC over HTTP/2, "Length-Prefixed-Message"). */
+/**
+ * Size of the message prefix: a compression flag and the length (gRPC over HTTP/2,
+ * "Length-Prefixed-Message").
+ */
 export const messagePrefixBytes = 5;
-/** The least that is allocated for a message in pieces. */
+/** Minimum buffer size for a fragmented message. */
 const leastCapacity = 256;
 const empty = Buffer.alloc(0);
 
 /**
- * Gathers the pieces of messages that lie across DATA frames, or that nobody takes yet. Bytes handed out are views
- * and are never overwritten. No more is allocated than is reserved or twice what has arrived, whatever a prefix announces.
+ * Buffers messages that span DATA frames or have not been consumed yet. Returned messages are views that are
+ * never overwritten. Regardless of the length that a prefix declares, allocation is limited to the
+ * reservation or twice the bytes received.
  */
 export class Deframer {
   #bytes: Buffer = empty;
   #start = 0;
   #end = 0;
 
-  /** Bytes that are kept here. */
+  /** Number of buffered bytes. */
   get heldBytes(): number {
     return this.#end - this.#start;
   }
@@ -22,7 +26,7 @@ export class Deframer {
     return this.#bytes.length;
   }
 
-  /** `reservedBytes`: how much may be allocated at once. */
+  /** Appends `source[from, to)`. Up to `reservedBytes` may be allocated in advance. */
   append(source: Uint8Array, from: number, to: number, reservedBytes = 0): void {
     const count = to - from;
     if (this.#bytes.length - this.#end < count) this.#grow(count, reservedBytes);
@@ -52,7 +56,7 @@ export class Deframer {
     return this.#end - this.#start >= messagePrefixBytes;
   }
 
-  /** Of the first message; needs `hasPrefix`. */
+  /** Compression flag of the first message. Requires `hasPrefix`. */
   get messageFlag(): number {
     return this.#bytes[this.#start]!;
   }
@@ -65,7 +69,7 @@ export class Deframer {
     return this.hasPrefix && this.heldBytes - messagePrefixBytes >= this.messageLength;
   }
 
-  /** Takes the first message, without its prefix; needs `hasMessage`. */
+  /** Removes and returns the first message, without its prefix. Requires `hasMessage`. */
   take(): Uint8Array {
     const from = this.#start + messagePrefixBytes;
     const to = from + this.messageLength;
@@ -77,7 +81,7 @@ export class Deframer {
     return message;
   }
 
-  /** Forgets everything. */
+  /** Discards all buffered bytes. */
   drop(): void {
     this.#bytes = empty;
     this.#start = 0;

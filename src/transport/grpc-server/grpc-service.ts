@@ -7,12 +7,12 @@ import { CallRecords, type GrpcCounters } from "./call-records.ts";
 import { type CallPlan, CallPlanner, type Route } from "./plan.ts";
 import { RefusedCall } from "./refused-call.ts";
 
-/** The gRPC side of a server: routes, their counters, and what calls need to know. */
+/** The gRPC part of a server: routes, their counters, and the settings shared by all calls. */
 export class GrpcService {
   readonly routes: ReadonlyMap<string, Route>;
   readonly maxReceiveBytes: number;
   readonly counters: GrpcCounters;
-  /** Told of faults: what a handler threw that is not an EtcdError. */
+  /** Receives any handler exception that is not an EtcdError. */
   readonly onError: (cause: unknown) => void;
   readonly times: CallTimes | undefined;
   readonly #planner: CallPlanner;
@@ -21,7 +21,7 @@ export class GrpcService {
     readonly routes: GrpcRoutes;
     readonly maxReceiveBytes: number;
     readonly onError: (cause: unknown) => void;
-    /** Of the same routes; made if not given. */
+    /** Metrics for the same routes. Created if omitted. */
     readonly records?: CallRecords | undefined;
   }) {
     const records = options.records ?? new CallRecords(options.routes.keys());

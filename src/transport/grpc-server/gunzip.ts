@@ -2,9 +2,10 @@ import { gunzipSync } from "node:zlib";
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 
 /**
- * The message behind a prefix whose flag is not 0. etcd has grpc-go's gzip compressor linked in, so a client may use
- * it; the answer stays uncompressed, which every client has to accept. At most `maxBytes` come out, so a message is
- * inflated at once. Throws EtcdError with grpc-go's texts.
+ * Decompresses a message whose prefix has a nonzero flag. etcd links in grpc-go's gzip compressor, so clients
+ * may use it. Responses stay uncompressed, which every client must accept. Output is limited to `maxBytes`,
+ * so synchronous decompression is safe.
+ * @throws EtcdError with grpc-go's message if the flag or data is invalid, or the output is too large.
  */
 export function gunzipMessage(
   flag: number,

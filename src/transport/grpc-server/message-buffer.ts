@@ -1,13 +1,16 @@
 import type { RequestAccount, Reservation, ReservationHolder } from "../request-budget.ts";
 import { Deframer, messagePrefixBytes } from "./deframer.ts";
 
-/** Request bytes of one call that are incomplete or not yet wanted, charged to the request budget. Few calls have any. */
+/**
+ * Holds the incomplete or unconsumed request bytes of one call and charges them to the request budget. Few
+ * calls need one.
+ */
 export class MessageBuffer {
   readonly deframer = new Deframer();
   isPaused = false;
   readonly #account: RequestAccount;
   readonly #holder: ReservationHolder;
-  /** For the first message. */
+  /** Reservation for the first message. */
   #reservation: Reservation | undefined = undefined;
   #chargedBytes = 0;
 

@@ -1,7 +1,7 @@
 import type { Metadata } from "../grpc.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 
-/** Fields that belong to gRPC itself and are not metadata (as in grpc-go). */
+/** Headers that gRPC reserves for itself. As in grpc-go, they are not exposed as metadata. */
 const reserved: ReadonlySet<string> = new Set([
   "content-type",
   "grpc-message-type",
@@ -14,7 +14,9 @@ const reserved: ReadonlySet<string> = new Set([
 
 const binarySuffix = "-bin";
 
-/** Where the value of a binary field stops being base64 (padded or not), or -1 if it is all right. */
+/**
+ * Returns the offset at which `value` stops being valid base64 (padded or unpadded), or -1 if it is valid.
+ */
 export function badBase64At(value: string): number {
   const body = value.length % 4 === 0 ? value.replace(/={1,2}$/, "") : value;
   const illegal = body.search(/[^A-Za-z0-9+/]/);
@@ -22,8 +24,10 @@ export function badBase64At(value: string): number {
   return body.length % 4 === 1 ? body.length - 1 : -1;
 }
 
-/** Request metadata, read from the header list it came in. Values of `-bin` names are decoded: one character an
- * octet. */
+/**
+ * Request metadata backed by the request's header list. Values of `-bin` headers are decoded to one character
+ * per byte.
+ */
 export class HeaderMetadata implements Metadata {
   readonly #head: RequestHead;
 

@@ -7,19 +7,19 @@ import type { GrpcService } from "./grpc-service.ts";
 import { badBase64At, HeaderMetadata } from "./metadata.ts";
 import { parseGrpcTimeout } from "./timeout.ts";
 
-/** A method that is served. */
+/** A registered method. */
 export interface Route extends MethodRecord {
   readonly handler: GrpcHandler;
 }
 
-/** An answer that needs no handler. */
+/** An error response that is sent without invoking a handler. */
 export interface Refusal {
   readonly httpStatus: number;
   readonly code: GrpcCode;
   readonly message: string;
 }
 
-/** What the header list of a gRPC request asks for: worked out once for all requests with the same list. */
+/** How to handle a gRPC request. Computed once and shared by all requests with the same header list. */
 export type CallPlan = ServedCallPlan | RefusedCallPlan;
 
 export interface ServedCallPlan {
@@ -28,9 +28,9 @@ export interface ServedCallPlan {
   readonly route: Route;
   readonly timeoutMs: number | undefined;
   readonly metadata: Metadata;
-  /** The client may compress. */
+  /** Whether request messages may be gzip-compressed. */
   readonly isGzip: boolean;
-  /** What the answer's content-type has to be, and whether that is plain `application/grpc`. */
+  /** The content-type of the response. `isPlain` is set if it is exactly `application/grpc`. */
   readonly contentType: string;
   readonly isPlain: boolean;
 }
@@ -41,11 +41,11 @@ export interface RefusedCallPlan {
   readonly contentType: string;
 }
 
-/** A shorter timeout is over before anybody can look at the clock. */
+/** Timeouts up to this value are treated as already expired. */
 const leastTimeoutMs = 0.001;
 const baseContentType = "application/grpc";
 
-/** Whether a request is for gRPC at all: gRPC-web and everything else are ordinary HTTP. */
+/** Whether a request is native gRPC. gRPC-web and all other content types are handled as ordinary HTTP. */
 export function isGrpc(contentType: string | undefined): contentType is string {
   return contentType?.startsWith(baseContentType) === true && !contentType.startsWith("application/grpc-web");
 }
@@ -63,7 +63,7 @@ export class CallPlanner {
     const basis = head.basis?.plan as CallPlan | undefined;
     if (basis?.kind === "call") {
       const timeoutMs = timeoutOf(head);
-      // Metadata leaves the timeout out, so it may be shared.
+      // Metadata excludes the timeout, so it can be shared.
       if (timeoutMs > leastTimeoutMs) return { ...basis, timeoutMs };
     }
     const { timeoutMs, encoding, refusal: early } = checkFields(head, contentType);
@@ -86,7 +86,7 @@ export class CallPlanner {
     };
   }
 
-  /** grpc-go's words for a path that leads nowhere. */
+  /** Returns grpc-go's error for a path without a route. */
   #refusalOfPath(path: string): Refusal {
     const slash = path.lastIndexOf("/");
     if (!path.startsWith("/") || slash === 0) return unimplemented(`malformed method name: ${goQuote(path)}`);
@@ -96,7 +96,7 @@ export class CallPlanner {
   }
 }
 
-/** The `grpc-timeout` of a head that has one, 0 if it is malformed. */
+/** Returns the `grpc-timeout` in milliseconds, or 0 if it is missing or malformed. */
 function timeoutOf(head: RequestHead): number {
   const at = head.fields.lastIndexOf("grpc-timeout");
   const parsed = at < 0 ? 0 : parseGrpcTimeout(head.fields[at + 1]!);
@@ -112,7 +112,7 @@ function refusalOfEncoding(encoding: string): Refusal | undefined {
   return unimplemented(`grpc: Decompressor is not installed for grpc-encoding ${goQuote(encoding)}`);
 }
 
-/** The checks that grpc-go makes before it looks at the path, in its order. */
+/** Performs the checks that grpc-go makes before routing, in the same order. */
 function checkFields(
   head: RequestHead,
   contentType: string,
@@ -177,7 +177,7 @@ function refuse(httpStatus: number, message: string): Refusal {
   return { httpStatus, code: GrpcCode.internal, message };
 }
 
-/** The answer has the subtype of the request. */
+/** The response uses the same content subtype as the request. */
 function answerContentType(contentType: string): string {
   const subtype = /^application\/grpc[+;](.+)$/.exec(contentType)?.[1];
   return subtype === undefined ? baseContentType : `${baseContentType}+${subtype}`;

@@ -4,7 +4,7 @@ import { Http2Stream } from "../http2/stream.ts";
 import type { RefusedCallPlan } from "./plan.ts";
 import { trailersOnly } from "./response-blocks.ts";
 
-/** A call that is answered from its headers alone. */
+/** A call that is rejected based on its headers alone. */
 export class RefusedCall extends Http2Stream {
   readonly #plan: RefusedCallPlan;
 

@@ -5,7 +5,7 @@ const plainContentType = "application/grpc";
 const indexed = 0x80;
 const literalWithIndexing = 0x40;
 const newestIndex = staticTableLength + 1;
-/** `:status: 200` of the static table. */
+/** Indexed field for `:status: 200` in the static table. */
 const status200 = 0x88;
 
 function literal(nameIndex: number, name: string, value: string): Uint8Array {
@@ -30,23 +30,26 @@ const literalHeaders = encodeFields([
 const literalTrailers = encodeFields([["grpc-status", "0"]]);
 
 /**
- * The header blocks that nearly all answers on a connection consist of.
+ * The header blocks used by nearly all responses on a connection.
  *
- * The first answer puts its content-type and its grpc-status into the client's dynamic table, and nothing else is
- * ever put there: from the second answer on, each block is one or two octets, and the client decodes them by lookup.
- * A client that wants a smaller table than the default gets literals instead.
+ * The first response adds its content-type and grpc-status to the client's dynamic table, and nothing else is
+ * ever added. From the second response on, each block is one or two bytes, which the client decodes by
+ * lookup. A client that sets a table size below the default gets literals instead.
  *
- * Blocks must be sent in the order in which they are asked for.
+ * Blocks must be sent in the order in which they were obtained.
  */
 export class ResponseBlocks {
-  /** Where in the client's table the two fields are; 0 before they are put there. */
+  /** Indices of the two fields in the client's table; 0 until they are added. */
   headersIndex = 0;
   trailersIndex = 0;
-  /** Both fields are in the table: the blocks are [status200, headersIndex | 0x80] and [trailersIndex | 0x80]. */
+  /**
+   * Set once both fields are in the table. The blocks are then [status200, headersIndex | 0x80] and
+   * [trailersIndex | 0x80].
+   */
   isSteady = false;
   #isLiteral = false;
 
-  /** `:status 200` and the plain content-type. */
+  /** Returns the block for `:status: 200` and the plain content-type. */
   headers(): Uint8Array {
     if (this.#isLiteral) return literalHeaders;
     if (this.headersIndex > 0) return Uint8Array.of(status200, indexed | this.headersIndex);
@@ -56,7 +59,7 @@ export class ResponseBlocks {
     return firstHeaders;
   }
 
-  /** `grpc-status 0`. */
+  /** Returns the block for `grpc-status: 0`. */
   trailers(): Uint8Array {
     if (this.#isLiteral) return literalTrailers;
     if (this.trailersIndex > 0) return Uint8Array.of(indexed | this.trailersIndex);
@@ -66,7 +69,10 @@ export class ResponseBlocks {
     return firstTrailers;
   }
 
-  /** The client's table is too small to count on. Returns true if that is news. */
+  /**
+   * Switches to literals because the client's table is too small to rely on. Returns false if already
+   * switched.
+   */
   useLiterals(): boolean {
     const isNews = !this.#isLiteral;
     this.#isLiteral = true;
@@ -75,12 +81,12 @@ export class ResponseBlocks {
   }
 }
 
-/** Characters of a grpc-message that stand for themselves: printable ASCII but `%`. */
+/** Whether `byte` needs no escaping in a grpc-message: printable ASCII except `%`. */
 function isPlain(byte: number): boolean {
   return byte >= 0x20 && byte <= 0x7e && byte !== 0x25;
 }
 
-/** Percent-encodes a status text (gRPC over HTTP/2, "Status-Message"). */
+/** Percent-encodes a status message (gRPC over HTTP/2, "Status-Message"). */
 export function encodeGrpcMessage(message: string): string {
   let encoded = "";
   for (const byte of Buffer.from(message, "utf8")) {
@@ -91,7 +97,7 @@ export function encodeGrpcMessage(message: string): string {
   return encoded;
 }
 
-/** Headers of an answer with another content-type than the plain one. */
+/** Encodes response headers for a content-type other than plain `application/grpc`. */
 export function headersFor(contentType: string): Uint8Array {
   return encodeFields([
     [":status", "200"],
@@ -99,7 +105,7 @@ export function headersFor(contentType: string): Uint8Array {
   ]);
 }
 
-/** Trailers with any status. */
+/** Encodes trailers for an arbitrary status. */
 export function trailersFor(code: number, message: string): Uint8Array {
   return encodeFields([
     ["grpc-status", String(code)],
@@ -107,7 +113,7 @@ export function trailersFor(code: number, message: string): Uint8Array {
   ]);
 }
 
-/** An answer that is nothing but a status ("Trailers-Only"). */
+/** Encodes a response that consists only of a status ("Trailers-Only"). */
 export function trailersOnly(
   httpStatus: number,
   contentType: string,

@@ -9,8 +9,10 @@ import {
 import { messagePrefixBytes } from "./deframer.ts";
 import type { ResponseBlocks } from "./response-blocks.ts";
 
-/** What a whole small answer takes besides its message: three frame headers, header blocks of 2 and 1 octets, and
- * the message's prefix. */
+/**
+ * Size of a small response excluding its message: three frame headers, header blocks of 2 bytes and 1 byte,
+ * and the message prefix.
+ */
 export const smallAnswerOverhead = 3 * frameHeaderBytes + 3 + messagePrefixBytes;
 
 /** Writes the prefix of a message of `length` bytes, followed by its first part, `head`. Returns the end offset. */
@@ -22,8 +24,8 @@ export function putMessage(bytes: Uint8Array, at: number, head: Uint8Array, leng
 }
 
 /**
- * Writes a whole answer: HEADERS, DATA, and HEADERS again with the status. Needs steady `blocks`, and a message that
- * fits one frame. This is what nearly every call ends in.
+ * Writes a complete response (HEADERS, DATA and trailers) and returns the end offset. Requires
+ * `blocks.isSteady` and a message that fits in one frame. Nearly every call takes this path.
  */
 export function putSmallAnswer(
   bytes: Uint8Array,

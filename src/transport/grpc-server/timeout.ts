@@ -12,7 +12,9 @@ const unitMs: Readonly<Record<string, number>> = {
 /** Eight digits and the unit. */
 const maxLength = 9;
 
-/** A timeout in milliseconds, or what is wrong with it (in grpc-go's words). */
+/**
+ * Parses a `grpc-timeout` value. Returns milliseconds, or grpc-go's error message if the value is invalid.
+ */
 export function parseGrpcTimeout(value: string): number | { readonly problem: string } {
   if (value.length < 2) return { problem: `transport: timeout string is too short: ${goQuote(value)}` };
   if (value.length > maxLength)

@@ -3,19 +3,27 @@ import { HpackError } from "./hpack-error.ts";
 import { decodeHuffman } from "./huffman.ts";
 import { staticNames, staticTableLength, staticValues } from "./static-table.ts";
 
-/** A decoded block: name, value, name, value ... Strings have one character an octet. */
+/** A decoded header block. `fields` alternates names and values, with one character per byte. */
 export interface HeaderList {
   readonly fields: string[];
-  /** As SETTINGS_MAX_HEADER_LIST_SIZE counts: octets plus 32 a field. */
+  /** Size as defined for SETTINGS_MAX_HEADER_LIST_SIZE: the length in bytes plus 32 per field. */
   readonly sizeBytes: number;
-  /** True when the limit was passed: the fields after it were decoded (the table must follow) but dropped. */
+  /**
+   * True if the size limit was exceeded. Fields beyond it were decoded, to keep the table in sync, and then
+   * dropped.
+   */
   readonly truncated: boolean;
 }
 
-/** No integer in a header block needs more than this: lengths are bounded by frames, indices by the table. */
+/**
+ * Upper bound for integers in a header block. Lengths are bounded by the frames, and indices by the table.
+ */
 const maxInteger = 0x0fffffff;
 
-/** RFC 7541 decoder of one connection. A block must be complete; any HpackError leaves the decoder unusable. */
+/**
+ * The HPACK (RFC 7541) decoder of one connection. Blocks must be complete. After an HpackError the decoder is
+ * unusable.
+ */
 export class HpackDecoder {
   readonly table: DynamicTable;
   readonly #maxListBytes: number;
@@ -63,7 +71,7 @@ export class HpackDecoder {
     return { fields, sizeBytes, truncated };
   }
 
-  /** RFC 7541, 4.2: updates stand at the beginning of a block, at most two of them. */
+  /** RFC 7541, 4.2: at most two size updates are allowed, and only at the start of a block. */
   #readSizeUpdates(): void {
     for (let updates = 0; this.#at < this.#end && (this.#block[this.#at]! & 0xe0) === 0x20; updates++) {
       if (updates === 2) throw new HpackError("more than two table size updates in a block");

@@ -1,24 +1,24 @@
-/** What an entry costs on top of its octets (RFC 7541, 4.1). */
+/** Per-entry overhead added to the length of the name and value (RFC 7541, 4.1). */
 export const entryOverheadBytes = 32;
 
 /**
- * The decoder's dynamic table (RFC 7541, 2.3.2): a ring of the newest fields, bounded in bytes.
+ * The decoder's dynamic table (RFC 7541, 2.3.2): a ring buffer of the most recent fields, bounded in bytes.
  *
- * `generation` changes whenever an index could mean something else than before. What was decoded without touching
- * the table stays true as long as the generation does: that is what the block cache relies on.
+ * `generation` changes whenever the meaning of an index may have changed. The block cache relies on this: a
+ * block that did not modify the table decodes to the same result as long as the generation is unchanged.
  */
 export class DynamicTable {
   generation = 0;
-  /** What the peer chose, by a size update within our limit. */
+  /** Current size limit, which the peer can set up to `limitBytes`. */
   #maxBytes: number;
   #bytes = 0;
   #length = 0;
-  /** Where the next entry goes. */
+  /** Slot for the next entry. */
   #head = 0;
   readonly #names: string[];
   readonly #values: string[];
 
-  /** `limitBytes` is our SETTINGS_HEADER_TABLE_SIZE. */
+  /** The server's SETTINGS_HEADER_TABLE_SIZE. */
   readonly limitBytes: number;
 
   constructor(limitBytes: number) {
@@ -37,7 +37,7 @@ export class DynamicTable {
     return this.#bytes;
   }
 
-  /** The slot of the entry `age` steps old (0: the newest), or -1. */
+  /** Returns the slot of the entry at position `age` (0 is the most recent), or -1 if there is none. */
   slot(age: number): number {
     if (age < 0 || age >= this.#length) return -1;
     const at = this.#head - 1 - age;
@@ -52,7 +52,10 @@ export class DynamicTable {
     return this.#values[slot]!;
   }
 
-  /** RFC 7541, 4.4: evicts from the old end; an entry larger than the table empties it. */
+  /**
+   * Adds an entry, evicting the oldest ones as needed. An entry larger than the table empties it (RFC 7541,
+   * 4.4).
+   */
   add(name: string, value: string): void {
     this.generation++;
     const size = name.length + value.length + entryOverheadBytes;
@@ -65,7 +68,7 @@ export class DynamicTable {
     this.#bytes += size;
   }
 
-  /** A size update from the peer. The caller has checked it against `limitBytes`. */
+  /** Applies a size update from the peer. The caller must have checked it against `limitBytes`. */
   resize(maxBytes: number): void {
     this.generation++;
     this.#maxBytes = maxBytes;

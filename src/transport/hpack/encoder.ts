@@ -1,11 +1,10 @@
 /**
- * HPACK encoding without a dynamic table of our own making: fields are literals that nobody has to remember, with
- * indexed names where the static table has one. Hot response blocks are not made here at all: see
- * `response-blocks.ts` in grpc-server.
+ * HPACK encoding without a dynamic table. Fields are encoded as literals without indexing, using the static
+ * table where possible. Hot-path response blocks are built separately, in grpc-server/response-blocks.ts.
  */
 import { staticNameIndex, staticNames, staticValues } from "./static-table.ts";
 
-/** One field of a block to encode. Values may hold any character up to U+00FF. */
+/** A header field to encode. Values may contain any character up to U+00FF. */
 export type Field = readonly [name: string, value: string];
 
 const literalWithoutIndexing = 0x00;
@@ -42,7 +41,7 @@ export function pushField(out: number[], name: string, value: string): void {
   pushString(out, value);
 }
 
-/** Encodes a whole block. */
+/** Encodes a complete header block. */
 export function encodeFields(fields: readonly Field[]): Uint8Array {
   const out: number[] = [];
   for (const [name, value] of fields) pushField(out, name, value);

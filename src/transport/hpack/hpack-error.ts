@@ -1,4 +1,4 @@
-/** A header block that cannot be decoded. It ends the connection with COMPRESSION_ERROR (RFC 9113, 4.3). */
+/** A header block cannot be decoded. The connection is closed with COMPRESSION_ERROR (RFC 9113, 4.3). */
 export class HpackError extends Error {
   constructor(message: string) {
     super(message);

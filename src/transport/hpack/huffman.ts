@@ -1,12 +1,12 @@
 /**
  * The Huffman code of RFC 7541, appendix B.
  *
- * The code is canonical: codes of one length are consecutive and in the order of their symbols, and each length goes
- * on where the one before ended. So the lengths alone are the whole table.
+ * The code is canonical: codes of equal length are consecutive and ordered by symbol, and each length
+ * continues where the previous one ended. The code lengths therefore define the entire table.
  */
 import { HpackError } from "./hpack-error.ts";
 
-/** Bits in the code of each octet. */
+/** Code length in bits for each byte value. */
 const codeLengths = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28,
   28, 28, 28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5, 6, 6, 6, 6, 6, 6, 6, 7,
@@ -19,7 +19,7 @@ const codeLengths = [
   25, 24, 24, 26, 23, 26, 27, 26, 26, 27, 27, 27, 27, 27, 28, 27, 27, 27, 27, 27, 26,
 ] as const;
 
-/** The 257th symbol. It must never appear; a string is padded with its first bits, which are all ones. */
+/** The EOS symbol. It must never appear in a string, but its leading bits (all ones) are used as padding. */
 const endOfString = 256;
 const endOfStringLength = 30;
 
@@ -29,7 +29,7 @@ interface Code {
   readonly length: number;
 }
 
-/** The whole table: 256 octets and the end-of-string symbol, 256. */
+/** Returns the codes of all 256 byte values and of the end-of-string symbol (256). */
 export function huffmanCodes(): Code[] {
   const lengths = [...codeLengths, endOfStringLength];
   const symbols = lengths.map((_, symbol) => symbol).sort((a, b) => lengths[a]! - lengths[b]! || a - b);
@@ -45,7 +45,10 @@ export function huffmanCodes(): Code[] {
   return codes;
 }
 
-/** A transition of the decoder: next state, the symbol it gives (if any), and whether a string may end there. */
+/**
+ * Bit layout of a decoder transition: the next state, the emitted symbol (if any), and whether a string may
+ * end here.
+ */
 const symbolMask = 0xff;
 const emits = 0x100;
 const accepts = 0x200;
@@ -53,15 +56,16 @@ const fails = 0x400;
 const stateShift = 12;
 
 /**
- * A machine that eats four bits at a time: `machine[state * 16 + nibble]`. No code is shorter than five bits, so a
- * nibble completes at most one symbol. A state is an inner node of the code's tree.
+ * State machine that consumes four bits per step: `transitions[state * 16 + nibble]`. Each state is an inner
+ * node of the code tree. No code is shorter than five bits, so a nibble completes at most one symbol.
  */
 const machine = buildMachine();
 
 function buildMachine(): Int32Array {
-  // Inner nodes of the tree; a child is another inner node (>= 0), a symbol (~symbol), or not yet there.
+  // Inner nodes of the tree. A child is another inner node (>= 0), a symbol (~symbol), or not yet assigned.
   const children: [number | undefined, number | undefined][] = [[undefined, undefined]];
-  // How deep a node is if all bits to it are ones, -1 otherwise: at most 7 such bits may end a string (5.2).
+  // Depth of each node whose path is all ones, otherwise -1. At most 7 such bits may pad a string (RFC 7541,
+  // 5.2).
   const onesDepth = [0];
   for (const { symbol, bits, length } of huffmanCodes()) {
     let node = 0;
@@ -104,7 +108,10 @@ function buildMachine(): Int32Array {
 
 let scratch = Buffer.allocUnsafeSlow(4096);
 
-/** Decodes `bytes[start, end)` into a string of one character an octet. Throws HpackError. */
+/**
+ * Decodes `bytes[start, end)` to a string with one character per byte.
+ * @throws HpackError if the input contains the end-of-string symbol or has invalid padding.
+ */
 export function decodeHuffman(bytes: Uint8Array, start: number, end: number): string {
   const bytesMax = ((end - start) * 8) / 5 + 1;
   if (scratch.length < bytesMax) scratch = Buffer.allocUnsafeSlow(Math.ceil(bytesMax) * 2);

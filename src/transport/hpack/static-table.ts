@@ -1,4 +1,4 @@
-/** The static table of RFC 7541, appendix A. Index 1 is the first; entry 0 is unused. */
+/** The static table of RFC 7541, appendix A. Indices start at 1; entry 0 is unused. */
 const entries: readonly (readonly [name: string, value: string])[] = [
   ["", ""],
   [":authority", ""],
@@ -64,7 +64,7 @@ const entries: readonly (readonly [name: string, value: string])[] = [
   ["www-authenticate", ""],
 ];
 
-/** How many entries the static table has: dynamic indices begin after it. */
+/** Number of entries in the static table. Dynamic indices start after it. */
 export const staticTableLength = entries.length - 1;
 export const staticNames: readonly string[] = entries.map(([name]) => name);
 export const staticValues: readonly string[] = entries.map(([, value]) => value);

@@ -7,10 +7,10 @@ interface Slot {
 }
 
 /**
- * Header blocks that a connection has seen, with what they mean. A client says the same thing over and over; a block
- * that neither changed the dynamic table when it was decoded nor met a changed one since means the same again.
+ * Caches a connection's encoded header blocks with their parsed heads. Clients repeat the same blocks, and a
+ * block that did not modify the dynamic table decodes to the same result until the table changes.
  *
- * Direct-mapped by a hash of the octets, with the latest hit looked at first.
+ * The cache is direct-mapped by a hash of the bytes. The most recent hit is checked first.
  */
 export class BlockCache {
   readonly #slots: (Slot | undefined)[];
@@ -37,10 +37,10 @@ export class BlockCache {
     return slot.head;
   }
 
-  /** Remembers a block that left the table as it was, at `generation`. */
+  /** Caches a block that was decoded at `generation` without modifying the table. */
   keep(block: Uint8Array, start: number, end: number, generation: number, head: RequestHead): void {
     if (end - start > this.#maxBlockBytes) return;
-    // A copy: a view would keep the whole socket chunk alive.
+    // Copy the bytes, because a view would keep the entire socket chunk alive.
     const slot: Slot = { bytes: new Uint8Array(block.subarray(start, end)), generation, head };
     this.#slots[this.#slotOf(block, start, end)] = slot;
     this.#latest = slot;

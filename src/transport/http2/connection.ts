@@ -36,20 +36,21 @@ import type { Http2Stream } from "./stream.ts";
 import { StreamTable } from "./stream-table.ts";
 import { Unsent } from "./unsent.ts";
 
-/** How long a connection that we ended stays half open, so that the peer can read our GOAWAY. */
+/** How long a connection closed by the server stays half-open, so that the peer can read the GOAWAY. */
 const lingerAfterErrorMs = 1_000;
 
 /**
- * One HTTP/2 connection, server side: it owns the socket's bytes, the streams and their windows. Frames are handled
- * by the functions in frames/, one file a type; they work on the public fields here.
+ * The server side of one HTTP/2 connection. It owns the socket, the streams and their flow-control windows.
+ * Frames are handled by the functions in frames/ (one file per frame type), which operate on the public
+ * fields of this class.
  */
 export class Http2Connection {
   readonly environment: Http2Environment;
   readonly limits: ConnectionLimits;
   readonly socket: Socket;
-  /** What the application wants to know of the peer. */
+  /** Opaque information about the peer, for the application. */
   readonly peer: unknown;
-  /** What answers take up here. */
+  /** Budget for this connection's unread responses. */
   readonly room: ConnectionSendBudget;
   readonly requests: RequestAccount;
   readonly receiving: ReceiveWindow;
@@ -61,9 +62,9 @@ export class Http2Connection {
   readonly heads = new HeadMemo();
   readonly guard: FloodGuard;
   readonly keepalive: Keepalive;
-  /** The streams that are not closed. */
+  /** Open and half-closed streams. */
   readonly streams = new StreamTable();
-  /** Kept for the application: how it encodes answers on this connection. */
+  /** Opaque per-connection state of the application's response encoder. */
   encoding: unknown = undefined;
 
   lastStreamId = 0;
@@ -77,9 +78,9 @@ export class Http2Connection {
   readonly #lingering: Lingering;
   #flushRequested = false;
   readonly #unsent: Unsent;
-  /** No more frames are read. */
+  /** Once set, no more frames are processed. */
   isClosing = false;
-  /** The socket is gone. */
+  /** Set once the socket has closed. */
   isClosed = false;
 
   constructor(
@@ -120,7 +121,10 @@ export class Http2Connection {
     this.#lingering = new Lingering(this);
   }
 
-  /** Sends our half of the preface, then handles what the listener read while it looked what this is. */
+  /**
+   * Sends the server preface, then processes `first`, the bytes that the listener read to detect the
+   * protocol.
+   */
   start(first: Buffer): void {
     const { socket, limits } = this;
     socket.on("data", (chunk: Buffer) => this.input.receive(chunk));
@@ -157,13 +161,16 @@ export class Http2Connection {
     }
   }
 
-  /** The peer's decoder may keep another amount of fields than before. */
+  /** Handles the peer's SETTINGS_HEADER_TABLE_SIZE. */
   onPeerHeaderTable(bytes: number): void {
     this.peerHeaderTableBytes = bytes;
     this.environment.application.onPeerHeaderTable(this);
   }
 
-  /** A frame on a stream that is not open: an error, unless it was under way when we reset the stream. */
+  /**
+   * Handles a frame on a stream that is not open. This is an error unless the server recently reset the
+   * stream, in which case the frame may have been in flight.
+   */
   onLateFrame(streamId: number, what: string): void {
     this.checkNotIdle(streamId, what);
     if (this.#reset.has(streamId)) return;
@@ -172,7 +179,10 @@ export class Http2Connection {
     throw new ConnectionError(code, `${what} on a closed stream`);
   }
 
-  /** 5.1: on an idle stream nothing but HEADERS and PRIORITY may come; even numbers are ours, and we use none. */
+  /**
+   * RFC 9113, 5.1: only HEADERS and PRIORITY are allowed on an idle stream. Even IDs belong to the server,
+   * which never opens streams.
+   */
   checkNotIdle(streamId: number, what: string): void {
     if (streamId > this.lastStreamId || (streamId & 1) === 0) {
       throw new ConnectionError(ErrorCode.protocolError, `${what} on an idle stream`);
@@ -181,7 +191,7 @@ export class Http2Connection {
 
   // ---- streams ----
 
-  /** A request's headers are in. */
+  /** Opens a stream for a request whose headers are complete. */
   openStream(id: number, head: RequestHead, isEnd: boolean): void {
     if (this.#drainState.refuses || this.streams.size >= this.limits.maxConcurrentStreams) {
       this.environment.counters.streamsRefused++;
@@ -195,7 +205,7 @@ export class Http2Connection {
     if (isEnd) this.onRemoteEnd(stream);
   }
 
-  /** The peer's last frame on a stream was handled. */
+  /** Called after the peer's last frame on a stream has been handled. */
   onRemoteEnd(stream: Http2Stream): void {
     stream.onRequestEnd();
     if (stream.localClosed) this.complete(stream);
@@ -224,7 +234,7 @@ export class Http2Connection {
     this.#forget(stream);
   }
 
-  /** A stream came to its regular end on both sides. */
+  /** Removes a stream that both sides have closed normally. */
   complete(stream: Http2Stream): void {
     if (!this.streams.has(stream)) return;
     this.guard.onStreamDone();
@@ -239,7 +249,7 @@ export class Http2Connection {
     if (this.streams.size === 0) this.#drainState.onIdle();
   }
 
-  /** We are done with a stream and the peer is not. */
+  /** Tracks a stream that the server has finished while the peer is still sending. */
   linger(stream: Http2Stream): void {
     this.#lingering.add(stream);
   }
@@ -270,14 +280,14 @@ export class Http2Connection {
     if (this.sending.add(stream)) this.requestFlush();
   }
 
-  /** `isNews` as in `FlushQueue.add`. */
+  /** See `FlushQueue.add` for `isPriority`. */
   requestFlush(isNews = false): void {
     if (this.#flushRequested) return;
     this.#flushRequested = true;
     this.environment.flushQueue.add(this, isNews);
   }
 
-  /** The end of a turn: everything that was said in it goes to the socket. */
+  /** Writes all output from this event-loop iteration to the socket. */
   flush(): void {
     this.#flushRequested = false;
     if (this.isClosed) return;
@@ -292,8 +302,8 @@ export class Http2Connection {
   }
 
   /**
-   * A stream runs code of the application when its bytes are sent. A fault there ends this connection, not the
-   * server.
+   * Sending runs application callbacks. An exception in one of them closes this connection instead of
+   * crashing the server.
    */
   #pump(): boolean {
     try {
@@ -316,9 +326,8 @@ export class Http2Connection {
   }
 
   /**
-   * Resets the streams whose answers are not read, because other connections need the memory; streams with little
-   * waiting stay. If there is no such stream, the unread bytes are in the socket or in very many streams, and the
-   * connection ends.
+   * Frees memory for other connections by resetting streams with a large unread backlog. If there are none,
+   * the unread bytes are in the socket or spread over many streams, and the connection is closed.
    */
   #shed(): void {
     this.#unsent.count();
@@ -332,9 +341,9 @@ export class Http2Connection {
     if (unread.length === 0) this.abandon("the peer reads nothing, and others need the memory");
   }
 
-  // ---- the end ----
+  // ---- shutdown ----
 
-  /** Asks the client to go elsewhere, and closes once its calls are done. */
+  /** Starts a graceful shutdown: sends GOAWAY, and closes once the open calls have completed. */
   drain(): void {
     this.#drainState.begin();
   }
@@ -343,7 +352,7 @@ export class Http2Connection {
     this.#drainState.onPingAnswer(bytes, start);
   }
 
-  /** Ends the connection because of an error: GOAWAY, then the socket closes. */
+  /** Closes the connection after an error, sending GOAWAY first. */
   fail(cause: unknown): void {
     if (this.isClosing) return;
     const isProtocol = cause instanceof ConnectionError;
@@ -352,11 +361,11 @@ export class Http2Connection {
     const code = isProtocol ? cause.code : ErrorCode.internalError;
     this.frames.goaway(this.lastStreamId, code, isProtocol ? cause.message : "internal error");
     this.#finish();
-    // After ENHANCE_YOUR_CALM the end comes later, because the client may only wait for it to come back with more.
+    // After ENHANCE_YOUR_CALM, delay the close so that an abusive client cannot reconnect immediately.
     if (code !== ErrorCode.enhanceYourCalm) this.socket.end();
   }
 
-  /** Sends what is encoded, then closes. Open streams are aborted. */
+  /** Aborts open streams, flushes encoded output, and closes the connection. */
   close(): void {
     if (this.isClosing) return;
     this.#finish();
@@ -367,13 +376,13 @@ export class Http2Connection {
     this.isClosing = true;
     this.#abortStreams();
     this.flush();
-    // Bytes that are still unread when a socket closes make the kernel drop what it has not delivered, GOAWAY
-    // included: so the socket stays open for reading for a moment.
+    // Closing a socket with unread input makes the kernel discard undelivered output, including the GOAWAY,
+    // so keep reading briefly.
     this.socket.resume();
     this.environment.timers.arm(lingerAfterErrorMs, { onTimer: () => this.socket.destroy() });
   }
 
-  /** Closes without a word: the peer is not there to hear it. */
+  /** Closes without GOAWAY, because the peer is unresponsive. */
   abandon(reason: string): void {
     this.environment.onError(new ConnectionError(ErrorCode.noError, reason), this);
     this.#onSocketGone();
@@ -395,12 +404,15 @@ export class Http2Connection {
     this.environment.onClosed(this);
   }
 
-  /** Closes at once. */
+  /** Closes immediately. */
   destroy(): void {
     this.#onSocketGone();
   }
 
-  /** Closes at once a connection without streams. Its client may call again, on another one. */
+  /**
+   * Immediately closes a connection that has no streams. The GOAWAY lets the client retry on another
+   * connection.
+   */
   dismiss(): void {
     this.frames.goaway(this.lastStreamId, ErrorCode.noError, "too many connections");
     this.flush();
@@ -415,7 +427,7 @@ export class Http2Connection {
       stream.localClosed = true;
       if (stream.outgoing !== undefined) this.#dropOutput(stream.outgoing);
     }
-    // The connection is over, but there may be very many streams to tell.
+    // There may be very many streams to notify, so yield to the event loop in between.
     forEachYielding(open, this.environment.clock, (stream) => stream.onAborted(ErrorCode.cancel));
   }
 }

@@ -2,14 +2,15 @@ import type { TimerEntry } from "../timers/coarse-timers.ts";
 import type { Http2Connection } from "./connection.ts";
 import { ErrorCode, maxStreamId } from "./protocol.ts";
 
-/** How long the answer to the ping between the two GOAWAYs may take. */
+/** How long to wait for the acknowledgement of the ping between the two GOAWAY frames. */
 const drainPingTimeoutMs = 1_000;
 const drainPing = Buffer.from("draining", "latin1");
 
 /**
- * A graceful end (6.8). A first GOAWAY says that no more requests should come, without refusing those under way;
- * the answer to a ping behind it proves that the client has read it; a second one then names the last stream that is
- * served. When that was answered the connection closes.
+ * Graceful shutdown (RFC 9113, 6.8). The first GOAWAY tells the client to stop sending requests, without
+ * rejecting those in flight. The acknowledgement of a ping sent after it proves that the client has seen it.
+ * A second GOAWAY then names the last stream that will be served, and the connection closes once all streams
+ * have completed.
  */
 export class Drain {
   readonly #connection: Http2Connection;
@@ -20,7 +21,7 @@ export class Drain {
     this.#connection = connection;
   }
 
-  /** Whether new streams come too late. */
+  /** Whether new streams must be rejected. */
   get refuses(): boolean {
     return this.#state === "final";
   }
@@ -46,7 +47,7 @@ export class Drain {
     if (this.#connection.streams.size === 0) this.#connection.close();
   }
 
-  /** The last stream has ended. */
+  /** Called when the last open stream has closed. */
   onIdle(): void {
     if (this.#state === "final") this.#connection.close();
   }

@@ -7,41 +7,43 @@ import type { BufferPool, FlushQueue } from "./output.ts";
 import type { RequestHead } from "./request-head.ts";
 import type { Http2Stream } from "./stream.ts";
 
-/** What runs on top of HTTP/2. */
+/** The application layer on top of HTTP/2. */
 export interface Http2Application {
-  /** Makes the stream of a new request; `start` is called when the connection knows it. */
+  /** Creates the stream for a new request. Its `onOpen` is called once the connection has registered it. */
   makeStream(connection: Http2Connection, id: number, head: RequestHead): Http2Stream;
   /** The peer set SETTINGS_HEADER_TABLE_SIZE (`connection.peerHeaderTableBytes`). */
   onPeerHeaderTable(connection: Http2Connection): void;
 }
 
-/** What all connections of a server share. */
+/** State shared by all connections of a server. */
 export interface Http2Environment {
   readonly limits: ConnectionLimits;
-  /** Without them pings are answered, and nothing else. */
+  /** If undefined, pings are acknowledged, but neither sent nor rate-limited. */
   readonly keepalive: KeepaliveLimits | undefined;
   readonly application: Http2Application;
   readonly timers: CoarseTimers;
-  /** For work that is done in portions. */
+  /** Lets long-running work yield to the event loop. */
   readonly clock: YieldClock;
   readonly pool: BufferPool;
   readonly flushQueue: FlushQueue;
   /** Counters for metrics. */
   readonly counters: Http2Counters;
-  /** A fault of ours, or a protocol error of the peer, worth a line in the log. */
+  /** Receives internal errors and peer protocol errors, for logging. */
   readonly onError: (cause: unknown, connection: Http2Connection) => void;
-  /** Told of every list of header fields (name, value, name, value ...) as it was decoded; none is then taken from the
-   * cache unread. For looking for faults. */
+  /**
+   * Debugging hook that receives every decoded header list (alternating names and values). Setting it
+   * bypasses the block cache.
+   */
   readonly onFields: ((fields: readonly string[]) => void) | undefined;
-  /** The socket is gone, and no stream is left. */
+  /** Called once the socket has closed and no streams remain. */
   readonly onClosed: (connection: Http2Connection) => void;
 }
 
 export interface Http2Counters {
   streamsOpened: number;
   streamsRefused: number;
-  /** RST_STREAM frames of clients. */
+  /** RST_STREAM frames received from clients. */
   streamsReset: number;
-  /** Connections that we ended with an error. */
+  /** Connections that the server closed with an error. */
   connectionErrors: number;
 }

@@ -1,16 +1,17 @@
 import type { ConnectionLimits } from "./limits.ts";
 
 /**
- * Counts what a peer can have for next to nothing, and says how long it has to wait when it takes too much of it. It is
- * not cut off for that: a client that drops ten thousand calls, or reads a large answer in tiny pieces, means no harm, and
- * at this pace one that does is no burden to others. All of it is per connection; the names of the limits are in limits.ts.
+ * Rate-limits, per connection, the frames that cost a peer almost nothing to send. A peer over the limit is
+ * slowed down, not disconnected: a client that cancels ten thousand calls or reads a large response in tiny
+ * increments is legitimate, and at this rate a malicious one does not affect other clients. The limits are
+ * defined in limits.ts.
  */
 export class FloodGuard {
   readonly #limits: ConnectionLimits;
   readonly #frames: Allowance;
   readonly #resets: Allowance;
   #countedBytes = 0;
-  /** Since what was sent up to `lookedBytes` has left. */
+  /** Acknowledgements queued since the output up to `#checkedBytes` left the socket. */
   #pendingAcks = 0;
   #lookedBytes = 0;
 
@@ -20,37 +21,46 @@ export class FloodGuard {
     this.#resets = new Allowance(limits.maxResets, limits.resetRefillPerSecond, nowMs);
   }
 
-  /** A frame that neither begins nor ends a request, or something that costs as much as `count` of them. */
+  /**
+   * Charges `count` control frames, which are frames that neither start nor end a request. Other work of
+   * equivalent cost is charged the same way.
+   */
   onControlFrame(count = 1): void {
     this.#frames.left -= count;
   }
 
-  /** A stream was reset before its answer, by the peer or because of it, so many milliseconds after it was opened. */
+  /**
+   * Charges a stream that the peer reset, or caused to be reset, before its response. `ageMs` is how long it
+   * was open.
+   */
   onReset(ageMs: number): void {
     if (ageMs < this.#limits.resetAgeMs) this.#resets.left--;
     else this.onControlFrame();
   }
 
-  /** A stream ended as it should. */
+  /** Credits a stream that completed normally. */
   onStreamDone(): void {
     this.#resets.earn(1);
   }
 
-  /** How long the next frame has to wait. `sentBytes`: all that we have sent so far, which the peer has to confirm. */
+  /**
+   * Returns how long to wait before processing the next frame. `sentBytes` is the total sent so far, which
+   * earns credit because the peer must send window updates for it.
+   */
   waitMs(nowMs: number, sentBytes: number): number {
     this.#frames.earn((sentBytes - this.#countedBytes) / this.#limits.sentBytesPerControlFrame);
     this.#countedBytes = sentBytes;
     return Math.max(this.#frames.waitMs(nowMs), this.#resets.waitMs(nowMs));
   }
 
-  /** An answer to PING or SETTINGS is about to be queued. */
+  /** Counts a PING or SETTINGS acknowledgement that is about to be queued. */
   onAck(): void {
     this.#pendingAcks++;
   }
 
   /**
-   * The end of a turn: of all the octets sent so far the last `unsentBytes` are not in the kernel yet. False if there are too
-   * many answers among them.
+   * Called after each flush. Of the `sentBytes` written so far, the last `unsentBytes` have not reached the
+   * kernel. Returns false if they include too many acknowledgements.
    */
   allowsOutput(sentBytes: number, unsentBytes: number): boolean {
     if (sentBytes - unsentBytes >= this.#lookedBytes) {
@@ -61,9 +71,9 @@ export class FloodGuard {
   }
 }
 
-/** An allowance of a certain size, which fills up again with time. */
+/** A token bucket that refills at a constant rate. */
 class Allowance {
-  /** Below zero when more was taken than there was. */
+  /** Remaining tokens; negative when overdrawn. */
   left: number;
   readonly #max: number;
   readonly #perMs: number;

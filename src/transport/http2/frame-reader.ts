@@ -1,20 +1,26 @@
 import { ConnectionError, ErrorCode, frameHeaderBytes } from "./protocol.ts";
 
-/** Receives whole frames. The payload is `bytes[start, end)`; views of it may be kept, it is never overwritten. */
+/**
+ * Receives complete frames. The payload is `bytes[start, end)`. It is never overwritten, so views of it may
+ * be retained.
+ */
 export interface FrameSink {
   onFrame(type: number, flags: number, streamId: number, bytes: Buffer, start: number, end: number): void;
-  /** Asked between frames: true makes the reader stop and keep the rest. */
+  /** Called between frames. Returning true stops the reader before the next frame. */
   shouldYield(): boolean;
 }
 
 /**
- * Cuts a byte stream into frames. Only a frame that lies across chunks is copied, into a buffer of its own size,
- * which is at most `maxFrameBytes` + 9.
+ * Splits a byte stream into frames. Only a frame that spans chunks is copied, into an exactly sized buffer of
+ * at most `maxFrameBytes` + 9 bytes.
  */
 export class FrameReader {
   readonly #sink: FrameSink;
   readonly #maxFrameBytes: number;
-  /** A frame that began in an earlier chunk: its header, and once that is whole, everything. */
+  /**
+   * State of a frame that started in an earlier chunk. Bytes go to `#header` until it is complete, then to
+   * `#partial`.
+   */
   readonly #header = Buffer.allocUnsafeSlow(frameHeaderBytes);
   #headerLength = 0;
   #partial: Buffer | undefined = undefined;
@@ -25,7 +31,10 @@ export class FrameReader {
     this.#maxFrameBytes = maxFrameBytes;
   }
 
-  /** Handles what is in `chunk` from `at` on. Returns how far it got: less than the length if the sink yielded. */
+  /**
+   * Processes `chunk` from offset `at`. Returns the offset reached, which is less than the length if the sink
+   * yielded.
+   */
   read(chunk: Buffer, at: number): number {
     const end = chunk.length;
     if (this.#headerLength > 0) {

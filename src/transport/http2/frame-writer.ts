@@ -15,7 +15,7 @@ import {
   frameWindowUpdate,
 } from "./protocol.ts";
 
-/** Writes a frame's header at `at` and returns where its payload goes. */
+/** Writes a frame header at `at` and returns the offset of the payload. */
 export function putFrameHeader(
   bytes: Uint8Array,
   at: number,
@@ -46,9 +46,12 @@ const emptyTable = Buffer.of(0x20);
 /** Encodes the frames of one connection into its output. */
 export class FrameWriter {
   readonly #output: Output;
-  /** The peer's SETTINGS_MAX_FRAME_SIZE is at least this; larger frames would gain nothing. */
+  /** Every peer's SETTINGS_MAX_FRAME_SIZE is at least this large, and larger frames would gain nothing. */
   readonly #maxFrameBytes: number;
-  /** The peer lowered its table's size: the next block has to say that we follow (RFC 7541, 4.2). */
+  /**
+   * Set when the peer has lowered its table size. The next block must start with a size update (RFC 7541,
+   * 4.2).
+   */
   mustEmptyTable = false;
 
   constructor(output: Output, maxFrameBytes: number) {
@@ -56,7 +59,7 @@ export class FrameWriter {
     this.#maxFrameBytes = maxFrameBytes;
   }
 
-  /** HEADERS, and CONTINUATIONs if the block is larger than a frame. */
+  /** Writes a HEADERS frame, followed by CONTINUATION frames if the block does not fit in one frame. */
   headers(streamId: number, block: Uint8Array, isEnd: boolean): void {
     if (this.mustEmptyTable) {
       this.mustEmptyTable = false;
@@ -103,7 +106,7 @@ export class FrameWriter {
     output.length = putUint32(output.bytes, payload, value);
   }
 
-  /** Eight octets `bytes[start, start + 8)`. */
+  /** Writes a PING frame with the payload `bytes[start, start + 8)`. */
   ping(bytes: Uint8Array, start: number, isAck: boolean): void {
     const output = this.#output;
     const at = output.reserve(frameHeaderBytes + 8);

@@ -1,17 +1,20 @@
 import { parseRequestHead, type RequestHead } from "./request-head.ts";
 
-/** The one field whose value is another with every call of a client that sets deadlines. */
+/** The only header whose value changes on every call from a client that sets deadlines. */
 const volatileName = "grpc-timeout";
 
 /**
- * The latest header list of a connection. A list that says the same again, but for its `grpc-timeout`, needs no
- * checking, and what the application made of the first holds for it too (`basis`).
+ * Memoizes a connection's most recent header list. A list that differs only in `grpc-timeout` needs no
+ * validation, and can reuse the application's plan for the earlier one (see `RequestHead.basis`).
  */
 export class HeadMemo {
   #fields: readonly string[] | undefined = undefined;
   #basis: RequestHead | undefined = undefined;
 
-  /** The head that a decoded list stands for. Throws StreamError if it is malformed. */
+  /**
+   * Returns the head for a decoded header list.
+   * @throws StreamError if the list is malformed.
+   */
   read(streamId: number, fields: readonly string[]): RequestHead {
     const basis = this.#basis;
     if (basis !== undefined && this.#matches(fields))

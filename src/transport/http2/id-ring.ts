@@ -1,4 +1,4 @@
-/** Remembers the latest stream ids put into it, so that a late frame can be told from a wrong one. */
+/** A ring buffer of recent stream IDs, used to distinguish late frames from invalid ones. */
 export class IdRing {
   readonly #ids: Int32Array;
   #at = 0;

@@ -4,30 +4,29 @@ import { FrameReader, type FrameSink } from "./frame-reader.ts";
 import { Preface } from "./preface.ts";
 import { ConnectionError, defaultMaxFrameBytes, ErrorCode } from "./protocol.ts";
 
-/** Frames between two looks at the clock. */
 const framesPerClockLook = 64;
-/** A connection that has to wait waits for this long at least: many short turns cost more than a few long ones. */
+/** Minimum delay for a throttled connection, because many short pauses cost more than a few long ones. */
 const leastWaitMs = 20;
-/** Bytes that a client may still send after our GOAWAY. They are thrown away. */
+/** Bytes that are still read, and discarded, after the server has sent GOAWAY. */
 const maxIgnoredBytes = 64 * 1024;
 
 /**
- * What comes from the socket, on its way to becoming frames. When the turn of the event loop is used up, a connection with
- * more frames is interrupted: the rest waits for the next turn, and nothing more is read until then. One that has used up
- * what `FloodGuard` allows it waits for as long as that says.
+ * Feeds socket data to the frame reader. When the time budget of the event-loop iteration is used up, the
+ * socket is paused and the remaining frames wait for the next iteration. A connection over its `FloodGuard`
+ * limit is paused for as long as the guard specifies.
  */
 export class Input implements FrameSink, TimerTarget {
   readonly preface: Preface;
-  /** When bytes last came, on the timers' clock. */
+  /** When data last arrived, on the timers' clock. */
   lastReadMs: number;
   readonly #connection: Http2Connection;
   readonly #reader: FrameReader;
   #ignoredBytes = 0;
   #framesLeft = framesPerClockLook;
-  /** The chunks that the last turn had no time for, and those that came since. */
+  /** Unprocessed chunks left over from the previous iteration or received since. */
   #backlog: Buffer[] | undefined = undefined;
   #timer: TimerEntry | undefined = undefined;
-  /** The bytes in `#backlog` that are counted against the memory for requests while `#timer` runs. */
+  /** Bytes of `#backlog` that are charged to the request budget while `#timer` is armed. */
   #heldBytes = 0;
 
   constructor(connection: Http2Connection) {
@@ -51,8 +50,8 @@ export class Input implements FrameSink, TimerTarget {
   }
 
   /**
-   * Throws away what a client sends after our GOAWAY. Past `maxIgnoredBytes` nothing more is read until the socket is
-   * closed.
+   * Discards input received after the server's GOAWAY. Beyond `maxIgnoredBytes`, the socket is paused until
+   * it closes.
    */
   #ignore(chunk: Buffer): void {
     this.#ignoredBytes += chunk.length;
@@ -119,7 +118,7 @@ export class Input implements FrameSink, TimerTarget {
     this.#heldBytes = 0;
   }
 
-  /** The next turn. */
+  /** Resumes processing the backlog. */
   onTimer(): void {
     this.#release();
     const backlog = this.#backlog;

@@ -3,28 +3,31 @@ import type { Http2Connection } from "./connection.ts";
 import { ConnectionError, ErrorCode } from "./protocol.ts";
 
 export interface KeepaliveLimits {
-  /** `--grpc-keepalive-min-time`: the least time between two pings of a client. */
+  /** `--grpc-keepalive-min-time`: minimum interval between client pings. */
   readonly keepaliveMinTimeMs: number;
-  /** `--grpc-keepalive-interval`: how long a silent connection waits before we ping it; 0 is never. */
+  /** `--grpc-keepalive-interval`: idle time after which the server pings the client; 0 disables pings. */
   readonly keepaliveIntervalMs: number;
-  /** `--grpc-keepalive-timeout`: how long the answer to that ping may take. */
+  /** `--grpc-keepalive-timeout`: how long to wait for the acknowledgement of that ping. */
   readonly keepaliveTimeoutMs: number;
 }
 
-/** grpc-go: the ping after this many strikes ends the connection. */
+/** As in grpc-go, the connection is closed when the number of strikes exceeds this. */
 const maxPingStrikes = 2;
-/** grpc-go: the least time between pings on a connection without streams (etcd does not permit keepalive there). */
+/** grpc-go's minimum ping interval on a connection without streams, where etcd does not permit keepalive. */
 const minTimeWithoutStreamMs = 2 * 3_600_000;
 /**
- * How long a ping that seems unanswered waits for a second look: after a pause of the whole process, timers fire
- * before what came meanwhile is read, so the answer may lie there unread.
+ * Delay before a timed-out ping is checked again. After the process has been paused, timers fire before
+ * pending input is read, so the acknowledgement may already be in the socket.
  */
 const lastLookMs = 50;
 const pingPayload = Buffer.from("etclite\0", "latin1");
 
-/** Both directions of gRPC's keepalive (grpc/proposal A8 and A9): judges the client's pings, and sends ours. */
+/**
+ * gRPC keepalive in both directions (gRFC A8 and A9): enforces the limit on client pings and sends server
+ * pings.
+ */
 export class Keepalive implements TimerTarget {
-  /** Set whenever HEADERS or DATA go out: then the next ping is free and the strikes are forgotten. */
+  /** Set whenever HEADERS or DATA is sent. The next ping is then allowed and resets the strike count. */
   hasSent = false;
   readonly #connection: Http2Connection;
   readonly #limits: KeepaliveLimits | undefined;
@@ -40,12 +43,15 @@ export class Keepalive implements TimerTarget {
     this.#limits = limits;
     this.#timers = timers;
     const { keepaliveIntervalMs = 0, keepaliveTimeoutMs = 0 } = limits ?? {};
-    // As in etcd, a zero in either of them turns our pings off.
+    // As in etcd, setting either value to zero disables server pings.
     if (keepaliveIntervalMs > 0 && keepaliveTimeoutMs > 0)
       this.#timer = timers.arm(keepaliveIntervalMs, this);
   }
 
-  /** A PING (not an answer) came. Throws once there were too many. */
+  /**
+   * Records a client PING that is not an acknowledgement.
+   * @throws ConnectionError if the client pings too often.
+   */
   onPing(nowMs: number): void {
     if (this.#limits === undefined) return;
     const last = this.#lastPingMs;

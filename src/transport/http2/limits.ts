@@ -1,6 +1,6 @@
 /**
- * Every limit of a connection, by name. None of them is reached by a client that behaves; each of them bounds what
- * one that does not can cost.
+ * All per-connection limits. A well-behaved client reaches none of them; each bounds the cost of a
+ * misbehaving one.
  */
 import { unreservedBytesMax } from "../request-budget.ts";
 
@@ -10,7 +10,10 @@ const MiB = 1024 * KiB;
 export interface ConnectionLimits {
   /** SETTINGS_MAX_CONCURRENT_STREAMS; streams beyond it get REFUSED_STREAM. */
   readonly maxConcurrentStreams: number;
-  /** SETTINGS_INITIAL_WINDOW_SIZE: what a client may send on a stream without a reservation (../request-budget.ts). */
+  /**
+   * SETTINGS_INITIAL_WINDOW_SIZE: bytes that a client may send on a stream without a reservation (see
+   * ../request-budget.ts).
+   */
   readonly streamWindowBytes: number;
   /** The largest connection window. Bytes are credited on arrival, so that an unread stream never stops the others. */
   readonly connectionWindowBytes: number;
@@ -18,37 +21,59 @@ export interface ConnectionLimits {
   readonly maxBufferedRequestBytes: number;
   /** SETTINGS_MAX_HEADER_LIST_SIZE. A larger list resets its stream (FRAME_SIZE_ERROR, as grpc-go does). */
   readonly maxHeaderListBytes: number;
-  /** Octets of one header block over HEADERS and its CONTINUATIONs. More ends the connection. */
+  /**
+   * Maximum size of one header block across HEADERS and CONTINUATION frames. Exceeding it closes the
+   * connection.
+   */
   readonly maxHeaderBlockBytes: number;
-  /** CONTINUATION frames of one header block. More ends the connection. */
+  /** Maximum CONTINUATION frames per header block. Exceeding it closes the connection. */
   readonly maxContinuations: number;
-  /** Streams that a client may reset before their answer, or make us reset by breaking rules: a bucket of this size,
-   * refilled by one for each stream that ends well and by `resetRefillPerSecond`. With an empty one the connection is
-   * read no faster than that (CVE-2023-44487, CVE-2025-8671). */
+  /**
+   * Size of the token bucket for streams that are reset before their response, either by the client or
+   * because it violated the protocol. The bucket refills by one per normally completed stream and at
+   * `resetRefillPerSecond`. When it is empty, reading is throttled to the refill rate (CVE-2023-44487,
+   * CVE-2025-8671).
+   */
   readonly maxResets: number;
   readonly resetRefillPerSecond: number;
-  /** A stream that was open for this long is not counted there: its client has given it up, and did not only open it to
-   * make us work. */
+  /**
+   * Resetting a stream that was open at least this long counts as a normal cancellation, not against
+   * `maxResets`.
+   */
   readonly resetAgeMs: number;
-  /** Frames that neither begin nor end a request: a bucket of them, refilled by `controlRefillPerSecond` and by what we
-   * send, since a client has to give its windows back. With an empty one the connection is read no faster than that. */
+  /**
+   * Size of the token bucket for frames that neither start nor end a request. The bucket refills at
+   * `controlRefillPerSecond` and with the bytes sent, because a client must send window updates for those.
+   * When it is empty, reading is throttled to the refill rate.
+   */
   readonly maxControlFrames: number;
   readonly controlRefillPerSecond: number;
-  /** Octets. Go's HTTP client sends two WINDOW_UPDATEs for 4 KiB; DATA frames that are small because their windows are
-   * bring next to nothing. */
+  /**
+   * Bytes sent that earn one control frame. Go's HTTP client sends two WINDOW_UPDATE frames per 4 KiB. A
+   * client that forces small DATA frames with tiny windows earns almost nothing.
+   */
   readonly sentBytesPerControlFrame: number;
-  /** Answers to PING and SETTINGS that wait because the peer does not read. More ends the connection. */
+  /**
+   * Maximum PING and SETTINGS acknowledgements queued for a peer that is not reading. Exceeding it closes the
+   * connection.
+   */
   readonly maxPendingAcks: number;
-  /** When this much encoded output waits in the socket, streams are no longer encoded but wait their turn. */
+  /** Once this many bytes are buffered in the socket, stream output stays queued instead of being encoded. */
   readonly socketHighWaterBytes: number;
-  /** Output that may wait (besides the largest single answer) before new requests wait, whatever their handler. */
+  /**
+   * Pending output (excluding the largest response) beyond which new requests are deferred, regardless of
+   * their handler.
+   */
   readonly maxPendingOutputBytes: number;
-  /** The longest a connection may take for the rest of its preface, once that has begun. */
+  /** Time allowed to complete the connection preface once it has started. */
   readonly prefaceTimeoutMs: number;
-  /** Headers of at most this many octets are worth remembering, in this many places. */
+  /** Maximum size of a cached header block, and the number of cache slots. */
   readonly blockCacheBytes: number;
   readonly blockCacheSlots: number;
-  /** Streams reset by us that are remembered, so that frames still under way to them are no error. */
+  /**
+   * Number of server-reset streams to remember, so that frames still in flight to them are not treated as
+   * errors.
+   */
   readonly maxRememberedResets: number;
 }
 

@@ -3,16 +3,16 @@ import type { Http2Connection } from "./connection.ts";
 import { ErrorCode } from "./protocol.ts";
 import type { Http2Stream } from "./stream.ts";
 
-/** How long a request may go on after its answer. */
+/** How long a client may continue sending a request after its response is complete. */
 const lingerMs = 1_000;
 
 /**
- * Streams that were answered before their request ended. Most requests end a moment later by themselves; what goes
- * on is told to stop, with RST_STREAM and NO_ERROR (RFC 9113, 8.1).
+ * Tracks streams whose response completed before their request did. Most such requests end shortly
+ * afterwards. The rest are stopped with RST_STREAM and NO_ERROR (RFC 9113, 8.1).
  */
 export class Lingering implements TimerTarget {
   readonly #connection: Http2Connection;
-  /** In the order of their answers, with the time when each has to be over. */
+  /** Maps each stream to its deadline, in order of response completion. */
   readonly #streams = new Map<Http2Stream, number>();
   #timer: TimerEntry | undefined = undefined;
 

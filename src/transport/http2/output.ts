@@ -1,16 +1,17 @@
 /**
- * What a connection has to say, encoded straight into a buffer, and handed to the socket in one write per turn.
+ * Connection output is encoded directly into a buffer and written to the socket once per event-loop
+ * iteration.
  *
- * Frames are appended while callbacks run; the first byte of a turn puts the output into the flush queue, which is
- * emptied by one microtask after the callback that filled it. Buffers are borrowed from a pool shared by all
- * connections, so an idle connection holds none.
+ * Callbacks append frames as they run. The first byte adds the connection to the flush queue, which a single
+ * microtask drains after the current callback. Buffers come from a pool shared by all connections, so an idle
+ * connection holds none.
  */
 import type { Duplex } from "node:stream";
 import type { YieldClock } from "../../lib/yielding-queue.ts";
 
-/** Size of the pooled buffers: the largest single write, and room for a frame of the default largest size. */
+/** Size of a pooled buffer. It is the largest single write, and fits a frame of the default maximum size. */
 export const outputBufferBytes = 64 * 1024;
-/** How many free buffers the pool keeps: 4 MiB. */
+/** Maximum number of free buffers in the pool (4 MiB in total). */
 const pooledBuffersMax = 64;
 
 export class BufferPool {
@@ -25,18 +26,17 @@ export class BufferPool {
   }
 }
 
-/** Something that has output to flush. `flush` must not throw: others come after it. */
+/** An entry in the flush queue. `flush` must not throw, or later entries would be skipped. */
 export interface Flushable {
   flush(): void;
 }
 
-/** Connections that are flushed between two looks at the clock. */
 const flushesPerClockLook = 16;
 
-/** Connections with news that are flushed before the others. Behind more of them answers would come late. */
+/** Maximum number of connections flushed with priority. More would noticeably delay ordinary responses. */
 const newsFirstMax = 16;
 
-/** Everything with unflushed output, shared by the connections of a server. */
+/** The connections of a server that have unflushed output. */
 export class FlushQueue {
   #news: Flushable[] = [];
   #dirty: Flushable[] = [];
@@ -60,7 +60,10 @@ export class FlushQueue {
     this.#clock = clock;
   }
 
-  /** `isNews`: nobody asked for it, but some may wait for it, and it goes before what has been asked for. */
+  /**
+   * Schedules a flush. `isPriority` marks server-initiated output, such as watch events, which is flushed
+   * before responses.
+   */
   add(output: Flushable, isNews = false): void {
     if (isNews && this.#news.length < newsFirstMax) this.#news.push(output);
     else this.#dirty.push(output);
@@ -69,7 +72,7 @@ export class FlushQueue {
     queueMicrotask(this.#drain);
   }
 
-  /** Others first: the rest is flushed in a later turn. */
+  /** Yields to other work and flushes `rest` in a later event-loop iteration. */
   #postpone(rest: readonly Flushable[]): void {
     this.#clock.nextTurn(() => {
       for (const output of rest) this.add(output);
@@ -80,12 +83,15 @@ export class FlushQueue {
 const none = Buffer.alloc(0);
 
 export class Output {
-  /** The buffer being filled, and how far it is. Callers write after `reserve`, and then advance `length`. */
+  /**
+   * The buffer being filled and its used length. Callers `reserve` space, write to it, and then advance
+   * `length`.
+   */
   bytes: Buffer = none;
   length = 0;
-  /** True while `highWaterBytes` or more wait in the socket. */
+  /** True while at least `highWaterBytes` are buffered in the socket. */
   blocked = false;
-  /** Bytes handed to the socket since the connection began. */
+  /** Total bytes written to the socket. */
   sentBytes = 0;
   #closed = false;
   readonly #socket: Duplex;
@@ -97,7 +103,7 @@ export class Output {
     readonly socket: Duplex;
     readonly pool: BufferPool;
     readonly highWaterBytes: number;
-    /** Called when output begins to wait for a flush. */
+    /** Called when a new buffer is started, so that a flush can be scheduled. */
     readonly onFirstByte: () => void;
   }) {
     this.#socket = options.socket;
@@ -106,7 +112,10 @@ export class Output {
     this.#onFirstByte = options.onFirstByte;
   }
 
-  /** Makes `bytes` have room for `count` more (at most `outputBufferBytes`) and returns where they start. */
+  /**
+   * Ensures that `bytes` has space for `count` more bytes (at most `outputBufferBytes`), and returns their
+   * offset.
+   */
   reserve(count: number): number {
     if (this.bytes.length - this.length < count) {
       if (this.length > 0) this.send();
@@ -127,7 +136,7 @@ export class Output {
     }
   }
 
-  /** Hands what is encoded to the socket. */
+  /** Writes the encoded bytes to the socket. */
   send(): void {
     const { bytes, length } = this;
     this.bytes = none;
@@ -136,17 +145,17 @@ export class Output {
     this.sentBytes += length;
     this.#socket.write(length === bytes.length ? bytes : bytes.subarray(0, length));
     const waiting = this.#socket.writableLength;
-    // Nothing waits, so every write has called back: the kernel has a copy and the buffer is free again.
+    // If nothing is buffered, the kernel has copied the data and the buffer can be reused.
     if (waiting === 0) this.#pool.give(bytes);
     else if (waiting >= this.#highWaterBytes) this.blocked = true;
   }
 
-  /** The socket's "drain" event: everything it held is gone. */
+  /** Handles the socket's "drain" event. */
   onDrain(): void {
     this.blocked = false;
   }
 
-  /** From now on output is dropped. */
+  /** Discards buffered and future output. */
   close(): void {
     this.#closed = true;
     this.bytes = none;

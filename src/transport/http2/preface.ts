@@ -2,7 +2,10 @@ import type { TimerEntry } from "../timers/coarse-timers.ts";
 import type { Http2Connection } from "./connection.ts";
 import { ConnectionError, clientPreface, ErrorCode, flagAck, frameSettings } from "./protocol.ts";
 
-/** The client's half of the preface (3.4): 24 fixed octets, then SETTINGS, and both in time. */
+/**
+ * Validates the client connection preface (RFC 9113, 3.4): 24 fixed bytes and a SETTINGS frame, both within
+ * the timeout.
+ */
 export class Preface {
   isDone = false;
   #matched = 0;
@@ -15,7 +18,7 @@ export class Preface {
     });
   }
 
-  /** Compares as much as is there. Returns where frames begin. */
+  /** Matches the available bytes against the preface. Returns the offset at which frames start. */
   check(chunk: Buffer): number {
     let at = 0;
     while (at < chunk.length && this.#matched < clientPreface.length) {

@@ -1,4 +1,7 @@
-/** Names and numbers of RFC 9113. Plain constants, because the framing loop looks at them for every frame. */
+/**
+ * Constants from RFC 9113; section numbers in this file refer to it. They are plain constants because the
+ * framing loop reads them for every frame.
+ */
 
 export const frameData = 0x0;
 export const frameHeaders = 0x1;
@@ -12,7 +15,7 @@ export const frameWindowUpdate = 0x8;
 export const frameContinuation = 0x9;
 
 export const flagEndStream = 0x1;
-/** SETTINGS and PING. */
+/** Used by SETTINGS and PING. */
 export const flagAck = 0x1;
 export const flagEndHeaders = 0x4;
 export const flagPadded = 0x8;
@@ -27,7 +30,7 @@ export const settingInitialWindowSize = 0x4;
 export const settingMaxFrameSize = 0x5;
 export const settingMaxHeaderListSize = 0x6;
 
-/** What holds before a SETTINGS frame says otherwise (6.5.2). */
+/** Initial values, in effect until a SETTINGS frame changes them (6.5.2). */
 export const defaultInitialWindow = 65_535;
 export const defaultMaxFrameBytes = 16_384;
 export const largestMaxFrameBytes = 0xffffff;
@@ -36,7 +39,7 @@ export const defaultHeaderTableBytes = 4_096;
 export const maxWindow = 0x7fffffff;
 export const maxStreamId = 0x7fffffff;
 
-/** Section 7. */
+/** Error codes (section 7). */
 export const ErrorCode = {
   noError: 0x0,
   protocolError: 0x1,
@@ -55,10 +58,10 @@ export const ErrorCode = {
 } as const;
 export type ErrorCode = (typeof ErrorCode)[keyof typeof ErrorCode];
 
-/** What a client sends first (3.4). */
+/** The first bytes that a client sends (3.4). */
 export const clientPreface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
 
-/** Ends the connection: GOAWAY with `code`, then the socket closes (5.4.1). */
+/** A connection error: the server sends GOAWAY with `code` and closes the socket (5.4.1). */
 export class ConnectionError extends Error {
   readonly code: ErrorCode;
 
@@ -69,7 +72,7 @@ export class ConnectionError extends Error {
   }
 }
 
-/** Ends one stream: RST_STREAM with `code` (5.4.2). */
+/** A stream error: the server sends RST_STREAM with `code` (5.4.2). */
 export class StreamError extends Error {
   readonly code: ErrorCode;
   readonly streamId: number;

@@ -17,7 +17,7 @@ export class ReceiveWindow {
   #sizeBytes = defaultInitialWindow;
   #availableBytes = defaultInitialWindow;
   #isThrottled = false;
-  /** Starts with the SETTINGS frame of the preface. */
+  /** Starts at 1 for the SETTINGS frame of the server preface. */
   #unacknowledgedSettings = 1;
 
   constructor(connection: Http2Connection) {
@@ -29,7 +29,10 @@ export class ReceiveWindow {
     this.#refill(firstWindowBytes);
   }
 
-  /** By how much a stream may overrun its window because the client has not yet seen it shrink (RFC 9113, 6.9.3). */
+  /**
+   * Bytes by which a stream may overrun its window because the client has not yet seen it shrink (RFC 9113,
+   * 6.9.3).
+   */
   get toleranceBytes(): number {
     return this.#isShrinking ? this.#connection.limits.streamWindowBytes : 0;
   }

@@ -1,22 +1,25 @@
 import { ErrorCode, StreamError } from "./protocol.ts";
 
-/** What a header list says. */
+/** The parsed contents of a request's header list. */
 export interface RequestHeadParts {
   readonly method: string;
   readonly path: string;
   readonly scheme: string;
-  /** `:authority`, undefined if it was missing. */
+  /** `:authority`, or undefined if absent. */
   readonly authority: string | undefined;
-  /** -1 without a content-length. */
+  /** -1 if there is no content-length header. */
   readonly contentLength: number;
   readonly contentType: string | undefined;
-  /** The regular fields: name, value, name, value ... */
+  /** The regular (non-pseudo) fields, as alternating names and values. */
   readonly fields: readonly string[];
-  /** How many strings of the list the pseudo-headers were. */
+  /** Number of strings that the pseudo-headers occupied in the original list. */
   readonly pseudoLength: number;
 }
 
-/** A request's header list, checked (RFC 9113, 8.2 and 8.3). May be shared by many requests: never changed. */
+/**
+ * A validated request header list (RFC 9113, 8.2 and 8.3). Many requests may share one, so it must not be
+ * modified.
+ */
 export class RequestHead implements RequestHeadParts {
   readonly method: string;
   readonly path: string;
@@ -26,9 +29,9 @@ export class RequestHead implements RequestHeadParts {
   readonly contentType: string | undefined;
   readonly fields: readonly string[];
   readonly pseudoLength: number;
-  /** What the application made of it, so that a head seen again costs nothing. */
+  /** The application's cached routing result, so that a repeated head needs no further work. */
   plan: unknown = undefined;
-  /** A head that says the same but for its `grpc-timeout`. */
+  /** An earlier head that is identical except for its `grpc-timeout`. */
   basis: RequestHead | undefined = undefined;
 
   constructor(options: RequestHeadParts) {
@@ -42,7 +45,7 @@ export class RequestHead implements RequestHeadParts {
     this.pseudoLength = options.pseudoLength;
   }
 
-  /** A head with other regular fields, which differ only in their `grpc-timeout`. */
+  /** Returns a copy with different regular fields, which may differ only in `grpc-timeout`. */
   withFields(fields: readonly string[]): RequestHead {
     const { method, path, scheme, authority, contentLength, contentType, pseudoLength } = this;
     const parts = { method, path, scheme, authority, contentLength, contentType, pseudoLength, fields };
@@ -52,7 +55,7 @@ export class RequestHead implements RequestHeadParts {
   }
 }
 
-/** Fields that mean something to one HTTP/1.1 hop and must not appear (8.2.2). */
+/** Connection-specific HTTP/1.1 headers, which HTTP/2 forbids (RFC 9113, 8.2.2). */
 const connectionFields: ReadonlySet<string> = new Set([
   "connection",
   "keep-alive",
@@ -63,7 +66,10 @@ const connectionFields: ReadonlySet<string> = new Set([
 
 const pseudoFields: ReadonlySet<string> = new Set([":method", ":scheme", ":path", ":authority"]);
 
-/** Checks the header list of a request. Throws StreamError: such a request is malformed (8.1.1). */
+/**
+ * Validates and parses the header list of a request.
+ * @throws StreamError if the request is malformed (RFC 9113, 8.1.1).
+ */
 export function parseRequestHead(streamId: number, fields: readonly string[]): RequestHead {
   const pseudo = new Map<string, string>();
   let at = 0;
@@ -88,7 +94,7 @@ export function parseRequestHead(streamId: number, fields: readonly string[]): R
   return new RequestHead({ ...parts, fields: regular, pseudoLength: at });
 }
 
-/** Checks the fields after a body (8.1): no pseudo-headers among them. */
+/** Validates trailers, which must not contain pseudo-headers (RFC 9113, 8.1). */
 export function checkTrailers(streamId: number, fields: readonly string[]): void {
   checkRegularFields(streamId, fields);
 }
@@ -120,7 +126,10 @@ function checkRegularFields(
   return { contentLength, contentType };
 }
 
-/** Which octets a field name is made of: RFC 9110's token characters, without upper case (8.2.1). */
+/**
+ * Lookup table of the bytes allowed in a field name: RFC 9110 token characters, excluding upper case (RFC
+ * 9113, 8.2.1).
+ */
 const isNameCharacter = new Uint8Array(256);
 for (const character of "!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyz") {
   isNameCharacter[character.charCodeAt(0)] = 1;
@@ -135,7 +144,10 @@ function checkName(streamId: number, name: string): void {
   }
 }
 
-/** No NUL, CR or LF anywhere (8.2.1). White space at the ends is let pass, as Go's server does: it does no harm. */
+/**
+ * Rejects NUL, CR and LF (RFC 9113, 8.2.1). Leading and trailing whitespace is harmless and accepted, as in
+ * Go's server.
+ */
 function checkValue(streamId: number, name: string, value: string): void {
   for (let at = 0; at < value.length; at++) {
     const byte = value.charCodeAt(at);

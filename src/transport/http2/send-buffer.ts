@@ -1,26 +1,31 @@
-/** Encodes a header block at the moment it is sent: what it may refer to depends on the blocks sent before. */
+/**
+ * Encodes a header block at send time, because the table entries it can reference depend on the blocks sent
+ * before it.
+ */
 export type BlockMaker = () => Uint8Array;
 
-/** Pieces that were sent are dropped from the front of the list in batches of this many. */
+/** Sent chunks are removed from the front of the list in batches of at least this size. */
 const compactAfter = 64;
 
 const nothing = new Uint8Array(0);
 
-/** What one stream has to send and may not send yet. Most streams never have one. */
+/** Output that a stream has queued but cannot send yet. Most streams never need one. */
 export class SendBuffer {
-  /** In the connection's line of streams that have something to send. */
+  /** Whether the stream is in the connection's send queue. */
   isScheduled = false;
-  /** Once the pieces are gone, END_STREAM goes out: on the trailers, or on the last DATA frame without any. */
+  /**
+   * If set, END_STREAM follows the queued data: on the trailers, or on the last DATA frame if there are none.
+   */
   isFinishing = false;
   trailers: BlockMaker | undefined = undefined;
   pendingBytes = 0;
   isStreaming = false;
-  /** Of a streaming response, the pending bytes beyond the stream's window. The connection maintains it. */
+  /** For a streaming response, the pending bytes beyond the stream's window. Maintained by the connection. */
   unreadBytes = 0;
-  /** Each message is its length in bytes, followed by its chunks. */
+  /** Each message is stored as its length in bytes, followed by its chunks. */
   #pieces: (Uint8Array | number)[] = [];
   #first = 0;
-  /** How much of the first piece was sent. */
+  /** Bytes of the first chunk that have been sent. */
   #offset = 0;
   /** Unsent bytes of the current message. */
   #messageBytes = 0;
@@ -49,14 +54,14 @@ export class SendBuffer {
     while (count > 0) {
       const piece = this.#pieces[this.#first] as Uint8Array;
       const length = Math.min(count, piece.length - this.#offset);
-      // A view of a small array costs more than copying the array.
+      // Avoid `subarray` where possible: creating a view costs more than copying a small array.
       target.set(length === piece.length ? piece : piece.subarray(this.#offset, this.#offset + length), at);
       at += length;
       count -= length;
       this.#offset += length;
       if (this.#offset < piece.length) break;
       this.#offset = 0;
-      // What was sent is not kept until the list is cut.
+      // Release the sent chunk now instead of at the next compaction.
       this.#pieces[this.#first++] = nothing;
     }
     if (this.pendingBytes === 0 || this.#first >= Math.max(compactAfter, this.#pieces.length >> 1)) {
@@ -65,7 +70,7 @@ export class SendBuffer {
     }
   }
 
-  /** Forgets what was not sent. Returns how many bytes that was. */
+  /** Discards all unsent data and returns its size in bytes. */
   drop(): number {
     const dropped = this.pendingBytes;
     this.#pieces = [];

@@ -3,17 +3,20 @@ import { defaultInitialWindow, defaultMaxFrameBytes } from "./protocol.ts";
 import type { SendBuffer } from "./send-buffer.ts";
 import type { Http2Stream } from "./stream.ts";
 
-/** What one connection may encode in one turn: copying it takes well under a millisecond. */
+/**
+ * Bytes that one connection may encode per event-loop iteration. Copying them takes well under a millisecond.
+ */
 const maxBytesPerTurn = 1024 * 1024;
-/** Streams that had their turn are dropped from the front of the line in batches of this many. */
+/** Processed streams are removed from the front of the queue in batches of this size. */
 const compactAfter = 256;
 
 /**
- * The streams of a connection that have body bytes to send, in turn: each gives one DATA frame and goes to the end
- * of the line. Stops when the peer's connection window is used up or when enough waits in the socket.
+ * Round-robin scheduler for the streams of a connection that have body bytes to send. Each stream sends one
+ * DATA frame and moves to the back of the queue. Sending stops when the peer's connection window is exhausted
+ * or the socket reaches its high-water mark.
  */
 export class SendQueue {
-  /** The peer's window for the whole connection. */
+  /** The peer's connection-level flow-control window. */
   window = defaultInitialWindow;
   readonly #connection: Http2Connection;
   #line: Http2Stream[] = [];
@@ -24,7 +27,9 @@ export class SendQueue {
     this.#connection = connection;
   }
 
-  /** Puts a stream in line if it has something that its window lets out. Returns whether it is in line. */
+  /**
+   * Enqueues a stream if it has output that its window permits. Returns whether the stream is in the queue.
+   */
   add(stream: Http2Stream): boolean {
     const { outgoing } = stream;
     if (outgoing === undefined) return false;
@@ -40,7 +45,7 @@ export class SendQueue {
     return this.#first < this.#line.length && !this.#connection.output.blocked;
   }
 
-  /** Encodes as much as may go out now. Returns true if it stopped only to give others their turn. */
+  /** Encodes as much as can be sent now. Returns true if it stopped only to yield to other connections. */
   pump(): boolean {
     this.#isPumping = true;
     try {
@@ -68,11 +73,11 @@ export class SendQueue {
       if (budget <= 0) return true;
       const stream = this.#line[this.#first]!;
       const { outgoing } = stream;
-      // The first stream waits for the connection's window, and so do all behind it.
+      // The connection window is exhausted, which blocks this stream and all later ones.
       if (this.window <= 0 && stream.pendingBytes > 0 && !stream.localClosed) return false;
       this.#first++;
       if (this.#first >= compactAfter) this.#compact();
-      // `expedite` has sent everything.
+      // `expedite` has already sent everything.
       if (outgoing === undefined) continue;
       outgoing.isScheduled = false;
       if (!stream.localClosed) budget -= this.#sendOne(stream, outgoing);
@@ -81,7 +86,7 @@ export class SendQueue {
     return false;
   }
 
-  /** One frame of a stream. Returns the body bytes sent. */
+  /** Sends one frame of a stream. Returns the number of body bytes sent. */
   #sendOne(stream: Http2Stream, outgoing: SendBuffer): number {
     const { frames, output } = this.#connection;
     let count = 0;

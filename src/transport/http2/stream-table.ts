@@ -1,12 +1,13 @@
 import type { Http2Stream } from "./stream.ts";
 
-/** A power of two: as many streams in a row as a busy client usually has open. */
+/** A power of two that covers the number of streams a busy client typically has open. */
 const slotCount = 128;
 
 /**
- * The open streams of a connection by number. Numbers are odd and grow, so the open ones mostly lie within a short
- * range: each has a slot of its own, and only one whose slot is taken (by a stream that lives long) goes to a map.
- * Every call comes, is looked up and goes; a map alone costs it several times as much.
+ * The open streams of a connection, by ID. IDs are odd and increasing, so open streams usually fall within a
+ * narrow range and each maps to its own slot. A stream goes to the overflow map only if a long-lived stream
+ * occupies its slot. Every call needs an insert, a lookup and a delete, which cost several times as much with
+ * a Map alone.
  */
 export class StreamTable {
   readonly #slots: (Http2Stream | undefined)[] = new Array(slotCount).fill(undefined);
@@ -23,7 +24,7 @@ export class StreamTable {
     return this.#others.size > 0 ? this.#others.get(id) : undefined;
   }
 
-  /** The number must not be in the table yet. */
+  /** The stream's ID must not already be in the table. */
   add(stream: Http2Stream): void {
     const slot = (stream.id >>> 1) & (slotCount - 1);
     if (this.#slots[slot] === undefined) this.#slots[slot] = stream;
@@ -31,7 +32,7 @@ export class StreamTable {
     this.#count++;
   }
 
-  /** Returns whether the stream was there. */
+  /** Returns whether the stream was present. */
   delete(stream: Http2Stream): boolean {
     const slot = (stream.id >>> 1) & (slotCount - 1);
     if (this.#slots[slot] === stream) this.#slots[slot] = undefined;

@@ -4,30 +4,31 @@ import type { RequestHead } from "./request-head.ts";
 import { type BlockMaker, SendBuffer } from "./send-buffer.ts";
 
 /**
- * One exchange on a connection: the state of RFC 9113, 5.1, both flow-control windows, and what waits to be sent.
- * The application derives from it: one object a call. There are very many of them, so what only some need is in
- * objects of its own.
+ * One HTTP/2 stream: its state (RFC 9113, 5.1), both flow-control windows, and its queued output. The
+ * application subclasses it, so that each call needs only one object. Streams are numerous, so rarely needed
+ * state is kept in separate objects.
  *
- * A stream is made by a request's HEADERS, so it is never idle: it is open, half closed (`remoteClosed` or
- * `localClosed`), or closed (both, or reset), and a closed one is no longer known to its connection.
+ * A stream is created by a request's HEADERS frame and is therefore never idle. It is open, half-closed
+ * (`remoteClosed` or `localClosed`), or closed (both, or reset). Closed streams are removed from the
+ * connection.
  */
 export abstract class Http2Stream {
   readonly id: number;
   readonly connection: Http2Connection;
   readonly head: RequestHead;
-  /** When its HEADERS came, on the timers' clock. */
+  /** When the HEADERS frame arrived, on the timers' clock. */
   readonly openedMs: number;
-  /** What the peer lets us send. Negative after it lowered its initial window. */
+  /** Bytes that the server may send. Can be negative after the peer lowers its initial window. */
   sendWindow: number;
-  /** What the peer may still send. Negative after we lowered our initial window. */
+  /** Bytes that the peer may send. Can be negative after the server lowers its initial window. */
   receiveWindow: number;
-  /** Octets of DATA so far, to be compared with content-length. */
+  /** Body bytes received so far, for checking against content-length. */
   receivedBytes = 0;
   /** The peer sent END_STREAM or RST_STREAM. */
   remoteClosed = false;
-  /** We sent END_STREAM or RST_STREAM. */
+  /** The server sent END_STREAM or RST_STREAM. */
   localClosed = false;
-  /** What waits to be sent. */
+  /** Output queued for sending. */
   outgoing: SendBuffer | undefined = undefined;
 
   constructor(connection: Http2Connection, id: number, head: RequestHead) {
@@ -39,20 +40,20 @@ export abstract class Http2Stream {
     this.receiveWindow = connection.receiving.streamBytes;
   }
 
-  /** The connection knows the stream now: answers may be sent. */
+  /** Called once the connection has registered the stream. Responses may be sent from now on. */
   abstract onOpen(): void;
-  /** The request's body: `bytes[start, end)`. The bytes may be kept. */
+  /** Receives request body data in `bytes[start, end)`. The bytes may be retained. */
   abstract onData(bytes: Buffer, start: number, end: number): void;
-  /** The request is whole. Comes after its last `onData`. */
+  /** Called when the request is complete, after the last `onData`. */
   abstract onRequestEnd(): void;
-  /** The exchange is over before its time: the peer reset it, the connection is gone, or we had to reset it. */
+  /** Called when the stream ends prematurely: either side reset it, or the connection closed. */
   abstract onAborted(code: ErrorCode): void;
-  /** Fields after the body. */
+  /** Receives the request's trailers. */
   onTrailers(_fields: readonly string[]): void {}
-  /** Called when waiting bytes went out. */
+  /** Called after queued bytes have been sent. */
   onSent(): void {}
 
-  /** The receive window that this stream should have now, where a stream that buffers nothing has `baseBytes`. */
+  /** Returns the desired receive window. `baseBytes` is the window of a stream that buffers nothing. */
   protected wantedWindow(baseBytes: number): number {
     return baseBytes;
   }
@@ -72,12 +73,12 @@ export abstract class Http2Stream {
     return this.outgoing !== undefined && this.outgoing.unreadBytes > 0 && this.connection.room.isBacklogged;
   }
 
-  /** Body bytes that wait to be sent. */
+  /** Body bytes queued for sending. */
   get pendingBytes(): number {
     return this.outgoing === undefined ? 0 : this.outgoing.pendingBytes;
   }
 
-  /** Sends an encoded header block at once: header blocks are not subject to flow control. */
+  /** Sends an encoded header block immediately. Header blocks are not subject to flow control. */
   sendHeaderBlock(block: Uint8Array, isEnd: boolean): void {
     if (this.localClosed) return;
     this.connection.frames.headers(this.id, block, isEnd);
@@ -85,8 +86,8 @@ export abstract class Http2Stream {
   }
 
   /**
-   * Queues one message, the concatenation of `chunks`, to start a DATA frame. The bytes must not change until they are sent.
-   * `isStreaming`: the producer waits while the stream is unread.
+   * Queues one message, the concatenation of `chunks`, to start a new DATA frame. The bytes must not change
+   * until they are sent. `isStreaming` means that the producer waits while the stream is unread.
    */
   queueMessage(chunks: readonly Uint8Array[], isStreaming: boolean): void {
     let length = 0;
@@ -100,7 +101,7 @@ export abstract class Http2Stream {
     this.connection.schedule(this);
   }
 
-  /** After what is queued: trailers, or a bare END_STREAM. */
+  /** Ends the stream after the queued data, with trailers or a bare END_STREAM. */
   finish(trailers: BlockMaker | undefined): void {
     if (this.localClosed) return;
     if (this.pendingBytes === 0 && trailers !== undefined) {
@@ -114,12 +115,12 @@ export abstract class Http2Stream {
     this.connection.schedule(this);
   }
 
-  /** Ends the exchange with RST_STREAM. What waits is dropped. */
+  /** Sends RST_STREAM and discards queued output. */
   reset(code: ErrorCode): void {
     this.connection.resetStream(this, code);
   }
 
-  /** We have sent END_STREAM. */
+  /** Called after the server has sent END_STREAM. */
   closeLocal(): void {
     this.localClosed = true;
     if (this.remoteClosed) this.connection.complete(this);

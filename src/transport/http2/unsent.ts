@@ -2,8 +2,8 @@ import type { Duplex } from "node:stream";
 import type { ConnectionSendBudget } from "../../lib/connection-send-budget.ts";
 
 /**
- * Counts the bytes that wait in a socket against the room for answers of its connection. Runtimes do not tell when a
- * small part of them has left: so they are counted again before a client has to give something up.
+ * Charges the bytes buffered in a socket to the connection's send budget. Runtimes do not report partial
+ * drains, so the count must be refreshed before a client is penalized.
  */
 export class Unsent {
   readonly #socket: Duplex;
@@ -15,7 +15,7 @@ export class Unsent {
     this.#room = room;
   }
 
-  /** To be called when something was written, and when some of it has left. */
+  /** Refreshes the count. Call it after writing to the socket and after the socket drains. */
   count(): void {
     const bytes = this.#socket.destroyed ? 0 : this.#socket.writableLength;
     const more = bytes - this.#bytes;

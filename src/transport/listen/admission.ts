@@ -1,39 +1,48 @@
-/** Files that a process keeps for itself, as in etcd: for its log, its database and the other members. */
+/** File descriptors reserved for the WAL, the database and peer connections, as in etcd. */
 const reservedFiles = 150;
-/** Where a system does not tell how many files there may be. */
+/** Assumed open file limit if the system does not report one. */
 const defaultOpenFiles = 10_000;
 
 /** The part of `reservedFiles` that is set aside for connections to the peer port. */
 const reservedPeerFiles = 64;
 
-/** Returns the connection limit of the peer port, from 64 to 1,024, for a limit of open files (NaN if unknown). */
+/** Returns the peer port's connection limit (64 to 1,024), given the open file limit (NaN if unknown). */
 export function peerConnectionsMaxFor(openFilesMax: number): number {
   const files = openFilesMax > 0 ? openFilesMax : defaultOpenFiles;
   return Math.max(reservedPeerFiles, Math.min(1024, Math.floor((files - 1024) / 8)));
 }
 
-/** Returns the limit of client connections for a limit of open files (NaN if unknown), beside `peerConnections`. */
+/**
+ * Returns the client connection limit, given the open file limit (NaN if unknown) and the peer port's
+ * connection limit.
+ */
 export function connectionsMaxFor(openFilesMax: number, peerConnections = 0): number {
   const files = openFilesMax > 0 ? openFilesMax : defaultOpenFiles;
   return files - Math.min(reservedFiles, files >> 1) - Math.max(0, peerConnections - reservedPeerFiles);
 }
 
-/** Who has said nothing for so long goes first. Before that, a client may be about to speak: many come at once. */
+/**
+ * At the limit, connections idle for at least this long are closed first. A newer one may be about to send a
+ * request, since clients often connect in bursts.
+ */
 const patienceMs = 1_000;
 
-/** A server whose connections are counted. */
+/** A server whose connections count toward the limit. */
 export interface AdmittingServer {
   readonly openConnections: number;
-  /** Ends the oldest on which nothing was ever asked. False if there is none of `leastMs` milliseconds. */
+  /**
+   * Closes the oldest connection that has never sent a request. Returns false if none is at least `minAgeMs`
+   * old.
+   */
   endNewcomer(leastMs: number): boolean;
-  /** Ends the one that has waited longest for another request. False if none has for `leastMs` milliseconds. */
+  /** Closes the connection that has been idle longest. Returns false if none has been idle for `minAgeMs`. */
   endIdle(leastMs: number): boolean;
 }
 
 /**
- * The clients' connections of a process, over all its servers. Each is an open file, and a process that has no more of them
- * can neither accept anybody nor begin another file of its log. So when there are too many, one on which nothing is asked
- * gives way to whoever comes.
+ * Limits client connections across all servers of a process. Each connection uses a file descriptor, and a
+ * process that runs out can neither accept connections nor create a WAL file. At the limit, an idle
+ * connection is closed to admit a new one.
  */
 export class Admission {
   readonly #max: number;
@@ -47,7 +56,7 @@ export class Admission {
     this.#servers.push(server);
   }
 
-  /** Whether one more may come in; somebody may have had to go for it. */
+  /** Returns whether a new connection may be accepted, closing an idle one if necessary. */
   admit(): boolean {
     const open = this.#servers.reduce((sum, { openConnections }) => sum + openConnections, 0);
     if (open < this.#max) return true;

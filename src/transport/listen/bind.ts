@@ -4,10 +4,10 @@ import { errnoMessage } from "../../lib/errno-message.ts";
 import { lookupHost } from "../../runtime/lookup-host.ts";
 import type { ListenAddress } from "./listen-url.ts";
 
-/** Connections that may wait for `accept`. */
+/** Length of the kernel's accept queue. */
 const backlog = 1024;
 
-/** Makes `server` listen on `target`. Rejects with the system's error (EADDRINUSE and others). */
+/** Binds `server` to `target` and starts listening. Rejects with the system error, such as EADDRINUSE. */
 export async function bind(
   server: Server,
   target: ListenAddress["target"],
@@ -21,7 +21,7 @@ export async function bind(
   const { port } = target;
   const shared = { port, backlog, ...(reusePort && { reusePort }) };
   if (isWildcard(target.host)) {
-    // As Go does: the wildcard of either family means both, where the system has both.
+    // As in Go, the wildcard address of either family binds both IPv4 and IPv6 if the system supports both.
     try {
       await listening(server, { ...shared, host: "::" });
       return;
@@ -39,14 +39,17 @@ function isWildcard(host: string): boolean {
   return host === "" || host === "0.0.0.0" || host === "::";
 }
 
-/** Go's order for a listener's name: IPv4 first. */
+/** Resolves a listen host name, preferring IPv4 as Go does. */
 async function resolve(host: string): Promise<string> {
   if (isIP(host) !== 0) return host;
   const found = await lookupHost(host);
   return (found.find(({ family }) => family === 4) ?? found[0]!).address;
 }
 
-/** A socket file that a killed server left behind is in the way of the next one. Other files are left alone. */
+/**
+ * Removes a socket file left by a killed server, which would make the bind fail. Other file types are not
+ * touched.
+ */
 async function removeStaleSocket(path: string): Promise<void> {
   const stat = await lstat(path).catch(() => undefined);
   if (stat?.isSocket()) await unlink(path);
@@ -57,7 +60,10 @@ type Where = { readonly backlog: number } & (
   | { readonly port: number; readonly host: string; readonly reusePort?: boolean }
 );
 
-/** "listen tcp 127.0.0.1:2379: bind: address already in use": what people look for. The code stays. */
+/**
+ * Rewords an error in Go's format, which operators search for: "listen tcp 127.0.0.1:2379: bind: address
+ * already in use". Preserves `code`.
+ */
 function inGoWords(cause: Error, where: Where): Error {
   const { code } = cause as NodeJS.ErrnoException;
   if (code === undefined) return cause;

@@ -10,12 +10,14 @@ export interface HandshakeEvents {
 type ServerOptions = Pick<TlsOptions, "ALPNProtocols" | "handshakeTimeout">;
 
 /**
- * The TLS servers behind a port, none of which listens by itself.
+ * The TLS servers that perform the handshakes for a port. They do not listen themselves.
  *
- * Only a server that demands certificates tells a client without one what is missing ("certificate required"), and it also
- * ends what the runtime does not like before a gate can judge it. So there are two if the gate judges: `open` takes all, until
- * a client comes without a certificate. From then on `strict` demands them, until the runtime refuses one: never again then,
- * because the gate might have let that client in. It tries again, as clients of etcd do.
+ * Only a server with `rejectUnauthorized` sends the "certificate required" alert to a client without a
+ * certificate. But it also drops any certificate that the runtime rejects, before the gate can verify it. A
+ * gate that verifies certificates therefore gets two servers. `#lenient` is used until a client connects
+ * without a certificate. `#strict` then takes over until the runtime rejects a certificate, which disables it
+ * permanently because the gate might have accepted that client. etcd clients retry, so the client gets
+ * another attempt.
  */
 export class Handshakes {
   readonly #open: TlsServer;
@@ -35,7 +37,7 @@ export class Handshakes {
       return;
     }
     this.#open = make({ rejectUnauthorized: false }, (socket) => {
-      // Looks at the certificate first: a socket that was turned away does not tell it any more.
+      // Read the certificate first, because it is unavailable once the socket has been rejected.
       if (socket.getPeerCertificate()?.raw === undefined) this.#isStrict = this.#mayBeStrict;
       onSecure(socket);
     });
@@ -52,7 +54,7 @@ export class Handshakes {
     server.emit("connection", socket);
   }
 
-  /** New handshakes use these certificates; connections that stand are not touched. */
+  /** Sets the certificates for new handshakes. Established connections are not affected. */
   setSecureContext(options: TlsOptions): void {
     this.#open.setSecureContext(options);
     this.#strict?.setSecureContext(options);

@@ -1,17 +1,20 @@
 import { parseEtcdUrl } from "../../lib/etcd-url.ts";
 
-/** Where to listen, out of one of etcd's URLs. */
+/** A parsed etcd listen URL. */
 export interface ListenAddress {
   readonly secure: boolean;
-  /** TCP, or the path of a unix socket. */
+  /** A TCP address or the path of a unix socket. */
   readonly target:
     | { readonly kind: "tcp"; readonly host: string; readonly port: number }
     | { readonly kind: "unix"; readonly path: string };
-  /** Two URLs with the same key share a socket (etcd serves http and https on one port). */
+  /** URLs with the same key share a socket (etcd can serve http and https on one port). */
   readonly key: string;
 }
 
-/** Reads `http://host:port`, `https://host:port`, `unix://path` or `unixs://path`. Throws Error in etcd's words. */
+/**
+ * Parses `http://host:port`, `https://host:port`, `unix://path` or `unixs://path`.
+ * @throws Error if the URL is invalid, with etcd's message where it has one.
+ */
 export function parseListenUrl(url: string): ListenAddress {
   const { scheme, hostname, port, socketPath } = parseEtcdUrl(url);
   const secure = scheme === "https" || scheme === "unixs";

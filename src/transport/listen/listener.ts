@@ -11,38 +11,42 @@ import { type Protocol, sniff } from "./sniff.ts";
 import { isGate, plainGate, type TlsGate } from "./tls-gate.ts";
 import { Waiting } from "./waiting.ts";
 
-/** Who serves a connection once it is known what it speaks. `first` is what was read from the socket to find out. */
+/** Receives connections once their protocol is known. `first` holds the bytes that were read to detect it. */
 export interface ConnectionSink {
   onHttp2(socket: Socket, peer: Peer, first: Buffer): void;
   onHttp1(socket: Socket, peer: Peer, first: Buffer): void;
-  /** A TLS handshake failed, and there is no `TlsGate` to be told. */
+  /** Called when a TLS handshake fails and no `TlsGate` is configured. */
   onTlsError(cause: Error, remoteAddress: string): void;
-  /** A connection was closed because of what it began with. */
+  /** Called when a connection is closed because it started with the wrong protocol. */
   onWrongStart?(reason: string, remoteAddress: string): void;
 }
 
 export interface ListenerOptions {
-  /** All of one socket: at most one of them secure, at most one not. */
+  /** The addresses that share this socket: at most one with TLS and one without. */
   readonly addresses: readonly ListenAddress[];
-  /** Needed if one of the addresses is secure: certificate, key, authorities, `requestCert` and so on. */
+  /**
+   * TLS configuration (certificate, key, CAs, `requestCert` and so on). Required if any address is secure.
+   */
   readonly tls?: TlsOptions | TlsGate | undefined;
   readonly alpnProtocols?: readonly string[];
-  /** Several processes may listen on the port (SO_REUSEPORT). */
+  /** Allows several processes to listen on the port (SO_REUSEPORT). */
   readonly reusePort?: boolean | undefined;
   readonly sink: ConnectionSink;
   readonly timers: CoarseTimers;
-  /** For the first octets, before TLS and under it. Without it there is all the time in the world. */
+  /** Timeout for the first bytes, both before and after the TLS handshake. Unlimited if omitted. */
   readonly prefaceTimeoutMs?: number;
-  /** Connections that come before it resolves wait for it. */
+  /** Accepted connections are not served until this promise resolves. */
   readonly servesFrom?: Promise<void> | undefined;
-  /** Connections that have not said what they speak. Whoever comes then takes the place of the one that waits longest:
-   * who means it is through in a moment. */
+  /**
+   * Maximum number of connections whose protocol is still unknown. At the limit the oldest is closed, since a
+   * legitimate client passes this stage quickly.
+   */
   readonly undecidedMax?: number;
-  /** Has a say in how many connections there may be. */
+  /** Enforces the process-wide connection limit. */
   readonly admission?: Pick<Admission, "admit">;
 }
 
-/** As etcd's listeners: lets the kernel find out that a silent client's machine is gone. */
+/** As in etcd, TCP keepalive lets the kernel detect that an idle client's host is gone. */
 const tcpKeepAliveMs = 30_000;
 /** As in etcd. */
 const handshakeTimeoutMs = 10_000;
@@ -54,8 +58,8 @@ const badRequest =
   "Client sent an HTTP request to an HTTPS server.\n";
 
 /**
- * One listening socket, for TCP or unix, plain or TLS or both: the first octet of a connection tells a TLS handshake,
- * ALPN or the next ones tell HTTP/2 from HTTP/1.1.
+ * One listening TCP or unix socket that serves plaintext, TLS or both. A connection's first byte identifies a
+ * TLS handshake. ALPN or the following bytes distinguish HTTP/2 from HTTP/1.1.
  */
 export class Listener {
   readonly #server: Server;
@@ -64,9 +68,9 @@ export class Listener {
   readonly #options: ListenerOptions;
   readonly #allowsPlain: boolean;
   #isServing: boolean;
-  /** Connections that have not said what they speak. */
+  /** Connections whose protocol is still unknown. */
   readonly undecided: Waiting;
-  /** Where those come from: a socket that is gone does not tell any more. */
+  /** Remote addresses of those connections, saved because a closed socket no longer reports its address. */
   readonly #remoteAddresses = new WeakMap<Socket, string>();
 
   private constructor(options: ListenerOptions) {
@@ -88,11 +92,12 @@ export class Listener {
     this.#server = createServer({ noDelay: true }, (socket) => this.#onConnection(socket));
   }
 
-  /** Rejects with the system's error if the address cannot be had. */
+  /** Creates a listener. Rejects with the system error if the address cannot be bound. */
   static async open(options: ListenerOptions): Promise<Listener> {
     const listener = new Listener(options);
     await bind(listener.#server, options.addresses[0]!.target, options.reusePort ?? false);
-    // From now on an error is one of `accept` (too many open files): the next connection may fare better.
+    // Later errors come from `accept` (too many open files). Ignore them, because the next connection may
+    // succeed.
     listener.#server.on("error", () => {});
     return listener;
   }
@@ -101,13 +106,13 @@ export class Listener {
     return this.#options.addresses[0]!.target;
   }
 
-  /** The port that was bound, also if 0 was asked for; undefined for a unix socket. */
+  /** The bound port, which the system chooses if 0 was requested. Undefined for a unix socket. */
   get port(): number | undefined {
     const address = this.#server.address();
     return typeof address === "object" && address !== null ? address.port : undefined;
   }
 
-  /** What was bound, as Go writes it: `127.0.0.1:2379`, `[::]:2379`, or the path of a unix socket. */
+  /** The bound address in Go's format: `127.0.0.1:2379`, `[::]:2379`, or the path of a unix socket. */
   get address(): string {
     const address = this.#server.address();
     if (typeof address === "string") return address;
@@ -116,17 +121,17 @@ export class Listener {
     return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
   }
 
-  /** Of one socket, both may be so. */
+  /** Whether the socket serves plaintext and TLS. Both can be true. */
   get serves(): { readonly plain: boolean; readonly secure: boolean } {
     return { plain: this.#allowsPlain, secure: this.#handshakes !== undefined };
   }
 
-  /** New handshakes use these certificates; connections that stand are not touched. */
+  /** Sets the certificates for new handshakes. Established connections are not affected. */
   setSecureContext(options: TlsOptions): void {
     this.#handshakes?.setSecureContext(options);
   }
 
-  /** Takes no more connections. Those that have not said what they speak are closed. */
+  /** Stops accepting connections, and closes those whose protocol is still unknown. */
   close(): void {
     this.#server.close();
     this.undecided.endAll();
@@ -159,10 +164,10 @@ export class Listener {
       socket.destroy();
       return;
     }
-    // Deno does not do it for a server's options.
+    // Set per socket, because Deno ignores the server's keepalive option.
     socket.setKeepAlive(true, tcpKeepAliveMs);
     this.#track(socket, this.#unixPath ?? addressOf(socket));
-    // Under TLS nobody else listens for the errors of the bare socket.
+    // With TLS, nothing else handles errors on the underlying socket.
     socket.on("error", () => {});
     if (this.#isServing) this.#serve(socket);
   }
@@ -208,12 +213,13 @@ export class Listener {
     const { timers, prefaceTimeoutMs, sink } = this.#options;
     const remoteAddress = this.#unixPath ?? addressOf(socket);
     this.#track(socket, remoteAddress);
-    // The socket with TLS takes the place of the bare socket in `undecided`.
+    // The TLS socket replaces the underlying socket in `undecided`.
     const bare = bareSocketOf(socket);
     if (bare !== undefined) this.undecided.delete(bare);
     socket.on("error", () => {});
     const admitted = gate.admit(socket, remoteAddress);
-    // No await without need: the next line may be a turn later, and clients begin to speak at once.
+    // Await only if necessary: it may resume in a later event-loop iteration, and clients start sending
+    // immediately.
     const refusal = typeof admitted === "object" ? await admitted : admitted;
     if (refusal !== undefined) {
       gate.rejected(refusal, socket, remoteAddress);
@@ -227,7 +233,7 @@ export class Listener {
     sniff(socket, { timers, timeoutMs: prefaceTimeoutMs }, (protocol, first) => {
       this.undecided.delete(socket);
       socket.removeListener("end", onLeft);
-      // What was agreed on by ALPN is what has to come; without ALPN the first octets decide.
+      // If ALPN negotiated h2, the connection must be HTTP/2. Otherwise the first bytes decide.
       if (protocol === "http2" || socket.alpnProtocol === "h2") sink.onHttp2(socket, peer, first);
       else if (protocol === "http1") sink.onHttp1(socket, peer, first);
       else socket.destroy();
@@ -241,7 +247,7 @@ export class Listener {
   }
 }
 
-/** The socket under TLS. Undefined where a runtime does not say. */
+/** Returns the socket underlying a TLS socket, or undefined if the runtime does not expose it. */
 function bareSocketOf(socket: TLSSocket): Socket | undefined {
   return (socket as { _parent?: Socket })._parent ?? undefined;
 }

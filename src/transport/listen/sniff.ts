@@ -1,16 +1,19 @@
 import type { Socket } from "node:net";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
 
-/** What a connection speaks, from its first octets. */
+/** The protocol of a connection, detected from its first bytes. */
 export type Protocol = "tls" | "http2" | "http1";
 
 const tlsHandshakeRecord = 0x16;
-/** No HTTP/1.1 method begins like HTTP/2's preface, "PRI * HTTP/2.0". */
+/** No HTTP/1.1 method starts like the HTTP/2 preface, "PRI * HTTP/2.0". */
 const http2Start = "PRI";
-/** A longer request line is no HTTP/1.1 that we serve. */
+/** Longest HTTP/1.1 request line that is accepted. */
 const maxRequestLineBytes = 8 * 1024;
 
-/** Undefined: not enough was read. "unknown": none of them; etcd's multiplexer closes such a connection without a word. */
+/**
+ * Returns undefined if more bytes are needed, and "unknown" if no protocol matches. etcd's multiplexer
+ * silently closes such connections.
+ */
 function recognize(first: Buffer): Protocol | "unknown" | undefined {
   if (first[0] === tlsHandshakeRecord) return "tls";
   const start = first.toString("latin1", 0, http2Start.length);
@@ -22,8 +25,8 @@ function recognize(first: Buffer): Protocol | "unknown" | undefined {
 }
 
 /**
- * Waits for the first octets of a connection and tells what it is. `found` gets all that was read; the socket is
- * then paused. A connection that says nothing within `timeoutMs`, if there is such a limit, is closed.
+ * Detects a connection's protocol from its first bytes, then pauses the socket and calls `onDetected` with
+ * everything read. If `timeoutMs` is set and expires first, the connection is closed.
  */
 export function sniff(
   socket: Socket,
@@ -53,5 +56,5 @@ export function sniff(
   socket.on("error", ignore);
 }
 
-/** A socket that fails before it said anything is nobody's loss; "close" follows. */
+/** Errors before protocol detection need no handling, because "close" follows. */
 function ignore(): void {}

@@ -1,26 +1,29 @@
 import type { TLSSocket, TlsOptions } from "node:tls";
 
-/** Who decides about TLS connections, beside what the runtime checks. */
+/** Admission policy for TLS connections, in addition to the runtime's own checks. */
 export interface TlsGate {
-  /** Certificate, key, authorities and so on. */
+  /** Certificate, key, CAs and other TLS options. */
   readonly serverOptions: TlsOptions;
-  /** The common name in a client's certificate is a user's. */
+  /** Whether the common name of a client certificate identifies a user. */
   readonly namesClients: boolean;
-  /** `admit` says which certificates are good, and not the runtime. */
+  /** Whether `admit`, instead of the runtime, decides which certificates are valid. */
   readonly judgesCertificates: boolean;
-  /** Tells a listener of options to use from now on. */
+  /** Registers a callback that receives the new options whenever they change. */
   onChange(listener: (options: TlsOptions) => void): void;
-  /** Called before a handshake, which then waits. Never rejects. */
+  /** Called and awaited before each handshake. Never rejects. */
   refresh(): Promise<void>;
-  /** After a handshake: why the client may not come in, or undefined. Neither throws nor rejects. */
+  /**
+   * Called after a handshake. Returns the reason to reject the client, or undefined to admit it. Never throws
+   * or rejects.
+   */
   admit(socket: TLSSocket, remoteAddress: string): Promise<string | undefined> | string | undefined;
-  /** A client was turned away: by the handshake, or by `admit`. */
+  /** Reports a client that was rejected during the handshake or by `admit`. */
   rejected(cause: Error | string, socket: TLSSocket | undefined, remoteAddress: string): void;
-  /** A client that was let in went away without a word. */
+  /** Reports an admitted client that disconnected without sending a request. */
   leftInSilence?(socket: TLSSocket, remoteAddress: string): void;
 }
 
-/** Lets in whom the runtime lets in. */
+/** Returns a gate that admits every client that the runtime accepts. */
 export function plainGate(
   serverOptions: TlsOptions,
   onError: (cause: Error, remoteAddress: string) => void,

@@ -2,13 +2,13 @@ import type { Socket } from "node:net";
 import type { CoarseTimers } from "../timers/coarse-timers.ts";
 
 /**
- * Connections whose client has the word, in the order in which they began to wait for it. Silence ends none of them: when
- * there are too many, the one that has waited longest gives way.
+ * Connections that are waiting for their client to send, oldest first. They never time out. At the limit, the
+ * oldest is closed.
  */
 export class Waiting {
   readonly #max: number;
   readonly #timers: Pick<CoarseTimers, "now">;
-  /** With when they began to wait. */
+  /** Maps each socket to the time it became idle. */
   readonly #sockets = new Map<Socket, number>();
 
   constructor(max: number, timers: Pick<CoarseTimers, "now">) {
@@ -20,7 +20,7 @@ export class Waiting {
     return this.#sockets.size;
   }
 
-  /** Those that have waited longest come first. */
+  /** Iterates from oldest to most recent. */
   [Symbol.iterator](): Iterator<Socket> {
     return this.#sockets.keys();
   }
@@ -30,12 +30,12 @@ export class Waiting {
     this.#sockets.set(socket, this.#timers.now());
   }
 
-  /** Its client has spoken, or is gone. */
+  /** Removes a socket that has become active or has closed. */
   delete(socket: Socket): void {
     this.#sockets.delete(socket);
   }
 
-  /** Closes the connection that has waited longest. False if none has waited for `leastMs` milliseconds. */
+  /** Closes the oldest connection. Returns false if none has been idle for `minAgeMs`. */
   endLongest(leastMs = 0): boolean {
     for (const [socket, sinceMs] of this.#sockets) {
       if (this.#timers.now() - sinceMs < leastMs) return false;

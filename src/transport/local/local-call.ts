@@ -1,6 +1,6 @@
 /**
- * A gRPC call that comes from this process and not from a socket: how JSON, gRPC-web, Connect, the library's client and our
- * own services reach the very handlers that gRPC clients reach. Messages are bytes, as everywhere in the transport.
+ * An in-process gRPC call. JSON, gRPC-web, Connect, the library client and internal services use it to reach
+ * the same handlers as gRPC clients. As elsewhere in the transport, messages are bytes.
  */
 import { EtcdError, GrpcCode } from "../../errors/etcd-error.ts";
 import type { PendingResponse } from "../../lib/connection-send-budget.ts";
@@ -8,19 +8,19 @@ import { goQuote } from "../../lib/go-quote.ts";
 import type { GrpcCall, GrpcHandler, GrpcRoutes, Metadata, Peer } from "../grpc.ts";
 import type { CallRecord, CallRecords } from "../grpc-server/call-records.ts";
 
-/** Above this many waiting bytes `write` says false; under half of it `onDrain` is called. */
+/** At this many pending bytes `write` returns false. `onDrain` callbacks run below half of it. */
 export const localHighWaterBytes = 256 * 1024;
-/** A handler that goes on although `write` says false fails its call when this much waits. */
+/** A call whose handler ignores backpressure fails at this many pending bytes. */
 export const localPendingMaxBytes = 128 * 1024 * 1024;
 
-/** Smaller ones are all counted against the connection's room. */
+/** Responses up to this size are never exempt from the connection's send budget. */
 const largeAnswerBytes = 1024 * 1024;
-/** A shorter timeout is over at once. */
+/** Timeouts up to this value are treated as already expired. */
 const leastTimeoutMs = 0.001;
-/** The longest that a timer of the runtime can wait. */
+/** Maximum delay that `setTimeout` supports. */
 const timerMsMax = 2 ** 31 - 1;
 
-/** One message: the concatenation of its parts. */
+/** One message, as parts to be concatenated. */
 export type MessageParts = readonly Uint8Array[];
 
 type StreamSink = { onMessage(message: Uint8Array): void; onHalfClose(): void };
@@ -30,11 +30,14 @@ export interface LocalCallOptions {
   readonly metadata: Metadata;
   readonly peer: Peer;
   readonly timeoutMs?: number | undefined;
-  /** Where the call is counted, if anywhere. */
+  /** Metrics in which to record the call. */
   readonly records?: CallRecords | undefined;
-  /** The user in whose name one of our services makes the call, if that is known already; otherwise the metadata tell. */
+  /**
+   * The already authenticated user on whose behalf an internal service makes the call. If absent, the
+   * metadata identifies the user.
+   */
   readonly actsFor?: string | undefined;
-  /** The path of the call that one of our services makes this one for. */
+  /** Path of the outer call for which an internal service makes this one. */
   readonly parentPath?: string | undefined;
 }
 
@@ -51,19 +54,22 @@ export class LocalCall implements GrpcCall {
   #timer: ReturnType<typeof setTimeout> | undefined;
   readonly #handler: GrpcHandler;
   readonly #record: CallRecord | undefined;
-  /** Of a call with one request, for its record. */
+  /** The message of a single-request call, retained for slow-call logging. */
   #request: Uint8Array | undefined;
   #response: MessageParts = [];
   #sink: StreamSink | undefined;
   #dispatched = false;
 
   #answers: MessageParts[] = [];
-  /** Bytes of messages that wait or that the client is reading. They count against its connection's room. */
+  /**
+   * Bytes of messages that are queued or that the client is reading. They are charged to the connection's
+   * send budget.
+   */
   #roomBytes = 0;
   #takenBytes = 0;
-  /** Set by the first `write`: the producer of a stream waits for its own reader, not for the connection. */
+  /** Set by the first `write`. A streaming producer waits for its own reader, not for the connection. */
   #isStreaming = false;
-  /** The status, once there is one; messages that wait come before it. */
+  /** The final status, once known. Queued messages are delivered before it. */
   #status: EtcdError | "ok" | undefined;
   #wake: (() => void) | undefined;
   #wantsDrain = false;
@@ -73,7 +79,7 @@ export class LocalCall implements GrpcCall {
   #onCancel: (() => void)[] = [];
   #onDrain: (() => void)[] = [];
 
-  /** Opens the call. What is not in `routes` fails as grpc-go says it. */
+  /** Opens the call. A path that is not in `routes` fails with grpc-go's error. */
   constructor(routes: GrpcRoutes, options: LocalCallOptions) {
     this.path = options.path;
     this.metadata = options.metadata;
@@ -86,7 +92,7 @@ export class LocalCall implements GrpcCall {
     this.#deadlineMs = timeoutMs === undefined ? undefined : performance.now() + timeoutMs;
     if (timeoutMs !== undefined) {
       this.#timer = setTimeout(() => this.#expire(), Math.min(timeoutMs, timerMsMax));
-      // A call whose time is over before anybody can look at the clock reaches no handler.
+      // A call whose deadline has already expired never reaches the handler.
       if (timeoutMs <= leastTimeoutMs) this.#expire();
     }
     if (this.isOver) return;
@@ -98,9 +104,12 @@ export class LocalCall implements GrpcCall {
     }
   }
 
-  // ---- the client's side ----
+  // ---- client side ----
 
-  /** Hands in a message. What it returns resolves when the handler wants the next one. */
+  /**
+   * Sends a request message. Resolves once it has been delivered, which is delayed while the handler has
+   * paused the call.
+   */
   async send(message: Uint8Array): Promise<void> {
     if (this.#paused && !this.isOver) await new Promise<void>((resolve) => this.#onResume.push(resolve));
     if (this.isOver) return;
@@ -115,7 +124,7 @@ export class LocalCall implements GrpcCall {
     }
   }
 
-  /** There are no more messages. */
+  /** Signals that no more request messages follow. */
   halfClose(): void {
     if (this.isOver) return;
     if (this.#handler.kind === "stream") this.#guard(() => this.#sink?.onHalfClose());
@@ -123,8 +132,9 @@ export class LocalCall implements GrpcCall {
   }
 
   /**
-   * The next message of the answer, undefined after the last. Throws the call's error. One caller at a time, who is done
-   * with the message before; whoever does not go on to the end calls `release`.
+   * Resolves to the next response message, or undefined after the last. Calls must not overlap, and each call
+   * releases the previous message from the send budget. A caller that stops early must call `release`.
+   * @throws EtcdError if the call failed.
    */
   async next(): Promise<MessageParts | undefined> {
     this.#changeRoom(-this.#takenBytes);
@@ -144,7 +154,10 @@ export class LocalCall implements GrpcCall {
     }
   }
 
-  /** The client went away, or wants no more. If the server wants no more, `reason` says so to the client. */
+  /**
+   * Cancels the call. If `reason` is an EtcdError, as when the server cancels, it becomes the status.
+   * Otherwise the status is Canceled.
+   */
   cancel(reason?: unknown): void {
     const status =
       reason instanceof EtcdError ? reason : new EtcdError(GrpcCode.canceled, "context canceled");
@@ -152,7 +165,7 @@ export class LocalCall implements GrpcCall {
     this.release();
   }
 
-  /** Nothing of what was answered is kept any more. */
+  /** Discards queued responses and releases their bytes from the send budget. */
   release(): void {
     this.#answers = [];
     this.#changeRoom(-this.#roomBytes);
@@ -168,7 +181,7 @@ export class LocalCall implements GrpcCall {
     };
   }
 
-  /** Until they are given back these bytes count against the connection. */
+  /** Charges `bytes` to the connection's send budget, or releases them if negative. */
   #changeRoom(bytes: number): void {
     if (bytes === 0) return;
     this.#roomBytes += bytes;
@@ -195,7 +208,7 @@ export class LocalCall implements GrpcCall {
     for (const callback of callbacks) this.#guard(callback);
   }
 
-  // ---- the handler's side ----
+  // ---- handler side ----
 
   get request(): Uint8Array | undefined {
     return this.#request;
@@ -262,7 +275,7 @@ export class LocalCall implements GrpcCall {
   fail(error: EtcdError): void {
     if (this.isOver) return;
     this.#finish(error);
-    // It may not be the handler who fails it.
+    // The handler may not be the caller, so notify it.
     this.#tellCancelled();
   }
 
@@ -277,7 +290,7 @@ export class LocalCall implements GrpcCall {
     for (const resolve of waiting) resolve();
   }
 
-  /** The call has its status; messages may still wait to be taken. */
+  /** Whether the call has a final status. Messages may still be queued. */
   get isOver(): boolean {
     return this.#status !== undefined;
   }
@@ -320,7 +333,7 @@ export class LocalCall implements GrpcCall {
     wake?.();
   }
 
-  /** What a handler throws ends its call and nothing else. */
+  /** Runs handler code. An exception fails only this call. */
   #guard(run: () => void): void {
     try {
       run();
@@ -330,7 +343,7 @@ export class LocalCall implements GrpcCall {
   }
 }
 
-/** All parts as one array. */
+/** Concatenates the parts of a message. */
 export function joinParts(parts: MessageParts): Uint8Array {
   return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
 }

@@ -1,19 +1,22 @@
 /**
- * Reads the frames that a client sends. Nothing of a message is kept here: its octets are handed on as they come, so
- * that what is announced costs nothing. The words of its refusals are those that etcd's clients see.
+ * Parses the WebSocket frames that a client sends. Message payloads are passed on as they arrive, so a large
+ * declared length allocates nothing. Error messages match those that etcd's clients receive.
  */
 import { CloseCode, controlBytesMax, Opcode } from "./frames.ts";
 
 export interface FrameSink {
-  /** A part of a message, unmasked: a view into the socket's chunk. */
+  /** Receives part of a message, unmasked. `bytes` is a view of the socket's chunk. */
   onPayload(bytes: Uint8Array): void;
   onMessageEnd(): void;
   onPing(payload: Buffer): void;
-  /** The client wants no more. `code` is undefined if it did not say why. Nothing is read after it. */
+  /**
+   * The client sent a close frame. `code` is undefined if the frame has no status code. No further frames are
+   * read.
+   */
   onClose(code: number | undefined): void;
 }
 
-/** The connection has to be closed with `code`. */
+/** A protocol violation that requires closing the connection with `code`. */
 export class FrameError extends Error {
   readonly code: CloseCode;
 
@@ -25,7 +28,7 @@ export class FrameError extends Error {
 
 const broken = (what: string): FrameError => new FrameError(CloseCode.protocolError, what);
 
-/** The longest head: two octets, a length of eight, a mask of four. */
+/** Largest frame header: 2 fixed bytes, an 8-byte length and a 4-byte mask. */
 const headBytesMax = 14;
 const maskBytes = 4;
 
@@ -35,24 +38,27 @@ export class ClientFrameReader {
   readonly #head = Buffer.alloc(headBytesMax);
   #headLength = 0;
   #headNeeded = 2;
-  /** Of the frame that is being read; undefined between frames. */
+  /** Opcode of the current frame; undefined between frames. */
   #opcode: Opcode | undefined;
   #isLast = true;
   #left = 0;
   #maskAt = 0;
   #control = Buffer.alloc(0);
-  /** A message has begun and not ended. */
+  /** Set from the start of a message until its final frame ends. */
   #isInMessage = false;
   #messageBytes = 0;
   #isOver = false;
 
-  /** A message longer than `messageBytesMax` is refused. */
+  /** Messages larger than `messageBytesMax` are rejected. */
   constructor(sink: FrameSink, messageBytesMax: number) {
     this.#sink = sink;
     this.#messageBytesMax = messageBytesMax;
   }
 
-  /** Takes what came from the socket; `chunk` is changed. Throws FrameError; then there is no going on. */
+  /**
+   * Parses `chunk`, unmasking it in place.
+   * @throws FrameError on a protocol violation, after which the reader is unusable.
+   */
   read(chunk: Buffer): void {
     let at = 0;
     while (at < chunk.length && !this.#isOver) {
@@ -80,7 +86,7 @@ export class ClientFrameReader {
     return at;
   }
 
-  /** The first two octets, which say what is wrong with most frames. */
+  /** Validates the first two header bytes, which reveal most malformed frames. */
   #check(first: number, second: number): void {
     const opcode = first & 0x0f;
     const isLast = (first & 0x80) !== 0;
@@ -156,7 +162,7 @@ function lengthOf(length: bigint): number {
   return Number(length);
 }
 
-/** What may stand in a close frame: the registered codes that are sent, and those for applications. */
+/** Whether `code` is allowed in a close frame: a registered code that may be sent, or an application code. */
 function isCloseCode(code: number): boolean {
   return (code >= 1000 && code <= 1003) || (code >= 1007 && code <= 1014) || (code >= 3000 && code <= 4999);
 }

@@ -1,9 +1,9 @@
-/** Frames of WebSockets (RFC 6455, 5.2), as far as both directions share them. */
+/** WebSocket framing definitions shared by both directions (RFC 6455, 5.2). */
 
 export const Opcode = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
 export type Opcode = (typeof Opcode)[keyof typeof Opcode];
 
-/** Why a connection is closed (RFC 6455, 7.4.1). */
+/** Status codes of close frames (RFC 6455, 7.4.1). */
 export const CloseCode = {
   normal: 1000,
   goingAway: 1001,
@@ -13,10 +13,10 @@ export const CloseCode = {
 } as const;
 export type CloseCode = (typeof CloseCode)[keyof typeof CloseCode];
 
-/** The longest payload of a control frame. */
+/** Maximum payload size of a control frame. */
 export const controlBytesMax = 125;
 
-/** One frame from a server: without a mask. */
+/** Encodes one server frame. Server frames are not masked. */
 export function encodeFrame(opcode: Opcode, parts: readonly Uint8Array[], isLast = true): Buffer {
   const length = parts.reduce((sum, part) => sum + part.length, 0);
   const headBytes = length < 126 ? 2 : length < 0x10000 ? 4 : 10;
@@ -38,7 +38,7 @@ export function encodeFrame(opcode: Opcode, parts: readonly Uint8Array[], isLast
   return frame;
 }
 
-/** A close frame. Of `reason` no more is sent than there is room for. */
+/** Encodes a close frame. `reason` is truncated to fit. */
 export function encodeClose(code: number | undefined, reason = ""): Buffer {
   if (code === undefined) return encodeFrame(Opcode.close, []);
   const number = Buffer.of(code >> 8, code & 0xff);

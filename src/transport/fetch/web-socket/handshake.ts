@@ -1,11 +1,13 @@
-/** The opening of a WebSocket (RFC 6455, 4.2), and the request that it stands for. */
+/** The WebSocket opening handshake (RFC 6455, 4.2) and the HTTP request derived from it. */
 import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 
 /** Appended to the client's key (RFC 6455, 1.3). */
 const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
-/** The status that a wrong opening is refused with; undefined if nothing is wrong. */
+/**
+ * Returns the HTTP status with which to reject an invalid handshake, or undefined if the handshake is valid.
+ */
 export function refusalStatus({ method, headers }: IncomingMessage): 400 | 405 | undefined {
   if (method !== "GET") return 405;
   const versions = String(headers["sec-websocket-version"] ?? "").split(",");
@@ -14,7 +16,7 @@ export function refusalStatus({ method, headers }: IncomingMessage): 400 | 405 |
   return /^[A-Za-z0-9+/]{22}==$/.test(key) ? undefined : 400;
 }
 
-/** What is said to a client whose opening is right. */
+/** Returns the 101 response to a valid handshake. */
 export function acceptance({ headers }: IncomingMessage): string {
   const accept = createHash("sha1").update(`${headers["sec-websocket-key"]}${keySuffix}`).digest("base64");
   const named = headers["sec-websocket-protocol"]?.startsWith("Bearer")
@@ -27,8 +29,8 @@ export function acceptance({ headers }: IncomingMessage): string {
 }
 
 /**
- * The headers of the request behind a WebSocket. A page cannot set `Authorization`, so a token comes as the
- * subprotocols "Bearer, TOKEN" or as a cookie named `token`.
+ * Returns the headers of the request that a WebSocket carries. Browsers cannot set `Authorization` on a
+ * WebSocket, so the auth token arrives as the subprotocol list "Bearer, TOKEN" or as a cookie named `token`.
  */
 export function requestHeaders({ headers }: IncomingMessage): Headers {
   const own = new Headers();

@@ -1,6 +1,6 @@
 /**
- * Makes a message of every line of an answer. A line is one frame, and a long one several, so that no more of it is kept
- * than `frameBytesMax`.
+ * Converts each line of a response into a WebSocket message. Long lines are fragmented, so that no more than
+ * `frameBytesMax` stays buffered.
  */
 import { encodeFrame, Opcode } from "./frames.ts";
 
@@ -10,10 +10,10 @@ const newline = 0x0a;
 export class LineFrames {
   #held: Uint8Array[] = [];
   #heldBytes = 0;
-  /** Frames of this line were sent. */
+  /** Whether a fragment of the current line has been sent. */
   #isBegun = false;
 
-  /** The frames that are complete with `chunk`. */
+  /** Appends `chunk` and returns the frames that are ready to send. */
   push(chunk: Uint8Array): Buffer[] {
     const frames: Buffer[] = [];
     let start = 0;
@@ -27,7 +27,7 @@ export class LineFrames {
     return frames;
   }
 
-  /** The line ends here. An empty one is no message. */
+  /** Ends the current line and returns its final frame. An empty line produces no message. */
   end(): Buffer[] {
     if (this.#heldBytes === 0 && !this.#isBegun) return [];
     const last = this.#take(true);

@@ -1,4 +1,4 @@
-/** Accepts or refuses a request for a WebSocket. */
+/** Accepts or rejects a WebSocket upgrade request. */
 import { STATUS_CODES } from "node:http";
 import type { Http1Head } from "../http1-head.ts";
 import { refusalStatus } from "./handshake.ts";
@@ -6,7 +6,7 @@ import { WebSocketConnection, type WebSocketOptions } from "./web-socket.ts";
 
 type Opening = Pick<WebSocketOptions, "incoming" | "socket" | "peer"> & Http1Head & { readonly head: Buffer };
 
-/** Undefined if it was refused; then the connection is closed. */
+/** Resolves to the WebSocket, or to undefined if the upgrade was rejected and the connection closed. */
 export async function openWebSocket(
   opening: Opening,
   service: Omit<WebSocketOptions, keyof Opening>,
@@ -29,7 +29,7 @@ export async function openWebSocket(
     await refuse(opening, new Response(`${STATUS_CODES[status]}\n`, { status, headers }));
     return undefined;
   }
-  // Frames before the answer to the opening: as in etcd, that is the end.
+  // As in etcd, close the connection if the client sent frames before the handshake response.
   if (head.length > 0) {
     socket.destroy();
     return undefined;

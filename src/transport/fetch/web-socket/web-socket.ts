@@ -1,6 +1,7 @@
 /**
- * A WebSocket that carries one POST: its messages are the lines of the request, the lines of the answer are its messages.
- * So etcd's gateway has them, for pages that cannot send a request piece by piece.
+ * A WebSocket that carries one POST request: incoming messages are lines of the request body, and lines of
+ * the response body are outgoing messages. etcd's gateway does the same, for browsers that cannot stream a
+ * request body.
  */
 import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
@@ -14,7 +15,7 @@ import { CloseCode, encodeClose, encodeFrame, Opcode } from "./frames.ts";
 import { acceptance, requestHeaders } from "./handshake.ts";
 import { LineFrames } from "./line-frames.ts";
 
-/** How long a client may take to answer our close frame. */
+/** How long to wait for the client's reply to a close frame. */
 const closeWaitMs = 5_000;
 const newline = Buffer.from("\n");
 
@@ -24,7 +25,7 @@ export interface WebSocketOptions extends FetchService {
   readonly url: URL;
   readonly peer: Peer;
   readonly timers: CoarseTimers;
-  /** What waits in `socket`. */
+  /** Tracks the bytes buffered in `socket`. */
   readonly unsent: Unsent;
 }
 
@@ -36,11 +37,11 @@ export class WebSocketConnection implements FrameSink {
   readonly #body: BodyQueue;
   #heldBytes = 0;
   #isClosing = false;
-  /** The payload of a ping whose answer waits until the client reads. */
+  /** Payload of a pong that is deferred until the socket drains. */
   #owedPong: Buffer | undefined;
   #wake: (() => void) | undefined;
 
-  /** Accepts the opening and begins. `head` is what the client sent behind it. */
+  /** Completes the handshake and starts the request. */
   constructor(options: WebSocketOptions) {
     this.#options = options;
     const { socket, limits, underWay } = options;
@@ -66,7 +67,7 @@ export class WebSocketConnection implements FrameSink {
     void this.#serve();
   }
 
-  /** Ends it: the client is told why, and has a moment to answer. */
+  /** Sends a close frame and gives the client `closeWaitMs` to reply. */
   close(code: CloseCode, reason?: string): void {
     this.#farewell(encodeClose(code, reason));
   }
@@ -76,7 +77,7 @@ export class WebSocketConnection implements FrameSink {
     this.#isClosing = true;
     this.#socket.write(frame);
     this.#body.end();
-    // From now on only the client's close frame counts.
+    // Keep reading, but only to receive the client's close frame.
     this.#socket.resume();
     const timer = this.#options.timers.arm(closeWaitMs, { onTimer: () => this.#socket.destroy() });
     this.#socket.on("close", () => timer.cancel());
@@ -92,7 +93,7 @@ export class WebSocketConnection implements FrameSink {
         error instanceof FrameError ? error : { code: CloseCode.internalError, message: "" };
       this.close(code, message);
       this.#gone.abort();
-      // There is no telling where the next frame begins.
+      // The next frame boundary is unknown, so parsing cannot continue.
       this.#socket.end();
     }
   }
@@ -151,7 +152,7 @@ export class WebSocketConnection implements FrameSink {
       } as RequestInit);
       const response = await handler(request, peer);
       await this.#answer(response);
-      // A client that is still connected when its request has ended is told that the server stops.
+      // If the request was aborted while the client is still connected, the server is shutting down.
       this.close(signal.aborted ? CloseCode.goingAway : CloseCode.normal);
     } catch (cause) {
       if (!signal.aborted) onError(cause);

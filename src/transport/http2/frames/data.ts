@@ -1,7 +1,7 @@
 import type { Http2Connection } from "../connection.ts";
 import { ConnectionError, ErrorCode, flagEndStream, flagPadded, StreamError } from "../protocol.ts";
 
-/** DATA (6.1). */
+/** Handles a DATA frame (RFC 9113, 6.1). */
 export function onData(
   connection: Http2Connection,
   flags: number,

@@ -22,7 +22,7 @@ import { onRstStream } from "./rst-stream.ts";
 import { onSettings } from "./settings.ts";
 import { onWindowUpdate } from "./window-update.ts";
 
-/** Hands a frame to its handler, after the rules that hold for all of them. */
+/** Applies the checks common to all frames, then calls the handler for the frame type. */
 export function dispatchFrame(
   connection: Http2Connection,
   type: number,
@@ -57,7 +57,7 @@ export function dispatchFrame(
     default:
       break;
   }
-  // Frames of all other types cost a client nothing, not even a request.
+  // The remaining frame types are not tied to a request and cost a client nothing, so they are rate-limited.
   connection.guard.onControlFrame();
   switch (type) {
     case frameWindowUpdate:
@@ -73,7 +73,7 @@ export function dispatchFrame(
       onPriority(connection, flags, streamId, bytes, start, end);
       return;
     default:
-      // 5.5: unknown types are ignored.
+      // Unknown frame types are ignored (RFC 9113, 5.5).
       return;
   }
 }

@@ -1,7 +1,10 @@
 import type { Http2Connection } from "../connection.ts";
 import { ConnectionError, ErrorCode } from "../protocol.ts";
 
-/** GOAWAY (6.8): the client will take no pushed streams, of which there are none. Open calls go on. */
+/**
+ * Handles a GOAWAY frame (RFC 9113, 6.8). It only affects pushed streams, which the server never opens, so
+ * open calls continue.
+ */
 export function onGoaway(
   _connection: Http2Connection,
   _flags: number,

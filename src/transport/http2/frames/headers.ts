@@ -13,10 +13,10 @@ import {
 import { checkTrailers, type RequestHead } from "../request-head.ts";
 import { readUint32 } from "./read-uint32.ts";
 
-/** What putting a header block together costs, for each piece. */
+/** Cost of one CONTINUATION frame, in control frames. */
 const controlFramesPerContinuation = 4;
 
-/** A header block whose CONTINUATIONs are still to come. */
+/** A partial header block that is waiting for CONTINUATION frames. */
 export interface HeaderAssembly {
   readonly streamId: number;
   readonly isEnd: boolean;
@@ -25,7 +25,7 @@ export interface HeaderAssembly {
   frames: number;
 }
 
-/** HEADERS (6.2). */
+/** Handles a HEADERS frame (RFC 9113, 6.2). */
 export function onHeaders(
   connection: Http2Connection,
   flags: number,
@@ -55,7 +55,9 @@ export function onHeaders(
   connection.assembly = { streamId, isEnd, dependsOnItself, block, frames: 0 };
 }
 
-/** CONTINUATION (6.10). The connection has checked that nothing else came between. */
+/**
+ * Handles a CONTINUATION frame (RFC 9113, 6.10). `dispatchFrame` has checked that no other frame intervened.
+ */
 export function onContinuation(
   connection: Http2Connection,
   flags: number,
@@ -82,7 +84,7 @@ export function onContinuation(
   onBlock(connection, streamId, isEnd, dependsOnItself, block, 0, block.length);
 }
 
-/** A whole header block: a new request, or trailers. */
+/** Handles a complete header block, which is either a new request or trailers. */
 function onBlock(
   connection: Http2Connection,
   streamId: number,
@@ -122,7 +124,7 @@ function onBlock(
   connection.onRemoteEnd(stream);
 }
 
-/** The head of a request: from the cache if this very block has been seen, otherwise decoded and checked. */
+/** Returns the cached head for an identical block, or decodes and validates the block. */
 function readHead(
   connection: Http2Connection,
   streamId: number,
@@ -154,7 +156,7 @@ function decode(connection: Http2Connection, block: Buffer, start: number, end: 
   }
 }
 
-/** grpc-go answers a header list over its limit like this. */
+/** Returns the error that grpc-go uses for an oversized header list. */
 function tooLarge(streamId: number): StreamError {
   return new StreamError(streamId, ErrorCode.frameSizeError, "header list too large");
 }

@@ -1,7 +1,7 @@
 import type { Http2Connection } from "../connection.ts";
 import { ConnectionError, ErrorCode, flagAck } from "../protocol.ts";
 
-/** PING (6.7). */
+/** Handles a PING frame (RFC 9113, 6.7). */
 export function onPing(
   connection: Http2Connection,
   flags: number,

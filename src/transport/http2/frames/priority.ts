@@ -2,7 +2,7 @@ import type { Http2Connection } from "../connection.ts";
 import { ConnectionError, ErrorCode, StreamError } from "../protocol.ts";
 import { readUint32 } from "./read-uint32.ts";
 
-/** PRIORITY (6.3): deprecated and without effect, but still checked. */
+/** Validates a PRIORITY frame (RFC 9113, 6.3), which is deprecated and otherwise ignored. */
 export function onPriority(
   _connection: Http2Connection,
   _flags: number,

@@ -2,7 +2,7 @@ import type { Http2Connection } from "../connection.ts";
 import { ConnectionError, ErrorCode } from "../protocol.ts";
 import { readUint32 } from "./read-uint32.ts";
 
-/** RST_STREAM (6.4). */
+/** Handles a RST_STREAM frame (RFC 9113, 6.4). */
 export function onRstStream(
   connection: Http2Connection,
   _flags: number,

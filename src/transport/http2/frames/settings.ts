@@ -13,7 +13,7 @@ import {
 } from "../protocol.ts";
 import { readUint32 } from "./read-uint32.ts";
 
-/** SETTINGS (6.5). */
+/** Handles a SETTINGS frame (RFC 9113, 6.5). */
 export function onSettings(
   connection: Http2Connection,
   flags: number,
@@ -30,8 +30,8 @@ export function onSettings(
   }
   if ((end - start) % 6 !== 0)
     throw new ConnectionError(ErrorCode.frameSizeError, "SETTINGS of a bad length");
-  // Of several initial windows in one frame the last one counts. A frame has room for thousands, and each would
-  // change all open streams.
+  // Apply only the last initial window size. A frame can hold thousands, and each would update every open
+  // stream.
   let initialWindow = connection.peerInitialWindow;
   for (let at = start; at < end; at += 6) {
     const id = (bytes[at]! << 8) | bytes[at + 1]!;
@@ -53,7 +53,7 @@ function apply(connection: Http2Connection, id: number, value: number): void {
       if (value > 1) throw new ConnectionError(ErrorCode.protocolError, "ENABLE_PUSH is neither 0 nor 1");
       return;
     case settingMaxFrameSize:
-      // Our frames never get larger than what every peer has to accept, so the value needs no keeping.
+      // The server never sends frames larger than the default maximum, so the value is only validated.
       if (value < defaultMaxFrameBytes || value > largestMaxFrameBytes) {
         throw new ConnectionError(ErrorCode.protocolError, "MAX_FRAME_SIZE out of range");
       }
@@ -68,10 +68,10 @@ function checkedWindow(value: number): number {
   throw new ConnectionError(ErrorCode.flowControlError, "INITIAL_WINDOW_SIZE too large");
 }
 
-/** Streams whose windows are changed in the time that handling one frame takes. */
+/** Number of stream windows that can be adjusted for the cost of handling one frame. */
 const streamsPerControlFrame = 8;
 
-/** 6.9.2: a change moves the windows of all open streams, possibly below zero. */
+/** Adjusts the windows of all open streams, possibly below zero (RFC 9113, 6.9.2). */
 function setInitialWindow(connection: Http2Connection, value: number): void {
   const change = value - connection.peerInitialWindow;
   connection.peerInitialWindow = value;

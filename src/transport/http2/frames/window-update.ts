@@ -2,7 +2,7 @@ import type { Http2Connection } from "../connection.ts";
 import { ConnectionError, ErrorCode, maxWindow, StreamError } from "../protocol.ts";
 import { readUint32 } from "./read-uint32.ts";
 
-/** WINDOW_UPDATE (6.9). */
+/** Handles a WINDOW_UPDATE frame (RFC 9113, 6.9). */
 export function onWindowUpdate(
   connection: Http2Connection,
   _flags: number,
