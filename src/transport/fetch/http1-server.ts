@@ -278,7 +278,7 @@ export class Http1Server {
     });
     incoming.on("error", () => {});
     incoming.on("close", () => {
-      if (!isWhole) queue.fail(new Error("the client went away"));
+      if (!isWhole) queue.fail(new Error("client disconnected"));
     });
     return queue.stream;
   }

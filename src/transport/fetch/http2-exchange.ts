@@ -126,7 +126,7 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
 
   onAborted(): void {
     this.#service.underWay.delete(this.#controller);
-    this.#body?.fail(new Error("the client went away"));
+    this.#body?.fail(new Error("client disconnected"));
     this.#controller.abort();
     this.onSent();
   }
@@ -179,6 +179,6 @@ export class Http2Exchange extends Http2Stream implements ResponseSink {
     super.closeLocal();
     this.#service.underWay.delete(this.#controller);
     // The response is complete, so release any unread part of the request body.
-    this.#body?.fail(new Error("the request was answered"));
+    this.#body?.fail(new Error("the response is complete"));
   }
 }

@@ -338,7 +338,9 @@ export class Call extends Http2Stream implements GrpcCall, ReservationHolder, Ti
   /** Terminates a call whose producer ignores backpressure. */
   #overflow(): void {
     const { service } = this.#plan;
-    service.onError(new Error(`${this.path}: ${this.pendingBytes} bytes of a streaming answer wait`));
+    service.onError(
+      new Error(`${this.path}: streaming response overflowed with ${this.pendingBytes} bytes pending`),
+    );
     this.#finishWith(GrpcCode.resourceExhausted);
     this.reset(ErrorCode.enhanceYourCalm);
     this.#cancel();

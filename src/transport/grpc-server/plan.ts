@@ -36,7 +36,7 @@ export interface ServedCallPlan {
 }
 
 export interface RefusedCallPlan {
-  readonly kind: "refused call";
+  readonly kind: "rejected call";
   readonly refusal: Refusal;
   readonly contentType: string;
 }
@@ -72,7 +72,7 @@ export class CallPlanner {
     const refusal =
       early ?? (route === undefined ? this.#refusalOfPath(head.path) : refusalOfEncoding(encoding));
     if (route === undefined || refusal !== undefined) {
-      return { kind: "refused call", refusal: refusal!, contentType: answerType };
+      return { kind: "rejected call", refusal: refusal!, contentType: answerType };
     }
     return {
       kind: "call",

@@ -127,6 +127,6 @@ export function decodeHuffman(bytes: Uint8Array, start: number, end: number): st
     if (entry & emits) out[length++] = entry & symbolMask;
     else if (entry & fails) throw new HpackError("end-of-string symbol in a Huffman string");
   }
-  if (!(entry & accepts)) throw new HpackError("bad padding of a Huffman string");
+  if (!(entry & accepts)) throw new HpackError("invalid padding in a Huffman string");
   return out.toString("latin1", 0, length);
 }

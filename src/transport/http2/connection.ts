@@ -296,7 +296,9 @@ export class Http2Connection {
     this.output.send();
     this.#unsent.count();
     if (!this.guard.allowsOutput(this.output.sentBytes, this.socket.writableLength)) {
-      this.fail(new ConnectionError(ErrorCode.enhanceYourCalm, "answers to PING and SETTINGS are not read"));
+      this.fail(
+        new ConnectionError(ErrorCode.enhanceYourCalm, "too many unread PING and SETTINGS acknowledgements"),
+      );
     }
     if (isUnfinished) setImmediate(() => this.requestFlush());
   }
@@ -338,7 +340,8 @@ export class Http2Connection {
       this.resetStream(stream, ErrorCode.enhanceYourCalm);
       stream.onAborted(ErrorCode.enhanceYourCalm);
     }
-    if (unread.length === 0) this.abandon("the peer reads nothing, and others need the memory");
+    if (unread.length === 0)
+      this.abandon("client is not reading responses and the server send budget is exhausted");
   }
 
   // ---- shutdown ----

@@ -85,5 +85,8 @@ export class FrameReader {
 }
 
 function tooLarge(length: number): ConnectionError {
-  return new ConnectionError(ErrorCode.frameSizeError, `a frame of ${length} bytes is larger than agreed`);
+  return new ConnectionError(
+    ErrorCode.frameSizeError,
+    `frame of ${length} bytes exceeds the maximum frame size`,
+  );
 }

@@ -106,7 +106,10 @@ export class Input implements FrameSink, TimerTarget {
   #waitFor(waitMs: number, bytes: number): void {
     const { requests } = this.#connection;
     if (requests.budget.usedBytes + bytes > requests.budget.maxBytes) {
-      throw new ConnectionError(ErrorCode.enhanceYourCalm, "too many frames while others wait for memory");
+      throw new ConnectionError(
+        ErrorCode.enhanceYourCalm,
+        "too many frames while the request budget is exhausted",
+      );
     }
     requests.changeBuffered(bytes);
     this.#heldBytes = bytes;

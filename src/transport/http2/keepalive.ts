@@ -73,7 +73,7 @@ export class Keepalive implements TimerTarget {
     const silentMs = this.#timers.now() - this.#connection.input.lastReadMs;
     if (this.#pingedAtMs !== undefined && this.#connection.input.lastReadMs < this.#pingedAtMs) {
       if (this.#isLastLook) {
-        this.#connection.abandon("keepalive ping not answered in time");
+        this.#connection.abandon("keepalive ping timed out");
       } else {
         this.#isLastLook = true;
         this.#timer = this.#timers.arm(lastLookMs, this);

@@ -14,7 +14,9 @@ export class Preface {
   constructor(connection: Http2Connection) {
     this.#timer = connection.environment.timers.arm(connection.limits.prefaceTimeoutMs, {
       onTimer: () =>
-        connection.fail(new ConnectionError(ErrorCode.protocolError, "no connection preface in time")),
+        connection.fail(
+          new ConnectionError(ErrorCode.protocolError, "timed out waiting for the connection preface"),
+        ),
     });
   }
 

@@ -45,7 +45,7 @@ export class ReceiveWindow {
     this.#availableBytes -= bytes;
     this.update();
     if (this.#availableBytes < 0) {
-      throw new ConnectionError(ErrorCode.flowControlError, "more DATA than the connection's window");
+      throw new ConnectionError(ErrorCode.flowControlError, "DATA exceeds the connection window");
     }
   }
 

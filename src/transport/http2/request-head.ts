@@ -86,7 +86,7 @@ export function parseRequestHead(streamId: number, fields: readonly string[]): R
   const scheme = pseudo.get(":scheme");
   const path = pseudo.get(":path");
   if (method === undefined || method === "") throw malformed(streamId, "no :method");
-  if (method === "CONNECT") throw malformed(streamId, "CONNECT is not offered");
+  if (method === "CONNECT") throw malformed(streamId, "CONNECT is not supported");
   if (scheme === undefined || scheme === "") throw malformed(streamId, "no :scheme");
   if (path === undefined || path === "") throw malformed(streamId, "no :path");
   const authority = pseudo.get(":authority");
@@ -139,7 +139,7 @@ function checkName(streamId: number, name: string): void {
   if (name.length === 0) throw malformed(streamId, "empty field name");
   for (let at = 0; at < name.length; at++) {
     if (isNameCharacter[name.charCodeAt(at)] !== 1) {
-      throw malformed(streamId, name.startsWith(":") ? "pseudo-header out of place" : "bad field name");
+      throw malformed(streamId, name.startsWith(":") ? "misplaced pseudo-header" : "bad field name");
     }
   }
 }

@@ -19,7 +19,7 @@ export function parseListenUrl(url: string): ListenAddress {
   const { scheme, hostname, port, socketPath } = parseEtcdUrl(url);
   const secure = scheme === "https" || scheme === "unixs";
   if (scheme === "unix" || scheme === "unixs") {
-    if (socketPath === "") throw new Error(`URL has no path of a socket: ${url}`);
+    if (socketPath === "") throw new Error(`URL has no socket path: ${url}`);
     return { secure, target: { kind: "unix", path: socketPath }, key: `unix:${socketPath}` };
   }
   return { secure, target: { kind: "tcp", host: hostname, port }, key: `tcp:${hostname}:${port}` };

@@ -176,7 +176,8 @@ export class Listener {
     const { timers, prefaceTimeoutMs } = this.#options;
     sniff(socket, { timers, timeoutMs: prefaceTimeoutMs }, (protocol, first) => {
       if (protocol !== "tls") this.#onPlain(socket, protocol, first);
-      else if (this.#handshakes === undefined) this.#onWrongStart(socket, "tls: this port is without TLS");
+      else if (this.#handshakes === undefined)
+        this.#onWrongStart(socket, "tls: TLS is not enabled on this port");
       else this.#startTls(socket, first);
     });
   }

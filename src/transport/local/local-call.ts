@@ -255,7 +255,7 @@ export class LocalCall implements GrpcCall {
     this.#isStreaming = true;
     this.#queue(parts);
     if (this.pendingBytes > localPendingMaxBytes + sizeOf(parts)) {
-      this.#cancelWith(new EtcdError(GrpcCode.resourceExhausted, "the client does not read its answers"));
+      this.#cancelWith(new EtcdError(GrpcCode.resourceExhausted, "client is not reading responses"));
     }
     if (this.pendingBytes < localHighWaterBytes) return !this.waitIfUnread();
     this.#wantsDrain = true;

@@ -59,7 +59,7 @@ export class WebSocketConnection implements FrameSink {
     socket.on("close", () => {
       underWay.delete(this.#gone);
       this.#gone.abort();
-      this.#body.fail(new Error("the client went away"));
+      this.#body.fail(new Error("client disconnected"));
       this.#onDrain();
     });
     socket.write(acceptance(options.incoming));

@@ -27,7 +27,7 @@ export function onData(
   }
   if (stream.remoteClosed) throw new StreamError(streamId, ErrorCode.streamClosed, "DATA after END_STREAM");
   if (frameBytes > Math.max(0, stream.receiveWindow + connection.receiving.toleranceBytes)) {
-    throw new StreamError(streamId, ErrorCode.flowControlError, "more DATA than the stream's window");
+    throw new StreamError(streamId, ErrorCode.flowControlError, "DATA exceeds the stream window");
   }
   stream.receiveWindow -= frameBytes;
   const isEnd = (flags & flagEndStream) !== 0;
@@ -39,7 +39,7 @@ export function onData(
     contentLength >= 0 &&
     (isEnd ? stream.receivedBytes !== contentLength : stream.receivedBytes > contentLength)
   ) {
-    throw new StreamError(streamId, ErrorCode.protocolError, "DATA does not add up to content-length");
+    throw new StreamError(streamId, ErrorCode.protocolError, "DATA length does not match content-length");
   }
   if (isEnd) stream.remoteClosed = true;
   if (bodyBytes > 0) stream.onData(bytes, start, end);

@@ -33,7 +33,7 @@ export function dispatchFrame(
   end: number,
 ): void {
   if (connection.assembly !== undefined && type !== frameContinuation) {
-    throw new ConnectionError(ErrorCode.protocolError, "a frame in the middle of a header block");
+    throw new ConnectionError(ErrorCode.protocolError, "unexpected frame inside a header block");
   }
   if (!connection.input.preface.isDone) connection.input.preface.onFirstFrame(type, flags);
   switch (type) {

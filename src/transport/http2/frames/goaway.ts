@@ -14,5 +14,5 @@ export function onGoaway(
   end: number,
 ): void {
   if (streamId !== 0) throw new ConnectionError(ErrorCode.protocolError, "GOAWAY on a stream");
-  if (end - start < 8) throw new ConnectionError(ErrorCode.frameSizeError, "GOAWAY of a bad length");
+  if (end - start < 8) throw new ConnectionError(ErrorCode.frameSizeError, "invalid GOAWAY length");
 }

@@ -99,7 +99,7 @@ function onBlock(
     const head = readHead(connection, streamId, block, start, end);
     if (dependsOnItself) throw new StreamError(streamId, ErrorCode.protocolError, "stream depends on itself");
     if (isEnd && head.contentLength > 0) {
-      throw new StreamError(streamId, ErrorCode.protocolError, "no DATA but a content-length");
+      throw new StreamError(streamId, ErrorCode.protocolError, "nonzero content-length without DATA");
     }
     connection.openStream(streamId, head, isEnd);
     return;
@@ -117,7 +117,7 @@ function onBlock(
   checkTrailers(streamId, list.fields);
   const { contentLength } = stream.head;
   if (contentLength >= 0 && stream.receivedBytes !== contentLength) {
-    throw new StreamError(streamId, ErrorCode.protocolError, "DATA does not add up to content-length");
+    throw new StreamError(streamId, ErrorCode.protocolError, "DATA length does not match content-length");
   }
   stream.remoteClosed = true;
   stream.onTrailers(list.fields);

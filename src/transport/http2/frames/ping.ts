@@ -11,7 +11,7 @@ export function onPing(
   end: number,
 ): void {
   if (streamId !== 0) throw new ConnectionError(ErrorCode.protocolError, "PING on a stream");
-  if (end - start !== 8) throw new ConnectionError(ErrorCode.frameSizeError, "PING of a bad length");
+  if (end - start !== 8) throw new ConnectionError(ErrorCode.frameSizeError, "invalid PING length");
   if (flags & flagAck) {
     connection.onPingAnswer(bytes, start);
     return;

@@ -12,8 +12,7 @@ export function onPriority(
   end: number,
 ): void {
   if (streamId === 0) throw new ConnectionError(ErrorCode.protocolError, "PRIORITY on stream 0");
-  if (end - start !== 5)
-    throw new StreamError(streamId, ErrorCode.frameSizeError, "PRIORITY of a bad length");
+  if (end - start !== 5) throw new StreamError(streamId, ErrorCode.frameSizeError, "invalid PRIORITY length");
   if ((readUint32(bytes, start) & 0x7fffffff) === streamId) {
     throw new StreamError(streamId, ErrorCode.protocolError, "stream depends on itself");
   }

@@ -12,7 +12,7 @@ export function onRstStream(
   end: number,
 ): void {
   if (streamId === 0) throw new ConnectionError(ErrorCode.protocolError, "RST_STREAM on stream 0");
-  if (end - start !== 4) throw new ConnectionError(ErrorCode.frameSizeError, "RST_STREAM of a bad length");
+  if (end - start !== 4) throw new ConnectionError(ErrorCode.frameSizeError, "invalid RST_STREAM length");
   const stream = connection.streams.get(streamId);
   if (stream === undefined) {
     connection.checkNotIdle(streamId, "RST_STREAM");

@@ -24,12 +24,12 @@ export function onSettings(
 ): void {
   if (streamId !== 0) throw new ConnectionError(ErrorCode.protocolError, "SETTINGS on a stream");
   if (flags & flagAck) {
-    if (end !== start) throw new ConnectionError(ErrorCode.frameSizeError, "SETTINGS answer with a payload");
+    if (end !== start)
+      throw new ConnectionError(ErrorCode.frameSizeError, "SETTINGS acknowledgement with a payload");
     connection.receiving.onSettingsAck();
     return;
   }
-  if ((end - start) % 6 !== 0)
-    throw new ConnectionError(ErrorCode.frameSizeError, "SETTINGS of a bad length");
+  if ((end - start) % 6 !== 0) throw new ConnectionError(ErrorCode.frameSizeError, "invalid SETTINGS length");
   // Apply only the last initial window size. A frame can hold thousands, and each would update every open
   // stream.
   let initialWindow = connection.peerInitialWindow;

@@ -11,7 +11,7 @@ export function onWindowUpdate(
   start: number,
   end: number,
 ): void {
-  if (end - start !== 4) throw new ConnectionError(ErrorCode.frameSizeError, "WINDOW_UPDATE of a bad length");
+  if (end - start !== 4) throw new ConnectionError(ErrorCode.frameSizeError, "invalid WINDOW_UPDATE length");
   const increment = readUint32(bytes, start) & 0x7fffffff;
   if (streamId === 0) {
     if (increment === 0) throw new ConnectionError(ErrorCode.protocolError, "WINDOW_UPDATE of 0");
