@@ -1,9 +1,9 @@
 /**
- * The one kind of error that a client is meant to see: a gRPC status code and a text. The table beside this file
- * names every such error that etcd knows, with etcd's exact words; `rpc` turns them into gRPC in one place.
+ * The error type returned to clients: a gRPC status code and a message. `table.ts` lists etcd's errors with
+ * their exact messages, and `rpc` converts them to gRPC statuses.
  */
 
-/** gRPC's status codes (grpc/doc/statuscodes.md). */
+/** gRPC status codes (grpc/doc/statuscodes.md). */
 export const GrpcCode = {
   ok: 0,
   canceled: 1,
@@ -32,7 +32,9 @@ export class CorruptionError extends Error {}
 export const isCorruption = (error: unknown): error is Error =>
   error instanceof CorruptionError || (error instanceof Error && isCorruption(error.cause));
 
-/** An error with a gRPC status. `message` is what the client reads, so it must be etcd's text where etcd has one. */
+/**
+ * An error with a gRPC status. Clients see `message`, so it must match etcd's text where etcd defines one.
+ */
 export class EtcdError extends Error {
   readonly code: GrpcCode;
 
@@ -42,7 +44,10 @@ export class EtcdError extends Error {
     this.code = code;
   }
 
-  /** Any thrown thing as an `EtcdError`; what is not one already becomes `Unknown`, as in grpc-go. */
+  /**
+   * Converts any thrown value to an `EtcdError`. A `CorruptionError` becomes `DataLoss`; other values become
+   * `Unknown`, as in grpc-go.
+   */
   static from(cause: unknown): EtcdError {
     if (cause instanceof EtcdError) return cause;
     if (cause instanceof CorruptionError) {

@@ -3,7 +3,10 @@ import { describe, it } from "node:test";
 import { EtcdError, GrpcCode } from "./etcd-error.ts";
 import { codeNames, errors, goStatusText, malformedRequest, malformedStreamMessage } from "./table.ts";
 
-/** Read off etcd 3.7.4 by eye; kept apart from the table so that a slip in one is seen by the other. */
+/**
+ * Transcribed by hand from etcd 3.7.4, independently of the table, so that a typo in either one fails the
+ * test.
+ */
 const checkedByHand: [keyof typeof errors, number, string][] = [
   ["emptyKey", 3, "etcdserver: key is not provided"],
   ["keyNotFound", 3, "etcdserver: key not found"],

@@ -1,13 +1,13 @@
 /**
- * Every error that etcd 3.7 answers clients with: its gRPC code and its exact text. Clients tell errors apart by text
- * (clientv3 looks the text up in a table of its own), so a letter matters.
+ * The errors that etcd 3.7 returns to clients, with their gRPC codes and messages. The messages must match
+ * exactly, because clients such as clientv3 identify errors by text.
  *
- * The names are etcd's without `Err` or `ErrGRPC`. Call one to make the error (`throw errors.compacted()`); its code and
- * text can be had without making one (`errors.compacted.text`).
+ * The names are etcd's without the `Err` or `ErrGRPC` prefix. Call an entry to create the error (`throw
+ * errors.compacted()`), or read its code and text directly (`errors.compacted.text`).
  */
 import { EtcdError, GrpcCode } from "./etcd-error.ts";
 
-/** Makes one kind of error. */
+/** Creates one kind of error and exposes its code and message. */
 export interface ErrorFactory {
   (): EtcdError;
   readonly code: GrpcCode;
@@ -29,7 +29,7 @@ const keyValue = {
   compacted: define(GrpcCode.outOfRange, "etcdserver: mvcc: required revision has been compacted"),
   futureRev: define(GrpcCode.outOfRange, "etcdserver: mvcc: required revision is a future revision"),
   noSpace: define(GrpcCode.resourceExhausted, "etcdserver: mvcc: database space exceeded"),
-  /** RangeStream gives keys in order and nothing else. */
+  /** RangeStream supports only ascending key order, without filters. */
   rangeStreamSort: define(GrpcCode.unimplemented, "RangeStream does not support custom sort orders"),
   rangeStreamFilter: define(GrpcCode.unimplemented, "RangeStream does not support revision filters"),
 };
@@ -42,22 +42,22 @@ const lease = {
 
 const watch = {
   watchCanceled: define(GrpcCode.canceled, "etcdserver: watch canceled"),
-  /** The reason in the answer that cancels a watch whose key is not before its range_end. */
+  /** The cancel reason for a watch whose key does not sort before its range_end. */
   emptyWatcherRange: define(GrpcCode.unknown, "mvcc: watcher range is empty"),
-  /** The reason in the answer to a create request with a watch_id that is in use on the stream. */
+  /** The cancel reason for a create request whose watch_id is already in use on the stream. */
   watcherDuplicateId: define(GrpcCode.unknown, "mvcc: duplicate watch ID provided on the WatchStream"),
 };
 
 const member = {
   memberExist: define(GrpcCode.failedPrecondition, "etcdserver: member ID already exist"),
   peerUrlExist: define(GrpcCode.failedPrecondition, "etcdserver: Peer URLs already exists"),
-  /** etcd maps this one to its client-side form, which reaches the wire as Unknown. */
+  /** etcd maps this error to its client-side form, which is sent as Unknown. */
   memberNotEnoughStarted: define(
     GrpcCode.unknown,
     "etcdserver: re-configuration failed due to not enough started members",
   ),
   memberBadUrls: define(GrpcCode.invalidArgument, "etcdserver: given member URLs are invalid"),
-  /** Also for a member that was removed. */
+  /** Also returned for a removed member. */
   memberNotFound: define(GrpcCode.notFound, "etcdserver: member not found"),
   memberNotLearner: define(GrpcCode.failedPrecondition, "etcdserver: can only promote a learner member"),
   learnerNotReady: define(
@@ -92,7 +92,7 @@ const auth = {
   invalidAuthToken: define(GrpcCode.unauthenticated, "etcdserver: invalid auth token"),
   invalidAuthMgmt: define(GrpcCode.invalidArgument, "etcdserver: invalid auth management"),
   authOldRevision: define(GrpcCode.invalidArgument, "etcdserver: revision of auth store is old"),
-  /** Not in etcd's table of codes, so Unknown. */
+  /** Unknown, because etcd does not map this error to a gRPC code. */
   noPasswordUser: define(
     GrpcCode.unknown,
     "auth: authentication failed, password was given for no password user",
@@ -118,7 +118,7 @@ const cluster = {
     GrpcCode.unavailable,
     "etcdserver: request timed out, waiting for the applied index took too long",
   ),
-  /** Not in etcd's table of codes, so Unknown. */
+  /** Unknown, because etcd does not map this error to a gRPC code. */
   timeoutLeaderTransfer: define(
     GrpcCode.unknown,
     "etcdserver: request timed out, leader transfer took too long",
@@ -148,18 +148,18 @@ const cluster = {
 
 const request = {
   requestTooLarge: define(GrpcCode.invalidArgument, "etcdserver: request is too large"),
-  /** As memberNotEnoughStarted: ResourceExhausted in etcd's table, Unknown on the wire. */
+  /** ResourceExhausted in etcd's table, but sent as Unknown, like memberNotEnoughStarted. */
   tooManyRequests: define(GrpcCode.unknown, "etcdserver: too many requests"),
   invalidClientApiVersion: define(GrpcCode.invalidArgument, "etcdserver: invalid client api version"),
   unknownMethod: define(GrpcCode.unknown, "etcdserver: unknown method"),
-  /** The server gave up a request. When the client did, it is one of the two `context` errors. */
+  /** The server canceled the request. Cancellation by the client yields one of the two `context` errors. */
   canceled: define(GrpcCode.canceled, "etcdserver: request canceled"),
   deadlineExceeded: define(GrpcCode.deadlineExceeded, "etcdserver: context deadline exceeded"),
   contextCanceled: define(GrpcCode.canceled, "context canceled"),
   contextDeadlineExceeded: define(GrpcCode.deadlineExceeded, "context deadline exceeded"),
 };
 
-/** The table. The texts are all different, so a text alone identifies an error. */
+/** All errors by name. Each has a unique message. */
 export const errors = Object.freeze({
   ...keyValue,
   ...lease,
@@ -170,25 +170,25 @@ export const errors = Object.freeze({
   ...request,
 });
 
-/** A unary request that is not Protobuf; `reason` as protobuf-go gives it. */
+/** The error for a unary request that is not valid protobuf. `reason` is protobuf-go's message. */
 export function malformedRequest(reason: string): EtcdError {
   return new EtcdError(GrpcCode.internal, `grpc: error unmarshalling request: ${reason}`);
 }
 
-/** The same for a message on a stream, where grpc-go uses other words. */
+/** Like `malformedRequest`, for a stream message, for which grpc-go uses a different text. */
 export function malformedStreamMessage(reason: string): EtcdError {
   return new EtcdError(GrpcCode.internal, `grpc: failed to unmarshal the received message: ${reason}`);
 }
 
 /**
- * An error as Go prints it ("rpc error: code = X desc = Y"), which is what etcd puts into cancel_reason when auth
- * refuses a watch.
+ * Formats an error as grpc-go does ("rpc error: code = X desc = Y"). etcd uses this as the cancel_reason of a
+ * watch that fails authorization.
  */
 export function goStatusText(error: EtcdError): string {
   return `rpc error: code = ${codeNames[error.code]} desc = ${error.message}`;
 }
 
-/** grpc-go's names of the codes, in order of their numbers. */
+/** grpc-go's status code names, indexed by code. */
 export const codeNames: readonly string[] = [
   "OK",
   "Canceled",

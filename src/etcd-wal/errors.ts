@@ -1,4 +1,4 @@
-/** etcd's log is damaged or incomplete. The message names the file and, where there is one, the byte offset. */
+/** etcd's WAL is corrupt or incomplete. The message includes the file and, if known, the byte offset. */
 export class EtcdWalError extends Error {
   constructor(file: string, offset: number | undefined, what: string) {
     super(offset === undefined ? `wal: ${what} in ${file}` : `wal: ${what} in ${file} at offset ${offset}`);

@@ -32,7 +32,7 @@ const commit = (at: number): Content => [
   encodeHardState({ term: term(1), vote: 5n as MemberId, commit: index(at) }),
 ];
 
-/** Files as etcd writes them: each begins with the checksum so far, and ends in zeros. */
+/** Builds segments as etcd writes them: each starts with the running checksum and ends in zeros. */
 class Files {
   readonly disk = new FaultDisk();
   #crc = 0;
@@ -113,7 +113,7 @@ describe("etcd's log", () => {
     const files = new Files();
     const wanted = (at: number, ofTerm = 1): Entry => ({ ...entry(at, ofTerm), type: EntryType.confChange });
     await files.add(0, entries(entry(1), wanted(2), wanted(3), wanted(4), entry(5)));
-    // A new leader replaced the entries from 4 on.
+    // A new leader overwrote the entries from index 4.
     await files.add(6, entries(entry(4, 2), wanted(5, 2), entry(6, 2), wanted(7, 2)));
     const isWanted = ({ type }: Entry) => type === EntryType.confChange;
     const log = await files.read(6, { after: index(2), isWanted });
@@ -174,7 +174,7 @@ describe("etcd's log", () => {
   });
 
   it("is refused with file and offset when a record's checksum is right and its content is not", async () => {
-    const unreadable = Uint8Array.of(0x08); // a field without its value
+    const unreadable = Uint8Array.of(0x08); // a tag without a value
     for (const type of [RecordType.entry, RecordType.hardState, RecordType.snapshot]) {
       const files = new Files();
       await files.add(0, [...entries(entry(1)), [type, unreadable]]);

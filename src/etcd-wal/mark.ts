@@ -1,4 +1,7 @@
-/** walpb.Snapshot: a snapshot's place in the log. Its fields are numbered otherwise than those of raftpb's metadata. */
+/**
+ * Codec for walpb.Snapshot, the WAL record of a snapshot's position. Its field numbers differ from those of
+ * raftpb.SnapshotMetadata.
+ */
 
 import { Reader } from "../codec/protowire-read.ts";
 import { bytesFieldSize, varintSize, writeBytesField, writeVarint } from "../codec/protowire-write.ts";
@@ -6,7 +9,7 @@ import { decodeConfState, encodeConfState } from "../codec/raft-log.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import { emptyConfState, type SnapshotMetadata } from "../lib/raft-entry.ts";
 
-/** Throws a DecodeError. */
+/** @throws DecodeError if `bytes` is malformed. */
 export function decodeMark(bytes: Uint8Array): SnapshotMetadata {
   const reader = new Reader(bytes);
   let [index, term] = [0, 0];
@@ -21,7 +24,7 @@ export function decodeMark(bytes: Uint8Array): SnapshotMetadata {
   return { index: index as RaftIndex, term: term as Term, confState };
 }
 
-/** Without a configuration if it is empty, as in the mark that every log begins with. */
+/** Omits the configuration if it is empty, as in the snapshot record that starts every WAL. */
 export function encodeMark({ index, term, confState }: SnapshotMetadata): Uint8Array {
   const conf = confState.voters.length === 0 ? new Uint8Array(0) : encodeConfState(confState);
   const buffer = new Uint8Array(2 + varintSize(index) + varintSize(term) + bytesFieldSize(conf));

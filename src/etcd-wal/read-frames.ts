@@ -1,28 +1,28 @@
-/** Reads the records of one file, in pieces: a file is 64 MB, and most of it may be zeros. */
+/** Reads the records of one segment in chunks, because a segment is 64 MB and may be mostly zeros. */
 import type { DiskFile } from "../lib/disk.ts";
 import { EtcdWalError } from "./errors.ts";
 import { decodeRecord, frameHeadBytes, readFrameLength, type WalRecord } from "./record.ts";
 
 const pieceBytes = 1024 * 1024;
-/** A write reaches the disk by sectors. */
+/** The unit in which disks write atomically. */
 const sectorBytes = 512;
 
 export interface Frame {
   readonly record: WalRecord;
-  /** Where in the file its frame begins. */
+  /** File offset of the frame. */
   readonly offset: number;
-  /** Whether a sector of it is nothing but zeros, as when it was being written at the end. */
+  /** Whether the frame contains an all-zero sector, which suggests a torn write. */
   readonly maybeTorn: boolean;
 }
 
 /**
- * The frames of a file. What is beyond the end, or cannot be read, is an EtcdWalError, unless `isLast` and it looks like a
- * write that was not finished: then the frames end there.
+ * Yields the frames of a segment in batches. In the last segment (`isLast`), a torn write ends the iteration.
+ * @throws EtcdWalError if any other frame is malformed or extends past the end of the file.
  */
 export async function* readFrames(file: DiskFile, path: string, isLast: boolean): AsyncGenerator<Frame[]> {
   const size = await file.size();
   let buffer = new Uint8Array(0);
-  let start = 0; // where in the file the buffer begins
+  let start = 0; // file offset of the buffer
   for (;;) {
     const { frames, used, wanted } = framesIn(buffer, { start, size, path, isLast });
     if (frames.length > 0) yield frames;
@@ -32,7 +32,7 @@ export async function* readFrames(file: DiskFile, path: string, isLast: boolean)
     const next = new Uint8Array(Math.min(rest.length + Math.max(pieceBytes, wanted), size - start));
     next.set(rest);
     await file.read(next.subarray(rest.length), start + rest.length);
-    if (next.length === rest.length) return; // the file is full to its end
+    if (next.length === rest.length) return; // end of file
     buffer = next;
   }
 }
@@ -44,7 +44,10 @@ interface Place {
   readonly isLast: boolean;
 }
 
-/** The whole frames of a buffer, how much of it they take, and how many more bytes the next one needs; 0 at the end. */
+/**
+ * Parses the complete frames in `buffer`. `used` is the number of bytes consumed. `needed` is the number of
+ * bytes required to continue, or 0 at the end of the segment.
+ */
 function framesIn(buffer: Uint8Array, place: Place): { frames: Frame[]; used: number; wanted: number } {
   const { start, size, path, isLast } = place;
   const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.byteLength);
@@ -74,7 +77,7 @@ function framesIn(buffer: Uint8Array, place: Place): { frames: Frame[]; used: nu
   }
 }
 
-/** Whether the part of any sector that `bytes` take is zero throughout. */
+/** Whether `bytes`, located at file offset `offset`, are all zero within any one sector. */
 function hasSectorOfZeros(bytes: Uint8Array, offset: number): boolean {
   let at = 0;
   while (at < bytes.length) {

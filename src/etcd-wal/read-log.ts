@@ -1,4 +1,4 @@
-/** Reads etcd's log from where a database ends. */
+/** Reads etcd's WAL, starting after the last entry applied to the database. */
 import { DecodeError } from "../codec/protowire-read.ts";
 import { decodeEntry, decodeHardState } from "../codec/raft-log.ts";
 import type { Disk } from "../lib/disk.ts";
@@ -11,27 +11,30 @@ import { nextCrc, RecordType } from "./record.ts";
 import { type SegmentName, segmentsAmong } from "./segment-names.ts";
 
 export interface EtcdLog {
-  /** etcdserverpb.Metadata: who wrote it, in which cluster. */
+  /** Encoded etcdserverpb.Metadata: the member ID and cluster ID. */
   readonly metadata: Uint8Array;
   readonly hardState: HardState | undefined;
-  /** The entries after the index that was asked for, without holes; the last ones may not be committed. */
+  /** The consecutive entries after `from`. The last ones may be uncommitted. */
   readonly entries: readonly Entry[];
-  /** Marks of snapshots, in the order in which they were written. */
+  /** Snapshot records in write order. */
   readonly snapshots: readonly SnapshotMetadata[];
-  /** What was asked for of the entries up to the index. */
+  /** The entries up to `from` that match the `AppliedEntryFilter`. */
   readonly past: readonly Entry[];
-  /** Of the entry at the index; undefined if the log was not read from before it. */
+  /** Term of the entry at `from`, or undefined if that entry was not read. */
   readonly term: Term | undefined;
 }
 
-/** Entries that are wanted although what they did is known to be in the database. */
+/** Selects entries to return even though they are already applied to the database. */
 export interface WantedPast {
   readonly after: RaftIndex;
   readonly isWanted: (entry: Entry) => boolean;
 }
 
-/** Rejects with an EtcdWalError if the log is damaged, does not reach back to `from`, or to the wanted past, or ends before
- * `from`, or before what was committed. */
+/**
+ * Reads the WAL in `dir`. `from` is the database's applied index.
+ * @throws EtcdWalError if the WAL is corrupt, starts too late for `from` or `filter.after`, or ends before
+ *   `from` or the commit index.
+ */
 export async function readEtcdLog(
   disk: Disk,
   dir: string,
@@ -58,7 +61,10 @@ export async function readEtcdLog(
   return { ...log, metadata: log.metadata };
 }
 
-/** What was applied or committed was in the log before. If it is gone, so may be what this member has promised to others. */
+/**
+ * Every applied or committed entry was once in the WAL. If any is missing, this member may also have lost
+ * state that it acknowledged to peers.
+ */
 function checkEnd(dir: string, from: RaftIndex, { end, hardState }: LogReader): void {
   const commit = hardState?.commit ?? 0;
   if (Math.max(from, commit) <= end) return;
@@ -81,7 +87,7 @@ async function readSegment(disk: Disk, dir: string, { name }: SegmentName, isLas
   }
 }
 
-/** Takes record after record. */
+/** Rebuilds the log from its records. */
 class LogReader {
   metadata: Uint8Array | undefined;
   hardState: HardState | undefined;
@@ -89,16 +95,16 @@ class LogReader {
   readonly snapshots: SnapshotMetadata[] = [];
   readonly past: Entry[] = [];
   term: Term | undefined;
-  /** The index of the log's last entry, read or covered by a leader's snapshot. */
+  /** Index of the last entry, whether read from the WAL or covered by a leader's snapshot. */
   end: number;
   readonly #from: RaftIndex;
   readonly #past: WantedPast;
-  /** The last entry that was read, wanted or not. */
+  /** Index of the last entry read, whether or not it was retained. */
   #last: RaftIndex;
-  /** Unknown before the first checksum record. */
+  /** The running checksum. Undefined before the first checksum record. */
   #crc: number | undefined;
 
-  /** `first`: the index at which the first file begins. */
+  /** `first` is the index at which the first segment starts. */
   constructor(from: RaftIndex, past: WantedPast, first: number) {
     this.end = Math.max(first - 1, 0);
     this.#from = from;
@@ -106,7 +112,7 @@ class LogReader {
     this.#last = past.after;
   }
 
-  /** False if the log ends before this record, which was not written to its end. */
+  /** Processes one record. Returns false if it is a torn write, which ends the log. */
   add({ record, offset, maybeTorn }: Frame, path: string, isLast: boolean): boolean {
     if (record.type === RecordType.checksum) {
       if (this.#crc !== undefined && this.#crc !== record.crc)
@@ -123,7 +129,7 @@ class LogReader {
       this.#take(record.type, record.data, path, offset);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      // The checksum was right, so it was written like this: by another program, or by a newer etcd.
+      // The checksum matched, so the record was written this way, by another tool or a newer etcd.
       throw new EtcdWalError(path, offset, `a record whose content cannot be read (${error.message})`);
     }
     return true;
@@ -143,12 +149,12 @@ class LogReader {
         this.#addSnapshot(decodeMark(data), path, offset);
         return;
       case RecordType.entry:
-        // Not a view: it would keep all of the piece.
+        // Copy the data: a view would retain the entire read buffer.
         this.#addEntry(decodeEntry(data.slice()), path, offset);
     }
   }
 
-  /** What a leader's snapshot covers is not in the log, which goes on after it. */
+  /** The entries covered by a leader's snapshot are not in the WAL. The log continues after the snapshot. */
   #addSnapshot(mark: SnapshotMetadata, path: string, offset: number): void {
     this.snapshots.push(mark);
     this.end = Math.max(this.end, mark.index);
@@ -168,7 +174,7 @@ class LogReader {
     this.#last = entry.index;
     if (entry.index === this.#from) this.term = entry.term;
     const isPast = entry.index <= this.#from;
-    // It replaces whatever was there from its index on.
+    // An entry overwrites all entries at or after its index.
     const list = isPast ? this.past : this.entries;
     if (isPast) this.entries.length = 0;
     while (list.length > 0 && list.at(-1)!.index >= entry.index) list.pop();

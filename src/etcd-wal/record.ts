@@ -1,4 +1,4 @@
-/** One record of etcd's log: its frame, its type, and the running checksum. */
+/** The record format of etcd's WAL: framing, record types and the running checksum. */
 import { DecodeError, Reader } from "../codec/protowire-read.ts";
 import { bytesFieldSize, varintSize, writeBytesField, writeVarint } from "../codec/protowire-write.ts";
 import { crc32c } from "../lib/crc32c.ts";
@@ -9,21 +9,21 @@ export type RecordType = (typeof RecordType)[keyof typeof RecordType];
 export interface WalRecord {
   readonly type: RecordType;
   readonly crc: number;
-  /** A view into what it was read from. */
+  /** A view into the source buffer. */
   readonly data: Uint8Array;
 }
 
 export const frameHeadBytes = 8;
-/** Records begin at multiples of this. */
+/** Records are aligned to this many bytes. */
 const alignment = 8;
 
-/** What a frame's eight bytes of length say. */
+/** The decoded 8-byte length field of a frame. */
 export interface FrameLength {
   readonly recordBytes: number;
   readonly paddingBytes: number;
 }
 
-/** Undefined for zeros: nothing more was written. */
+/** Returns undefined if the field is zero, which marks the end of the written data. */
 export function readFrameLength(view: DataView, at: number): FrameLength | undefined {
   const low = view.getUint32(at, true);
   const high = view.getUint32(at + 4, true);
@@ -32,7 +32,7 @@ export function readFrameLength(view: DataView, at: number): FrameLength | undef
   return { recordBytes: low + (high & 0xffffff) * 2 ** 32, paddingBytes: top & 0x80 ? top & 7 : 0 };
 }
 
-/** Throws a DecodeError. */
+/** @throws DecodeError if the record is malformed or has an unknown type. */
 export function decodeRecord(bytes: Uint8Array): WalRecord {
   const reader = new Reader(bytes);
   let [type, crc] = [0, 0];
@@ -49,7 +49,7 @@ export function decodeRecord(bytes: Uint8Array): WalRecord {
   return { type: type as RecordType, crc, data };
 }
 
-/** A record with its frame; `crc` is the running checksum, `data` counted in. */
+/** Encodes and frames a record. `crc` is the running checksum including `data`. */
 export function encodeFrame(type: RecordType, crc: number, data: Uint8Array): Uint8Array {
   const recordBytes = 2 + varintSize(type) - 1 + 1 + varintSize(crc) + bytesFieldSize(data);
   const paddingBytes = (alignment - (recordBytes % alignment)) % alignment;

@@ -1,15 +1,17 @@
-/** The names of the log's files. */
+/** File names of etcd's WAL segments. */
 
 export interface SegmentName {
   readonly name: string;
   readonly sequence: number;
-  /** Of the first entry that may be in it. */
+  /** Index of the first entry that the segment may contain. */
   readonly index: number;
 }
 
 const pattern = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
 
-/** Those among `names` that are files of the log, in order; others (`0.tmp`, `*.broken`) are left out. */
+/**
+ * Returns the segments in `names`, sorted by sequence number. Other files (`0.tmp`, `*.broken`) are ignored.
+ */
 export function segmentsAmong(names: readonly string[]): SegmentName[] {
   return names
     .map((name) => ({ name, found: pattern.exec(name) }))

@@ -1,6 +1,6 @@
 /**
- * Raft's snapshots as etcd keeps them: `member/snap/<term>-<index>.snap`, both as 16 hex digits. They hold the members and who
- * votes, not the data, which is in the database.
+ * etcd's Raft snapshot files: `member/snap/<term>-<index>.snap`, with both numbers as 16 hex digits. They
+ * contain the membership and voter configuration; the key-value data is in the database.
  */
 import { DecodeError, Reader } from "../codec/protowire-read.ts";
 import { bytesFieldSize, varintSize, writeBytesField, writeVarint } from "../codec/protowire-write.ts";
@@ -12,7 +12,7 @@ import type { Snapshot } from "../lib/raft-message.ts";
 
 const pattern = /^[0-9a-f]{16}-([0-9a-f]{16})\.snap$/;
 
-/** The newest one that reaches no further than `upTo`. As in etcd, one that is damaged counts for nothing. */
+/** Returns the latest snapshot whose index is at most `upTo`. Corrupt files are skipped, as in etcd. */
 export async function newestSnapshot(
   disk: Disk,
   dir: string,
@@ -27,7 +27,7 @@ export async function newestSnapshot(
   return undefined;
 }
 
-/** Durable when it resolves, but for its name. */
+/** Writes and syncs the file. The caller must sync the directory. */
 export async function writeSnapshotFile(disk: Disk, dir: string, snapshot: Snapshot): Promise<void> {
   const data = encodeSnapshot(snapshot);
   const crc = crc32c(data);
@@ -56,7 +56,7 @@ async function readFile(disk: Disk, path: string): Promise<Uint8Array> {
   }
 }
 
-/** snappb.Snapshot: a checksum, and what it is of. */
+/** Decodes a snappb.Snapshot (checksum and data). Returns undefined if it is corrupt. */
 function decodeFile(bytes: Uint8Array): Snapshot | undefined {
   let [crc, data] = [0, new Uint8Array(0)];
   try {

@@ -1,4 +1,4 @@
-/** Writes a log that etcd takes for its own: one that begins at a snapshot. */
+/** Writes an etcd-compatible WAL that starts at a snapshot. */
 import { encodeEntry, encodeHardState } from "../codec/raft-log.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
@@ -8,16 +8,16 @@ import { encodeFrame, nextCrc, RecordType } from "./record.ts";
 import { segmentName } from "./segment-names.ts";
 
 export interface NewEtcdLog {
-  /** etcdserverpb.Metadata. */
+  /** Encoded etcdserverpb.Metadata. */
   readonly metadata: Uint8Array;
   readonly hardState: HardState;
-  /** Not beyond what the hard state says is committed: etcd goes by committed ones only. */
+  /** Its index must not exceed the commit index, because etcd ignores uncommitted snapshots. */
   readonly snapshot: SnapshotMetadata;
-  /** The first follows the snapshot. */
+  /** The entries that directly follow the snapshot. */
   readonly entries: readonly Entry[];
 }
 
-/** Durable when it resolves. `dir` is made. */
+/** Creates `dir` and writes the WAL. Resolves once it is durable. */
 export async function writeEtcdLog(disk: Disk, dir: string, log: NewEtcdLog): Promise<void> {
   await disk.makeDir(dir);
   const beginning: SnapshotMetadata = { index: 0 as RaftIndex, term: 0 as Term, confState: emptyConfState };

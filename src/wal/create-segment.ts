@@ -1,6 +1,6 @@
 /**
- * Makes a segment that holds nothing yet but its head and the state of the log so far. It gets its name only when all
- * of that is durable, so a segment with a broken head is damage and never the trace of a crash.
+ * Creates a segment that contains only its header and the current log state. The file is renamed into place
+ * once it is durable, so an invalid segment header always indicates corruption rather than a crash.
  */
 import type { Disk, DiskFile } from "../lib/disk.ts";
 import { type SegmentHead, segmentHeadBytes, writeSegmentHead } from "./format.ts";
@@ -10,14 +10,14 @@ import { hardStateRecord, metadataRecord, positionRecord, snapshotRecord } from 
 import { type SegmentName, segmentName, temporarySuffix } from "./segment-name.ts";
 import { explained } from "./wal.ts";
 
-/** A segment with the place where its next frame goes. */
+/** A segment that is open for appending. */
 export interface OpenSegment {
   readonly name: SegmentName;
   readonly file: DiskFile;
   readonly salt: number;
-  /** Where the first frame, with which the segment was made, ends. */
+  /** End offset of the first frame, which is written when the segment is created. */
   readonly headEnd: number;
-  /** The end of the last frame, and the checksum of its header. */
+  /** End offset of the last frame. `chain` is that frame's header checksum. */
   readonly position: number;
   readonly chain: number;
   readonly sizeBytes: number;

@@ -1,4 +1,4 @@
-/** Every way to shorten a log, and many ways to flip its bits: never other data than were written. */
+/** Truncates and corrupts WALs, and checks that reading never returns data that was not written. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftIndex } from "../lib/ids.ts";
@@ -12,11 +12,11 @@ import { WalCorruptError } from "./wal.ts";
 
 interface WrittenLog {
   readonly disk: FaultDisk;
-  /** After each flush: the model, and the newest segment with the end of its last frame. */
+  /** For each flush: the model state, the latest segment and the end offset of its last frame. */
   readonly flushes: { readonly state: ModelState; readonly path: string; readonly end: number }[];
 }
 
-/** A log of one flush a batch, closed cleanly. */
+/** Writes a WAL with one flush per batch and closes it cleanly. */
 async function writeLog(seed: number, batches: number, segmentBytes: number): Promise<WrittenLog> {
   const random = new Prng(seed);
   const disk = new FaultDisk();
@@ -25,7 +25,7 @@ async function writeLog(seed: number, batches: number, segmentBytes: number): Pr
   disk.hook = ({ kind, path, position, length }) => {
     if (kind !== "persist" || path.endsWith(".tmp")) return undefined;
     last = path;
-    // Where the frame ends, before the zeros that follow it.
+    // The end of the frame, excluding the trailing zeros.
     ends.set(path, framesEnd(disk.contentOf(path)));
     assert.ok(ends.get(path)! <= position + length);
     return undefined;
@@ -44,7 +44,7 @@ async function writeLog(seed: number, batches: number, segmentBytes: number): Pr
   return { disk, flushes };
 }
 
-/** Opens a copy of the log in which one file has other content. Gives the state found, or the error. */
+/** Opens a copy of the WAL with one file's content replaced. Returns the recovered state or the error. */
 async function openChanged(
   log: WrittenLog,
   path: string,
@@ -63,7 +63,7 @@ async function openChanged(
   }
 }
 
-/** The last flush that wrote a frame, and the state before it. */
+/** Returns the last flush that wrote a frame, and the flush before it. */
 function lastFlush({ flushes }: WrittenLog) {
   const { path, end, state } = flushes.at(-1)!;
   const before = flushes.findLast((flush) => flush.path !== path || flush.end !== end);

@@ -38,7 +38,7 @@ export class EntryCursor {
       while (this.#reader.index <= after) await this.#reader.read(last, (run) => this.#buffer(run), bytesMax);
     } catch (error) {
       this.#reset();
-      // The reader may have been at the end of a segment that has been removed since.
+      // The reader may have been at the end of a segment that has since been removed.
       if (wasOpen && error instanceof EntriesGoneError) return this.read(after, last, bytesMax);
       throw error;
     }

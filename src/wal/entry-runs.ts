@@ -1,28 +1,29 @@
 /**
- * Sorts out what can be given of a log that is read while it grows: entries that were replaced later must not be, and the
- * log says only afterwards which ones they are.
+ * Determines which entries a reader of a growing WAL may return. Entries that are later overwritten must not
+ * be returned, but the WAL reveals this only in later records.
  *
- * An entry is final when the log has noted a commit index at or beyond it, or when it is of the same term as a later entry
- * that is known to be committed: then one leader made both, and a leader never replaces its own (Raft paper, section 5.3).
+ * An entry is final once the WAL records a commit index at or after it, or if it has the same term as a later
+ * entry that is known to be committed. In that case one leader created both, and a leader never overwrites
+ * its own entries (Raft paper, section 5.3).
  */
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import type { EntryType, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { type RecordSink, readRecords } from "./records.ts";
 
-/** An entry that is committed. All before it in the log are, too. */
+/** The position of a committed entry. All earlier entries are also committed. */
 export interface LogPosition {
   readonly index: RaftIndex;
   readonly term: Term;
 }
 
-/** Entries that follow each other, as the records that the log has of them (records.ts). */
+/** Consecutive entries, encoded as WAL records (records.ts). */
 export interface EntryRun {
   readonly records: Uint8Array;
   readonly firstIndex: RaftIndex;
   readonly lastIndex: RaftIndex;
 }
 
-/** Entries are missing that were asked for: the log was trimmed, or a leader's snapshot has taken their place. */
+/** The requested entries are no longer in the WAL: they were released or replaced by a leader's snapshot. */
 export class EntriesGoneError extends Error {
   constructor(after: number) {
     super(`wal: the log does not have the entries after ${after} any more`);
@@ -30,7 +31,7 @@ export class EntriesGoneError extends Error {
   }
 }
 
-/** Records of one term in one frame, without others between them. */
+/** Adjacent entry records with the same term in one frame. */
 interface Run {
   readonly payload: Uint8Array;
   readonly start: number;
@@ -41,34 +42,43 @@ interface Run {
 }
 
 export class EntryRuns implements RecordSink {
-  /** Entries that are not given yet: all from behind `#given` to `#last`. */
+  /** Entries not yet emitted: those after `#emitted`, up to `#last`. */
   #runs: Run[] = [];
   #given: number;
   #last: number;
   #committed = 0;
 
-  /** `given`: only entries after this one are wanted. `last`: where the log ended before the first record that comes. */
+  /**
+   * Only entries after `emitted` are returned. `last` is the log's last index before the first record to be
+   * read.
+   */
   constructor(given: RaftIndex, last: RaftIndex) {
     this.#given = given;
     this.#last = last;
   }
 
-  /** The last entry that was given. */
+  /** Index of the last entry emitted. */
   get given(): RaftIndex {
     return this.#given as RaftIndex;
   }
 
-  /** Whether views into what `read` got are kept. */
+  /** Whether views into a payload passed to `read` are still retained. */
   get keepsViews(): boolean {
     return this.#runs.length > 0;
   }
 
-  /** Takes the records of the next frame. Throws a RecordError, or an EntriesGoneError. */
+  /**
+   * Processes the records of the next frame.
+   * @throws RecordError if a record is malformed; EntriesGoneError if entries are missing.
+   */
   read(payload: Uint8Array): void {
     readRecords(payload, this);
   }
 
-  /** Gives what is final, up to `to`. What it gives has to be copied at once. Returns its bytes. */
+  /**
+   * Passes the final entries up to `to` to `onRun`, which must copy any data that it retains. Returns the
+   * number of bytes emitted.
+   */
   give(to: LogPosition, take: (run: EntryRun) => void): number {
     const end = Math.min(this.#finalIndex(to), to.index);
     let bytes = 0;
@@ -91,7 +101,7 @@ export class EntryRuns implements RecordSink {
     return Math.max(this.#committed, ofTerm?.last ?? 0);
   }
 
-  // What a frame holds.
+  // RecordSink implementation.
 
   entry(
     _type: EntryType,
@@ -119,7 +129,10 @@ export class EntryRuns implements RecordSink {
     this.#committed = Math.max(this.#committed, commit);
   }
 
-  /** A mark at an entry that the log has changes nothing. Any other one stands for entries that will not come. */
+  /**
+   * A snapshot record that matches an existing entry has no effect. Any other replaces entries that the WAL
+   * will never contain.
+   */
   snapshot({ index, term }: SnapshotMetadata): void {
     if (index <= this.#given) {
       this.#last = Math.max(this.#last, index);
@@ -133,7 +146,7 @@ export class EntryRuns implements RecordSink {
 
   position(): void {}
 
-  /** Another leader's entry takes the place of the one at `index` and of all behind it. */
+  /** Drops the entries at and after `index`, which another leader's entry overwrites. */
   #dropFrom(index: number): void {
     while (this.#runs.length > 0 && this.#runs.at(-1)!.first >= index) this.#runs.pop();
     const run = this.#runs.at(-1);
@@ -143,7 +156,9 @@ export class EntryRuns implements RecordSink {
   }
 }
 
-/** Where the record of an entry begins, in a payload that has that of entry `first` at `start`. */
+/**
+ * Returns the offset of the record of entry `index`, given that the record of entry `first` is at `start`.
+ */
 export function startOf(
   { payload, start, first }: Pick<Run, "payload" | "start" | "first">,
   index: number,

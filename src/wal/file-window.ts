@@ -1,14 +1,17 @@
-/** A file seen through a window that moves forward: what has been read ahead is not read twice. */
+/** A sliding read-ahead buffer over a file. */
 import type { DiskFile } from "../lib/disk.ts";
 import { explained } from "./wal.ts";
 
 /**
- * Bytes that one read asks for. Decoding them takes less than a millisecond, and a few milliseconds while the code is
- * still cold. After each read the event loop gets its turn.
+ * Size of one read. Decoding it takes under 1 ms, or a few ms while the code is cold. Each read yields to the
+ * event loop.
  */
 const defaultReadBytes = 256 * 1024;
 
-/** A full segment loses the zeros at its end when the next one is begun. */
+/**
+ * The file shrank during a read. This happens on rotation, when the full segment's trailing zeros are
+ * truncated.
+ */
 export class ShortenedError extends Error {
   constructor(path: string) {
     super(`wal: ${path} became shorter while it was read`);
@@ -20,7 +23,7 @@ export class FileWindow {
   readonly sizeBytes: number;
   readonly #file: DiskFile;
   readonly #readBytes: number;
-  /** What the window is made of, and how much of it is in use. */
+  /** The backing buffer. `#bytes` is the part that is in use. */
   #buffer = new Uint8Array(0);
   #bytes = this.#buffer;
   #from = 0;
@@ -37,7 +40,7 @@ export class FileWindow {
     return new FileWindow(file, path, await explained("read", path, file.size()), readBytes);
   }
 
-  /** The bytes from `position` on, as many as asked for or as there are up to the end of the file. */
+  /** Returns `count` bytes at `position`, or fewer at the end of the file. */
   async bytes(position: number, count: number): Promise<Uint8Array> {
     const end = Math.min(position + count, this.sizeBytes);
     const start = position - this.#from;
@@ -45,7 +48,7 @@ export class FileWindow {
     return this.#bytes.subarray(position - this.#from, Math.max(end, position) - this.#from);
   }
 
-  /** Leaves the buffer to whoever keeps views into what `bytes` gave: the window does not write into it again. */
+  /** Prevents reuse of the current buffer, so that views returned by `bytes` stay valid. */
   pin(): void {
     this.#pinned = true;
   }

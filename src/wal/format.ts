@@ -1,75 +1,78 @@
 /**
- * The fixed parts of a segment file: its head and the header of a frame. DESIGN.md shows them in a picture. All
- * numbers are little endian.
+ * The segment header and frame header formats; see the diagram in DESIGN.md. All numbers are little-endian.
  */
 import { crc32cOfView } from "../lib/crc32c.ts";
 
 export const formatVersion = 1;
 
-/** Frames begin and end at multiples of this, so that no header ever lies across two sectors. */
+/** Frames are aligned to this many bytes, so that a header never spans two sectors. */
 export const unitBytes = 32;
-/** The smallest piece that a disk writes as a whole. */
+/** The unit in which disks write atomically. */
 export const sectorBytes = 512;
 
 export const segmentHeadBytes = 64;
 export const frameHeaderBytes = 32;
 
 /**
- * A frame ends with at least this much padding, which is never zeros on disk: writes go from front to back, so a
- * frame that ends with zeros was not written to its end.
+ * Minimum padding at the end of a frame. Padding is never zero on disk and writes proceed front to back, so a
+ * frame that ends in zeros is incomplete.
  */
 export const paddingBytesMin = 8;
 
-/** A frame is closed when it has reached this size, and the next begins: bounds what one flush and one step of a
- * read take. A single larger entry still makes a larger frame. */
+/**
+ * A frame is closed once it reaches this size, which bounds the cost of one flush and one read step. A single
+ * larger entry produces a larger frame.
+ */
 export const frameTargetBytes = 4 * 1024 * 1024;
-/** No frame is larger: a length beyond it is damage. */
+/** Maximum frame size. A larger length indicates corruption. */
 export const frameMaxBytes = 1024 * 1024 * 1024;
 
-/** "etclwal" and a line feed, as two numbers. */
+/** "etclwal\n" as two 32-bit words. */
 const segmentMagicLow = 0x6c637465;
 const segmentMagicHigh = 0x0a6c6177;
-/** "WALF": a frame that was written durably before the next one began. */
+/** "WALF": the frame was synced before the next one was written. */
 const frameMagicDurable = 0x464c4157;
-/** "WALf": a frame of a log that does not sync. */
+/** "WALf": the frame was written with syncing disabled. */
 const frameMagicUnsynced = 0x664c4157;
 
 /** The first 64 bytes of a segment. */
 export interface SegmentHead {
-  /** Counts the segments of a log, from 0. */
+  /** The segment's sequence number, starting at 0. */
   readonly sequence: number;
-  /** The index of the first entry that comes after the ones in earlier segments. */
+  /** Index of the first entry after those in earlier segments. */
   readonly firstIndex: number;
-  /** Random: tells this segment's frames from any bytes that a client may have stored. 32 bits. */
+  /**
+   * A random 32-bit value that distinguishes this segment's frames from client data that resembles a frame.
+   */
   readonly salt: number;
-  /** Where the frames of the segment before this one end, and the checksum of its last frame header. Both 0 in the
-   * first segment of a log. */
+  /**
+   * End offset of the previous segment's last frame. `previousChain` is that frame's header checksum. Both
+   * are 0 in the first segment.
+   */
   readonly previousEnd: number;
   readonly previousChain: number;
 }
 
 export interface FrameHeader {
-  /** False when the log did not wait for the frames before this one to be durable. */
+  /** False if the writer did not wait for earlier frames to become durable. */
   readonly durable: boolean;
   readonly payloadBytes: number;
-  /** Each 32-bit word of the payload is stored XORed with this (see mask.ts). */
+  /** XORed with each 32-bit word of the payload on disk (see mask.ts). */
   readonly mask: number;
-  /** `headerChecksum` of the frame before, or the head's checksum. */
+  /** `headerChecksum` of the previous frame or, for the first frame, the segment header's checksum. */
   readonly chain: number;
-  /** Of the payload as it is without the mask. */
+  /** Checksum of the unmasked payload. */
   readonly payloadChecksum: number;
   readonly headerChecksum: number;
 }
 
-/** What `readFrameHeader` found at a place. */
 export type FrameHeaderFound = FrameHeader | "zeros" | "invalid";
 
-/** `bytes` rounded up to whole units. */
 export function roundUpToUnit(bytes: number): number {
   return Math.ceil(bytes / unitBytes) * unitBytes;
 }
 
-/** Writes the head of a segment into the first 64 bytes of `view`; gives its checksum, where the chain begins. */
+/** Writes a segment header to the first 64 bytes of `view`. Returns its checksum, which starts the chain. */
 export function writeSegmentHead(view: DataView, head: SegmentHead): number {
   view.setUint32(0, segmentMagicLow, true);
   view.setUint32(4, segmentMagicHigh, true);
@@ -85,13 +88,13 @@ export function writeSegmentHead(view: DataView, head: SegmentHead): number {
   return checksum;
 }
 
-/** Reads a head; a text instead says what is wrong with it. */
+/** Parses a segment header. Returns an error message if it is invalid. */
 export function readSegmentHead(view: DataView): { head: SegmentHead; checksum: number } | string {
   if (view.byteLength < segmentHeadBytes) return "the head is cut short";
   if (view.getUint32(0, true) !== segmentMagicLow || view.getUint32(4, true) !== segmentMagicHigh) {
     return "no log segment (wrong magic number)";
   }
-  // The version comes before the checksum: a later format may have put it elsewhere.
+  // The version has a fixed offset; a later format may move the checksum.
   const version = view.getUint32(8, true);
   const checksum = crc32cOfView(view, 0, 60);
   const intact = view.getUint32(60, true) === checksum;
@@ -108,8 +111,8 @@ export function readSegmentHead(view: DataView): { head: SegmentHead; checksum: 
 }
 
 /**
- * Writes the header of a frame into the first 32 bytes of `view`; gives its checksum, which continues the chain.
- * `position` is where in the file the frame goes.
+ * Writes a frame header to the first 32 bytes of `view`. `position` is the frame's file offset. Returns the
+ * header checksum, which continues the chain.
  */
 export function writeFrameHeader(
   view: DataView,
@@ -129,7 +132,9 @@ export function writeFrameHeader(
   return checksum;
 }
 
-/** Reads the 32 bytes at `at` as the header of a frame that stands at `position` in the file of segment `salt`. */
+/**
+ * Parses the 32 bytes at `at` as the header of a frame at file offset `position` in the segment with `salt`.
+ */
 export function readFrameHeader(
   view: DataView,
   at: number,
@@ -156,7 +161,7 @@ export function readFrameHeader(
   };
 }
 
-/** Whether the bytes from `start` to `end` (left out) are all zero. */
+/** Whether all bytes in [start, end) are zero. */
 export function isZero(view: DataView, start: number, end: number): boolean {
   let at = start;
   for (; at + 4 <= end; at += 4) if (view.getInt32(at, true) !== 0) return false;

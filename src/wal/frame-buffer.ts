@@ -1,6 +1,6 @@
 /**
- * One frame while it is gathered: records are encoded straight into the buffer that is later written, and summed as
- * they come, so that a flush has nothing left to do but the header.
+ * A frame under construction. Records are encoded directly into the write buffer and checksummed
+ * incrementally, so that a flush only has to add the header.
  */
 import { assert } from "../lib/assert.ts";
 import { crc32cOfView } from "../lib/crc32c.ts";
@@ -17,26 +17,26 @@ import { applyMask, chooseMask } from "./mask.ts";
 import { entryOverheadBytes, RecordKind, writeEntry } from "./records.ts";
 
 const initialBytes = 64 * 1024;
-/** After this many frames in a row that took less than a quarter of the buffer, half of the buffer is given back. */
+/** The buffer is halved after this many consecutive frames that use less than a quarter of it. */
 const smallFramesMax = 64;
 
 export interface FramePlace {
-  /** Where the frame goes in its file. */
+  /** File offset of the frame. */
   readonly position: number;
   readonly salt: number;
   readonly chain: number;
-  /** Whether all frames before it are known to be durable. */
+  /** Whether all earlier frames are known to be durable. */
   readonly durable: boolean;
-  /** What is written in front of the frame: the part of its first sector that is on disk already. */
+  /** The part of the frame's first sector that is already on disk. It is rewritten along with the frame. */
   readonly sectorStart: Uint8Array;
 }
 
 export class FrameBuffer {
-  /** A sector's room for what is written in front of the frame, then the frame. */
+  /** One sector reserved for `sectorPrefix`, followed by the frame. */
   #buffer = new ArrayBuffer(sectorBytes + initialBytes);
   #bytes = new Uint8Array(this.#buffer, sectorBytes);
   #view = new DataView(this.#buffer, sectorBytes);
-  /** The end of the records, counted from the beginning of the header. */
+  /** End of the records, relative to the start of the frame header. */
   #end = frameHeaderBytes;
   #summedTo = frameHeaderBytes;
   #checksum = 0;
@@ -48,7 +48,7 @@ export class FrameBuffer {
     return this.#end === frameHeaderBytes;
   }
 
-  /** The size that the frame would have now. */
+  /** The current frame size in bytes, including header and padding. */
   get size(): number {
     return roundUpToUnit(this.#end + paddingBytesMin);
   }
@@ -65,8 +65,8 @@ export class FrameBuffer {
   }
 
   /**
-   * Takes what was added into the checksum, and gives it; it is valid until the next call. Called after each batch, so that the work is
-   * done where it arises.
+   * Adds the bytes appended since the last call to the checksum and returns a view of them, valid until the
+   * next call. Called after each batch to keep this work out of the flush.
    */
   sum(): Uint8Array {
     const from = this.#summedTo;
@@ -76,8 +76,8 @@ export class FrameBuffer {
   }
 
   /**
-   * Pads the frame and writes its header. Gives its bytes, with `place.sectorStart` in front and `zeros` zero bytes behind,
-   * ready to be written. They are this buffer's own: `clear` only when they are on disk.
+   * Pads the frame and writes its header. Returns the bytes to write: `location.sectorPrefix`, the frame, and
+   * `zeros(frameEnd)` zero bytes. They alias this buffer, so do not call `clear` until the write completes.
    */
   finish(place: FramePlace, zeros: (frameEnd: number) => number): { frameBytes: number; bytes: Uint8Array } {
     const frameBytes = roundUpToUnit(this.#end + paddingBytesMin);
@@ -103,7 +103,7 @@ export class FrameBuffer {
     return { frameBytes, bytes };
   }
 
-  /** Makes room for the next frame. */
+  /** Resets the buffer for the next frame. */
   clear(): void {
     this.#smallFrames = this.#end * 4 < this.#bytes.length ? this.#smallFrames + 1 : 0;
     if (this.#smallFrames >= smallFramesMax && this.#bytes.length > initialBytes) {

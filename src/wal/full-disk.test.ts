@@ -4,7 +4,7 @@ import type { DiskFault, DiskOperationKind } from "../lib/testing/fault-disk.ts"
 import { entries, entry, SmallLog } from "./testing/small-log.ts";
 import type { WalIoError } from "./wal.ts";
 
-/** A log whose disk is full for one kind of operation until somebody makes room. */
+/** Opens a WAL on which one kind of disk operation fails with `fault` until the test frees space. */
 async function fullLog(kind: DiskOperationKind, fault: DiskFault, segmentBytes?: number) {
   const log = new SmallLog();
   const refused: WalIoError[] = [];
@@ -41,7 +41,7 @@ describe("a log on a full disk", () => {
   const cases: readonly [DiskOperationKind, DiskFault][] = [
     ["writeDurably", { code: "ENOSPC" }],
     ["writeDurably", { code: "EDQUOT", writtenBytes: 700 }],
-    // The bytes were taken, and there is no room when they are brought to the drive.
+    // The write is accepted, but flushing it to the drive fails.
     ["persist", { code: "ENOSPC" }],
   ];
   for (const [kind, fault] of cases) {
@@ -54,7 +54,7 @@ describe("a log on a full disk", () => {
       await tryAgain(true);
       await once(() => refused.length === 2);
       assert.equal(answered, 0);
-      // The first time it takes zeros for later frames along.
+      // Only the first attempt preallocates zeros.
       assert.ok(lengths[1]! < lengths[0]! && lengths[1]! < 3000, lengths.join());
       const left = log.disk;
       await tryAgain(false);

@@ -6,7 +6,7 @@ import { lazyWriteDelayMs } from "./group-commit.ts";
 import { brief, entries, entry, framesEnd, hardState, mark, SmallLog } from "./testing/small-log.ts";
 import type { WalBatch } from "./wal.ts";
 
-/** Writes of a log that can be held up. */
+/** Records the WAL's writes and can block them. */
 class Gate {
   readonly writes: DiskOperation[] = [];
   #waiting: (() => void)[] = [];
@@ -30,7 +30,7 @@ class Gate {
     for (const go of this.#waiting.splice(0)) go();
   }
 
-  /** Lets the write that waits go on. */
+  /** Unblocks the next blocked write. */
   async pass(): Promise<void> {
     while (this.#waiting.length === 0) await turn();
     this.#waiting.shift()!();
@@ -175,7 +175,7 @@ describe("save", () => {
   it("is not harmed by an error in a callback, and does not swallow it", async () => {
     const { log } = await opened();
     const thrown = new Error("from a callback");
-    // The runtime gives errors of microtasks to the process, where a test cannot catch them on all runtimes.
+    // An exception in a microtask is reported to the process, where tests cannot catch it on every runtime.
     const queued: (() => void)[] = [];
     const { queueMicrotask: original } = globalThis;
     let second: Promise<void>;
@@ -227,7 +227,7 @@ describe("a moved commit index", () => {
     log.clock.fire();
     await turn();
     assert.equal(gate.writes.length, length + 1);
-    // The same again is no news.
+    // An unchanged hard state is not written again.
     await log.save({ hardState: hardState(1, 1n, 3), mustSync: false });
     await log.save({ hardState: hardState(1, 1n, 3), mustSync: true });
     assert.equal(log.clock.timers.size, 0);
@@ -289,7 +289,7 @@ describe("after a failed write", () => {
       log.disk.hook = async (operation) => {
         await hook(operation);
         if (operation.kind !== "writeDurably") return undefined;
-        // The write begins with what its first sector held before.
+        // The write starts with the existing contents of its first sector.
         const held = framesEnd(log.disk.contentOf(operation.path)) - operation.position;
         return { code, writtenBytes: held + fault.writtenBytes };
       };
@@ -313,7 +313,7 @@ describe("after a failed write", () => {
       }
       assert.equal(gate.writes.length, length);
       await log.close();
-      // What was acknowledged is there, and what was written halfway is not.
+      // The acknowledged entry survives and the partially written one does not.
       assert.equal(brief((await log.open()).entries), "1@1");
       assert.match(log.warnings.join(), /repaired a torn write/);
       await log.save({ entries: [entry(2, 2)] });
@@ -407,7 +407,7 @@ describe("each write", () => {
     }
     assert.ok(gate.writes.length >= 100);
     for (const { path, position, length } of gate.writes) {
-      // A segment's first bytes are a file of their own, which gets its name later.
+      // A segment's header and first frame are written to a temporary file, which is then renamed.
       if (!path.endsWith(".tmp")) assert.deepEqual([position % 512, length % 512], [0, 0]);
     }
     assert.equal((await log.reopen()).lastIndex, 100);

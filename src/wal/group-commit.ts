@@ -1,4 +1,7 @@
-/** The open log: batches are encoded into frames as they come, and one frame at a time is on its way to disk. */
+/**
+ * The `Wal` implementation. Batches are encoded into frames as they arrive, and one frame is written at a
+ * time.
+ */
 import { fail } from "../lib/assert.ts";
 import type { Clock, Timer } from "../lib/clock.ts";
 import type { RaftIndex } from "../lib/ids.ts";
@@ -17,18 +20,21 @@ import type { LogHold, Wal, WalBatch } from "./wal.ts";
 type Done = (error?: Error) => void;
 
 /**
- * A moved commit index alone is not worth a write of its own: it goes along with the next batch. Only when no batch
- * comes for this long is it written by itself, so that a log at rest says what was committed (`--force-new-cluster`
- * and offline tools rely on that). After that nothing is written at all.
+ * A change to the commit index alone is written with the next batch. If no batch arrives within this delay,
+ * it is written by itself, so that an idle WAL has the current commit index (`--force-new-cluster` and
+ * offline tools rely on this). After that, an idle WAL writes nothing.
  */
 export const lazyWriteDelayMs = 5000;
 
-/** Frames that were written and wait to be filled again. One is being filled and one written in steady state. */
+/**
+ * Maximum number of frame buffers pooled for reuse. In steady state, one is being filled while another is
+ * written.
+ */
 const spareFramesMax = 2;
 
 interface PendingFrame {
   readonly buffer: FrameBuffer;
-  /** The log without this frame. */
+  /** The log state before this frame. */
   before: LogState;
   dones: Done[];
 }
@@ -36,17 +42,19 @@ interface PendingFrame {
 export class GroupCommit implements Wal {
   readonly #writer: SegmentWriter;
   readonly #clock: Clock;
-  /** The log with everything that was saved, on disk or not. */
+  /** The log state including all saved batches, durable or not. */
   #state: LogState;
   readonly #terms: TermRuns;
   readonly #recent: RecentEntries | undefined;
-  /** Frames that are to be written: the last one is still being filled. How many bytes may wait is for the caller to
-   * limit (Raft limits entries in flight). */
+  /**
+   * Frames waiting to be written; the last is still being filled. The caller must bound their size (Raft
+   * limits the entries in flight).
+   */
   #waiting: PendingFrame[] = [];
   #writing: PendingFrame | undefined;
   #started = false;
   #spare: PendingFrame[] = [];
-  /** A hard state that is not in any frame yet. */
+  /** A deferred hard state that has not been added to a frame yet. */
   #lazyState: HardState | undefined;
   #lazyTimer: Timer | undefined;
   #failure: Error | undefined;
@@ -115,7 +123,10 @@ export class GroupCommit implements Wal {
     await this.#writer.close();
   }
 
-  /** A batch that does not fit the log is a bug that would make the next start refuse the log: nothing is written. */
+  /**
+   * Throws before anything is written if the batch is inconsistent with the log. Such a batch is a bug and
+   * would make the WAL unreadable at the next startup.
+   */
   #check({ entries, snapshot, hardState }: WalBatch): void {
     let last: number = this.#state.lastIndex;
     if (snapshot !== undefined && markReplacesLog(snapshot, last, this.#terms)) last = snapshot.index;
@@ -133,7 +144,7 @@ export class GroupCommit implements Wal {
     }
   }
 
-  /** Whether there is something that has to be on disk before the answer. */
+  /** Whether the batch contains state that must be durable before it is acknowledged. */
   #isUrgent({ entries, snapshot, mustSync }: WalBatch, hardState: HardState | undefined): boolean {
     if (entries.length > 0 || snapshot !== undefined) return true;
     const known = this.#state.hardState;
@@ -141,7 +152,7 @@ export class GroupCommit implements Wal {
     return mustSync || hardState.term !== known?.term || hardState.vote !== known.vote;
   }
 
-  /** The frame that batches are added to: never one that is on its way. */
+  /** Returns the frame to append to, which is never the one being written. */
   #gatheringFrame(): PendingFrame {
     const last = this.#waiting.at(-1);
     if (last !== undefined && last.buffer.size < frameTargetBytes) return last;
@@ -164,7 +175,7 @@ export class GroupCommit implements Wal {
     }
   }
 
-  /** Gives the frame that holds the last entry. */
+  /** Returns the frame that contains the last entry. */
   #addEntries(frame: PendingFrame, entries: readonly Entry[]): PendingFrame {
     let { lastIndex, lastTerm } = this.#state;
     let firstIndex = entries[0]!.index;
@@ -180,7 +191,7 @@ export class GroupCommit implements Wal {
         frame = this.#gatheringFrame();
       }
       frame.buffer.addEntry(entry);
-      // An entry that replaces an earlier one begins a new run, whatever its term.
+      // An entry that overwrites an earlier one starts a new run, regardless of its term.
       if (entry.term !== lastTerm || entry.index <= lastIndex) this.#terms.set(entry.index, entry.term);
       lastIndex = entry.index;
       lastTerm = entry.term;
@@ -213,14 +224,14 @@ export class GroupCommit implements Wal {
     this.#start();
   }
 
-  /** Calls `done` after the callbacks of all earlier batches, also for a batch that needs no write. */
+  /** Calls `done` after the callbacks of all earlier batches. Used for batches that need no write. */
   #afterAllBefore(done: Done): void {
     const last = this.#waiting.at(-1) ?? this.#writing;
     if (last !== undefined) last.dones.push(done);
     else queueMicrotask(() => done());
   }
 
-  /** What is saved in the rest of this turn's work still goes into the same frame. */
+  /** Starts writing in a microtask, so that batches saved synchronously after this one share its frame. */
   #start(): void {
     if (this.#started) return;
     this.#started = true;
@@ -234,7 +245,7 @@ export class GroupCommit implements Wal {
       while (writing !== undefined) {
         await writing;
         const written = this.#writing!;
-        // The next write is under way before the answers to this one are made.
+        // Start the next write before running this frame's callbacks.
         writing = this.#writeNext();
         this.#finish(written);
         writing ??= this.#writeNext();
@@ -270,7 +281,7 @@ export class GroupCommit implements Wal {
   }
 }
 
-/** An error in a callback is the caller's, and must neither end the log nor be lost. */
+/** Rethrows a callback's exception asynchronously, so that it neither fails the WAL nor gets lost. */
 function callSafely(done: Done, error: Error | undefined): void {
   try {
     if (error === undefined) done();

@@ -1,6 +1,7 @@
 /**
- * Reads a log while it is written, behind the writes: for backups. It reads the files, so nothing is kept in memory for it
- * and no write waits. What it is asked for was applied, which is on disk as a whole, whatever is being written behind it.
+ * Tails the segment files of an open WAL, for backups. It needs no memory in the writer and never blocks a
+ * write. Callers request only applied entries, which are completely on disk even while later frames are being
+ * written.
  */
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
@@ -13,17 +14,17 @@ import { listSegments, segmentsFrom } from "./segment-list.ts";
 import { readFrame, readSegmentStart, type SegmentStart } from "./segment-reader.ts";
 import { WalCorruptError } from "./wal.ts";
 
-/** Frames of a busy server have a few hundred kilobytes: fewer of them have to be read in two pieces. */
+/** Frames on a busy server are a few hundred kilobytes. At this size, few of them span two reads. */
 const readBytes = 1024 * 1024;
 
 export interface LiveReaderOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** The folder of the segments. */
+  /** The WAL directory. */
   readonly dir: string;
 }
 
-/** Where the next frame begins. */
+/** The location of the next frame. */
 interface Place {
   readonly start: SegmentStart;
   readonly position: number;
@@ -41,7 +42,10 @@ export class LiveReader {
     this.#place = place;
   }
 
-  /** For the entries after `after`. Rejects with an EntriesGoneError if the log does not go back that far. */
+  /**
+   * Opens a reader for the entries after `after`.
+   * @throws EntriesGoneError if the WAL no longer has them.
+   */
   static async open(options: LiveReaderOptions, after: RaftIndex): Promise<LiveReader> {
     const { disk, dir } = options;
     const { segments } = await listSegments(disk, dir);
@@ -51,15 +55,15 @@ export class LiveReader {
     return new LiveReader(options, new EntryRuns(after, (name.firstIndex - 1) as RaftIndex), beginOf(start));
   }
 
-  /** The last entry that was given. */
+  /** Index of the last entry returned. */
   get index(): RaftIndex {
     return this.#runs.given;
   }
 
   /**
-   * Gives the entries behind the last ones, up to `to`, which this member has applied; fewer once they have `bytesMax` or a
-   * little more. What `take` gets is only valid during the call. Rejects with an EntriesGoneError, a WalCorruptError or a
-   * WalIoError; after that the reader cannot go on.
+   * Passes the next entries to `onRun`, up to `to`, which this member must have applied. Stops early once at
+   * least `bytesMax` bytes have been read. A run is valid only during the callback.
+   * @throws EntriesGoneError, WalCorruptError or WalIoError, after which the reader is unusable.
    */
   async read(
     to: LogPosition,
@@ -78,7 +82,10 @@ export class LiveReader {
     }
   }
 
-  /** Reads until `onFrame` says that it is enough, or there is no frame any more: then it gives what is there instead. */
+  /**
+   * Reads frames until `onFrame` returns true. If it reaches the end of the valid frames first, returns the
+   * reason why the next one is unreadable.
+   */
   async #readFrames(onFrame: () => boolean): Promise<string | undefined> {
     const { disk, dir, clock } = this.#options;
     const { start } = this.#place;
@@ -111,7 +118,10 @@ export class LiveReader {
     }
   }
 
-  /** What is wanted is in the log. Where a segment has no frame for it, the next one goes on. */
+  /**
+   * Advances to the next segment. The requested entries were written, so if the current segment has no more
+   * valid frames, they must be there.
+   */
   async #nextSegment(problem: string): Promise<void> {
     const { disk, dir } = this.#options;
     const { start, position, chain } = this.#place;
@@ -137,12 +147,12 @@ const beginOf = (start: SegmentStart): Place => ({
   chain: start.checksum,
 });
 
-/** The frames of a segment that was shortened are all there: they are looked for again. */
+/** Ignores a FileTruncatedError. Truncation removes no frames, so the caller retries the read. */
 function unlessShortened(error: unknown): undefined {
   if (!(error instanceof ShortenedError)) throw error;
 }
 
-/** A segment that is missing was let go. */
+/** Converts ENOENT to EntriesGoneError, because a missing segment has been released. */
 async function orGone<T>(after: RaftIndex, open: () => Promise<T>): Promise<T> {
   try {
     return await open();

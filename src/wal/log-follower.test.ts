@@ -14,7 +14,7 @@ import { brief, entries, logDir, mark, SmallLog } from "./testing/small-log.ts";
 
 const to = (index: number, term = 1) => ({ index: index as RaftIndex, term: term as Term });
 
-/** A log with its follower, which has read up to entry 3 from the files. */
+/** Creates a WAL and a follower that has read up to entry 3 from the files. */
 async function followed(recent = new RecentEntries()) {
   const log = new SmallLog();
   await log.open(0, { recent });
@@ -26,7 +26,7 @@ async function followed(recent = new RecentEntries()) {
   return { log, follower, got };
 }
 
-/** Whoever reads the files from now on fails. */
+/** Makes all further reads of the files fail. */
 function spoilFiles({ disk }: SmallLog): void {
   for (const path of disk.paths()) disk.put(path, new Uint8Array(10));
 }
@@ -74,7 +74,7 @@ describe("LogFollower", () => {
   });
 
   it("goes on where all that was read has been removed", async () => {
-    // One of these is the last entry of a segment.
+    // One of these indexes is the last entry of a segment.
     for (let read = 14; read <= 24; read++) {
       const recent = new RecentEntries(2000, 1000);
       const log = new SmallLog();
@@ -121,7 +121,10 @@ describe("readers beside a random log", () => {
   }
 });
 
-/** Reads now and then while batches are saved, and compares with the model at that moment. Gives how many entries came. */
+/**
+ * Interleaves reads with random batches and compares the results with the model. Returns the number of
+ * entries read.
+ */
 async function readBeside(
   random: Prng,
   kind: { open(log: FollowedLog, after: RaftIndex): Promise<LiveReader | LogFollower> },

@@ -1,18 +1,18 @@
-/** Reads a log close behind the writes, for a backup: what is young from memory, the rest from the files. */
+/** Tails the WAL for backups. Recent entries come from memory and older ones from the segment files. */
 import type { RaftIndex } from "../lib/ids.ts";
 import { EntriesGoneError, type EntryRun, type LogPosition } from "./entry-runs.ts";
 import { LiveReader, type LiveReaderOptions } from "./live-reader.ts";
 import type { RecentEntries } from "./recent-entries.ts";
 
 export interface FollowedLog extends LiveReaderOptions {
-  /** What the log's writer gets as `WalOptions.recent`. */
+  /** The same instance as `WalOptions.recent`. */
   readonly recent: RecentEntries;
 }
 
 export class LogFollower {
   readonly #log: FollowedLog;
   #index: RaftIndex;
-  /** Undefined once memory has taken its place. */
+  /** Undefined while entries are served from memory. */
   #files: LiveReader | undefined;
 
   private constructor(log: FollowedLog, index: RaftIndex, files: LiveReader) {
@@ -21,17 +21,20 @@ export class LogFollower {
     this.#files = files;
   }
 
-  /** For the entries after `after`. Rejects with an EntriesGoneError if the log does not go back that far. */
+  /**
+   * Opens a follower for the entries after `after`.
+   * @throws EntriesGoneError if the WAL no longer has them.
+   */
   static async open(log: FollowedLog, after: RaftIndex): Promise<LogFollower> {
     return new LogFollower(log, after, await LiveReader.open(log, after));
   }
 
-  /** The last entry that was given. */
+  /** Index of the last entry returned. */
   get index(): RaftIndex {
     return this.#index;
   }
 
-  /** As `LiveReader.read`. */
+  /** See `LiveReader.read`. */
   async read(
     to: LogPosition,
     take: (run: EntryRun) => void,
@@ -50,7 +53,7 @@ export class LogFollower {
     try {
       await this.#files?.read(to, takeNext, bytesMax - bytes);
     } catch (error) {
-      // The reader may stand at the end of a segment that was removed, for all of it had been read.
+      // The reader may be at the end of a segment that was removed after being read completely.
       if (!(error instanceof EntriesGoneError)) throw error;
       this.#files = undefined;
     }
@@ -59,7 +62,7 @@ export class LogFollower {
     await this.#files.read(to, takeNext, bytesMax - bytes);
   }
 
-  /** Gives memory back while nobody writes. */
+  /** Releases the in-memory entries. Called while the WAL is idle. */
   rest(): void {
     this.#log.recent.clear();
   }

@@ -1,10 +1,13 @@
-/** Where a log stands at one moment. The beginning of each segment repeats it, so that older segments can go. */
+/**
+ * The state of the log at one point in time. Each segment starts with a copy, so that older segments can be
+ * removed.
+ */
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import type { HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import type { TermRuns } from "./term-runs.ts";
 
 export interface LogState {
-  /** Of the last entry, or of a snapshot mark beyond it. */
+  /** Index of the last entry, or of a later snapshot record. */
   readonly lastIndex: RaftIndex;
   readonly lastTerm: Term;
   readonly hardState: HardState | undefined;
@@ -20,8 +23,8 @@ export function sameHardState(a: HardState | undefined, b: HardState): boolean {
 }
 
 /**
- * Where the log ends after a snapshot mark. A mark at an entry that the log has (or may have) leaves it as it is; any
- * other one replaces the log, which then goes on behind the mark (Raft paper, section 7).
+ * Whether a snapshot record replaces the log, which then continues after the snapshot. This is the case if it
+ * is past the last entry or its term conflicts with the entry at its index (Raft paper, section 7).
  */
 export function markReplacesLog(mark: SnapshotMetadata, lastIndex: number, terms: TermRuns): boolean {
   if (mark.index > lastIndex) return true;

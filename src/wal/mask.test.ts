@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { Prng } from "../lib/prng.ts";
 import { applyMask, chooseMask, hasZeroSector } from "./mask.ts";
 
-/** Words of a frame, header included, that a disk would hold at `position`. */
+/** Builds a frame from a dummy header and `payload`. */
 function frameOf(payload: Uint8Array): DataView {
   const bytes = new Uint8Array(32 + payload.length);
   bytes.fill(0xee, 0, 32);
@@ -11,7 +11,7 @@ function frameOf(payload: Uint8Array): DataView {
   return new DataView(bytes.buffer);
 }
 
-/** In each sector of the file, the least number of set words. */
+/** Returns the minimum number of nonzero words in any sector. */
 function leastWords(view: DataView, position: number): number {
   const counts = new Map<number, number>();
   for (let at = 0; at < view.byteLength; at += 4) {
@@ -32,7 +32,7 @@ describe("the mask", () => {
       const random = new Prng(seed);
       const payload = new Uint8Array(32 * (1 + random.below(200)));
       const words = new Uint32Array(payload.buffer);
-      // Long stretches of one word: zeros, and words that a mask may be.
+      // Long runs of one word: zeros and likely mask candidates.
       for (let at = 0; at < words.length; ) {
         const word = random.pick([0, 0, 1, 0x9e3779b1, 0xffffffff, 0x01010101]);
         const end = Math.min(words.length, at + 1 + random.below(300));
@@ -60,7 +60,7 @@ describe("the mask", () => {
       words.fill(mask, sector * 128, (sector + 1) * 128);
       mask = (Math.imul(mask, 0x9e3779b1) + (seed | 1)) >>> 0;
     }
-    // The payload begins at a sector's beginning, so that each stretch fills one.
+    // Offset 480 aligns the payload to a sector, so that each run fills one sector.
     const view = frameOf(payload);
     const chosen = chooseMask(view, view.byteLength, 480, seed);
     applyMask(view, view.byteLength, chosen);
@@ -76,7 +76,7 @@ describe("hasZeroSector", () => {
     assert.equal(hasZeroSector(view, 0, 1024, 0), false);
     assert.equal(hasZeroSector(view, 0, 1024, 256), true);
     assert.equal(hasZeroSector(view, 0, 1024, 768), true);
-    // A part of a sector at either end counts as well.
+    // A partial sector at either end also counts.
     assert.equal(hasZeroSector(view, 256, 400, 256 + 512), true);
     assert.equal(hasZeroSector(view, 200, 400, 200), false);
   });

@@ -1,37 +1,39 @@
 /**
- * No sector of a frame is ever all zeros.
+ * Ensures that no sector of a frame is all zeros.
  *
- * Fresh parts of a segment are zeros, and a disk writes whole sectors. So a frame of which a sector is zeros was not
- * written to its end (a torn write, never acknowledged, to be cut off), and an invalid frame of which every sector is
- * there was once whole (damage, to be refused). That only holds if a whole frame has no such sector, and clients
- * store zeros: then the words of the payload are XORed with a mask under which no sector comes near to being zeros.
+ * Unwritten parts of a segment are zeros, and disks write sectors atomically. An invalid frame with a zero
+ * sector is therefore a torn write, which was never acknowledged and can be truncated. An invalid frame
+ * without one is corrupt and must be rejected. Clients can store zeros, however, so such payloads are XORed
+ * with a mask under which no sector is all or nearly all zeros.
  */
 import { frameHeaderBytes, sectorBytes } from "./format.ts";
 
-/** The padding is all ones: this mask would make it zeros. */
+/** This mask would turn the padding, which is all ones, into zeros. */
 const forbiddenMask = 0xffffffff;
 
-/** A sector with fewer words that are not zero is too close to zeros: a few flipped bits would make it look unwritten. */
+/**
+ * Minimum number of nonzero words per sector. With fewer, a few bit flips could make a sector look unwritten.
+ */
 const wordsMin = 4;
 
 /**
- * A mask for the payload in `view` (after 32 bytes for the header) that goes to `position` in a file. 0, which changes
- * nothing, for nearly every payload. `view.byteLength` is a multiple of 32. `seed` starts the search for another one:
- * something that clients cannot know.
+ * Chooses a mask for the frame in `view` (32-byte header, then payload), to be written at file offset
+ * `position`. Returns 0 (no masking) for almost all payloads. `view.byteLength` must be a multiple of 32.
+ * `seed` drives the search for a nonzero mask and must be unpredictable to clients.
  */
 export function chooseMask(view: DataView, end: number, position: number, seed: number): number {
   let mask = 0;
-  // Each sector excludes at most one mask, so this ends after at most as many rounds as there are sectors.
+  // Each sector rules out at most one mask, so the number of sectors bounds the iterations.
   while (mask === forbiddenMask || !everySectorShows(view, end, position, mask)) {
     mask = (Math.imul(mask, 0x9e3779b1) + (seed | 1)) >>> 0;
   }
   return mask;
 }
 
-/** Whether in each sector at least `wordsMin` words of the payload differ from `mask`. */
+/** Whether every sector has at least `wordsMin` payload words that differ from `mask`. */
 function everySectorShows(view: DataView, end: number, position: number, mask: number): boolean {
   const wanted = mask | 0;
-  // The header's sector shows itself by the header: begin at the first boundary after it.
+  // The header makes its own sector nonzero, so start at the next sector boundary.
   let start = sectorBytes - (position % sectorBytes);
   while (start < end) {
     const sectorEnd = Math.min(start + sectorBytes, end);
@@ -45,15 +47,15 @@ function everySectorShows(view: DataView, end: number, position: number, mask: n
   return true;
 }
 
-/** XORs the payload in `view`, from behind the header to `end`, with `mask`. Doing it twice undoes it. */
+/** XORs the bytes of `view` in [start, end) with `mask`. The operation is its own inverse. */
 export function applyMask(view: DataView, end: number, mask: number, start: number = frameHeaderBytes): void {
   if (mask === 0) return;
   for (let at = start; at < end; at += 4) view.setInt32(at, view.getInt32(at, true) ^ mask, true);
 }
 
 /**
- * Whether some sector of what lies in `view` from `start` to `end` is all zeros. `position` is where `start` lies in
- * the file: sectors are counted from the file's beginning.
+ * Whether the bytes of `view` in [start, end) are all zero within any one sector. `position` is the file
+ * offset of `start`, which determines the sector boundaries.
  */
 export function hasZeroSector(view: DataView, start: number, end: number, position: number): boolean {
   for (let from = start; from < end; ) {

@@ -1,6 +1,6 @@
 /**
- * A log that keeps nothing: for a server that lives in memory alone (`--storage-backend memory`), where there is nothing
- * to come back to. It keeps the order and the asynchrony of the real one.
+ * A WAL that stores nothing, for `--storage-backend memory`. Like the real WAL, it runs callbacks
+ * asynchronously and in order.
  */
 import type { Clock } from "../lib/clock.ts";
 import type { Wal, WalBatch } from "./wal.ts";

@@ -1,18 +1,19 @@
-/** Whether a log has what a store was made from. */
+/** Checks that the WAL covers the entries applied to the store. */
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import type { WalContents } from "./wal.ts";
 
-/** The last entry that a store holds. */
+/** The last entry applied to the store. */
 export interface AppliedPosition {
   readonly appliedIndex: RaftIndex;
   readonly appliedTerm: Term;
 }
 
 /**
- * Says what is wrong with a log that has lost its end, while the store has the entries: a disk forgot what it had
- * called durable, or nothing was synced (`--unsafe-no-fsync`). Undefined for a log that has the last applied entry.
- * The term of that entry counts as much as its index: where a leader had replaced entries that were never committed,
- * and its own entries are lost, the replaced ones are what is left, and there may be more of them.
+ * Returns an error message if the WAL has lost entries that the store has applied, otherwise undefined. This
+ * happens if a disk loses synced data, or with `--unsafe-no-fsync`.
+ *
+ * The term is checked as well as the index: if a leader overwrote uncommitted entries and its own entries
+ * were lost, the stale ones remain and may extend past the applied index.
  */
 export function missingEntries(
   { lastIndex, lastTerm }: Pick<WalContents, "lastIndex" | "lastTerm">,

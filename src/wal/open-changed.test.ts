@@ -1,4 +1,4 @@
-/** Opening a log whose folder is not as the log left it. */
+/** Tests for opening a WAL whose files were modified externally. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { crc32c } from "../lib/crc32c.ts";
@@ -28,7 +28,7 @@ describe("openWal, on a folder that is not as it was left,", () => {
     await assert.rejects(log.open(0, { metadata: Uint8Array.from([9]) }), WalMetadataError);
     const contents = await log.open(0, { metadata: new Uint8Array(0) });
     assert.deepEqual(contents.metadata, logMetadata);
-    // And new segments get what the old ones have.
+    // New segments inherit the existing metadata.
     for (let index = 1; index <= 20; index++) await log.save({ entries: [entry(index, 1, 500)] });
     assert.deepEqual((await log.reopen(0, smallSegments)).metadata, logMetadata);
   });
@@ -88,7 +88,7 @@ describe("openWal, on a folder that is not as it was left,", () => {
 
     const other = await longLog(40);
     await other.close();
-    // Same names, same entries, but its own chain.
+    // The same file names and entries, but a different checksum chain.
     assert.deepEqual(other.files(), log.files());
     const foreign = new SmallLog();
     foreign.disk = other.disk;
@@ -162,9 +162,9 @@ describe("openWal, on a folder that is not as it was left,", () => {
       const error = await refuses(log.open(), words);
       assert.equal(error.offset, last);
     };
-    // The header alone is gone, but the rest of its sector is there.
+    // The header is zeroed, but the rest of its sector is intact.
     await refusesWith((bytes) => bytes.fill(0, last, last + 32), /zeros instead of a frame/);
-    // A sector is missing, and something stands behind the frame.
+    // A sector is zeroed, and nonzero data follows the frame.
     await refusesWith((bytes) => {
       bytes.fill(0, 1024, 1536);
       bytes[frameEnd + 600] = 1;

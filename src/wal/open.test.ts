@@ -99,7 +99,7 @@ describe("openWal", () => {
     await log.save({ entries: [entry(8, 3)] });
     await log.save({ entries: [entry(2, 4)] });
     assert.equal(brief((await log.reopen()).entries), "1@1 2@4");
-    // Asked for from within what was replaced.
+    // Read from an index next to the overwritten range.
     assert.equal(brief((await log.reopen(1)).entries), "2@4");
   });
 

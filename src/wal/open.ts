@@ -1,4 +1,4 @@
-/** Opens the log of a folder, or begins one there. */
+/** Opens or creates the WAL in a directory. */
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import { flushesDriveCache, nodeDisk } from "../runtime/disk.ts";
@@ -24,7 +24,7 @@ import {
 } from "./wal.ts";
 
 const defaultSegmentBytes = 16 * 1024 * 1024;
-/** A smaller segment would be all head. */
+/** A smaller segment would hold little more than its header and first frame. */
 const segmentBytesMin = 4096;
 
 export interface OpenedWal {
@@ -33,11 +33,13 @@ export interface OpenedWal {
 }
 
 /**
- * Opens the log, makes it if there is none, and gives the entries after `from` (what the store has applied). A torn
- * tail is cut off, with a warning. Rejects with a WalCorruptError for anything else that is not as it was written or
- * that is missing, a WalMetadataError for another member's log, and a WalIoError if the disk refuses.
+ * Opens the WAL, creating it if necessary, and returns the entries after `from`, the store's applied index. A
+ * torn tail is truncated with a warning.
  *
- * The caller holds the lock of the data folder: two open logs in one folder destroy each other.
+ * The caller must hold the data directory lock, because two writers would corrupt the WAL.
+ * @throws WalCorruptError if data is corrupt or missing.
+ * @throws WalMetadataError if the WAL belongs to another member.
+ * @throws WalIoError if a file operation fails.
  */
 export async function openWal(options: WalOptions, from: RaftIndex): Promise<OpenedWal> {
   const { dir, recent } = options;
@@ -57,7 +59,7 @@ export async function openWal(options: WalOptions, from: RaftIndex): Promise<Ope
   return openLog(settings, list, from, recent);
 }
 
-/** Whether a folder holds a log. */
+/** Whether `dir` contains a WAL. */
 export async function walExists(dir: string, disk: Disk = nodeDisk): Promise<boolean> {
   try {
     return (await listSegments(disk, dir)).segments.length > 0;
@@ -126,7 +128,7 @@ async function openLog(
   return { wal, contents: { ...state, metadata, entries, created: false } };
 }
 
-/** The entries that are wanted have to begin where they were asked for, or behind a snapshot. */
+/** Checks that the entries read start directly after `from` or after a snapshot. */
 function checkBeginning(
   dir: string,
   list: SegmentList,
@@ -142,8 +144,8 @@ function checkBeginning(
 }
 
 /**
- * Opens the newest segment for writing. What was read may come from the page cache, left there by a process that was
- * killed before its write was durable; Raft will count on it from now on, so it is made durable first.
+ * Opens the latest segment for writing and syncs it. A killed process may have left data only in the page
+ * cache, and Raft will treat everything that was read as durable.
  */
 async function openNewest(settings: SegmentWriterOptions, read: LogRead): Promise<OpenSegment> {
   const { disk, dir, sync, onWarning } = settings;
@@ -177,7 +179,7 @@ async function sizesOf(disk: Disk, dir: string, names: readonly SegmentName[]): 
   return files;
 }
 
-/** What an interrupted removal left, and copies of torn tails whose segments are gone. */
+/** Removes segments left by an interrupted removal, and `.broken` files whose segments no longer exist. */
 async function removeLeftovers(settings: SegmentWriterOptions, list: SegmentList): Promise<void> {
   const { disk, dir, onWarning } = settings;
   const kept = new Set(list.segments.map((segment) => segment.name));

@@ -1,4 +1,4 @@
-/** Reads the end of a log, one segment after the other: what `open.ts` and `verify.ts` share. */
+/** Reads a sequence of segments to the end of the WAL. Shared by `open.ts` and `verify.ts`. */
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex } from "../lib/ids.ts";
@@ -11,19 +11,19 @@ export interface LogReading {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly dir: string;
-  /** What to read: not empty, without holes, to the newest. */
+  /** The segments to read: non-empty, consecutive, and ending with the latest. */
   readonly segments: readonly SegmentName[];
-  /** Entries up to this one are not kept. */
+  /** Entries up to this index are not retained. */
   readonly from: RaftIndex;
-  /** False when the log is only checked: then memory does not grow with it. */
+  /** False when only verifying the WAL, so that memory use does not grow with its size. */
   readonly keepEntries: boolean;
-  /** Called after each segment that was read, for reports. */
+  /** Called after each segment is read. */
   readonly onSegment?: (start: SegmentStart, read: ReadSegment, replay: Replay) => void;
 }
 
 export interface LogRead {
   readonly replay: Replay;
-  /** The newest segment. */
+  /** The latest segment. */
   readonly last: ReadSegment;
   readonly lastStart: SegmentStart;
 }
@@ -78,7 +78,10 @@ function checkMetadata(path: string, before: Uint8Array | undefined, found: Uint
   }
 }
 
-/** A commit index, once written, had its entries before it in the log. */
+/**
+ * Checks that the log reaches the commit and applied indexes. A commit index is always written after the
+ * entries that it covers.
+ */
 function checkEnd(path: string, { end }: ReadSegment, { state, base }: Replay): void {
   const commit = state.hardState?.commit ?? 0;
   if (commit > state.lastIndex) {

@@ -1,4 +1,4 @@
-/** The log on the machine's own disk and clock. */
+/** Tests the WAL with the real file system and clock. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,19 +1,19 @@
 /**
- * The newest entries of a log in memory, for whoever reads close behind the writes: a backup. That spares it the files, their
- * checksums and the decoding.
+ * An in-memory copy of the latest WAL entries. It saves the backup writer, which tails the WAL, from reading,
+ * checksumming and decoding the files.
  *
- * Nothing is kept before the first `read`, and nothing any more once `bytesMax` have come without another one: the reader is away,
- * or so far behind that it has to take the files.
+ * Buffering starts with the first `read`. It stops once `bytesMax` bytes are unread, because the reader is
+ * then inactive or so far behind that it must use the files.
  */
 import type { RaftIndex } from "../lib/ids.ts";
 import { type EntryRun, startOf } from "./entry-runs.ts";
 
 const defaultBytesMax = 32 * 1024 * 1024;
 const defaultChunkBytes = 1024 * 1024;
-/** So many chunks are worth a read of their own. */
+/** `onBacklog` is called whenever the number of buffered chunks reaches a multiple of this. */
 const chunksMany = 4;
 
-/** Records that follow each other in memory: from `start` to `end`, of the entries from `first` to `last`. */
+/** The records of entries `first` to `last`, stored in `payload` at [start, end). */
 interface Chunk {
   readonly payload: Uint8Array;
   start: number;
@@ -23,15 +23,15 @@ interface Chunk {
 }
 
 export class RecentEntries {
-  /** Called when much waits: who reads once a second should read now. */
+  /** Called when a backlog builds up, so that a polling reader can read early. */
   onMuch: (() => void) | undefined;
   readonly #bytesMax: number;
   readonly #chunkBytes: number;
   #chunks: Chunk[] = [];
-  /** Memory of chunks that were read. */
+  /** Buffers of consumed chunks, pooled for reuse. */
   #spare: Uint8Array[] = [];
   #isWanted = false;
-  /** What `add` has to begin with to follow what came before. */
+  /** The index that the next `add` must start at to be contiguous. */
   #next = 0;
 
   constructor(bytesMax: number = defaultBytesMax, chunkBytes: number = defaultChunkBytes) {
@@ -39,7 +39,10 @@ export class RecentEntries {
     this.#chunkBytes = chunkBytes;
   }
 
-  /** Copies entries that the log was given. Where they replace others, all before them are forgotten. */
+  /**
+   * Copies entries appended to the WAL. If they overwrite earlier entries, everything buffered so far is
+   * discarded.
+   */
   add({ records, firstIndex, lastIndex }: EntryRun): void {
     if (!this.#isWanted || records.length === 0) return;
     if (firstIndex !== this.#next) this.#chunks = [];
@@ -66,7 +69,7 @@ export class RecentEntries {
     chunk.last = lastIndex;
   }
 
-  /** Forgets all, and gives the memory back, until somebody reads again. */
+  /** Frees all buffers and stops buffering until the next `read`. */
   clear(): void {
     this.#chunks = [];
     this.#spare = [];
@@ -74,8 +77,8 @@ export class RecentEntries {
   }
 
   /**
-   * Gives the entries behind `after` up to `to`, which has to be applied, and fewer once they have `bytesMax`. Nothing if the next one
-   * is not here. What `take` gets is only valid during the call, and is forgotten here.
+   * Passes the entries in (after, to] to `onRun` and discards them. `to` must be applied. Stops early after
+   * `bytesMax` bytes or if the next entry is not buffered. A run is valid only during the callback.
    */
   read(after: RaftIndex, to: RaftIndex, take: (run: EntryRun) => void, bytesMax: number): void {
     this.#isWanted = true;

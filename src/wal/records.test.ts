@@ -25,7 +25,7 @@ import {
 const numbers = [0, 1, 127, 128, 16384, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 40 + 3, Number.MAX_SAFE_INTEGER];
 const ids = [0n, 1n, 127n, 128n, 2n ** 53n, 2n ** 63n, 2n ** 64n - 1n];
 
-/** Keeps what it gets, in order. */
+/** Collects records in order. */
 class Collected implements RecordSink {
   readonly all: unknown[] = [];
   metadata(metadata: Uint8Array): void {
@@ -56,7 +56,7 @@ function entryRecord(entry: Entry): Uint8Array {
   return buffer.subarray(0, writeEntry(buffer, 0, entry));
 }
 
-/** The body of a record whose length takes one to three bytes. */
+/** Strips the kind and length from a record. */
 function bodyOf(record: Uint8Array): Uint8Array {
   let at = 1;
   while (record[at]! >= 0x80) at++;

@@ -1,6 +1,6 @@
 /**
- * The records inside a frame: a byte for the kind, the length as a varint, and the body, one after the other. A body
- * is a protobuf message (raftpb's own where there is one), so that tools can read it with etcd's definitions.
+ * The records in a frame. Each consists of a kind byte, a varint length and a body. Bodies are protobuf
+ * messages (raftpb's where one exists), so that tools can decode them with etcd's definitions.
  */
 import { DecodeError, Reader } from "../codec/protowire-read.ts";
 import { varintSize, writeBytes, writeVarint } from "../codec/protowire-write.ts";
@@ -15,7 +15,7 @@ import type { Entry, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { EntryType } from "../lib/raft-entry.ts";
 
 export const RecordKind = {
-  /** The bytes of `WalOptions.metadata`. In the first frame of a segment. */
+  /** The bytes of `WalOptions.metadata`. Appears in the first frame of a segment. */
   metadata: 1,
   /** raftpb.Entry. */
   entry: 2,
@@ -23,17 +23,20 @@ export const RecordKind = {
   hardState: 3,
   /** raftpb.SnapshotMetadata. */
   snapshot: 4,
-  /** { 1: index, 2: term } of the last entry in earlier segments. In the first frame of a segment. */
+  /** { 1: index, 2: term } of the last entry in earlier segments. Appears in the first frame of a segment. */
   position: 5,
-  /** No record: the rest of the frame is filled with this byte. */
+  /** Not a record: this byte pads the rest of the frame. */
   end: 0xff,
 } as const;
 
-/** More than the kind, the length, and every field of an entry but the data take. */
+/** Upper bound on the size of an entry record, excluding its data. */
 export const entryOverheadBytes = 48;
 
-/** Writes an entry record; `buffer` has `entryOverheadBytes + entry.data.length` bytes left. Gives the next position. The
- * body is codec's, written here in one piece, because that is done for every write (0.13 us instead of 0.23). */
+/**
+ * Writes an entry record at `at` and returns its end offset. `buffer` must have `entryOverheadBytes +
+ * entry.data.length` bytes available. The codec's entry encoding is inlined here because this runs for every
+ * write (0.13 µs instead of 0.23 µs).
+ */
 export function writeEntry(buffer: Uint8Array, at: number, entry: Entry): number {
   const { type, term, index, data } = entry;
   const dataBytes = data.length;
@@ -53,7 +56,7 @@ export function writeEntry(buffer: Uint8Array, at: number, entry: Entry): number
   return writeBytes(buffer, at, data);
 }
 
-/** The whole record of bytes that mean something to the server only. */
+/** Encodes a metadata record. Its body is opaque to the WAL. */
 export function metadataRecord(metadata: Uint8Array): Uint8Array {
   return record(RecordKind.metadata, metadata);
 }
@@ -82,11 +85,13 @@ function record(kind: number, body: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** Where the records of a frame go. */
+/** Receives the decoded records of a frame. */
 export interface RecordSink {
   metadata(metadata: Uint8Array): void;
-  /** The entry's data are the bytes `from` to `to` of `payload`: most entries that a start reads are not kept, and
-   * for those no object is made. The whole record is in the bytes `start` to `to`. */
+  /**
+   * The entry's data is `payload[from, to)` and its complete record is `payload[start, to)`. Passing offsets
+   * avoids allocations for the many entries that are read at startup but not retained.
+   */
   entry(
     type: EntryType,
     term: Term,
@@ -102,8 +107,9 @@ export interface RecordSink {
 }
 
 /**
- * Reads the records in a frame's payload. Throws a `RecordError` for what is no record; since the frame's checksum was
- * right, that can only be a mistake of the program that wrote it.
+ * Decodes the records in a frame's payload and passes them to `sink`.
+ * @throws RecordError if a record is malformed. The frame checksum has already been verified, so this
+ *   indicates a bug in the writer.
  */
 export function readRecords(payload: Uint8Array, sink: RecordSink): void {
   const reader = new Reader(payload);
@@ -112,7 +118,7 @@ export function readRecords(payload: Uint8Array, sink: RecordSink): void {
     const kind = payload[reader.at++]!;
     if (kind === RecordKind.end) return;
     try {
-      // A record has the shape of a length-delimited protobuf field, so the reader's own bounds apply.
+      // A record is laid out like a length-delimited protobuf field, so the reader's bounds checks apply.
       const outerEnd = reader.enter();
       readRecord(kind, reader, sink, at);
       reader.leave(outerEnd);
@@ -123,7 +129,7 @@ export function readRecords(payload: Uint8Array, sink: RecordSink): void {
   }
 }
 
-/** A record that cannot be understood, `at` bytes into the payload. */
+/** A malformed record at payload offset `at`. */
 export class RecordError extends Error {
   readonly at: number;
   constructor(at: number, message: string) {
@@ -142,7 +148,7 @@ function readRecord(kind: number, reader: Reader, sink: RecordSink, start: numbe
   else throw new DecodeError("unknown kind");
 }
 
-/** A copy, because it outlives the segment. */
+/** Returns a copy, because the result outlives the read buffer. */
 function readRest(reader: Reader): Uint8Array {
   const rest = reader.bytes.slice(reader.at, reader.end);
   reader.at = reader.end;

@@ -1,24 +1,24 @@
-/** Which segments nobody needs any more. */
+/** Determines which segments can be removed. */
 import type { SegmentName } from "./segment-name.ts";
 import type { SegmentFile } from "./segment-writer.ts";
 import type { LogHold } from "./wal.ts";
 
 /**
- * How many of the oldest segments hold only entries up to `index`, while the newest `maxWals` stay (0: all
- * stay). Segments are given oldest first.
+ * Returns how many of the oldest segments contain only entries up to `index`. The latest `maxWals` segments
+ * are always retained; 0 retains all. `segments` is sorted oldest first.
  */
 export function removableSegments(segments: readonly SegmentName[], index: number, maxWals: number): number {
   const most = maxWals === 0 ? 0 : segments.length - maxWals;
   let removable = 0;
-  // No entry up to `index` is needed, so a segment that begins at `index + 1` or before makes all the segments before
-  // it superfluous. First indexes do not always grow: entries may have been replaced from an earlier index on.
+  // Entries up to `index` are not needed, so a segment that starts at or before `index + 1` makes all earlier
+  // segments obsolete. First indexes are not monotonic, because entries can be overwritten.
   for (let i = 1; i <= most; i++) if (segments[i]!.firstIndex <= index + 1) removable = i;
   return removable;
 }
 
 /**
- * How many of the `removable` oldest segments go although somebody else reads the log: those with nothing for that reader, and
- * what is too much for its limit.
+ * Returns how many of the `removable` oldest segments can be removed despite `hold`: those that its reader
+ * has finished, and those that exceed its size limit.
  */
 export function notHeld(segments: readonly SegmentFile[], removable: number, hold: LogHold): number {
   const names = segments.map(({ name }) => name);

@@ -1,10 +1,10 @@
-/** Cuts a torn tail off. */
+/** Truncates a torn tail. */
 import type { Disk, DiskFile } from "../lib/disk.ts";
 import { brokenName } from "./segment-name.ts";
 import type { TornTail } from "./tail.ts";
 import { explained } from "./wal.ts";
 
-/** Enough to see what was going on; the end of a large write adds nothing. */
+/** Maximum size of the saved copy of a torn tail. This is enough for diagnosis. */
 const keptBytesMax = 1024 * 1024;
 
 export interface Repair {
@@ -17,8 +17,8 @@ export interface Repair {
 }
 
 /**
- * Shortens the segment to its last whole frame. What is cut off was never acknowledged; it is kept in a file of its
- * own (`.broken`, as etcd calls the copy that it makes), if there is room for that. Durable when it resolves.
+ * Truncates the segment after its last complete frame and syncs it. The removed bytes were never
+ * acknowledged. If disk space permits, they are saved in a `.broken` file (etcd uses the same suffix).
  */
 export async function repairTail({ disk, dir, segment, file, torn, onWarning }: Repair): Promise<void> {
   const path = `${dir}/${segment}`;

@@ -1,4 +1,4 @@
-/** Makes the contents of a log out of its records, in the order in which they were written. */
+/** Rebuilds the log by replaying its records in write order. */
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import type { Entry, EntryType, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { emptyLogState, type LogState, markReplacesLog } from "./log-state.ts";
@@ -10,19 +10,22 @@ export class Replay implements RecordSink {
   readonly entries: Entry[] = [];
   readonly terms = new TermRuns();
   metadataFound: Uint8Array | undefined;
-  /** Of all entry records, also those that were replaced or not wanted. */
+  /** Number of entry records read, including those overwritten or not retained. */
   entryRecords = 0;
-  /** Changed in place: there may be a hundred thousand entries. */
+  /** Mutated in place, because there may be 100,000 entries. */
   readonly #state: { -readonly [K in keyof LogState]: LogState[K] };
   #pinned = false;
-  /** `entries` hold what follows this index. */
+  /** `entries` starts after this index. */
   #base: number;
   #path = "";
   #position = 0;
 
   readonly #keepEntries: boolean;
 
-  /** `begin` is where the first segment begins; entries up to `from` are not kept, and without `keepEntries` none. */
+  /**
+   * `startIndex` is the last index before the first segment. Entries after `from` are retained if
+   * `keepEntries` is true.
+   */
   constructor(begin: RaftIndex, from: RaftIndex, keepEntries: boolean) {
     this.#keepEntries = keepEntries;
     this.#state = { ...emptyLogState(begin) };
@@ -33,13 +36,15 @@ export class Replay implements RecordSink {
     return { ...this.#state };
   }
 
-  /** Everything after this index and up to the end of the log is in `entries`. */
+  /** `entries` contains every entry after this index. */
   get base(): number {
     return this.#base;
   }
 
-  /** Takes the records of a frame whose payload stands at `position` of the file. Gives true if it keeps views into
-   * the payload. */
+  /**
+   * Replays the records of a payload at file offset `position`. Returns true if views into the payload are
+   * retained.
+   */
   payload(path: string, position: number, payload: Uint8Array): boolean {
     this.#path = path;
     this.#position = position;
@@ -58,8 +63,8 @@ export class Replay implements RecordSink {
   }
 
   /**
-   * The first frame of each segment repeats where the log stood. Only that of the first segment that is read says
-   * something new.
+   * Each segment's first frame repeats the log position. It initializes the state for the first segment read
+   * and is only verified for later ones.
    */
   position(index: RaftIndex, term: Term): void {
     const { lastIndex, lastTerm } = this.#state;
@@ -101,7 +106,10 @@ export class Replay implements RecordSink {
     this.#pinned = true;
   }
 
-  /** Removes the entry that a new one replaces, with all that followed it. Refuses a new entry that fits nowhere. */
+  /**
+   * Removes the entries at and after `index`, which a new entry overwrites. Throws if the new entry leaves a
+   * gap or has a lower term than its predecessor.
+   */
   #replace(index: RaftIndex, term: Term): void {
     const { lastIndex } = this.#state;
     if (index < 1 || index > lastIndex + 1) {

@@ -1,18 +1,18 @@
-/** Which segments a folder holds, and from which one a reader has to begin. */
+/** Lists the segments in a WAL directory and selects those that a reader needs. */
 import type { Disk } from "../lib/disk.ts";
 import { brokenSuffix, parseSegmentName, type SegmentName, temporarySuffix } from "./segment-name.ts";
 import { explained, WalCorruptError } from "./wal.ts";
 
 export interface SegmentList {
-  /** The newest segments, in order, without a hole between them. */
+  /** The latest consecutive segments, oldest first. */
   readonly segments: readonly SegmentName[];
-  /** Older ones with a hole behind them: what an interrupted removal leaves, or a segment is missing. */
+  /** Older segments that precede a gap, caused by an interrupted removal or a lost segment. */
   readonly detached: readonly SegmentName[];
-  /** Segments that were never finished. */
+  /** Segments whose creation did not complete. */
   readonly temporary: readonly string[];
-  /** Kept ends of torn segments. */
+  /** Saved copies of torn tails. */
   readonly broken: readonly string[];
-  /** Names that are not ours. */
+  /** Unrecognized files. */
   readonly foreign: readonly string[];
 }
 
@@ -46,8 +46,8 @@ export async function listSegments(disk: Disk, dir: string): Promise<SegmentList
 }
 
 /**
- * The segments that have to be read for the entries after `from`, oldest first: from the last one on that was begun
- * when the log ended at or before `from`. Gives all if even the first was begun later.
+ * Returns the segments needed to read the entries after `from`, oldest first, starting with the last one
+ * whose first index is at most `from + 1`. Returns all segments if there is no such segment.
  */
 export function segmentsFrom(segments: readonly SegmentName[], from: number): readonly SegmentName[] {
   for (let i = segments.length - 1; i > 0; i--) {

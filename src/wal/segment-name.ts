@@ -1,23 +1,23 @@
-/** Names of segment files: `<sequence>-<first index>.wal`, both in 16 hexadecimal digits, as etcd names its own. */
+/** Segment file names: `<sequence>-<first index>.wal`, with both numbers as 16 hex digits, as in etcd. */
 
 export interface SegmentName {
   readonly name: string;
   readonly sequence: number;
-  /** The log's next index when the segment was begun. */
+  /** The log's next index when the segment was created. */
   readonly firstIndex: number;
 }
 
 const segmentPattern = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
-/** A segment that was being made. */
+/** Suffix of a segment that is being created. */
 export const temporarySuffix = ".tmp";
-/** What was cut off a torn tail, kept for whoever wants to know what happened. */
+/** Suffix of the copy of a torn tail, saved for diagnosis. */
 export const brokenSuffix = ".broken";
 
 export function segmentName(sequence: number, firstIndex: number): SegmentName {
   return { name: `${hex16(sequence)}-${hex16(firstIndex)}.wal`, sequence, firstIndex };
 }
 
-/** Undefined if `name` is not that of a segment. */
+/** Returns undefined if `name` is not a segment name. */
 export function parseSegmentName(name: string): SegmentName | undefined {
   const match = segmentPattern.exec(name);
   if (match === null) return undefined;

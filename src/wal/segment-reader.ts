@@ -1,4 +1,4 @@
-/** Reads one segment from its beginning to its end, and checks every byte that matters on the way. */
+/** Reads and verifies one segment. */
 import type { Clock } from "../lib/clock.ts";
 import { crc32cOfView } from "../lib/crc32c.ts";
 import type { Disk, DiskFile } from "../lib/disk.ts";
@@ -20,13 +20,16 @@ import { explained, WalCorruptError } from "./wal.ts";
 export interface SegmentStart {
   readonly name: SegmentName;
   readonly head: SegmentHead;
-  /** Where the chain of frames begins. */
+  /** The segment header's checksum, which starts the frame chain. */
   readonly checksum: number;
 }
 
-/** A segment that was read. */
+/** The result of reading a segment. */
 export interface ReadSegment {
-  /** The ends of the first and of the last frame, and the checksum of the last one's header. */
+  /**
+   * End offset of the first frame. `end` and `chain` are the end offset and header checksum of the last
+   * frame.
+   */
   readonly headEnd: number;
   readonly end: number;
   readonly chain: number;
@@ -35,7 +38,7 @@ export interface ReadSegment {
   readonly torn: TornTail | undefined;
 }
 
-/** Reads and checks the head of a segment. */
+/** Reads and validates a segment's header. */
 export async function readSegmentStart(disk: Disk, dir: string, name: SegmentName): Promise<SegmentStart> {
   const path = `${dir}/${name.name}`;
   const bytes = new Uint8Array(segmentHeadBytes);
@@ -59,11 +62,13 @@ export interface SegmentReading {
   readonly file: DiskFile;
   readonly path: string;
   readonly start: SegmentStart;
-  /** The segment after this one, which says where this one ends; undefined for the newest. */
+  /** The next segment, whose header records where this one ends. Undefined for the latest segment. */
   readonly next: SegmentStart | undefined;
   readonly clock: Clock;
-  /** Gets the records of each frame; `position` is where they begin in the file. Returns true if it keeps views into
-   * `payload`, which is otherwise overwritten. */
+  /**
+   * Called with each frame's payload and its file offset. Must return true if it retains views into
+   * `payload`, which is otherwise overwritten.
+   */
   readonly onPayload: (payload: Uint8Array, position: number) => boolean;
 }
 
@@ -93,7 +98,10 @@ export async function readSegment(reading: SegmentReading): Promise<ReadSegment>
   return { headEnd, end: position, chain, sizeBytes: window.sizeBytes, frames, torn };
 }
 
-/** The frame at a place of the file, or what is wrong there. Rejects with a WalCorruptError if it is none that comes next. */
+/**
+ * Reads the frame at `location`, or returns a `BadFrame` that describes why it is invalid.
+ * @throws WalCorruptError if the header is valid but does not continue the checksum chain.
+ */
 export async function readFrame(
   window: FileWindow,
   place: { position: number; salt: number; chain: number },
@@ -116,14 +124,14 @@ export async function readFrame(
   const view = viewOf(frame);
   applyMask(view, frameBytes, header.mask);
   if ((await checksumOf(view, clock)) !== header.payloadChecksum) {
-    // Back to what is on disk: whether sectors were never written is yet to be seen.
+    // Restore the on-disk bytes, which the caller checks for unwritten sectors.
     applyMask(view, frameBytes, header.mask);
     return { position, salt, what: "the checksum of a frame is wrong", header };
   }
   return { header, payload: frame.subarray(frameHeaderBytes) };
 }
 
-/** The checksum of a payload; a very large one in steps, so that the event loop is not held. */
+/** Computes a payload's checksum. For very large payloads, it yields to the event loop between steps. */
 async function checksumOf(view: DataView, clock: Clock): Promise<number> {
   let checksum = 0;
   let at = frameHeaderBytes;

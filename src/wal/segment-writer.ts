@@ -1,4 +1,4 @@
-/** Writes frames to the newest segment, one at a time, and cuts to a new one when it is full. */
+/** Appends frames to the latest segment, one at a time, and rotates to a new segment when it is full. */
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import { createSegment, type OpenSegment } from "./create-segment.ts";
@@ -8,14 +8,14 @@ import type { LogState } from "./log-state.ts";
 import type { SegmentName } from "./segment-name.ts";
 import { explained, WalIoError } from "./wal.ts";
 
-/** A durable write that takes longer is worth a warning: leaders lose their followers over it. */
+/** Durable writes slower than this log a warning, because they can cause leader elections. */
 const slowSyncSeconds = 1;
 
 /**
- * Writing into a part of a file that was there before spares the file system its own journal: on ext4 a durable write
- * of 352 bytes, with its page, then costs 4.9 KB on the device instead of 8.3 KB, and 222 us instead of 316 us. So a write that goes
- * beyond the end takes zeros for the next few along. Large writes gain nothing (their own data outweighs the journal)
- * and would be written twice.
+ * Overwriting allocated space avoids a file system journal update: on ext4, a durable 352-byte write through
+ * the page cache then costs 4.9 KB of device writes instead of 8.3 KB, and 222 µs instead of 316 µs. A write
+ * that extends the file therefore appends zeros for the next few writes. Large writes do not: their data
+ * outweighs the journal cost, and the space would be written twice.
  */
 const zeroFillFlushBytesMax = 128 * 1024;
 const zeroFillBytesMin = 64 * 1024;
@@ -45,14 +45,14 @@ export interface SegmentWriterOptions {
 
 export class SegmentWriter {
   readonly #options: SegmentWriterOptions;
-  /** All segments, oldest first; the last is written. */
+  /** All segments, oldest first. The last is the one being written. */
   readonly segments: SegmentFile[];
   #open: OpenSegment;
   #position: number;
   #chain: number;
-  /** What the sector at `#position` holds before that place. Undefined: it has to be read. */
+  /** The bytes of the current sector before `#position`, or undefined if they must be read from disk. */
   #sectorStart: Uint8Array | undefined;
-  /** Work that nobody waits for but `close`: closing and removing old files. Never rejects. */
+  /** Closing and removal of old segments. Only `close` waits for it. Never rejects. */
   #background: Promise<void> = Promise.resolve();
 
   constructor(options: SegmentWriterOptions, older: readonly SegmentFile[], newest: OpenSegment) {
@@ -63,16 +63,18 @@ export class SegmentWriter {
     this.#chain = newest.chain;
   }
 
-  /** What a reader needs to find the segments. */
+  /** The options that a reader needs to locate the segments. */
   get files(): Pick<SegmentWriterOptions, "disk" | "clock" | "dir"> {
     return this.#options;
   }
 
-  /** Writes a frame, to a new segment if this one is full. `before` is the state of the log without the frame.
-   * Resolves when it is durable; after a rejection nothing more may be written. */
+  /**
+   * Writes a frame, rotating first if the segment is full. `before` is the log state before the frame.
+   * Resolves once the frame is durable. After a rejection, the writer must not be used again.
+   */
   async append(frame: FrameBuffer, before: LogState): Promise<void> {
     const full = this.#position + frame.size > this.#options.segmentBytes;
-    // A frame larger than a segment gets one for itself, but never is an empty segment cut.
+    // Never rotate an empty segment: an oversized frame gets a segment to itself.
     if (full && !this.#isFresh()) await this.#onceThereIsRoom(() => this.#cut(before));
     const { sync } = this.#options;
     const sectorStart = sync ? (this.#sectorStart ?? (await this.#readSectorStart())) : nothing;
@@ -83,7 +85,7 @@ export class SegmentWriter {
     const neededBytes = Math.ceil((sectorStart.length + frameBytes) / sectorBytes) * sectorBytes;
     let written = bytes;
     await this.#onceThereIsRoom(async (isFirst) => {
-      // Zeros for later frames are no use on a full disk.
+      // Do not preallocate on a full disk.
       if (!isFirst) written = bytes.subarray(0, neededBytes);
       if (sync) await this.#durably(name.name, () => file.writeDurably(written, start));
       else await explained("write", this.#path(name.name), file.write(written, start));
@@ -98,8 +100,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Does again what a full disk refused. That is sound for a write that is repeated as a whole, wherever it was broken off
-   * (DESIGN.md, "A full disk").
+   * Retries `write` while it fails because the disk is full. This is safe because the entire write is
+   * repeated, regardless of where it failed (DESIGN.md, "Full disk").
    */
   async #onceThereIsRoom(write: (isFirst: boolean) => Promise<void>): Promise<void> {
     const { whenFull } = this.#options;
@@ -141,7 +143,7 @@ export class SegmentWriter {
     return `${this.#options.dir}/${name}`;
   }
 
-  /** Whether the segment holds nothing but what it was made with. */
+  /** Whether the segment contains only its header and first frame. */
   #isFresh(): boolean {
     return this.#position === this.#open.headEnd;
   }
@@ -190,7 +192,7 @@ export class SegmentWriter {
     this.#position = this.#open.position;
     this.#chain = this.#open.chain;
     this.#sectorStart = undefined;
-    // What is behind the last frame is only zeros; the next segment says where this one ends.
+    // Only zeros follow the last frame, and the next segment's header records the end offset.
     this.#inBackground("close a full log segment", async () => {
       await old.file.truncate(end);
       await old.file.close();

@@ -7,7 +7,7 @@ import { listSegments, segmentsFrom } from "./segment-list.ts";
 import { parseSegmentName, segmentName } from "./segment-name.ts";
 import { TermRuns } from "./term-runs.ts";
 
-/** Segments 0, 1, 2 … that begin at the given indexes. */
+/** Names of segments 0, 1, 2, … with the given first indexes. */
 const named = (...firstIndexes: number[]) => firstIndexes.map((index, i) => segmentName(i, index));
 
 describe("segment names", () => {

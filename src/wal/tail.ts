@@ -1,13 +1,14 @@
 /**
- * What follows the last valid frame of the newest segment: nothing, the trace of a write that a crash interrupted, or
- * damage. DESIGN.md gives the argument; in short:
+ * Classifies the data after the last valid frame of the latest segment as a clean end, a torn write or
+ * corruption. DESIGN.md has the full argument. In short:
  *
- * - Only one write is ever under way, and it is one frame. So at most the last frame can be incomplete.
- * - A frame that says it was written when all before it was durable proves that nothing before it was torn.
- * - What a write has not reached is as it was: behind the end of the file, or zeros. Disks write whole sectors, and
- *   no sector of a frame is all zeros (mask.ts). So an incomplete frame lacks its end or shows a sector of zeros.
- *   Where something else than a disk stopped the write (a file system in user space, say), it stopped at some byte,
- *   and the frame shows zeros for its end.
+ * - Only one write, of one frame, is in flight at a time, so only the last frame can be incomplete.
+ * - A later frame that is flagged as durable proves that no earlier frame was torn.
+ * - Unwritten space is zeros or past the end of the file. Disks write sectors atomically, and no sector of a
+ *   frame is
+ *   all zeros (mask.ts), so an incomplete frame is truncated or has a zero sector. A write interrupted above
+ *   the disk
+ *   (in a user-space file system, for example) can stop at any byte, in which case the frame ends in zeros.
  */
 import type { Clock } from "../lib/clock.ts";
 import type { FileWindow } from "./file-window.ts";
@@ -25,7 +26,7 @@ import { WalCorruptError } from "./wal.ts";
 
 const scanBytes = 1024 * 1024;
 
-/** Where the frame that cannot be read stands, and what is wrong with it. */
+/** The offset of an unreadable frame and the reason why it is unreadable. */
 export interface BadFrame {
   readonly position: number;
   readonly salt: number;
@@ -33,15 +34,18 @@ export interface BadFrame {
   readonly header: FrameHeaderFound | "cut short";
 }
 
-/** A write that did not finish: everything from `position` on was never acknowledged. */
+/** An incomplete write. Nothing at or after `position` was acknowledged. */
 export interface TornTail {
   readonly position: number;
   readonly what: string;
-  /** Where the last byte that is not zero ends. */
+  /** End offset of the nonzero data. */
   readonly end: number;
 }
 
-/** Undefined: the log ends cleanly at `bad.position`. Throws a WalCorruptError for damage. */
+/**
+ * Returns the torn tail, or undefined if the log ends cleanly at `bad.position`.
+ * @throws WalCorruptError if a torn write cannot explain the data.
+ */
 export async function judgeTail(
   window: FileWindow,
   bad: BadFrame,
@@ -56,7 +60,7 @@ export async function judgeTail(
   const torn = { position, what, end };
   if (header === "cut short") return torn;
   if (header === "invalid") {
-    // A whole frame has at least its padding behind the header.
+    // A complete frame would have at least padding after its header.
     if (end === position + frameHeaderBytes) return torn;
     throw damage(window, bad, what);
   }
@@ -79,8 +83,10 @@ function damage(window: FileWindow, bad: BadFrame, what: string): WalCorruptErro
   return new WalCorruptError(window.path, bad.position, what);
 }
 
-/** Looks at all bytes from the bad frame on: where they end, and whether there is a later frame that says that what
- * came before it was durable. */
+/**
+ * Scans from the bad frame to the end of the file. Returns the end of the nonzero data and the offset of the
+ * first later frame that is flagged as durable.
+ */
 async function scanRest(
   window: FileWindow,
   { position, salt }: BadFrame,

@@ -1,16 +1,16 @@
 /**
- * Which term each entry of the log has, as a list of runs: needed to tell whether a snapshot mark agrees with the
- * entry at its index or replaces the log from there on.
+ * A run-length encoded map from entry index to term. Used to decide whether a snapshot record matches the
+ * entry at its index or replaces the log.
  */
 
-/** Terms change only with elections. Of more runs than this the oldest are forgotten. */
+/** Maximum number of runs; the oldest are discarded. Terms change only with elections. */
 const runsMax = 4096;
 
 export class TermRuns {
   readonly #firstIndexes: number[] = [];
   readonly #terms: number[] = [];
 
-  /** Notes that entry `index` has `term`. The terms of later entries are forgotten. */
+  /** Records that entry `index` has `term`, and discards the terms of later entries. */
   set(index: number, term: number): void {
     while (this.#firstIndexes.length > 0 && this.#firstIndexes.at(-1)! >= index) {
       this.#firstIndexes.pop();
@@ -25,7 +25,7 @@ export class TermRuns {
     }
   }
 
-  /** The term of entry `index`, which must not be beyond the last one that was set; undefined if not known. */
+  /** Returns the term of entry `index`, or undefined if unknown. `index` must not be past the last entry. */
   at(index: number): number | undefined {
     for (let i = this.#terms.length - 1; i >= 0; i--) {
       if (this.#firstIndexes[i]! <= index) return this.#terms[i];

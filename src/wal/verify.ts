@@ -1,4 +1,4 @@
-/** Checks a log without changing anything: for the `check` command, on a folder that no server uses. */
+/** Read-only verification of a WAL that is not in use, for the `check` command. */
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
@@ -11,28 +11,30 @@ import { WalCorruptError } from "./wal.ts";
 
 export interface WalReport {
   readonly metadata: Uint8Array;
-  /** The first entry that the log has, or would have. */
+  /** Index of the first entry, or of the next entry if the log is empty. */
   readonly firstIndex: RaftIndex;
-  /** Where the log stands at its end. */
+  /** The state at the end of the log. */
   readonly state: LogState;
-  /** The term of an entry from `firstIndex` to the end; undefined if it is not known. */
+  /** Returns the term of an entry at or after `firstIndex`, or undefined if unknown. */
   readonly termAt: (index: RaftIndex) => Term | undefined;
   readonly segments: readonly {
     readonly file: string;
     readonly frames: number;
-    /** Entry records, also those that later ones replaced. */
+    /** Number of entry records, including overwritten ones. */
     readonly entries: number;
     readonly usedBytes: number;
     readonly sizeBytes: number;
   }[];
-  /** The trace of a crash, which the next start will cut off. Not damage. */
+  /** An incomplete write left by a crash. It is not corruption; the next startup truncates it. */
   readonly tornTail: { readonly file: string; readonly offset: number; readonly what: string } | undefined;
-  /** Files in the folder that are no part of the log. */
+  /** Files in the directory that are not part of the WAL. */
   readonly otherFiles: readonly string[];
 }
 
-/** Reads every segment. Rejects with a WalCorruptError at the first damage, and with a WalIoError if a file cannot be
- * read. */
+/**
+ * Reads and verifies every segment.
+ * @throws WalCorruptError at the first corruption; WalIoError if a file cannot be read.
+ */
 export async function verifyWal(
   dir: string,
   disk: Disk = nodeDisk,

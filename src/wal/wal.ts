@@ -1,5 +1,5 @@
 /**
- * The contract of the write-ahead log. DESIGN.md beside this file describes the files; `open.ts` makes one.
+ * The write-ahead log's interface and errors. `open.ts` opens a WAL, and DESIGN.md describes the file format.
  */
 import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
@@ -9,90 +9,110 @@ import type { EntryCursor } from "./entry-cursor.ts";
 import type { RecentEntries } from "./recent-entries.ts";
 
 export interface WalOptions {
-  /** The folder of the segments; made if missing. */
+  /** The WAL directory. Created if missing. */
   readonly dir: string;
-  /** When a segment is cut. Default 16 MiB (etcd: 64 MiB; ours is smaller because a start reads the last ones). */
+  /**
+   * Segment size that triggers rotation. Defaults to 16 MiB, less than etcd's 64 MiB, because startup reads
+   * the latest segments.
+   */
   readonly segmentBytes?: number;
-  /** False is `--unsafe-no-fsync`. Default true. */
+  /** False with `--unsafe-no-fsync`. Defaults to true. */
   readonly sync?: boolean;
-  /** Written at the head of every segment and checked on open: node id and cluster id. Empty: whatever is there is
-   * taken (see `WalContents.metadata`), and a new log has none. */
+  /**
+   * The member ID and cluster ID, written to every segment and checked on open. If empty, any existing
+   * metadata is accepted (see `WalContents.metadata`) and a new WAL has none.
+   */
   readonly metadata: Uint8Array;
-  /** Called with the seconds that each durable write took (the metric etcd_disk_wal_fsync_duration_seconds). */
+  /** Called with the duration of each durable write, for etcd_disk_wal_fsync_duration_seconds. */
   readonly onSync?: (seconds: number) => void;
-  /** Called for what an operator should know: a repaired tail, a slow sync. */
+  /** Called for events that operators should see, such as a repaired tail or a slow sync. */
   readonly onWarning?: (message: string, fields: Record<string, unknown>) => void;
-  /** Called when the disk has no room for a write. Resolves when the write is worth another try; rejects to give it up.
-   * Default: such a write fails like any other. */
+  /**
+   * Called when a write fails because the disk is full. Resolve to retry the write, or reject to fail it. By
+   * default, the write fails.
+   */
   readonly whenFull?: (error: WalIoError) => Promise<void>;
-  /** Gets a copy of each new entry, for who reads close behind (log-follower.ts). */
+  /** Receives a copy of each new entry, for `LogFollower`. */
   readonly recent?: RecentEntries | undefined;
-  /** The machine's unless given. */
+  /** Defaults to the real file system. */
   readonly disk?: Disk;
   readonly clock?: Clock;
-  /** A random 32-bit number, unpredictable for clients. The machine's unless given. */
+  /** Returns a random 32-bit number that clients cannot predict. Defaults to the system's generator. */
   readonly random?: () => number;
 }
 
-/** What was found on disk. */
+/** The state recovered from disk. */
 export interface WalContents {
   readonly metadata: Uint8Array;
   readonly hardState: HardState | undefined;
-  /** The newest snapshot mark at or before the end of the log, if one was ever saved. When it is newer than what was
-   * asked for, `entries` may begin only after it: the store needs that snapshot first. */
+  /**
+   * The latest snapshot record, if any. If it is after `from`, `entries` may start only after it, and the
+   * store must restore that snapshot first.
+   */
   readonly snapshot: SnapshotMetadata | undefined;
-  /** All entries after `from`, in order and without holes; later terms have replaced earlier ones. */
+  /** The consecutive entries after `from`, excluding overwritten ones. */
   readonly entries: Entry[];
-  /** Where the log ends: the last entry, or the snapshot mark if that is newer. */
+  /** Index of the last entry, or of the snapshot record if that is later. */
   readonly lastIndex: RaftIndex;
-  /** 0 where nothing was ever written. */
+  /** 0 if nothing has been written. */
   readonly lastTerm: Term;
-  /** True when there was no log and one has just been made. */
+  /** True if the WAL was newly created. */
   readonly created: boolean;
 }
 
-/** A batch to make durable. All of it is durable, or after a crash a prefix of its records is. */
+/** A batch of state to persist. A crash before it is acknowledged may leave a prefix of its records. */
 export interface WalBatch {
-  /** The first follows the log's last entry (or the snapshot of this batch), or replaces one before it. */
+  /**
+   * The first entry must follow the log's last entry or this batch's snapshot, or overwrite an existing
+   * entry.
+   */
   readonly entries: readonly Entry[];
   readonly hardState?: HardState | undefined;
-  /** Comes before the entries: when it is beyond the end of the log, or in conflict with the entry at its index, the
-   * log goes on after it. */
+  /**
+   * Written before the entries. It replaces the log if it is past the last entry or conflicts with the entry
+   * at its index.
+   */
   readonly snapshot?: SnapshotMetadata | undefined;
-  /** False when nothing in it needs to be on disk before an answer (only `commit` moved). */
+  /** False if the batch may be acknowledged before it is durable, because only `commit` changed. */
   readonly mustSync: boolean;
 }
 
-/** What is kept of a log for somebody who reads its files (live-reader.ts). */
+/** Retains segments for a reader of the WAL files (live-reader.ts). */
 export interface LogHold {
-  /** Entries after this one are still to be read. */
+  /** The reader still needs the entries after this index. */
   readonly after: RaftIndex;
-  /** A log larger than this is not kept for it. */
+  /** Maximum total size of the segments retained for the reader. */
   readonly bytesMax: number;
 }
 
 /**
- * An open log. Batches become durable in the order of the calls. While one write is under way (in the thread pool),
- * later batches gather and then go out together: that is the group commit.
+ * An open WAL. Batches become durable in call order. While a write is in flight in the thread pool, later
+ * batches are buffered and then written together (group commit).
  */
 export interface Wal {
-  /** `done` is called once, never from inside `save`: with no error when the batch is durable (a batch that need not
-   * be: when all before it are). After an error the log refuses everything: what is on disk is no longer known (sync
-   * errors cannot be retried). A full disk is no error but a long wait, with `WalOptions.whenFull`. Throws an
-   * AssertionError for a batch that does not fit the log. */
+  /**
+   * Appends a batch. `done` is called exactly once, asynchronously, when the batch is durable or, if it needs
+   * no sync, when all earlier batches are.
+   *
+   * After an error, all later calls fail, because the on-disk state is unknown and a failed sync cannot be
+   * retried. With `WalOptions.whenFull`, a full disk delays the batch instead of failing it.
+   * @throws AssertionError if the batch is inconsistent with the log.
+   */
   save(batch: WalBatch, done: (error?: Error) => void): void;
-  /** Entries up to and including `index` are no longer needed: removes whole segments, but keeps the newest
-   * `maxWals` ones (`--max-wals`; 0 keeps all), and what `holds` ask for. Returns at once; removal happens in the background. */
+  /**
+   * Removes, in the background, segments that contain only entries up to and including `index`. Retains the
+   * latest `maxWals` segments (`--max-wals`; 0 retains all) and those needed by `holds`.
+   */
   release(index: RaftIndex, maxWals: number, ...holds: LogHold[]): void;
   /** Opens a reader of committed entries. Undefined for a log that stores nothing. */
   openCursor?(): EntryCursor;
   /** Bytes on disk, for metrics. */
   readonly sizeBytes: number;
-  /** Waits for what was saved, then closes the files. */
+  /** Waits for pending writes, then closes the files. */
   close(): Promise<void>;
 }
 
-/** Damage that is not a torn tail. The message names the file and the byte offset. */
+/** Corruption that is not a torn tail. The message includes the file and the byte offset. */
 export class WalCorruptError extends Error {
   readonly file: string;
   readonly offset: number;
@@ -104,7 +124,7 @@ export class WalCorruptError extends Error {
   }
 }
 
-/** The log is of another member or cluster than the one that opens it. */
+/** The WAL belongs to a different member or cluster. */
 export class WalMetadataError extends Error {
   readonly found: Uint8Array;
   constructor(file: string, found: Uint8Array) {
@@ -114,7 +134,7 @@ export class WalMetadataError extends Error {
   }
 }
 
-/** The disk refused something. `code` is the system's: ENOSPC, EROFS, EIO, EACCES and so on. */
+/** A file operation failed. `code` is the errno name, such as ENOSPC, EROFS, EIO or EACCES. */
 export class WalIoError extends Error {
   readonly file: string;
   readonly code: string;
@@ -128,7 +148,7 @@ export class WalIoError extends Error {
     this.code = typeof code === "string" ? code : "";
   }
 
-  /** True when the disk, or a quota on it, is full. */
+  /** True if the disk is full or a disk quota is exceeded. */
   get diskFull(): boolean {
     return this.code === "ENOSPC" || this.code === "EDQUOT";
   }
@@ -146,7 +166,7 @@ const plainWords: Readonly<Record<string, string>> = {
   ENOTDIR: "not a directory",
 };
 
-/** The result of `work`, whose error says what could not be done to which file. */
+/** Awaits `work` and wraps any error in a WalIoError that names the operation and the file. */
 export async function explained<T>(doing: string, file: string, work: Promise<T>): Promise<T> {
   try {
     return await work;

@@ -1,4 +1,4 @@
-/** What a reader of a live log gives. */
+/** Collects the entries returned by a WAL reader. */
 import assert from "node:assert/strict";
 import { Reader } from "../../codec/protowire-read.ts";
 import { readEntry } from "../../codec/raft-log.ts";
@@ -16,7 +16,7 @@ export class Collected {
   }
 }
 
-/** The entries of a run, and that it says the truth about them. */
+/** Decodes a run and asserts that its first and last indexes are correct. */
 function entriesOf({ records, firstIndex, lastIndex }: EntryRun): Entry[] {
   const reader = new Reader(records.slice());
   const found: Entry[] = [];

@@ -1,6 +1,6 @@
 /**
- * Trials with crashes: random batches go to a simulated disk, the power fails at some operation, and what is found
- * afterwards has to be the log after some batch, with everything acknowledged in it. Each trial is one seed.
+ * Seeded crash tests. Each trial writes random batches to a simulated disk and injects power failures. The
+ * recovered log must equal the state after some batch and include every acknowledged batch.
  */
 import type { RaftIndex } from "../../lib/ids.ts";
 import { Prng } from "../../lib/prng.ts";
@@ -31,13 +31,13 @@ export function optionsFor(disk: FaultDisk, random: Prng, segmentBytes = 16 * 10
   };
 }
 
-/** A log with a model beside it. */
+/** Saves batches to a WAL and tracks the expected states in a model. */
 export class Recorder {
-  /** The state after each batch; the first is that of the empty log. */
+  /** The initial state, followed by the state after each batch. */
   readonly states: ModelState[];
-  /** `states[acked]` is the newest that has been acknowledged. */
+  /** `states[acked]` is the latest acknowledged state. */
   acked = 0;
-  /** Entries up to this one need not be there any more. */
+  /** Entries up to this index may have been removed. */
   released = 0;
   readonly wal: Wal;
   readonly #pending: Promise<void>[] = [];
@@ -47,7 +47,7 @@ export class Recorder {
     this.states = [start];
   }
 
-  /** Saves a random batch; `done` is not waited for. */
+  /** Saves a random batch without waiting for its acknowledgment. */
   save(random: Prng): void {
     const batch = randomBatch(this.states.at(-1)!, random);
     this.states.push(withBatch(this.states.at(-1)!, batch));
@@ -65,7 +65,7 @@ export class Recorder {
     );
   }
 
-  /** Releases some entries that are durably committed. */
+  /** Releases a random prefix of the durably committed entries. */
   release(random: Prng): void {
     const { hardState } = this.states[this.acked]!;
     this.released += random.below(Math.max(hardState.commit - this.released, 0) + 1);
@@ -77,7 +77,7 @@ export class Recorder {
   }
 }
 
-/** What a crash left, and what has to be in it. */
+/** The disk after a crash, and the states that it may contain. */
 export interface Survivor {
   readonly disk: FaultDisk;
   readonly states: readonly ModelState[];
@@ -85,7 +85,7 @@ export interface Survivor {
   readonly released: number;
 }
 
-/** Throws unless `contents` is the log after one of the batches from `acked` to the last. Gives which. */
+/** Returns the index of the state, at or after `acked`, that matches `contents`. Throws if there is none. */
 export function checkContents(
   contents: WalContents,
   { states, acked, released }: Omit<Survivor, "disk">,
@@ -103,8 +103,8 @@ export function checkContents(
 }
 
 /**
- * Opens what a crash left and compares it; loses power again, since what a member has read it counts on; then appends
- * and opens once more.
+ * Recovers the WAL and checks it against the model. Then injects another power failure to check that the
+ * recovered data is durable, and finally appends and reopens.
  */
 export async function checkSurvivor(survivor: Survivor, random: Prng): Promise<void> {
   const { disk, states, released } = survivor;
@@ -127,25 +127,25 @@ export async function checkSurvivor(survivor: Survivor, random: Prng): Promise<v
 export interface CrashTrial {
   readonly seed: number;
   readonly batches: number;
-  /** The power fails at every so manieth operation of the disk. */
+  /** Number of disk operations between injected crashes. */
   readonly step: number;
-  /** In how many ways it fails at each. */
+  /** Number of random outcomes to test for each crash. */
   readonly losses: number;
-  /** How likely it is that the disk has no room for an operation that may need some. Default 0. */
+  /** Probability that an operation that may allocate space fails with ENOSPC. Defaults to 0. */
   readonly fullness?: number;
 }
 
 const operationsThatNeedRoom = new Set(["open", "rename", "write", "writeDurably", "persist", "syncDir"]);
 
-/** A full disk takes a part of a write, or finds out only when it has taken all of it and brings it to the drive. */
+/** Returns an ENOSPC fault. A write may partially succeed, or succeed and then fail when it is flushed. */
 function fullDisk({ kind, length }: DiskOperation, random: Prng): DiskFault {
   const takesPart = kind === "write" || kind === "writeDurably";
   return takesPart ? { code: "ENOSPC", writtenBytes: random.below(length) } : { code: "ENOSPC" };
 }
 
 /**
- * One run of `batches` batches, with the power failing at its disk operations in turn. Rejects with the first thing that is
- * wrong. Gives how many crashes were tried, and how often the disk was full.
+ * Saves `batches` batches and tests a crash at every `step`th disk operation. Returns the numbers of crashes
+ * and disk-full errors injected, or rejects with the first violation.
  */
 export async function crashTrial(trial: CrashTrial): Promise<{ crashes: number; refusals: number }> {
   const { seed, batches, step, losses, fullness = 0 } = trial;

@@ -1,6 +1,6 @@
 /**
- * What a log ought to hold, kept in the plainest way, and random batches as Raft makes them. The tests compare what
- * comes back from the disk with it.
+ * A reference model of the log, and a generator of random batches like those that Raft produces. Tests
+ * compare recovered WALs with the model.
  */
 import { crc32c } from "../../lib/crc32c.ts";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
@@ -15,7 +15,7 @@ import {
 } from "../../lib/raft-entry.ts";
 import type { WalBatch, WalContents } from "../wal.ts";
 
-/** A log at one moment. `entries` begin after `base`. */
+/** The log at one point in time. `entries` starts after `base`. */
 export interface ModelState {
   readonly base: number;
   readonly entries: readonly Entry[];
@@ -39,7 +39,7 @@ function termAt(state: ModelState, index: number): number | undefined {
   return state.entries[index - state.base - 1]?.term;
 }
 
-/** The log after a batch. */
+/** Returns the state after applying `batch`. */
 export function withBatch(state: ModelState, batch: WalBatch): ModelState {
   let { base, entries, snapshot, hardState } = state;
   const mark = batch.snapshot;
@@ -57,14 +57,14 @@ export function withBatch(state: ModelState, batch: WalBatch): ModelState {
   return { base, entries, snapshot, hardState };
 }
 
-/** What opening a log in this state gives, for entries after `from`; as text, to be compared. */
+/** Formats the expected result of opening the log at `from`, for comparison with `describeContents`. */
 export function describeState(state: ModelState, from: number): string {
   const { snapshot, hardState, entries } = state;
   const base = Math.max(state.base, from);
   return describe(base, entries.slice(base - state.base), hardState, snapshot);
 }
 
-/** The same for what came from the disk. The commit index is left out: it may be older. */
+/** Formats recovered contents. The commit index is omitted because it may be stale. */
 export function describeContents(contents: WalContents): string {
   const { entries, lastIndex, snapshot } = contents;
   const hardState = contents.hardState ?? emptyModel.hardState;
@@ -87,12 +87,12 @@ function conf(state: ConfState): string {
   return `${state.voters} ${state.learners} ${state.votersOutgoing} ${state.learnersNext} ${state.autoLeave}`;
 }
 
-/** Enough to tell one piece of test data from another. */
+/** A fingerprint that is sufficient to distinguish test data. */
 function hash(bytes: Uint8Array): string {
   return `${bytes.length}:${crc32c(bytes).toString(16)}`;
 }
 
-/** The next batch that a Raft node in this state might save. */
+/** Generates a batch that a Raft node in `state` could save. */
 export function randomBatch(state: ModelState, random: Prng): WalBatch {
   const what = random.below(20);
   if (what === 0) return election(state, random);
@@ -125,7 +125,7 @@ function localSnapshot(state: ModelState, random: Prng): WalBatch {
   };
 }
 
-/** From a leader of a newer term, beyond our commit index; with entries behind it, sometimes. */
+/** A snapshot past the commit index from the leader of a later term, sometimes followed by entries. */
 function receivedSnapshot(state: ModelState, random: Prng): WalBatch {
   const { hardState } = state;
   const term = (hardState.term + 1) as Term;
@@ -140,7 +140,7 @@ function receivedSnapshot(state: ModelState, random: Prng): WalBatch {
   };
 }
 
-/** Behind the last entry, or in a newer term in the place of entries that were not committed. */
+/** Appends entries, or overwrites uncommitted ones in a later term. */
 function append(state: ModelState, random: Prng): WalBatch {
   const { hardState } = state;
   const last = lastIndexOf(state);
@@ -169,14 +169,14 @@ function randomEntries(first: number, term: Term, random: Prng): Entry[] {
   }));
 }
 
-/** Lengths around those that matter, and now and then the zeros that a disk's fresh sectors are made of. */
+/** Generates data with boundary lengths. Some of it is zeros, like an unwritten sector. */
 function randomData(random: Prng): Uint8Array {
   const length = random.pick([0, 1, 30, 31, 32, 33, 127, 128, 300, 300, 300, 511, 512, 513, 1500, 5000]);
   const data = new Uint8Array(length);
   const kind = random.below(4);
   if (kind === 0) return data;
   if (kind === 1) {
-    // Nearly zeros.
+    // All zeros except for one bit.
     if (length > 0) data[random.below(length)] = 1 << random.below(8);
     return data;
   }

@@ -1,4 +1,4 @@
-/** Short ways to write logs by hand in tests. */
+/** Helpers for building WALs in tests. */
 import assert from "node:assert/strict";
 import type { MemberId, RaftIndex, Term } from "../../lib/ids.ts";
 import {
@@ -21,7 +21,7 @@ export function entry(index: number, term = 1, dataBytes = 10): Entry {
   return { type: EntryType.normal, term: term as Term, index: index as RaftIndex, data };
 }
 
-/** Entries `first` to `last`, both included. */
+/** Entries `first` to `last`, inclusive. */
 export function entries(first: number, last: number, term = 1, dataBytes = 10): Entry[] {
   return Array.from({ length: last - first + 1 }, (_, i) => entry(first + i, term, dataBytes));
 }
@@ -35,7 +35,7 @@ export function mark(index: number, term: number): SnapshotMetadata {
   return { index: index as RaftIndex, term: term as Term, confState };
 }
 
-/** A log on a simulated disk, with what it warned of. */
+/** A WAL on a simulated disk that records warnings and sync durations. */
 export class SmallLog {
   disk = new FaultDisk();
   readonly clock = new TestClock();
@@ -78,26 +78,26 @@ export class SmallLog {
     return this.wal.close();
   }
 
-  /** Closes, opens again, and gives what was found. */
+  /** Closes and reopens the WAL, and returns its contents. */
   async reopen(from = 0, options: Partial<WalOptions> = {}): Promise<OpenedWal["contents"]> {
     await this.close();
     return this.open(from, options);
   }
 
-  /** The names of the files in the log's folder, sorted. */
+  /** The sorted file names in the WAL directory. */
   files(): string[] {
     return this.disk.paths().map((path) => path.slice(logDir.length + 1));
   }
 }
 
-/** "index@term" of each entry. */
+/** Formats each entry as "index@term". */
 export function brief(list: readonly Entry[]): string {
   return list.map((item) => `${item.index}@${item.term}`).join(" ");
 }
 
 export const smallSegments = { segmentBytes: 4096 };
 
-/** A log of several segments with entries 1 to `last`. */
+/** Creates a WAL with small segments and entries 1 to `last`. */
 export async function longLog(last: number): Promise<SmallLog> {
   const log = new SmallLog();
   await log.open(0, smallSegments);
@@ -107,7 +107,7 @@ export async function longLog(last: number): Promise<SmallLog> {
   return log;
 }
 
-/** Rejects as damaged, with these words. */
+/** Asserts that `opening` rejects with a WalCorruptError that matches `pattern`. */
 export async function refuses(opening: Promise<unknown>, words: RegExp): Promise<WalCorruptError> {
   try {
     await opening;
@@ -119,12 +119,12 @@ export async function refuses(opening: Promise<unknown>, words: RegExp): Promise
   assert.fail("it was opened");
 }
 
-/** Where the frames of a segment begin. */
+/** Returns the start offsets of a segment's frames. */
 export function frameStarts(content: Uint8Array): number[] {
   return framePlaces(content).slice(0, -1);
 }
 
-/** Where the last frame of a segment ends. */
+/** Returns the end offset of a segment's last frame. */
 export function framesEnd(content: Uint8Array): number {
   return framePlaces(content).at(-1)!;
 }

@@ -1,4 +1,4 @@
-/** A clock for tests that wait for promises only: turns come at once, and timers when they are told to. */
+/** A test clock. `nextTurn` callbacks run as microtasks, and timers run only when `fire` is called. */
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { TurnBudget } from "../../lib/turn-budget.ts";
 
@@ -25,7 +25,7 @@ export class TestClock implements Clock {
     queueMicrotask(callback);
   }
 
-  /** Runs all timers that wait, whatever their time. */
+  /** Runs all pending timers, regardless of their delay. */
   fire(): void {
     const due = [...this.timers];
     this.timers.clear();
