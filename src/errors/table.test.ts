@@ -35,20 +35,20 @@ const checkedByHand: [keyof typeof errors, number, string][] = [
   ["downgradeInProcess", 9, "etcdserver: cluster has a downgrade job in progress"],
 ];
 
-describe("the table of errors", () => {
-  it("has etcd's codes and texts", () => {
+describe("error table", () => {
+  it("matches etcd's codes and messages", () => {
     for (const [name, code, text] of checkedByHand) {
       assert.equal(errors[name].code, code, name);
       assert.equal(errors[name].text, text, name);
     }
   });
 
-  it("has each text once, because clients tell errors apart by text", () => {
+  it("has unique messages, because clients identify errors by text", () => {
     const texts = Object.values(errors).map((factory) => factory.text);
     assert.equal(new Set(texts).size, texts.length);
   });
 
-  it("makes errors that say where they were made", () => {
+  it("creates errors with the caller's stack trace", () => {
     for (const factory of Object.values(errors)) {
       const error = factory();
       assert.ok(error instanceof EtcdError && error instanceof Error);
@@ -61,7 +61,7 @@ describe("the table of errors", () => {
     assert.equal(EtcdError.from(new TypeError("x")).code, GrpcCode.unknown);
   });
 
-  it("names every code as grpc-go does", () => {
+  it("uses grpc-go's status code names", () => {
     for (const [name, code] of Object.entries(GrpcCode)) {
       assert.equal(codeNames[code]?.toLowerCase(), name.toLowerCase());
     }
@@ -71,7 +71,7 @@ describe("the table of errors", () => {
     );
   });
 
-  it("words malformed messages as grpc-go does", () => {
+  it("reports malformed messages with grpc-go's text", () => {
     const reason = "proto: cannot parse invalid wire-format data";
     assert.equal(malformedRequest(reason).code, GrpcCode.internal);
     assert.equal(malformedRequest(reason).message, `grpc: error unmarshalling request: ${reason}`);

@@ -78,8 +78,8 @@ class Files {
 
 const indexes = (log: { entries: readonly Entry[] }) => log.entries.map((e) => Number(e.index));
 
-describe("etcd's log", () => {
-  it("is read over several files from an index on", async () => {
+describe("etcd WAL", () => {
+  it("reads from a given index across segments", async () => {
     const files = new Files();
     await files.add(0, [
       [RecordType.snapshot, encodeMark(mark(0))],
@@ -96,7 +96,7 @@ describe("etcd's log", () => {
     assert.deepEqual(indexes(await files.read(4)), []);
   });
 
-  it("gives what replaced other entries", async () => {
+  it("omits overwritten entries", async () => {
     const files = new Files();
     await files.add(0, entries(entry(1), entry(2), entry(3), entry(2, 2)));
     const log = await files.read(0);
@@ -109,7 +109,7 @@ describe("etcd's log", () => {
     );
   });
 
-  it("gives what is wanted of the entries before, as it was in the end", async () => {
+  it("returns applied entries that match the filter, omitting overwritten ones", async () => {
     const files = new Files();
     const wanted = (at: number, ofTerm = 1): Entry => ({ ...entry(at, ofTerm), type: EntryType.confChange });
     await files.add(0, entries(entry(1), wanted(2), wanted(3), wanted(4), entry(5)));
@@ -128,7 +128,7 @@ describe("etcd's log", () => {
     assert.equal(Number(log.term), 2);
   });
 
-  it("is refused when entries are missing from the past that is wanted", async () => {
+  it("fails if applied entries in the filter's range are missing", async () => {
     const files = new Files();
     await files.add(0, [
       ...entries(entry(1)),
@@ -140,7 +140,7 @@ describe("etcd's log", () => {
     assert.deepEqual(indexes(await files.read(4)), [5]);
   });
 
-  it("goes on after a leader's snapshot", async () => {
+  it("continues after a leader's snapshot", async () => {
     const files = new Files();
     await files.add(0, [
       ...entries(entry(1)),
@@ -152,7 +152,7 @@ describe("etcd's log", () => {
     assert.deepEqual(log.snapshots, [mark(10)]);
   });
 
-  it("ends where a write was torn", async () => {
+  it("stops at a torn write", async () => {
     const files = new Files();
     const path = await files.add(0, entries(entry(1), entry(2, 1, 2000)), 0);
     await files.change(path, (bytes) => void bytes.fill(0, 1024));
@@ -161,48 +161,45 @@ describe("etcd's log", () => {
     assert.deepEqual(indexes(await files.read(0)), [1]);
   });
 
-  it("is refused when it is damaged, with file and offset", async () => {
+  it("reports corruption with file and offset", async () => {
     const files = new Files();
     const path = await files.add(0, entries(entry(1), entry(2, 1, 2000)));
     await files.change(path, (bytes) => {
       bytes[600] = bytes[600]! ^ 1;
     });
-    await assert.rejects(
-      files.read(0),
-      /a checksum that does not fit in \/wal\/0{16}-0{16}\.wal at offset \d+/,
-    );
+    await assert.rejects(files.read(0), /checksum mismatch in \/wal\/0{16}-0{16}\.wal at offset \d+/);
   });
 
-  it("is refused with file and offset when a record's checksum is right and its content is not", async () => {
+  it("reports a malformed record that has a valid checksum with file and offset", async () => {
     const unreadable = Uint8Array.of(0x08); // a tag without a value
     for (const type of [RecordType.entry, RecordType.hardState, RecordType.snapshot]) {
       const files = new Files();
       await files.add(0, [...entries(entry(1)), [type, unreadable]]);
       await assert.rejects(
         files.read(0),
-        /^EtcdWalError: wal: a record whose content cannot be read \(proto: .*\) in \/wal\/0{16}-0{16}\.wal at offset \d+$/,
+        /^EtcdWalError: wal: malformed record data \(proto: .*\) in \/wal\/0{16}-0{16}\.wal at offset \d+$/,
       );
     }
   });
 
-  it("is refused when a file is missing, or when it does not go back far enough", async () => {
+  it("fails if a segment is missing or the WAL starts too late", async () => {
     const files = new Files();
     await files.add(5, entries(entry(5)));
     const second = await files.add(6, entries(entry(6)));
     await files.add(7, entries(entry(7)));
-    await assert.rejects(files.read(2), /no file that goes back to entry 3 in \/wal/);
+    await assert.rejects(files.read(2), /no segment containing entry 3 in \/wal/);
     assert.deepEqual(indexes(await files.read(4)), [5, 6, 7]);
     await files.disk.remove(second);
-    await assert.rejects(files.read(4), /a file is missing between/);
+    await assert.rejects(files.read(4), /missing segment between/);
   });
 
-  it("is refused when entries are missing", async () => {
+  it("fails if entries are missing", async () => {
     const files = new Files();
     await files.add(0, entries(entry(1), entry(3)));
     await assert.rejects(files.read(0), /entries are missing before 3/);
   });
 
-  it("is refused when it ends before the database, or before what was committed", async () => {
+  it("fails if the WAL ends before the applied index or the commit index", async () => {
     const files = new Files();
     await files.add(0, [...entries(entry(1), entry(2)), commit(2)]);
     await files.add(3, [commit(2)]);
@@ -221,7 +218,7 @@ describe("etcd's log", () => {
     assert.deepEqual(indexes(await files.read(4)), []);
   });
 
-  it("is written so that it reads back", async () => {
+  it("reads back a WAL that it wrote", async () => {
     const disk = new FaultDisk();
     const hardState = { term: term(3), vote: 5n as MemberId, commit: index(9) };
     await writeEtcdLog(disk, "/wal", { metadata, hardState, snapshot: mark(9), entries: [entry(10, 3)] });

@@ -62,7 +62,7 @@ function framesIn(buffer: Uint8Array, place: Place): { frames: Frame[]; used: nu
     const bytes = frameHeadBytes + length.recordBytes + length.paddingBytes;
     if (offset + bytes > size) {
       if (isLast) return { frames, used: at, wanted: 0 };
-      throw new EtcdWalError(path, offset, "a record that is longer than the file");
+      throw new EtcdWalError(path, offset, "record extending past the end of the file");
     }
     if (at + bytes > buffer.length) return { frames, used: at, wanted: bytes };
     const body = buffer.subarray(at + frameHeadBytes, at + bytes);
@@ -71,7 +71,7 @@ function framesIn(buffer: Uint8Array, place: Place): { frames: Frame[]; used: nu
       frames.push({ record: decodeRecord(body.subarray(0, length.recordBytes)), offset, maybeTorn });
     } catch (error) {
       if (isLast && maybeTorn) return { frames, used: at, wanted: 0 };
-      throw new EtcdWalError(path, offset, `a record that cannot be read (${(error as Error).message})`);
+      throw new EtcdWalError(path, offset, `malformed record (${(error as Error).message})`);
     }
     at += bytes;
   }

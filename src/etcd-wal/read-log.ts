@@ -43,20 +43,16 @@ export async function readEtcdLog(
 ): Promise<EtcdLog> {
   const segments = segmentsAmong(await disk.list(dir));
   const first = segments.findLastIndex(({ index }) => index <= past.after + 1);
-  if (first < 0) throw new EtcdWalError(dir, undefined, `no file that goes back to entry ${past.after + 1}`);
+  if (first < 0) throw new EtcdWalError(dir, undefined, `no segment containing entry ${past.after + 1}`);
   const wanted = segments.slice(first);
   const log = new LogReader(from, past, wanted[0]!.index);
   for (const [at, segment] of wanted.entries()) {
     const previous = wanted[at - 1];
     if (previous && segment.sequence !== previous.sequence + 1)
-      throw new EtcdWalError(
-        dir,
-        undefined,
-        `a file is missing between ${previous.name} and ${segment.name}`,
-      );
+      throw new EtcdWalError(dir, undefined, `missing segment between ${previous.name} and ${segment.name}`);
     await readSegment(disk, dir, segment, at === wanted.length - 1, log);
   }
-  if (log.metadata === undefined) throw new EtcdWalError(dir, undefined, "nothing that says who wrote it");
+  if (log.metadata === undefined) throw new EtcdWalError(dir, undefined, "no metadata record");
   checkEnd(dir, from, log);
   return { ...log, metadata: log.metadata };
 }
@@ -116,21 +112,21 @@ class LogReader {
   add({ record, offset, maybeTorn }: Frame, path: string, isLast: boolean): boolean {
     if (record.type === RecordType.checksum) {
       if (this.#crc !== undefined && this.#crc !== record.crc)
-        throw new EtcdWalError(path, offset, "a checksum that does not continue that of the file before");
+        throw new EtcdWalError(path, offset, "checksum mismatch with the previous segment");
       this.#crc = record.crc;
       return true;
     }
     this.#crc = nextCrc(this.#crc ?? 0, record.data);
     if (this.#crc !== record.crc) {
       if (isLast && maybeTorn) return false;
-      throw new EtcdWalError(path, offset, "a checksum that does not fit");
+      throw new EtcdWalError(path, offset, "checksum mismatch");
     }
     try {
       this.#take(record.type, record.data, path, offset);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       // The checksum matched, so the record was written this way, by another tool or a newer etcd.
-      throw new EtcdWalError(path, offset, `a record whose content cannot be read (${error.message})`);
+      throw new EtcdWalError(path, offset, `malformed record data (${error.message})`);
     }
     return true;
   }
@@ -139,7 +135,7 @@ class LogReader {
     switch (type) {
       case RecordType.metadata:
         if (this.metadata && Buffer.compare(this.metadata, data) !== 0)
-          throw new EtcdWalError(path, offset, "the metadata of another member");
+          throw new EtcdWalError(path, offset, "metadata of a different member");
         this.metadata = data.slice();
         return;
       case RecordType.hardState:

@@ -15,8 +15,8 @@ const snapshot = (index: number, term: number): Snapshot => ({
   data: Uint8Array.of(index, 1, 2, 3),
 });
 
-describe("Raft's snapshots in etcd's folder", () => {
-  it("are found by how far they reach", async () => {
+describe("etcd snapshot files", () => {
+  it("finds the latest snapshot up to an index", async () => {
     const disk = new FaultDisk();
     await disk.makeDir("/snap");
     assert.equal(await newestSnapshot(disk, "/snap"), undefined);
@@ -33,7 +33,7 @@ describe("Raft's snapshots in etcd's folder", () => {
     assert.equal(await newestSnapshot(disk, "/snap", 8 as RaftIndex), undefined);
   });
 
-  it("count for nothing when they are damaged", async () => {
+  it("skips corrupt files", async () => {
     const disk = new FaultDisk();
     await disk.makeDir("/snap");
     await writeSnapshotFile(disk, "/snap", snapshot(9, 2));

@@ -49,7 +49,7 @@ export async function createSegment(wanted: NewSegment): Promise<OpenSegment> {
     await file.close();
   }
   await explained("rename", temporary, disk.rename(temporary, path));
-  if (sync) await explained("sync the folder of", path, disk.syncDir(dir));
+  if (sync) await explained("sync the directory of", path, disk.syncDir(dir));
   const opened = await explained("open", path, disk.open(path, "write"));
   const end = bytes.length;
   return { name, file: opened, salt, headEnd: end, position: end, chain, sizeBytes: end };

@@ -70,8 +70,8 @@ function lastFlush({ flushes }: WrittenLog) {
   return { path, end, state, before };
 }
 
-describe("a log that was shortened within its last write", () => {
-  it("is repaired to what was written before, at every length", async () => {
+describe("a WAL truncated within its last write", () => {
+  it("recovers the previous state at every length", async () => {
     for (let seed = 1; seed <= 3; seed++) {
       const log = await writeLog(seed, 12, 1 << 20);
       const { path, end, state, before } = lastFlush(log);
@@ -86,7 +86,7 @@ describe("a log that was shortened within its last write", () => {
     }
   });
 
-  it("is repaired as well when zeros follow, up to any byte that the write came to", async () => {
+  it("recovers the previous state if the write is zeroed from any byte onwards", async () => {
     for (let seed = 1; seed <= 3; seed++) {
       const log = await writeLog(seed, 12, 1 << 20);
       const { path, end, state, before } = lastFlush(log);
@@ -95,12 +95,12 @@ describe("a log that was shortened within its last write", () => {
         const content = log.disk.contentOf(path);
         content.fill(0, cut);
         const found = await openChanged(log, path, content, [before.state, state]);
-        assert.equal(found, before.state, `seed ${seed}, cut at ${cut} of ${path}`);
+        assert.equal(found, before.state, `seed ${seed}, zeroed from ${cut} in ${path}`);
       }
     }
   });
 
-  it("is never anything but a beginning of what was written, shortened anywhere", async () => {
+  it("recovers only a prefix of the written data when truncated at any offset", async () => {
     const log = await writeLog(7, 25, 1 << 20);
     const states = [emptyModel, ...log.flushes.map((flush) => flush.state)];
     const { path } = lastFlush(log);
@@ -114,8 +114,8 @@ describe("a log that was shortened within its last write", () => {
   });
 });
 
-describe("a log with sectors of its last write missing", () => {
-  it("is repaired, whichever they are", async () => {
+describe("a WAL with unwritten sectors in its last write", () => {
+  it("is repaired for any subset of sectors", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       const random = new Prng(seed);
       const log = await writeLog(seed, 10, 1 << 20);
@@ -137,8 +137,8 @@ describe("a log with sectors of its last write missing", () => {
   });
 });
 
-describe("a log with flipped bits", () => {
-  it("is refused, with the file and a place at or before the damage, or still says the same", async () => {
+describe("a WAL with flipped bits", () => {
+  it("is either rejected with file and offset or read back unchanged", async () => {
     for (let seed = 1; seed <= 6; seed++) {
       const random = new Prng(seed);
       const log = await writeLog(seed, 40, 8 * 1024);
@@ -162,11 +162,11 @@ describe("a log with flipped bits", () => {
         assert.ok(found.message.includes(found.file) && found.message.includes(String(found.offset)));
         assert.ok(found.file.startsWith(testDir));
       }
-      assert.ok(refused > 50, `seed ${seed}: only ${refused} were refused`);
+      assert.ok(refused > 50, `seed ${seed}: only ${refused} were rejected`);
     }
   });
 
-  it("is refused when any single bit of the last frame is flipped", async () => {
+  it("is rejected if any single bit of the last frame is flipped", async () => {
     const log = await writeLog(3, 9, 1 << 20);
     const { path, end, state, before } = lastFlush(log);
     assert.ok(before !== undefined && before.path === path);
@@ -181,7 +181,7 @@ describe("a log with flipped bits", () => {
     }
   });
 
-  it("is refused when a sector in its middle was lost, though the rest could be read", async () => {
+  it("is rejected if a sector in the middle is zeroed, even though later frames are valid", async () => {
     const log = await writeLog(5, 30, 1 << 20);
     const { path, before, state } = lastFlush(log);
     const content = log.disk.contentOf(path);
@@ -190,7 +190,7 @@ describe("a log with flipped bits", () => {
       holed.fill(0, from, from + 512);
       const found = await openChanged(log, path, holed, [state]);
       assert.ok(found instanceof WalCorruptError, `sector at ${from}`);
-      assert.match(found.message, /was written after it|cut|damaged|wrong|zeros/);
+      assert.match(found.message, /followed by a valid frame|truncated|invalid|mismatch|zeroed/);
     }
   });
 });

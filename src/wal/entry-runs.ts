@@ -26,7 +26,7 @@ export interface EntryRun {
 /** The requested entries are no longer in the WAL: they were released or replaced by a leader's snapshot. */
 export class EntriesGoneError extends Error {
   constructor(after: number) {
-    super(`wal: the log does not have the entries after ${after} any more`);
+    super(`wal: entries after ${after} are no longer available`);
     this.name = "EntriesGoneError";
   }
 }

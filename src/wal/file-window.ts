@@ -14,7 +14,7 @@ const defaultReadBytes = 256 * 1024;
  */
 export class ShortenedError extends Error {
   constructor(path: string) {
-    super(`wal: ${path} became shorter while it was read`);
+    super(`wal: ${path} was truncated while being read`);
   }
 }
 

@@ -25,8 +25,8 @@ function written(changes: Partial<FrameHeader> = {}): DataView {
   return view;
 }
 
-describe("a frame's header", () => {
-  it("comes back as it was written", () => {
+describe("frame header", () => {
+  it("round-trips", () => {
     for (const changes of [{}, { durable: false }, { payloadBytes: 1024 * 1024 * 1024, mask: 0, chain: 0 }]) {
       const view = written(changes);
       const found = readFrameHeader(view, 0, salt, position);
@@ -34,18 +34,18 @@ describe("a frame's header", () => {
     }
   });
 
-  it("counts only in its own segment and at its own place", () => {
+  it("is valid only in its own segment and at its own offset", () => {
     assert.equal(readFrameHeader(written(), 0, salt + 1, position), "invalid");
     assert.equal(readFrameHeader(written(), 0, salt, position + 32), "invalid");
   });
 
-  it("has a length within bounds", () => {
+  it("is invalid if its length is out of range or unaligned", () => {
     for (const payloadBytes of [0, 33, 1024 * 1024 * 1024 + 32]) {
       assert.equal(readFrameHeader(written({ payloadBytes }), 0, salt, position), "invalid");
     }
   });
 
-  it("is invalid with any bit flipped, and zeros are zeros", () => {
+  it("is invalid with any bit flipped, and is distinguished from zeros", () => {
     for (let bit = 0; bit < 256; bit++) {
       const view = written();
       view.setUint8(bit >> 3, view.getUint8(bit >> 3) ^ (1 << (bit & 7)));
@@ -58,7 +58,7 @@ describe("a frame's header", () => {
   });
 });
 
-describe("a segment's head", () => {
+describe("segment header", () => {
   const head: SegmentHead = {
     sequence: 2 ** 40,
     firstIndex: Number.MAX_SAFE_INTEGER,
@@ -67,13 +67,13 @@ describe("a segment's head", () => {
     previousChain: 0x80000000,
   };
 
-  it("comes back as it was written", () => {
+  it("round-trips", () => {
     const view = new DataView(new ArrayBuffer(64));
     const checksum = writeSegmentHead(view, head);
     assert.deepEqual(readSegmentHead(view), { head, checksum });
   });
 
-  it("is refused with any bit flipped", () => {
+  it("is rejected with any bit flipped", () => {
     for (let bit = 0; bit < 512; bit++) {
       const view = new DataView(new ArrayBuffer(64));
       writeSegmentHead(view, head);

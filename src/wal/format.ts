@@ -90,16 +90,16 @@ export function writeSegmentHead(view: DataView, head: SegmentHead): number {
 
 /** Parses a segment header. Returns an error message if it is invalid. */
 export function readSegmentHead(view: DataView): { head: SegmentHead; checksum: number } | string {
-  if (view.byteLength < segmentHeadBytes) return "the head is cut short";
+  if (view.byteLength < segmentHeadBytes) return "truncated segment header";
   if (view.getUint32(0, true) !== segmentMagicLow || view.getUint32(4, true) !== segmentMagicHigh) {
-    return "no log segment (wrong magic number)";
+    return "invalid segment magic number";
   }
   // The version has a fixed offset; a later format may move the checksum.
   const version = view.getUint32(8, true);
   const checksum = crc32cOfView(view, 0, 60);
   const intact = view.getUint32(60, true) === checksum;
-  if (version !== formatVersion && intact) return `format version ${version} is unknown to this program`;
-  if (!intact) return "the head's checksum is wrong";
+  if (version !== formatVersion && intact) return `unsupported format version ${version}`;
+  if (!intact) return "segment header checksum mismatch";
   const head: SegmentHead = {
     salt: view.getUint32(12, true),
     sequence: Number(view.getBigUint64(16, true)),

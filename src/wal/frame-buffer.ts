@@ -81,7 +81,7 @@ export class FrameBuffer {
    */
   finish(place: FramePlace, zeros: (frameEnd: number) => number): { frameBytes: number; bytes: Uint8Array } {
     const frameBytes = roundUpToUnit(this.#end + paddingBytesMin);
-    assert(frameBytes <= frameMaxBytes, `wal: a frame of ${frameBytes} bytes`);
+    assert(frameBytes <= frameMaxBytes, `wal: frame of ${frameBytes} bytes exceeds the maximum size`);
     const zeroBytes = zeros(place.position + frameBytes);
     this.#reserve(frameBytes + zeroBytes - this.#end);
     this.#bytes.fill(RecordKind.end, this.#end, frameBytes);

@@ -37,7 +37,7 @@ async function fullLog(kind: DiskOperationKind, fault: DiskFault, segmentBytes?:
   };
 }
 
-describe("a log on a full disk", () => {
+describe("a WAL on a full disk", () => {
   const cases: readonly [DiskOperationKind, DiskFault][] = [
     ["writeDurably", { code: "ENOSPC" }],
     ["writeDurably", { code: "EDQUOT", writtenBytes: 700 }],
@@ -45,7 +45,7 @@ describe("a log on a full disk", () => {
     ["persist", { code: "ENOSPC" }],
   ];
   for (const [kind, fault] of cases) {
-    it(`answers nobody before there is room (${fault.code}, ${kind}, ${fault.writtenBytes ?? "no"} bytes)`, async () => {
+    it(`acknowledges nothing until space is freed (${fault.code}, ${kind}, ${fault.writtenBytes ?? "no"} bytes)`, async () => {
       const { log, refused, once, tryAgain, lengths } = await fullLog(kind, fault);
       let answered = 0;
       const first = log.save({ entries: entries(1, 3, 1, 600) }).then(() => answered++);
@@ -65,7 +65,7 @@ describe("a log on a full disk", () => {
     });
   }
 
-  it("makes the next segment once there is room", async () => {
+  it("creates the next segment once space is freed", async () => {
     const { log, refused, once, tryAgain } = await fullLog("rename", { code: "ENOSPC" }, 4096);
     await log.save({ entries: entries(1, 2, 1, 1500) });
     const saved = log.save({ entries: entries(3, 4, 1, 1500) });
@@ -75,7 +75,7 @@ describe("a log on a full disk", () => {
     assert.equal((await log.reopen()).entries.length, 4);
   });
 
-  it("fails what waits when the wait is given up, and can be closed then", async () => {
+  it("fails pending batches if whenFull rejects, and can then be closed", async () => {
     const { log, refused, once, giveUp } = await fullLog("writeDurably", {
       code: "ENOSPC",
       writtenBytes: 99,

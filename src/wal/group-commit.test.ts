@@ -51,7 +51,7 @@ async function opened(): Promise<{ log: SmallLog; gate: Gate }> {
 }
 
 describe("save", () => {
-  it("writes what comes in one turn, and what comes during a write, together", async () => {
+  it("groups batches saved synchronously or during a write", async () => {
     const { log, gate } = await opened();
     gate.shut();
     const done: number[] = [];
@@ -61,7 +61,7 @@ describe("save", () => {
         done.push(index);
       });
     for (let index = 1; index <= 3; index++) save(index);
-    assert.equal(gate.writes.length, 0, "nothing is written from inside save");
+    assert.equal(gate.writes.length, 0, "save does not write synchronously");
     await turn();
     assert.equal(gate.writes.length, 1);
     for (let index = 4; index <= 50; index++) save(index);
@@ -80,7 +80,7 @@ describe("save", () => {
     assert.equal((await log.reopen()).lastIndex, 50);
   });
 
-  it("begins the next write before it answers the last one", async () => {
+  it("starts the next write before acknowledging the previous one", async () => {
     const { log, gate } = await opened();
     gate.shut();
     let writesAtAnswer = 0;
@@ -95,7 +95,7 @@ describe("save", () => {
     await log.close();
   });
 
-  it("can be called from an answer", async () => {
+  it("can be called from a callback", async () => {
     const { log } = await opened();
     const last = await new Promise<number>((resolve) => {
       const next = (index: number): void => {
@@ -109,7 +109,7 @@ describe("save", () => {
     assert.equal((await log.reopen()).lastIndex, 20);
   });
 
-  it("never answers from inside the call", async () => {
+  it("never calls back synchronously", async () => {
     const { log } = await opened();
     for (const part of [{ entries: [entry(1)] }, { mustSync: false }, { mustSync: true }]) {
       let inside = true;
@@ -125,7 +125,7 @@ describe("save", () => {
     await log.close();
   });
 
-  it("cuts a large batch into several frames", async () => {
+  it("splits a large batch into several frames", async () => {
     const { log, gate } = await opened();
     const many = entries(1, 40, 1, 300_000);
     await log.save({ entries: many, hardState: hardState(1, 1n, 40) });
@@ -137,7 +137,7 @@ describe("save", () => {
     assert.equal(contents.hardState?.commit, 40);
   });
 
-  it("takes an entry larger than a frame, and than a segment", async () => {
+  it("accepts an entry larger than a frame and a segment", async () => {
     const log = new SmallLog();
     await log.open(0, { segmentBytes: 64 * 1024 });
     const large = entry(2, 1, 9 * 1024 * 1024);
@@ -147,7 +147,7 @@ describe("save", () => {
     assert.equal(log.files().length, 3);
   });
 
-  it("refuses a batch that does not fit, and goes on without it", async () => {
+  it("rejects an inconsistent batch and remains usable", async () => {
     const { log, gate } = await opened();
     await log.save({ entries: entries(1, 5), hardState: hardState(1, 1n, 3) });
     const misfits: [Partial<WalBatch>, RegExp][] = [
@@ -162,7 +162,7 @@ describe("save", () => {
     const { length } = gate.writes;
     for (const [part, message] of misfits) {
       assert.throws(
-        () => log.wal.save(batch(part), () => assert.fail("answered")),
+        () => log.wal.save(batch(part), () => assert.fail("acknowledged")),
         (error) => error instanceof AssertionError && message.test(error.message),
       );
     }
@@ -172,7 +172,7 @@ describe("save", () => {
     assert.equal(brief((await log.reopen()).entries), "1@1 2@1 3@1 4@1 5@1 6@1");
   });
 
-  it("is not harmed by an error in a callback, and does not swallow it", async () => {
+  it("survives an exception in a callback and rethrows it", async () => {
     const { log } = await opened();
     const thrown = new Error("from a callback");
     // An exception in a microtask is reported to the process, where tests cannot catch it on every runtime.
@@ -200,8 +200,8 @@ describe("save", () => {
   });
 });
 
-describe("a moved commit index", () => {
-  it("goes along with the next batch", async () => {
+describe("a commit index update", () => {
+  it("is written with the next batch", async () => {
     const { log, gate } = await opened();
     await log.save({ entries: entries(1, 3), hardState: hardState(1, 1n, 0) });
     const { length } = gate.writes;
@@ -215,7 +215,7 @@ describe("a moved commit index", () => {
     assert.deepEqual((await log.open()).hardState, hardState(1, 1n, 3));
   });
 
-  it("is written by itself after a while, once, and then nothing is", async () => {
+  it("is written once after a delay if no batch follows", async () => {
     const { log, gate } = await opened();
     await log.save({ entries: entries(1, 3), hardState: hardState(1, 1n, 0) });
     const { length } = gate.writes;
@@ -236,14 +236,14 @@ describe("a moved commit index", () => {
     assert.deepEqual((await log.open()).hardState, hardState(1, 1n, 3));
   });
 
-  it("is written when the log is closed", async () => {
+  it("is written on close", async () => {
     const { log } = await opened();
     await log.save({ entries: entries(1, 3), hardState: hardState(1, 1n, 0) });
     await log.save({ hardState: hardState(1, 1n, 2), mustSync: false });
     assert.deepEqual((await log.reopen()).hardState, hardState(1, 1n, 2));
   });
 
-  it("is answered after the batches before it", async () => {
+  it("is acknowledged after earlier batches", async () => {
     const { log, gate } = await opened();
     gate.shut();
     const order: string[] = [];
@@ -261,7 +261,7 @@ describe("a moved commit index", () => {
 });
 
 describe("a vote or a new term", () => {
-  it("is on disk before the answer, even if the caller forgot to say so", async () => {
+  it("is durable before it is acknowledged, even without mustSync", async () => {
     const { log, gate } = await opened();
     for (const state of [hardState(1, 0n, 0), hardState(1, 5n, 0), hardState(2, 5n, 0)]) {
       const { length } = gate.writes;
@@ -282,7 +282,7 @@ describe("after a failed write", () => {
   ];
   for (const fault of faults) {
     const { code } = fault;
-    it(`(${code} after ${fault.writtenBytes} bytes) everybody hears of it, and nothing is written any more`, async () => {
+    it(`(${code} after ${fault.writtenBytes} bytes) all batches fail and nothing more is written`, async () => {
       const { log, gate } = await opened();
       await log.save({ entries: [entry(1)] });
       const hook = log.disk.hook!;
@@ -321,7 +321,7 @@ describe("after a failed write", () => {
     });
   }
 
-  it("of a new segment the log ends as well", async () => {
+  it("to a new segment, the WAL also fails", async () => {
     const log = new SmallLog();
     await log.open(0, { segmentBytes: 4096 });
     log.disk.hook = ({ kind }) => (kind === "rename" ? { code: "EIO" } : undefined);
@@ -341,8 +341,8 @@ describe("after a failed write", () => {
   });
 });
 
-describe("an idle log", () => {
-  it("writes nothing at all", async () => {
+describe("an idle WAL", () => {
+  it("writes nothing", async () => {
     const { log } = await opened();
     await log.save({ entries: [entry(1)], hardState: hardState(1, 1n, 0) });
     const seen: string[] = [];
@@ -362,7 +362,7 @@ describe("an idle log", () => {
 });
 
 describe("close", () => {
-  it("waits for what was saved, can be called twice, and refuses what comes later", async () => {
+  it("waits for pending batches, is idempotent, and rejects later batches", async () => {
     const { log, gate } = await opened();
     gate.shut();
     let saved = false;
@@ -380,8 +380,8 @@ describe("close", () => {
   });
 });
 
-describe("measurements", () => {
-  it("give the time of each durable write, and a warning for a slow one", async () => {
+describe("sync latency", () => {
+  it("is reported for each durable write, with a warning if it is slow", async () => {
     const { log } = await opened();
     const hook = log.disk.hook!;
     let tookMs = 2;
@@ -399,7 +399,7 @@ describe("measurements", () => {
 });
 
 describe("each write", () => {
-  it("is of whole sectors, with what the first of them held before, also after a start", async () => {
+  it("covers complete sectors and preserves the first sector's contents, also after reopening", async () => {
     const { log, gate } = await opened();
     for (let index = 1; index <= 100; index++) {
       if (index % 30 === 0) await log.reopen(0, { segmentBytes: 8192 });
@@ -414,8 +414,8 @@ describe("each write", () => {
   });
 });
 
-describe("zeros ahead of the data", () => {
-  it("come with small writes only, a few at a time, and never beyond the segment", async () => {
+describe("preallocation", () => {
+  it("applies only to small writes, covers several at a time, and stays within the segment size", async () => {
     const { log, gate } = await opened();
     for (let index = 1; index <= 400; index++) await log.save({ entries: [entry(index, 1, 300)] });
     const small = gate.writes.map((write) => write.length);

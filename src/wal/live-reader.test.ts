@@ -49,7 +49,7 @@ describe("EntryCursor", () => {
 });
 
 describe("LiveReader", () => {
-  it("goes on where it was, and gives nothing twice", async () => {
+  it("resumes at its position and returns no entry twice", async () => {
     const { log, open } = await logOf();
     await log.save({ entries: entries(1, 5) });
     const reader = await open(2);
@@ -62,7 +62,7 @@ describe("LiveReader", () => {
     assert.equal(got.text, "3@1 4@1 5@1 6@1 7@1");
   });
 
-  it("gives no entry that was replaced", async () => {
+  it("omits overwritten entries", async () => {
     const { log, open } = await logOf();
     await log.save({ entries: entries(1, 6, 1) });
     const reader = await open(0);
@@ -73,7 +73,7 @@ describe("LiveReader", () => {
     assert.equal(got.text, "1@1 2@1 3@1 4@2");
   });
 
-  it("goes from segment to segment, and stops when it has enough", async () => {
+  it("reads across segments and stops at the byte limit", async () => {
     const { log, open } = await logOf(smallSegments);
     const reader = await open(0);
     const got = new Collected();
@@ -85,7 +85,7 @@ describe("LiveReader", () => {
     assert.equal(got.text, brief(entries(1, 60)));
   });
 
-  it("says that entries are gone: let go, or in a leader's snapshot", async () => {
+  it("throws EntriesGoneError for entries that were released or replaced by a snapshot", async () => {
     const { log, open } = await logOf(smallSegments);
     const early = await open(0);
     for (let index = 1; index <= 60; index++) await log.save({ entries: entries(index, index, 1, 500) });
@@ -111,7 +111,7 @@ describe("LiveReader", () => {
     assert.equal(got.text, "101@2 102@2");
   });
 
-  it("refuses damage", async () => {
+  it("rejects a corrupt frame", async () => {
     const { log, open } = await logOf();
     await log.save({ entries: entries(1, 3, 1, 100) });
     const reader = await open(0);
@@ -123,7 +123,7 @@ describe("LiveReader", () => {
       reader.read(to(3), () => {}),
       {
         name: "WalCorruptError",
-        message: /the checksum of a frame is wrong, though entries after 0 were applied/,
+        message: /frame checksum mismatch before the applied entries after 0/,
       },
     );
   });

@@ -96,7 +96,7 @@ export class LiveReader {
       for (let isDone = false; !isDone; ) {
         const { position, chain } = this.#place;
         const frame = await readFrame(window, { position, salt: start.head.salt, chain }, clock);
-        if ("what" in frame) return frame.what;
+        if ("reason" in frame) return frame.what;
         this.#readRecords(path, position, frame.payload);
         isDone = onFrame();
         if (this.#runs.keepsViews) window.pin();
@@ -129,12 +129,12 @@ export class LiveReader {
     const name = segments.find(({ sequence }) => sequence === start.name.sequence + 1);
     if (name === undefined) {
       if ((segments[0]?.sequence ?? 0) > start.name.sequence) throw new EntriesGoneError(this.index);
-      const what = `${problem}, though entries after ${this.index} were applied,`;
+      const what = `${problem} before the applied entries after ${this.index}`;
       throw new WalCorruptError(`${dir}/${start.name.name}`, position, what);
     }
     const next = await orGone(this.index, () => readSegmentStart(disk, dir, name));
     if (next.head.previousEnd !== position || next.head.previousChain !== chain) {
-      const what = `the end does not fit the next segment, ${name.name},`;
+      const what = `segment end does not match the next segment (${name.name})`;
       throw new WalCorruptError(`${dir}/${start.name.name}`, position, what);
     }
     this.#place = beginOf(next);

@@ -32,7 +32,7 @@ function spoilFiles({ disk }: SmallLog): void {
 }
 
 describe("LogFollower", () => {
-  it("does without the files once it has caught up", async () => {
+  it("reads from memory once it has caught up", async () => {
     const { log, follower, got } = await followed();
     await log.save({ entries: entries(4, 9) });
     await log.save({ entries: entries(10, 12) });
@@ -44,7 +44,7 @@ describe("LogFollower", () => {
     assert.equal(follower.index, 11);
   });
 
-  it("takes the files where more was written than memory has room for", async () => {
+  it("falls back to the files when the memory limit is exceeded", async () => {
     const { log, follower, got } = await followed(new RecentEntries(2000, 1000));
     for (let index = 4; index <= 30; index++) await log.save({ entries: entries(index, index, 1, 300) });
     await follower.read(to(30), got.take);
@@ -54,7 +54,7 @@ describe("LogFollower", () => {
     assert.deepEqual(got.entries.slice(-28), [...entries(4, 30, 1, 300), ...entries(31, 31, 1, 5000)]);
   });
 
-  it("keeps no more than there is room for, however long the entries are", async () => {
+  it("respects the memory limit with entries larger than a chunk", async () => {
     const recent = new RecentEntries(2000, 1000);
     const { log, follower, got } = await followed(recent);
     for (let index = 4; index <= 8; index++) await log.save({ entries: entries(index, index, 1, 1500) });
@@ -62,7 +62,7 @@ describe("LogFollower", () => {
     await assert.rejects(follower.read(to(8), got.take));
   });
 
-  it("gives no entry that was replaced, by others or by a leader's snapshot", async () => {
+  it("omits entries replaced by other entries or by a leader's snapshot", async () => {
     const { log, follower, got } = await followed();
     await log.save({ entries: entries(4, 9, 1) });
     await log.save({ entries: entries(6, 7, 2) });
@@ -73,7 +73,7 @@ describe("LogFollower", () => {
     await assert.rejects(follower.read(to(11, 3), got.take), EntriesGoneError);
   });
 
-  it("goes on where all that was read has been removed", async () => {
+  it("continues after the segments that it has read are removed", async () => {
     // One of these indexes is the last entry of a segment.
     for (let read = 14; read <= 24; read++) {
       const recent = new RecentEntries(2000, 1000);
@@ -98,7 +98,7 @@ describe("LogFollower", () => {
     }
   });
 
-  it("needs the files again after a rest", async () => {
+  it("reads from the files again after releasing its memory", async () => {
     const { log, follower, got } = await followed();
     await log.save({ entries: entries(4, 5) });
     follower.rest();
@@ -107,13 +107,13 @@ describe("LogFollower", () => {
   });
 });
 
-describe("readers beside a random log", () => {
+describe("readers of a randomly written WAL", () => {
   const seed = Number(process.env["SEED"] ?? Date.now() % 1e9);
   const trials = 25;
   const kinds = { LiveReader, LogFollower };
 
   for (const [name, kind] of Object.entries(kinds)) {
-    it(`${name} gives what was committed and nothing else (SEED=${seed})`, async () => {
+    it(`${name} returns exactly the committed entries (SEED=${seed})`, async () => {
       let given = 0;
       for (let trial = 0; trial < trials; trial++) given += await readBeside(new Prng(seed, trial), kind);
       assert.ok(given > trials * 20, `only ${given} entries were compared`);
@@ -152,7 +152,10 @@ async function readBeside(
       await reader.read(last, got.take, random.chance(0.2) ? 1000 : undefined);
     } catch (error) {
       if (!(error instanceof EntriesGoneError)) throw error;
-      assert.ok(base > before, `entries after ${before} are in the log, which begins after ${base}`);
+      assert.ok(
+        base > before,
+        `entries after ${before} were reported missing, but the log starts after ${base}`,
+      );
       reader = await open(base);
     }
     const expected = logged.slice(Math.max(0, before - base)).slice(0, got.entries.length);

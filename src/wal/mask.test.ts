@@ -21,13 +21,13 @@ function leastWords(view: DataView, position: number): number {
   return Math.min(...counts.values());
 }
 
-describe("the mask", () => {
-  it("changes nothing where no sector is near to zeros", () => {
+describe("chooseMask", () => {
+  it("returns 0 if no sector is nearly zero", () => {
     const view = frameOf(new Uint8Array(4096).fill(7));
     assert.equal(chooseMask(view, view.byteLength, 64, 1), 0);
   });
 
-  it("leaves no sector near to zeros, wherever the frame lies and whatever is in it", () => {
+  it("leaves no sector nearly zero, for any offset and payload", () => {
     for (let seed = 1; seed <= 300; seed++) {
       const random = new Prng(seed);
       const payload = new Uint8Array(32 * (1 + random.below(200)));
@@ -51,7 +51,7 @@ describe("the mask", () => {
     }
   });
 
-  it("is found even when each sector is made of the mask tried next", () => {
+  it("finds a mask even if each sector rules out the next candidate", () => {
     const payload = new Uint8Array(512 * 20);
     const words = new Uint32Array(payload.buffer);
     const seed = 77;
@@ -69,7 +69,7 @@ describe("the mask", () => {
 });
 
 describe("hasZeroSector", () => {
-  it("counts sectors from the beginning of the file", () => {
+  it("aligns sectors to the start of the file", () => {
     const view = new DataView(new Uint8Array(1024).fill(1).buffer);
     assert.equal(hasZeroSector(view, 0, 1024, 0), false);
     new Uint8Array(view.buffer).fill(0, 256, 768);

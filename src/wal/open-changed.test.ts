@@ -20,8 +20,8 @@ import {
 } from "./testing/small-log.ts";
 import { WalMetadataError } from "./wal.ts";
 
-describe("openWal, on a folder that is not as it was left,", () => {
-  it("refuses another member's log, and takes any when it is not told whose", async () => {
+describe("openWal on a modified directory", () => {
+  it("rejects another member's WAL, but accepts any WAL if no metadata is given", async () => {
     const log = new SmallLog();
     await log.open();
     await log.close();
@@ -33,7 +33,7 @@ describe("openWal, on a folder that is not as it was left,", () => {
     assert.deepEqual((await log.reopen(0, smallSegments)).metadata, logMetadata);
   });
 
-  it("removes a segment that was never finished", async () => {
+  it("removes a partially created segment", async () => {
     const log = await longLog(3);
     await log.close();
     log.disk.put(`${logDir}/${segmentName(9, 4).name}.tmp`, new Uint8Array(100));
@@ -41,7 +41,7 @@ describe("openWal, on a folder that is not as it was left,", () => {
     assert.ok(log.files().every((name) => !name.endsWith(".tmp")));
   });
 
-  it("refuses a log with a segment missing, unless nothing before it is wanted", async () => {
+  it("rejects a WAL with a missing segment, unless that segment is not needed", async () => {
     const log = await longLog(40);
     await log.close();
     const files = log.files();
@@ -59,7 +59,7 @@ describe("openWal, on a folder that is not as it was left,", () => {
     assert.equal(log.warnings.length, 2);
   });
 
-  it("refuses a log whose last segment is missing, by what the store or the hard state says", async () => {
+  it("detects a missing last segment from the applied index", async () => {
     const log = await longLog(40);
     await log.close();
     const files = log.files();
@@ -73,14 +73,14 @@ describe("openWal, on a folder that is not as it was left,", () => {
     await log.open(40, smallSegments);
   });
 
-  it("refuses segments that were exchanged, renamed, or come from another log", async () => {
+  it("rejects segments that were swapped, renamed or copied from another WAL", async () => {
     const log = await longLog(40);
     await log.close();
     const [first, second, third] = log.files().map((name) => `${logDir}/${name}`);
     const [a, b] = [log.disk.contentOf(first!), log.disk.contentOf(second!)];
     log.disk.put(first!, b);
     log.disk.put(second!, a);
-    await refuses(log.open(0, smallSegments), /the name differs from the head/);
+    await refuses(log.open(0, smallSegments), /file name does not match the segment header/);
     log.disk.put(first!, a);
     log.disk.put(second!, b);
     await log.open(0, smallSegments);
@@ -102,10 +102,10 @@ describe("openWal, on a folder that is not as it was left,", () => {
       return again.disk;
     })();
     foreign.disk.put(third!, salted.contentOf(third!));
-    await refuses(foreign.open(0, smallSegments), /does not fit the next segment/);
+    await refuses(foreign.open(0, smallSegments), /does not match the next segment/);
   });
 
-  it("refuses a frame that was copied to another place", async () => {
+  it("rejects a frame that was copied to another offset", async () => {
     const log = new SmallLog();
     await log.open();
     for (let index = 1; index <= 3; index++) await log.save({ entries: [entry(index, 1, 90)] });
@@ -117,11 +117,11 @@ describe("openWal, on a folder that is not as it was left,", () => {
     const copied = content.slice();
     copied.copyWithin(frames[3]!, frames[2]!, frames[3]!);
     log.disk.put(path, copied);
-    const error = await refuses(log.open(), /the header of a frame is damaged/);
+    const error = await refuses(log.open(), /invalid frame header/);
     assert.equal(error.offset, frames[3]);
   });
 
-  it("refuses a frame from a copy of the log that went its own way", async () => {
+  it("rejects a frame from a diverged copy of the WAL", async () => {
     const log = new SmallLog();
     await log.open();
     await log.save({ entries: [entry(1)] });
@@ -142,11 +142,11 @@ describe("openWal, on a folder that is not as it was left,", () => {
     const third = frameStarts(content)[3]!;
     content.set(copy.disk.contentOf(path).subarray(third), third);
     log.disk.put(path, content);
-    const error = await refuses(log.open(), /a frame that does not follow the one before it/);
+    const error = await refuses(log.open(), /broken frame checksum chain/);
     assert.equal(error.offset, third);
   });
 
-  it("refuses what no interrupted write leaves", async () => {
+  it("rejects data that a torn write cannot explain", async () => {
     const log = new SmallLog();
     await log.open();
     await log.save({ entries: entries(1, 3, 1, 700) });
@@ -163,15 +163,15 @@ describe("openWal, on a folder that is not as it was left,", () => {
       assert.equal(error.offset, last);
     };
     // The header is zeroed, but the rest of its sector is intact.
-    await refusesWith((bytes) => bytes.fill(0, last, last + 32), /zeros instead of a frame/);
+    await refusesWith((bytes) => bytes.fill(0, last, last + 32), /zeroed frame header/);
     // A sector is zeroed, and nonzero data follows the frame.
     await refusesWith((bytes) => {
       bytes.fill(0, 1024, 1536);
       bytes[frameEnd + 600] = 1;
-    }, /and something follows/);
+    }, /followed by nonzero data/);
   });
 
-  it("refuses a log that ends before what was committed", async () => {
+  it("rejects a WAL that ends before the commit index", async () => {
     const log = new SmallLog();
     await log.disk.makeDir(logDir);
     const { file } = await createSegment({
@@ -189,7 +189,7 @@ describe("openWal, on a folder that is not as it was left,", () => {
     await refuses(log.open(5), /ends with entry 5, but entries up to 9 were committed/);
   });
 
-  it("refuses an empty segment, a stranger's file, and a later format", async () => {
+  it("rejects an empty segment, an unrelated file and a newer format", async () => {
     const name = segmentName(0, 1).name;
     const refusesFile = async (content: Uint8Array, words: RegExp) => {
       const log = new SmallLog();
@@ -197,23 +197,23 @@ describe("openWal, on a folder that is not as it was left,", () => {
       const error = await refuses(log.open(), words);
       assert.equal(error.offset, 0);
     };
-    await refusesFile(new Uint8Array(0), /the head is cut short/);
-    await refusesFile(new Uint8Array(4096), /no log segment/);
-    await refusesFile(new Uint8Array(4096).fill(65), /no log segment/);
+    await refusesFile(new Uint8Array(0), /truncated segment header/);
+    await refusesFile(new Uint8Array(4096), /invalid segment magic number/);
+    await refusesFile(new Uint8Array(4096).fill(65), /invalid segment magic number/);
     const log = new SmallLog();
     await log.open();
     await log.close();
     const content = log.disk.contentOf(log.disk.paths()[0]!);
     const damaged = content.slice();
     damaged[20] = 9;
-    await refusesFile(damaged, /the head's checksum is wrong/);
+    await refusesFile(damaged, /segment header checksum mismatch/);
     const later = content.slice();
     later[8] = 2;
     new DataView(later.buffer).setUint32(60, crc32c(later.subarray(0, 60)), true);
-    await refusesFile(later, /format version 2 is unknown/);
+    await refusesFile(later, /unsupported format version 2/);
   });
 
-  it("cuts off a torn tail, says so, keeps it, and forgets it with its segment", async () => {
+  it("truncates a torn tail with a warning, and keeps a copy until its segment is removed", async () => {
     const log = await longLog(3);
     await log.close();
     const path = log.disk.paths().at(-1)!;
@@ -239,7 +239,7 @@ describe("openWal, on a folder that is not as it was left,", () => {
     );
   });
 
-  it("repairs even if there is no room for the copy", async () => {
+  it("repairs a torn tail even if there is no space for the copy", async () => {
     const log = await longLog(2);
     await log.close();
     const path = log.disk.paths().at(-1)!;
@@ -248,10 +248,10 @@ describe("openWal, on a folder that is not as it was left,", () => {
     log.disk.hook = ({ kind, path: at }) =>
       kind === "write" && at.endsWith(".broken") ? { code: "ENOSPC" } : undefined;
     assert.equal((await log.open(0, smallSegments)).lastIndex, 1);
-    assert.match(log.warnings[0]!, /its copy failed.*ENOSPC/);
+    assert.match(log.warnings[0]!, /failed to save a copy.*ENOSPC/);
   });
 
-  it("makes what it has read durable before anybody counts on it", async () => {
+  it("syncs the recovered data before returning", async () => {
     const log = new SmallLog();
     await log.open();
     const synced: string[] = [];
@@ -264,7 +264,7 @@ describe("openWal, on a folder that is not as it was left,", () => {
     assert.ok(synced.includes("sync") && synced.includes("syncDir"));
   });
 
-  it("never syncs when told so", async () => {
+  it("never syncs if sync is false", async () => {
     const log = new SmallLog();
     const seen = new Set<string>();
     log.disk.hook = ({ kind }) => {

@@ -17,7 +17,7 @@ import {
 } from "./testing/small-log.ts";
 
 describe("openWal", () => {
-  it("makes a log where there is none", async () => {
+  it("creates a WAL if none exists", async () => {
     const log = new SmallLog();
     assert.equal(await walExists(logDir, log.disk), false);
     const contents = await log.open();
@@ -35,7 +35,7 @@ describe("openWal", () => {
     assert.equal((await log.reopen()).created, false);
   });
 
-  it("makes a log that goes on after what the store was restored with", async () => {
+  it("creates a WAL that continues after a restored store's index", async () => {
     const log = new SmallLog();
     const contents = await log.open(500);
     assert.equal(contents.lastIndex, 500);
@@ -47,7 +47,7 @@ describe("openWal", () => {
     assert.deepEqual(log.files(), ["0000000000000000-00000000000001f5.wal"]);
   });
 
-  it("gives back what was saved", async () => {
+  it("returns the saved state", async () => {
     const log = new SmallLog();
     await log.open();
     await log.save({ entries: entries(1, 3), hardState: hardState(1, 9n, 0) });
@@ -66,7 +66,7 @@ describe("openWal", () => {
     assert.deepEqual(log.warnings, []);
   });
 
-  it("gives only entries after the index asked for", async () => {
+  it("returns only the entries after the requested index", async () => {
     const log = await longLog(30);
     for (let from = 0; from <= 30; from++) {
       const contents = await log.reopen(from, smallSegments);
@@ -80,7 +80,7 @@ describe("openWal", () => {
     }
   });
 
-  it("gives each entry its own bytes, however long the log", async () => {
+  it("does not overwrite entry data by reusing read buffers", async () => {
     const log = new SmallLog();
     await log.open();
     const all = entries(1, 6000, 1, 300);
@@ -90,7 +90,7 @@ describe("openWal", () => {
     assert.deepEqual(contents.entries, all.slice(3000));
   });
 
-  it("lets entries of a later term replace those from their index on", async () => {
+  it("lets entries of a later term overwrite the log from their index", async () => {
     const log = new SmallLog();
     await log.open();
     await log.save({ entries: entries(1, 10) });
@@ -103,7 +103,7 @@ describe("openWal", () => {
     assert.equal(brief((await log.reopen(1)).entries), "2@4");
   });
 
-  it("begins anew behind a snapshot beyond the end, or in conflict with the entry there", async () => {
+  it("replaces the log with a snapshot that is past its end or conflicts with an entry", async () => {
     const log = new SmallLog();
     await log.open();
     await log.save({ entries: entries(1, 10) });
@@ -122,7 +122,7 @@ describe("openWal", () => {
     assert.equal(brief((await log.reopen(20)).entries), "51@3");
   });
 
-  it("repeats state at the beginning of each segment, so that older ones can go", async () => {
+  it("repeats the state in each segment, so that older segments can be removed", async () => {
     const log = await longLog(40);
     await log.save({ snapshot: mark(20, 1) });
     for (let index = 41; index <= 60; index++) await log.save({ entries: [entry(index, 1, 500)] });
@@ -137,7 +137,7 @@ describe("openWal", () => {
     await refuses(log.reopen(3, smallSegments), /entries 4 to \d+ are missing/);
   });
 
-  it("keeps as many segments as it is told to", async () => {
+  it("retains maxWals segments", async () => {
     const log = await longLog(60);
     const all = log.files();
     log.wal.release(60 as never, 5);
@@ -145,7 +145,7 @@ describe("openWal", () => {
     assert.deepEqual(log.files(), all.slice(-5));
   });
 
-  it("counts the bytes on disk", async () => {
+  it("reports its size on disk", async () => {
     const log = await longLog(30);
     const onDisk = () => log.disk.paths().reduce((sum, path) => sum + log.disk.contentOf(path).length, 0);
     assert.equal(log.wal.sizeBytes, onDisk());
@@ -158,15 +158,15 @@ describe("openWal", () => {
   });
 });
 
-describe("openWal, on a disk that refuses,", () => {
-  it("says what it could not do, and why in plain words", async () => {
+describe("openWal on a failing disk", () => {
+  it("reports the operation, the file and the cause", async () => {
     const faults: [string, string, RegExp][] = [
-      ["makeDir", "EROFS", /cannot make the folder \/d\/log: read-only file system \(EROFS\)/],
+      ["makeDir", "EROFS", /cannot create directory \/d\/log: read-only file system \(EROFS\)/],
       ["open", "EACCES", /cannot create .*tmp: permission denied \(EACCES\)/],
       ["writeDurably", "ENOSPC", /cannot write .*tmp: no space left on device \(ENOSPC\)/],
       ["rename", "EIO", /cannot rename .*tmp: input\/output error \(EIO\)/],
-      ["syncDir", "EIO", /cannot sync the folder of .*wal: input\/output error \(EIO\)/],
-      ["list", "EMFILE", /cannot read the folder .*: too many open files \(EMFILE\)/],
+      ["syncDir", "EIO", /cannot sync the directory of .*wal: input\/output error \(EIO\)/],
+      ["list", "EMFILE", /cannot read directory .*: too many open files \(EMFILE\)/],
     ];
     for (const [kind, code, message] of faults) {
       const disk = new FaultDisk();

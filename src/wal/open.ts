@@ -46,11 +46,11 @@ export async function openWal(options: WalOptions, from: RaftIndex): Promise<Ope
   const settings = settingsOf(options);
   const { disk, sync, onWarning } = settings;
   if (sync && disk === nodeDisk && !flushesDriveCache) {
-    onWarning("a sync does not empty the drive's own cache on this runtime: losing power may lose data", {
+    onWarning("fsync does not flush the drive cache on this runtime; a power failure may lose data", {
       dir,
     });
   }
-  await explained("make the folder", dir, disk.makeDir(dir));
+  await explained("create directory", dir, disk.makeDir(dir));
   const list = await listSegments(disk, dir);
   for (const name of list.temporary) {
     await explained("remove", `${dir}/${name}`, disk.remove(`${dir}/${name}`));
@@ -138,8 +138,8 @@ function checkBeginning(
 ): void {
   if (base === from || base <= (state.snapshot?.index ?? 0)) return;
   const missing =
-    list.detached.length > 0 ? `, the segment after ${list.detached.at(-1)!.name} is missing,` : "";
-  const what = `entries ${from + 1} to ${base} are missing${missing}: the log begins`;
+    list.detached.length > 0 ? ` (the segment after ${list.detached.at(-1)!.name} is missing)` : "";
+  const what = `entries ${from + 1} to ${base} are missing${missing} before the start of the log`;
   throw new WalCorruptError(`${dir}/${segments[0]!.name}`, 0, what);
 }
 
@@ -160,7 +160,7 @@ async function openNewest(settings: SegmentWriterOptions, read: LogRead): Promis
   }
   if (sync) {
     await explained("sync", path, file.sync());
-    await explained("sync the folder of", path, disk.syncDir(dir));
+    await explained("sync the directory of", path, disk.syncDir(dir));
   }
   return { name, file, salt: head.salt, headEnd, position: end, chain, sizeBytes };
 }
@@ -185,7 +185,7 @@ async function removeLeftovers(settings: SegmentWriterOptions, list: SegmentList
   const kept = new Set(list.segments.map((segment) => segment.name));
   const orphans = list.broken.filter((name) => !kept.has(name.slice(0, name.indexOf(".wal") + 4)));
   for (const name of [...list.detached.map((segment) => segment.name), ...orphans]) {
-    onWarning("removing a leftover file of the log", { path: `${dir}/${name}` });
+    onWarning("removing leftover WAL file", { path: `${dir}/${name}` });
     await explained("remove", `${dir}/${name}`, disk.remove(`${dir}/${name}`));
   }
 }

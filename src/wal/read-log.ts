@@ -72,9 +72,9 @@ async function readOne(
 }
 
 function checkMetadata(path: string, before: Uint8Array | undefined, found: Uint8Array | undefined): void {
-  if (found === undefined) throw new WalCorruptError(path, 0, "a segment without metadata");
+  if (found === undefined) throw new WalCorruptError(path, 0, "missing segment metadata");
   if (before !== undefined && !sameBytes(before, found)) {
-    throw new WalCorruptError(path, 0, "other metadata than in the segment before");
+    throw new WalCorruptError(path, 0, "metadata mismatch with the previous segment");
   }
 }
 

@@ -18,7 +18,7 @@ function save(wal: Wal, batch: Partial<WalBatch>): Promise<void> {
   });
 }
 
-describe("the log on a real disk", () => {
+describe("WAL on a real disk", () => {
   let root = "";
   before(() => {
     root = mkdtempSync(join(tmpdir(), "wal-"));
@@ -28,7 +28,7 @@ describe("the log on a real disk", () => {
   });
 
   for (const sync of [true, false]) {
-    it(`keeps what was saved over many segments, ${sync ? "synced" : "not synced"}`, async () => {
+    it(`preserves data across many segments, ${sync ? "synced" : "not synced"}`, async () => {
       const dir = join(root, `member-${sync}`, "wal");
       const syncs: number[] = [];
       const options = {
@@ -71,12 +71,12 @@ describe("the log on a real disk", () => {
     });
   }
 
-  it("says what is wrong with a folder", async () => {
+  it("reports why the directory cannot be created", async () => {
     const file = join(root, "file");
     writeFileSync(file, "");
     await assert.rejects(openWal({ dir: join(file, "wal"), metadata: logMetadata }, from(0)), {
       name: "WalIoError",
-      message: /cannot make the folder .*: not a directory \(ENOTDIR\)/,
+      message: /cannot create directory .*: not a directory \(ENOTDIR\)/,
     });
   });
 });

@@ -90,7 +90,7 @@ const confStates: ConfState[] = [
 ];
 
 describe("records", () => {
-  it("have entries as raftpb.Entry, byte for byte as etcd writes them", () => {
+  it("encode entries as raftpb.Entry, byte for byte as etcd does", () => {
     for (const entry of entries()) {
       const { type, term, index, data } = entry;
       const wanted = create(EntrySchema, { Type: type, Term: BigInt(term), Index: BigInt(index) });
@@ -102,7 +102,7 @@ describe("records", () => {
     }
   });
 
-  it("read an entry with its fields in any order, missing, or unknown", () => {
+  it("decode entries with reordered, missing or unknown fields", () => {
     const data = Uint8Array.from([0xaa, 0xbb]);
     const body = [0x22, 2, ...data, 0x18, 7, 0x78, 1, 0x10, 5];
     const found = readAll(Uint8Array.from([RecordKind.entry, body.length, ...body]));
@@ -112,7 +112,7 @@ describe("records", () => {
     ]);
   });
 
-  it("have hard states as raftpb.HardState", () => {
+  it("encode hard states as raftpb.HardState", () => {
     for (const vote of ids) {
       for (const number of numbers) {
         const state = { term: number as Term, vote: vote as MemberId, commit: number as RaftIndex };
@@ -124,7 +124,7 @@ describe("records", () => {
     }
   });
 
-  it("have snapshot marks as raftpb.SnapshotMetadata", () => {
+  it("encode snapshots as raftpb.SnapshotMetadata", () => {
     for (const confState of confStates) {
       const mark = { index: (2 ** 40) as RaftIndex, term: 130 as Term, confState };
       const record = snapshotRecord(mark);
@@ -144,7 +144,7 @@ describe("records", () => {
     }
   });
 
-  it("follow one another up to the padding", () => {
+  it("are read in sequence up to the padding", () => {
     const parts = [
       metadataRecord(Uint8Array.from([1, 2, 3])),
       positionRecord(700 as RaftIndex, 3 as Term),
@@ -159,12 +159,12 @@ describe("records", () => {
     ]);
   });
 
-  it("that make no sense are refused with their place", () => {
+  it("are rejected with their offset if malformed", () => {
     const good = positionRecord(1 as RaftIndex, 1 as Term);
     const bad: [number[], RegExp][] = [
       [[RecordKind.entry, 9, 0x08], /kind 2/],
       [[RecordKind.entry], /kind 2/],
-      [[77, 0], /kind 77 cannot be read .*unknown kind/],
+      [[77, 0], /malformed record of kind 77 .*unknown kind/],
       [[RecordKind.entry, 2, 0x08, 9], /unknown entry type/],
       [[RecordKind.entry, 2, 0x22, 9], /kind 2/],
       [[RecordKind.hardState, 11, 0x18, 255, 255, 255, 255, 255, 255, 255, 255, 255, 1], /above 2\^53/],

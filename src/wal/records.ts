@@ -124,7 +124,7 @@ export function readRecords(payload: Uint8Array, sink: RecordSink): void {
       reader.leave(outerEnd);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      throw new RecordError(at, `a record of kind ${kind} cannot be read (${error.message})`);
+      throw new RecordError(at, `malformed record of kind ${kind} (${error.message})`);
     }
   }
 }

@@ -26,9 +26,9 @@ export async function repairTail({ disk, dir, segment, file, torn, onWarning }: 
   const fields = { path, offset: torn.position, bytes: torn.end - torn.position, reason: torn.what };
   try {
     await keepTail(disk, `${dir}/${copy}`, file, torn);
-    onWarning("repaired a torn write at the end of the log", { ...fields, "kept-as": copy });
+    onWarning("repaired a torn write at the end of the WAL", { ...fields, "kept-as": copy });
   } catch (error) {
-    onWarning("repaired a torn write at the end of the log; its copy failed", {
+    onWarning("repaired a torn write at the end of the WAL; failed to save a copy", {
       ...fields,
       error: String(error),
     });

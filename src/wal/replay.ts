@@ -72,7 +72,7 @@ export class Replay implements RecordSink {
       this.terms.set(index, term);
       this.#state.lastTerm = term;
     } else if (index !== lastIndex || term !== lastTerm) {
-      this.#corrupt(`a segment that goes on after entry ${index}, where entry ${lastIndex} is the last,`);
+      this.#corrupt(`segment starts after entry ${index}, but the last entry is ${lastIndex},`);
     }
   }
 
@@ -113,10 +113,10 @@ export class Replay implements RecordSink {
   #replace(index: RaftIndex, term: Term): void {
     const { lastIndex } = this.#state;
     if (index < 1 || index > lastIndex + 1) {
-      this.#corrupt(`entry ${index}, which does not follow entry ${lastIndex},`);
+      this.#corrupt(`entry ${index} does not follow entry ${lastIndex}`);
     }
     if (term < (this.terms.at(index - 1) ?? 0)) {
-      this.#corrupt(`entry ${index} of term ${term} after one of a later term`);
+      this.#corrupt(`entry ${index} of term ${term} follows an entry of a higher term`);
     }
     this.terms.set(index, term);
     this.entries.length = Math.max(0, Math.min(this.entries.length, index - this.#base - 1));

@@ -17,7 +17,7 @@ export interface SegmentList {
 }
 
 export async function listSegments(disk: Disk, dir: string): Promise<SegmentList> {
-  const names = (await explained("read the folder", dir, disk.list(dir))).sort();
+  const names = (await explained("read directory", dir, disk.list(dir))).sort();
   const all: SegmentName[] = [];
   const temporary: string[] = [];
   const broken: string[] = [];
@@ -36,7 +36,7 @@ export async function listSegments(disk: Disk, dir: string): Promise<SegmentList
       throw new WalCorruptError(
         `${dir}/${all[begin]!.name}`,
         0,
-        `a second segment of the same number (${all[begin - 1]!.name})`,
+        `duplicate segment sequence number (${all[begin - 1]!.name})`,
       );
     }
     if (gap > 1) break;

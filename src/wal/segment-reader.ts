@@ -53,7 +53,7 @@ export async function readSegmentStart(disk: Disk, dir: string, name: SegmentNam
   if (typeof found === "string") throw new WalCorruptError(path, 0, found);
   const { head, checksum } = found;
   if (head.sequence !== name.sequence || head.firstIndex !== name.firstIndex) {
-    throw new WalCorruptError(path, 0, "the name differs from the head (was the file renamed?)");
+    throw new WalCorruptError(path, 0, "file name does not match the segment header (was the file renamed?)");
   }
   return { name, head, checksum };
 }
@@ -82,7 +82,7 @@ export async function readSegment(reading: SegmentReading): Promise<ReadSegment>
   let torn: TornTail | undefined;
   while (next === undefined || position < next.head.previousEnd) {
     const frame = await readFrame(window, { position, salt: start.head.salt, chain }, clock);
-    if ("what" in frame) {
+    if ("reason" in frame) {
       if (next !== undefined || frames === 0) throw new WalCorruptError(path, position, frame.what);
       torn = await judgeTail(window, frame, clock);
       break;
@@ -93,7 +93,11 @@ export async function readSegment(reading: SegmentReading): Promise<ReadSegment>
     if (frames++ === 0) headEnd = position;
   }
   if (next !== undefined && (position !== next.head.previousEnd || chain !== next.head.previousChain)) {
-    throw new WalCorruptError(path, position, `the end does not fit the next segment, ${next.name.name},`);
+    throw new WalCorruptError(
+      path,
+      position,
+      `segment end does not match the next segment (${next.name.name})`,
+    );
   }
   return { headEnd, end: position, chain, sizeBytes: window.sizeBytes, frames, torn };
 }
@@ -110,23 +114,23 @@ export async function readFrame(
   const { position, salt, chain } = place;
   const headerBytes = await window.bytes(position, frameHeaderBytes);
   if (headerBytes.length < frameHeaderBytes) {
-    return { position, salt, what: "the header of a frame is cut short", header: "cut short" };
+    return { position, salt, what: "truncated frame header", header: "truncated" };
   }
   const header = readFrameHeader(viewOf(headerBytes), 0, salt, position);
-  if (header === "zeros") return { position, salt, what: "zeros instead of a frame", header };
-  if (header === "invalid") return { position, salt, what: "the header of a frame is damaged", header };
+  if (header === "zeros") return { position, salt, what: "zeroed frame header", header };
+  if (header === "invalid") return { position, salt, what: "invalid frame header", header };
   if (header.chain !== chain) {
-    throw new WalCorruptError(window.path, position, "a frame that does not follow the one before it");
+    throw new WalCorruptError(window.path, position, "broken frame checksum chain");
   }
   const frameBytes = frameHeaderBytes + header.payloadBytes;
   const frame = await window.bytes(position, frameBytes);
-  if (frame.length < frameBytes) return { position, salt, what: "a frame is cut short", header };
+  if (frame.length < frameBytes) return { position, salt, what: "truncated frame", header };
   const view = viewOf(frame);
   applyMask(view, frameBytes, header.mask);
   if ((await checksumOf(view, clock)) !== header.payloadChecksum) {
     // Restore the on-disk bytes, which the caller checks for unwritten sectors.
     applyMask(view, frameBytes, header.mask);
-    return { position, salt, what: "the checksum of a frame is wrong", header };
+    return { position, salt, what: "frame checksum mismatch", header };
   }
   return { header, payload: frame.subarray(frameHeaderBytes) };
 }

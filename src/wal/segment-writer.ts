@@ -128,7 +128,7 @@ export class SegmentWriter {
     const gone = this.segments.splice(0, count);
     if (gone.length === 0) return;
     const { disk, dir } = this.#options;
-    this.#inBackground("remove old log segments", async () => {
+    this.#inBackground("remove old WAL segments", async () => {
       for (const { name } of gone) await disk.remove(this.#path(name.name));
       await disk.syncDir(dir);
     });
@@ -193,7 +193,7 @@ export class SegmentWriter {
     this.#chain = this.#open.chain;
     this.#sectorStart = undefined;
     // Only zeros follow the last frame, and the next segment's header records the end offset.
-    this.#inBackground("close a full log segment", async () => {
+    this.#inBackground("close a full WAL segment", async () => {
       await old.file.truncate(end);
       await old.file.close();
     });

@@ -11,13 +11,13 @@ import { TermRuns } from "./term-runs.ts";
 const named = (...firstIndexes: number[]) => firstIndexes.map((index, i) => segmentName(i, index));
 
 describe("segment names", () => {
-  it("are etcd's in form and can be read back", () => {
+  it("use etcd's format and round-trip", () => {
     const made = segmentName(10, 2 ** 40 + 1);
     assert.equal(made.name, "000000000000000a-0000010000000001.wal");
     assert.deepEqual(parseSegmentName(made.name), made);
   });
 
-  it("are nothing else", () => {
+  it("do not match other file names", () => {
     const others = [
       "0-1.wal",
       "000000000000000a-0000010000000001.wal.tmp",
@@ -39,7 +39,7 @@ describe("listSegments", () => {
     return listSegments(disk, dir);
   }
 
-  it("sorts what is there", async () => {
+  it("sorts and classifies the files", async () => {
     const [a, b, c] = named(1, 5, 9);
     const list = await listOf(c!.name, "x", a!.name, `${b!.name}.tmp`, b!.name, `${b!.name}.40.broken`);
     assert.deepEqual(list, {
@@ -51,28 +51,28 @@ describe("listSegments", () => {
     });
   });
 
-  it("takes only the segments after the last hole", async () => {
+  it("detaches the segments before the last gap", async () => {
     const all = named(1, 5, 9, 12, 20);
     const list = await listOf(all[0]!.name, all[1]!.name, all[3]!.name, all[4]!.name);
     assert.deepEqual(list.segments, [all[3], all[4]]);
     assert.deepEqual(list.detached, [all[0], all[1]]);
   });
 
-  it("refuses two segments of one number", async () => {
+  it("rejects duplicate sequence numbers", async () => {
     const names = [segmentName(0, 1).name, segmentName(1, 5).name, segmentName(1, 6).name];
     await assert.rejects(listOf(...names), {
       name: "WalCorruptError",
-      message: /second segment of the same number/,
+      message: /duplicate segment sequence number/,
     });
   });
 
-  it("says which folder cannot be read", async () => {
+  it("throws WalIoError if the directory cannot be read", async () => {
     await assert.rejects(listSegments(new FaultDisk(), "/none"), { name: "WalIoError", code: "ENOENT" });
   });
 });
 
 describe("segmentsFrom", () => {
-  it("begins with the last segment that was begun before", () => {
+  it("starts with the last segment that can contain the next entry", () => {
     const all = named(1, 101, 201);
     assert.deepEqual(segmentsFrom(all, 0), all);
     assert.deepEqual(segmentsFrom(all, 99), all);
@@ -83,7 +83,7 @@ describe("segmentsFrom", () => {
     assert.deepEqual(segmentsFrom(named(50, 60), 10), named(50, 60));
   });
 
-  it("knows that entries may have been replaced from an earlier index on", () => {
+  it("handles first indexes that decrease after an overwrite", () => {
     const all = named(1, 101, 201, 120);
     assert.deepEqual(segmentsFrom(all, 150), all.slice(3));
     assert.deepEqual(segmentsFrom(all, 110), all.slice(1));
@@ -91,7 +91,7 @@ describe("segmentsFrom", () => {
 });
 
 describe("removableSegments", () => {
-  it("are those before a segment that begins at or before the next index", () => {
+  it("counts the segments before one that starts at or before the next index", () => {
     const all = named(1, 101, 201, 301);
     assert.equal(removableSegments(all, 99, 1), 0);
     assert.equal(removableSegments(all, 100, 1), 1);
@@ -100,46 +100,46 @@ describe("removableSegments", () => {
     assert.equal(removableSegments(named(1), 10_000, 1), 0);
   });
 
-  it("leave the newest ones", () => {
+  it("retains the latest maxWals segments", () => {
     const all = named(1, 101, 201, 301);
     assert.equal(removableSegments(all, 10_000, 2), 2);
     assert.equal(removableSegments(all, 10_000, 5), 0);
     assert.equal(removableSegments(all, 150, 3), 1);
   });
 
-  it("are none where --max-wals is 0: etcd keeps all then", () => {
+  it("retains all segments if --max-wals is 0, as etcd does", () => {
     assert.equal(removableSegments(named(1, 101, 201, 301), 10_000, 0), 0);
   });
 
-  it("include those that were overtaken by a replacement", () => {
+  it("includes segments whose entries were overwritten", () => {
     assert.equal(removableSegments(named(1, 101, 201, 120), 150, 1), 3);
   });
 });
 
-describe("notHeld", () => {
+describe("removableWithHold", () => {
   const files = named(1, 101, 201, 301, 401).map((name) => ({ name, sizeBytes: 10 }));
   const hold = (after: number, bytesMax: number) => ({ after: after as RaftIndex, bytesMax });
 
-  it("are segments that were read already", () => {
+  it("counts the segments that have been read", () => {
     assert.equal(notHeld(files, 4, hold(250, 1000)), 2);
     assert.equal(notHeld(files, 1, hold(250, 1000)), 1);
     assert.equal(notHeld(files, 4, hold(0, 1000)), 0);
   });
 
-  it("are the oldest ones too where there is more than the limit", () => {
+  it("includes the oldest unread segments if the size limit is exceeded", () => {
     assert.equal(notHeld(files, 4, hold(0, 50)), 0);
     assert.equal(notHeld(files, 4, hold(0, 49)), 1);
     assert.equal(notHeld(files, 4, hold(250, 25)), 3);
   });
 
-  it("never are segments that the store needs", () => {
+  it("never includes segments that the store needs", () => {
     assert.equal(notHeld(files, 2, hold(0, 0)), 2);
     assert.equal(notHeld(files, 0, hold(450, 0)), 0);
   });
 });
 
 describe("TermRuns", () => {
-  it("knows each entry's term, and forgets replaced ones", () => {
+  it("returns each entry's term and discards overwritten terms", () => {
     const terms = new TermRuns();
     for (let index = 5; index <= 10; index++) terms.set(index, 2);
     terms.set(11, 4);

@@ -31,7 +31,7 @@ export interface BadFrame {
   readonly position: number;
   readonly salt: number;
   readonly what: string;
-  readonly header: FrameHeaderFound | "cut short";
+  readonly header: FrameHeaderFound | "truncated";
 }
 
 /** An incomplete write. Nothing at or after `position` was acknowledged. */
@@ -55,10 +55,10 @@ export async function judgeTail(
   const { end, laterFrame } = await scanRest(window, bad, clock);
   if (end === position) return undefined;
   if (laterFrame !== undefined) {
-    throw damage(window, bad, `${what}, though a frame at offset ${laterFrame} was written after it`);
+    throw damage(window, bad, `${what} (followed by a valid frame at offset ${laterFrame})`);
   }
   const torn = { position, what, end };
-  if (header === "cut short") return torn;
+  if (header === "truncated") return torn;
   if (header === "invalid") {
     // A complete frame would have at least padding after its header.
     if (end === position + frameHeaderBytes) return torn;
@@ -72,7 +72,7 @@ export async function judgeTail(
   }
   const frameEnd = position + frameHeaderBytes + header.payloadBytes;
   if (frameEnd > window.sizeBytes) return torn;
-  if (end > frameEnd) throw damage(window, bad, `${what}, and something follows`);
+  if (end > frameEnd) throw damage(window, bad, `${what} (followed by nonzero data)`);
   const frame = await window.bytes(position, frameEnd - position);
   if (isZero(viewOf(frame), frame.length - paddingBytesMin, frame.length)) return torn;
   if (hasZeroSector(viewOf(frame), 0, frame.length, position)) return torn;

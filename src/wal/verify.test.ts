@@ -5,7 +5,7 @@ import { frameStarts, logDir, longLog, refuses, smallSegments } from "./testing/
 import { verifyWal } from "./verify.ts";
 
 describe("verifyWal", () => {
-  it("reports on every segment and changes nothing", async () => {
+  it("reports every segment without modifying it", async () => {
     const log = await longLog(20);
     await log.close();
     const before = log.disk.paths().map((path) => log.disk.contentOf(path));
@@ -26,7 +26,7 @@ describe("verifyWal", () => {
     );
   });
 
-  it("tells a torn tail from damage, also in segments that a start would not read", async () => {
+  it("distinguishes a torn tail from corruption, including in segments that startup skips", async () => {
     const log = await longLog(20);
     await log.close();
     const last = log.disk.paths().at(-1)!;
@@ -37,7 +37,7 @@ describe("verifyWal", () => {
     assert.deepEqual(report.tornTail, {
       file: log.files().at(-1),
       offset: start,
-      what: "a frame is cut short",
+      what: "truncated frame",
     });
     assert.equal(log.disk.contentOf(last).length, start + 40);
     const first = log.disk.paths()[0]!;
@@ -46,13 +46,13 @@ describe("verifyWal", () => {
     log.disk.put(first, damaged);
     await log.open(19, smallSegments);
     await log.close();
-    const error = await refuses(verifyWal(logDir, log.disk, log.clock), /checksum of a frame is wrong/);
+    const error = await refuses(verifyWal(logDir, log.disk, log.clock), /frame checksum mismatch/);
     assert.equal(error.file, first);
   });
 
-  it("says that there is no log", async () => {
+  it("fails if there is no WAL", async () => {
     const disk = new FaultDisk();
     await disk.makeDir(logDir);
-    await refuses(verifyWal(logDir, disk), /no log/);
+    await refuses(verifyWal(logDir, disk), /no WAL segments/);
   });
 });

@@ -42,7 +42,7 @@ export async function verifyWal(
 ): Promise<WalReport> {
   const list = await listSegments(disk, dir);
   const first = list.segments[0];
-  if (first === undefined) throw new WalCorruptError(dir, 0, "no log");
+  if (first === undefined) throw new WalCorruptError(dir, 0, "no WAL segments");
   const segments: WalReport["segments"][number][] = [];
   let entriesBefore = 0;
   const { replay, last, lastStart } = await readLog({

@@ -206,7 +206,7 @@ describe("an etcd data directory", () => {
     renameSync(`${databaseOf(dir)}.etcd`, databaseOf(dir));
     mkdirSync(join(member, "wal"));
     writeFileSync(join(member, "wal", "0000000000000000-0000000000000000.wal"), "");
-    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /nothing that says who wrote it/);
+    await assert.rejects(adoptEtcdDataDir(dir, undefined, logger), /no metadata record/);
     assert.ok(await isEtcdMember(member));
   });
 

@@ -98,7 +98,7 @@ export function checkContents(
   }
   const wanted = describeState(states[acked]!, released);
   throw new Error(
-    `the log is none of those after batches ${acked} to ${states.length - 1}:\nfound ${found}\nacknowledged ${wanted}`,
+    `the log matches no state after batches ${acked} to ${states.length - 1}:\nfound        ${found}\nacknowledged ${wanted}`,
   );
 }
 
@@ -189,7 +189,7 @@ export async function crashTrial(trial: CrashTrial): Promise<{ crashes: number; 
       await checkSurvivor({ ...crash, states: recorder.states.slice(0, saved + 1) }, new Prng(seed, 1));
     } catch (error) {
       const reason = (error as Error).message;
-      throw new Error(`seed ${seed}, power lost at ${operation}: ${reason}`, { cause: error });
+      throw new Error(`seed ${seed}, power failure at ${operation}: ${reason}`, { cause: error });
     }
   }
   return { crashes: crashes.length, refusals };

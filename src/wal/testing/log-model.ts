@@ -80,7 +80,7 @@ function describe(
   const mark =
     snapshot === undefined ? "none" : `${snapshot.index}@${snapshot.term} ${conf(snapshot.confState)}`;
   const lines = entries.map((entry) => `${entry.index}@${entry.term} ${entry.type} ${hash(entry.data)}`);
-  return [`base ${base} term ${term} vote ${vote} mark ${mark}`, ...lines].join("\n");
+  return [`base ${base} term ${term} vote ${vote} snapshot ${mark}`, ...lines].join("\n");
 }
 
 function conf(state: ConfState): string {

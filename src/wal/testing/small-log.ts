@@ -116,7 +116,7 @@ export async function refuses(opening: Promise<unknown>, words: RegExp): Promise
     assert.match(error.message, words);
     return error;
   }
-  assert.fail("it was opened");
+  assert.fail("expected a WalCorruptError");
 }
 
 /** Returns the start offsets of a segment's frames. */
