@@ -31,7 +31,7 @@ function measureEncoding(): void {
   for (let round = 0; round < 500; round++) {
     const begun = performance.now();
     for (const entry of entries) frame.addEntry(entry);
-    frame.sum();
+    frame.updateChecksum();
     frame.finish(place, () => 0);
     bestUs = Math.min(bestUs, performance.now() - begun);
     frame.clear();

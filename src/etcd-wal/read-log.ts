@@ -5,10 +5,10 @@ import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import type { Entry, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { EtcdWalError } from "./errors.ts";
-import { decodeMark } from "./mark.ts";
 import { type Frame, readFrames } from "./read-frames.ts";
 import { nextCrc, RecordType } from "./record.ts";
-import { type SegmentName, segmentsAmong } from "./segment-names.ts";
+import { parseSegmentNames, type SegmentName } from "./segment-names.ts";
+import { decodeSnapshotRecord } from "./snapshot-record.ts";
 
 export interface EtcdLog {
   /** Encoded etcdserverpb.Metadata: the member ID and cluster ID. */
@@ -19,15 +19,15 @@ export interface EtcdLog {
   /** Snapshot records in write order. */
   readonly snapshots: readonly SnapshotMetadata[];
   /** The entries up to `from` that match the `AppliedEntryFilter`. */
-  readonly past: readonly Entry[];
+  readonly applied: readonly Entry[];
   /** Term of the entry at `from`, or undefined if that entry was not read. */
   readonly term: Term | undefined;
 }
 
 /** Selects entries to return even though they are already applied to the database. */
-export interface WantedPast {
+export interface AppliedEntryFilter {
   readonly after: RaftIndex;
-  readonly isWanted: (entry: Entry) => boolean;
+  readonly matches: (entry: Entry) => boolean;
 }
 
 /**
@@ -39,18 +39,18 @@ export async function readEtcdLog(
   disk: Disk,
   dir: string,
   from: RaftIndex,
-  past: WantedPast = { after: from, isWanted: () => false },
+  filter: AppliedEntryFilter = { after: from, matches: () => false },
 ): Promise<EtcdLog> {
-  const segments = segmentsAmong(await disk.list(dir));
-  const first = segments.findLastIndex(({ index }) => index <= past.after + 1);
-  if (first < 0) throw new EtcdWalError(dir, undefined, `no segment containing entry ${past.after + 1}`);
-  const wanted = segments.slice(first);
-  const log = new LogReader(from, past, wanted[0]!.index);
-  for (const [at, segment] of wanted.entries()) {
-    const previous = wanted[at - 1];
+  const segments = parseSegmentNames(await disk.list(dir));
+  const first = segments.findLastIndex(({ index }) => index <= filter.after + 1);
+  if (first < 0) throw new EtcdWalError(dir, undefined, `no segment containing entry ${filter.after + 1}`);
+  const needed = segments.slice(first);
+  const log = new LogReader(from, filter, needed[0]!.index);
+  for (const [at, segment] of needed.entries()) {
+    const previous = needed[at - 1];
     if (previous && segment.sequence !== previous.sequence + 1)
       throw new EtcdWalError(dir, undefined, `missing segment between ${previous.name} and ${segment.name}`);
-    await readSegment(disk, dir, segment, at === wanted.length - 1, log);
+    await readSegment(disk, dir, segment, at === needed.length - 1, log);
   }
   if (log.metadata === undefined) throw new EtcdWalError(dir, undefined, "no metadata record");
   checkEnd(dir, from, log);
@@ -64,9 +64,9 @@ export async function readEtcdLog(
 function checkEnd(dir: string, from: RaftIndex, { end, hardState }: LogReader): void {
   const commit = hardState?.commit ?? 0;
   if (Math.max(from, commit) <= end) return;
-  const known =
+  const reason =
     from > end ? `the database holds entries up to ${from}` : `entries up to ${commit} were committed`;
-  throw new EtcdWalError(dir, undefined, `the log ends at entry ${end}, but ${known}: entries are missing`);
+  throw new EtcdWalError(dir, undefined, `the log ends at entry ${end}, but ${reason}: entries are missing`);
 }
 
 async function readSegment(disk: Disk, dir: string, { name }: SegmentName, isLast: boolean, log: LogReader) {
@@ -89,23 +89,23 @@ class LogReader {
   hardState: HardState | undefined;
   readonly entries: Entry[] = [];
   readonly snapshots: SnapshotMetadata[] = [];
-  readonly past: Entry[] = [];
+  readonly applied: Entry[] = [];
   term: Term | undefined;
   /** Index of the last entry, whether read from the WAL or covered by a leader's snapshot. */
   end: number;
   readonly #from: RaftIndex;
-  readonly #past: WantedPast;
+  readonly #filter: AppliedEntryFilter;
   /** Index of the last entry read, whether or not it was retained. */
   #last: RaftIndex;
   /** The running checksum. Undefined before the first checksum record. */
   #crc: number | undefined;
 
   /** `first` is the index at which the first segment starts. */
-  constructor(from: RaftIndex, past: WantedPast, first: number) {
+  constructor(from: RaftIndex, filter: AppliedEntryFilter, first: number) {
     this.end = Math.max(first - 1, 0);
     this.#from = from;
-    this.#past = past;
-    this.#last = past.after;
+    this.#filter = filter;
+    this.#last = filter.after;
   }
 
   /** Processes one record. Returns false if it is a torn write, which ends the log. */
@@ -122,7 +122,7 @@ class LogReader {
       throw new EtcdWalError(path, offset, "checksum mismatch");
     }
     try {
-      this.#take(record.type, record.data, path, offset);
+      this.#handleRecord(record.type, record.data, path, offset);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       // The checksum matched, so the record was written this way, by another tool or a newer etcd.
@@ -131,7 +131,7 @@ class LogReader {
     return true;
   }
 
-  #take(type: RecordType, data: Uint8Array, path: string, offset: number): void {
+  #handleRecord(type: RecordType, data: Uint8Array, path: string, offset: number): void {
     switch (type) {
       case RecordType.metadata:
         if (this.metadata && Buffer.compare(this.metadata, data) !== 0)
@@ -142,7 +142,7 @@ class LogReader {
         this.hardState = decodeHardState(data);
         return;
       case RecordType.snapshot:
-        this.#addSnapshot(decodeMark(data), path, offset);
+        this.#addSnapshot(decodeSnapshotRecord(data), path, offset);
         return;
       case RecordType.entry:
         // Copy the data: a view would retain the entire read buffer.
@@ -151,30 +151,30 @@ class LogReader {
   }
 
   /** The entries covered by a leader's snapshot are not in the WAL. The log continues after the snapshot. */
-  #addSnapshot(mark: SnapshotMetadata, path: string, offset: number): void {
-    this.snapshots.push(mark);
-    this.end = Math.max(this.end, mark.index);
-    if (mark.index <= this.#last) return;
-    if (mark.index <= this.#from) this.#failMissing(mark.index + 1, path, offset);
+  #addSnapshot(snapshot: SnapshotMetadata, path: string, offset: number): void {
+    this.snapshots.push(snapshot);
+    this.end = Math.max(this.end, snapshot.index);
+    if (snapshot.index <= this.#last) return;
+    if (snapshot.index <= this.#from) this.#failMissing(snapshot.index + 1, path, offset);
     this.entries.length = 0;
-    this.#last = mark.index;
+    this.#last = snapshot.index;
   }
 
   #addEntry(entry: Entry, path: string, offset: number): void {
     this.end = entry.index;
-    if (entry.index <= this.#past.after) {
+    if (entry.index <= this.#filter.after) {
       this.entries.length = 0;
       return;
     }
     if (entry.index > this.#last + 1) this.#failMissing(entry.index, path, offset);
     this.#last = entry.index;
     if (entry.index === this.#from) this.term = entry.term;
-    const isPast = entry.index <= this.#from;
+    const isApplied = entry.index <= this.#from;
     // An entry overwrites all entries at or after its index.
-    const list = isPast ? this.past : this.entries;
-    if (isPast) this.entries.length = 0;
+    const list = isApplied ? this.applied : this.entries;
+    if (isApplied) this.entries.length = 0;
     while (list.length > 0 && list.at(-1)!.index >= entry.index) list.pop();
-    if (!isPast || this.#past.isWanted(entry)) list.push(entry);
+    if (!isApplied || this.#filter.matches(entry)) list.push(entry);
   }
 
   #failMissing(before: number, path: string, offset: number): never {

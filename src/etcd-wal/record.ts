@@ -13,7 +13,7 @@ export interface WalRecord {
   readonly data: Uint8Array;
 }
 
-export const frameHeadBytes = 8;
+export const frameHeaderBytes = 8;
 /** Records are aligned to this many bytes. */
 const alignment = 8;
 
@@ -53,11 +53,11 @@ export function decodeRecord(bytes: Uint8Array): WalRecord {
 export function encodeFrame(type: RecordType, crc: number, data: Uint8Array): Uint8Array {
   const recordBytes = 2 + varintSize(type) - 1 + 1 + varintSize(crc) + bytesFieldSize(data);
   const paddingBytes = (alignment - (recordBytes % alignment)) % alignment;
-  const frame = new Uint8Array(frameHeadBytes + recordBytes + paddingBytes);
+  const frame = new Uint8Array(frameHeaderBytes + recordBytes + paddingBytes);
   const view = new DataView(frame.buffer);
   view.setUint32(0, recordBytes, true);
   if (paddingBytes > 0) view.setUint32(4, (0x80 | paddingBytes) << 24, true);
-  let at = frameHeadBytes;
+  let at = frameHeaderBytes;
   frame[at++] = 0x08;
   at = writeVarint(frame, at, type);
   frame[at++] = 0x10;

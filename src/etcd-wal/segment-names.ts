@@ -12,7 +12,7 @@ const pattern = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/;
 /**
  * Returns the segments in `names`, sorted by sequence number. Other files (`0.tmp`, `*.broken`) are ignored.
  */
-export function segmentsAmong(names: readonly string[]): SegmentName[] {
+export function parseSegmentNames(names: readonly string[]): SegmentName[] {
   return names
     .map((name) => ({ name, found: pattern.exec(name) }))
     .flatMap(({ name, found }) =>

@@ -4,7 +4,7 @@ import type { MemberId, RaftIndex, Term } from "../lib/ids.ts";
 import { emptyConfState } from "../lib/raft-entry.ts";
 import type { Snapshot } from "../lib/raft-message.ts";
 import { FaultDisk } from "../lib/testing/fault-disk.ts";
-import { newestSnapshot, writeSnapshotFile } from "./snapshot-file.ts";
+import { latestSnapshot, writeSnapshotFile } from "./snapshot-file.ts";
 
 const snapshot = (index: number, term: number): Snapshot => ({
   metadata: {
@@ -19,7 +19,7 @@ describe("etcd snapshot files", () => {
   it("finds the latest snapshot up to an index", async () => {
     const disk = new FaultDisk();
     await disk.makeDir("/snap");
-    assert.equal(await newestSnapshot(disk, "/snap"), undefined);
+    assert.equal(await latestSnapshot(disk, "/snap"), undefined);
     for (const [index, term] of [
       [9, 2],
       [200, 2],
@@ -27,10 +27,10 @@ describe("etcd snapshot files", () => {
     ] as const)
       await writeSnapshotFile(disk, "/snap", snapshot(index, term));
     assert.deepEqual((await disk.list("/snap")).sort()[0], "0000000000000002-0000000000000009.snap");
-    assert.deepEqual(await newestSnapshot(disk, "/snap"), snapshot(300, 11));
-    assert.deepEqual(await newestSnapshot(disk, "/snap", 299 as RaftIndex), snapshot(200, 2));
-    assert.deepEqual(await newestSnapshot(disk, "/snap", 200 as RaftIndex), snapshot(200, 2));
-    assert.equal(await newestSnapshot(disk, "/snap", 8 as RaftIndex), undefined);
+    assert.deepEqual(await latestSnapshot(disk, "/snap"), snapshot(300, 11));
+    assert.deepEqual(await latestSnapshot(disk, "/snap", 299 as RaftIndex), snapshot(200, 2));
+    assert.deepEqual(await latestSnapshot(disk, "/snap", 200 as RaftIndex), snapshot(200, 2));
+    assert.equal(await latestSnapshot(disk, "/snap", 8 as RaftIndex), undefined);
   });
 
   it("skips corrupt files", async () => {
@@ -42,6 +42,6 @@ describe("etcd snapshot files", () => {
     await file.write(Uint8Array.of(99), (await file.size()) - 1);
     await file.close();
     await (await disk.open("/snap/0000000000000002-000000000000000b.snap", "create")).close();
-    assert.deepEqual(await newestSnapshot(disk, "/snap"), snapshot(9, 2));
+    assert.deepEqual(await latestSnapshot(disk, "/snap"), snapshot(9, 2));
   });
 });

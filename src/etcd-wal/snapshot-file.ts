@@ -13,7 +13,7 @@ import type { Snapshot } from "../lib/raft-message.ts";
 const pattern = /^[0-9a-f]{16}-([0-9a-f]{16})\.snap$/;
 
 /** Returns the latest snapshot whose index is at most `upTo`. Corrupt files are skipped, as in etcd. */
-export async function newestSnapshot(
+export async function latestSnapshot(
   disk: Disk,
   dir: string,
   upTo: RaftIndex = Number.MAX_SAFE_INTEGER as RaftIndex,

@@ -3,9 +3,9 @@ import { encodeEntry, encodeHardState } from "../codec/raft-log.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import { type Entry, emptyConfState, type HardState, type SnapshotMetadata } from "../lib/raft-entry.ts";
-import { encodeMark } from "./mark.ts";
 import { encodeFrame, nextCrc, RecordType } from "./record.ts";
 import { segmentName } from "./segment-names.ts";
+import { encodeSnapshotRecord } from "./snapshot-record.ts";
 
 export interface NewEtcdLog {
   /** Encoded etcdserverpb.Metadata. */
@@ -20,14 +20,18 @@ export interface NewEtcdLog {
 /** Creates `dir` and writes the WAL. Resolves once it is durable. */
 export async function writeEtcdLog(disk: Disk, dir: string, log: NewEtcdLog): Promise<void> {
   await disk.makeDir(dir);
-  const beginning: SnapshotMetadata = { index: 0 as RaftIndex, term: 0 as Term, confState: emptyConfState };
+  const initialSnapshot: SnapshotMetadata = {
+    index: 0 as RaftIndex,
+    term: 0 as Term,
+    confState: emptyConfState,
+  };
   let crc = 0;
   const contents: (readonly [Parameters<typeof encodeFrame>[0], Uint8Array])[] = [
     [RecordType.checksum, new Uint8Array(0)],
     [RecordType.metadata, log.metadata],
-    [RecordType.snapshot, encodeMark(beginning)],
+    [RecordType.snapshot, encodeSnapshotRecord(initialSnapshot)],
     [RecordType.hardState, encodeHardState(log.hardState)],
-    [RecordType.snapshot, encodeMark(log.snapshot)],
+    [RecordType.snapshot, encodeSnapshotRecord(log.snapshot)],
     ...log.entries.map((entry) => [RecordType.entry, encodeEntry(entry)] as const),
   ];
   const frames = contents.map(([type, data]) => {

@@ -14,9 +14,9 @@ describe("power failure", () => {
   it("preserves them when the disk is also intermittently full", async () => {
     const total = { crashes: 0, diskFullErrors: 0 };
     for (let seed = 1; seed <= 4; seed++) {
-      const tried = await crashTrial({ seed, batches: 30, step: 5, losses: 2, fullness: 0.3 });
-      total.crashes += tried.crashes;
-      total.diskFullErrors += tried.refusals;
+      const result = await crashTrial({ seed, batches: 30, step: 5, losses: 2, diskFullProbability: 0.3 });
+      total.crashes += result.crashes;
+      total.diskFullErrors += result.diskFullErrors;
     }
     assert.ok(total.crashes > 50 && total.diskFullErrors > 50, JSON.stringify(total));
   });

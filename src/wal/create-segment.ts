@@ -3,12 +3,12 @@
  * once it is durable, so an invalid segment header always indicates corruption rather than a crash.
  */
 import type { Disk, DiskFile } from "../lib/disk.ts";
-import { type SegmentHead, segmentHeadBytes, writeSegmentHead } from "./format.ts";
+import { type SegmentHeader, segmentHeaderBytes, writeSegmentHeader } from "./format.ts";
 import { FrameBuffer } from "./frame-buffer.ts";
 import type { LogState } from "./log-state.ts";
 import { hardStateRecord, metadataRecord, positionRecord, snapshotRecord } from "./records.ts";
 import { type SegmentName, segmentName, temporarySuffix } from "./segment-name.ts";
-import { explained } from "./wal.ts";
+import { withIoContext } from "./wal.ts";
 
 /** A segment that is open for appending. */
 export interface OpenSegment {
@@ -16,14 +16,14 @@ export interface OpenSegment {
   readonly file: DiskFile;
   readonly salt: number;
   /** End offset of the first frame, which is written when the segment is created. */
-  readonly headEnd: number;
+  readonly firstFrameEnd: number;
   /** End offset of the last frame. `chain` is that frame's header checksum. */
   readonly position: number;
   readonly chain: number;
   readonly sizeBytes: number;
 }
 
-export interface NewSegment {
+export interface CreateSegmentOptions {
   readonly disk: Disk;
   readonly dir: string;
   readonly sync: boolean;
@@ -35,54 +35,57 @@ export interface NewSegment {
   readonly previousChain: number;
 }
 
-export async function createSegment(wanted: NewSegment): Promise<OpenSegment> {
-  const { disk, dir, sync, salt } = wanted;
-  const name = segmentName(wanted.sequence, wanted.state.lastIndex + 1);
+export async function createSegment(options: CreateSegmentOptions): Promise<OpenSegment> {
+  const { disk, dir, sync, salt } = options;
+  const name = segmentName(options.sequence, options.state.lastIndex + 1);
   const path = `${dir}/${name.name}`;
   const temporary = path + temporarySuffix;
-  const { bytes, chain } = firstBytes(wanted, name);
-  const file = await explained("create", temporary, disk.open(temporary, "create"));
+  const { bytes, chain } = encodeInitialBytes(options, name);
+  const file = await withIoContext("create", temporary, disk.open(temporary, "create"));
   try {
-    if (sync) await explained("write", temporary, file.writeDurably(bytes, 0));
-    else await explained("write", temporary, file.write(bytes, 0));
+    if (sync) await withIoContext("write", temporary, file.writeDurably(bytes, 0));
+    else await withIoContext("write", temporary, file.write(bytes, 0));
   } finally {
     await file.close();
   }
-  await explained("rename", temporary, disk.rename(temporary, path));
-  if (sync) await explained("sync the directory of", path, disk.syncDir(dir));
-  const opened = await explained("open", path, disk.open(path, "write"));
+  await withIoContext("rename", temporary, disk.rename(temporary, path));
+  if (sync) await withIoContext("sync the directory of", path, disk.syncDir(dir));
+  const opened = await withIoContext("open", path, disk.open(path, "write"));
   const end = bytes.length;
-  return { name, file: opened, salt, headEnd: end, position: end, chain, sizeBytes: end };
+  return { name, file: opened, salt, firstFrameEnd: end, position: end, chain, sizeBytes: end };
 }
 
-const nothing = new Uint8Array();
+const emptyBytes = new Uint8Array();
 
-function firstBytes(wanted: NewSegment, name: SegmentName): { bytes: Uint8Array; chain: number } {
-  const { salt, previousEnd, previousChain, state } = wanted;
-  const head: SegmentHead = {
+function encodeInitialBytes(
+  options: CreateSegmentOptions,
+  name: SegmentName,
+): { bytes: Uint8Array; chain: number } {
+  const { salt, previousEnd, previousChain, state } = options;
+  const header: SegmentHeader = {
     sequence: name.sequence,
     firstIndex: name.firstIndex,
     salt,
     previousEnd,
     previousChain,
   };
-  const headBytes = new Uint8Array(segmentHeadBytes);
-  const headChecksum = writeSegmentHead(new DataView(headBytes.buffer), head);
+  const headerBytes = new Uint8Array(segmentHeaderBytes);
+  const headerChecksum = writeSegmentHeader(new DataView(headerBytes.buffer), header);
   const frame = new FrameBuffer();
-  frame.addRecord(metadataRecord(wanted.metadata));
+  frame.addRecord(metadataRecord(options.metadata));
   frame.addRecord(positionRecord(state.lastIndex, state.lastTerm));
   if (state.snapshot !== undefined) frame.addRecord(snapshotRecord(state.snapshot));
   if (state.hardState !== undefined) frame.addRecord(hardStateRecord(state.hardState));
-  const place = {
-    position: segmentHeadBytes,
+  const location = {
+    position: segmentHeaderBytes,
     salt,
-    chain: headChecksum,
-    durable: wanted.sync,
-    sectorStart: nothing,
+    chain: headerChecksum,
+    durable: options.sync,
+    sectorPrefix: emptyBytes,
   };
-  const { bytes } = frame.finish(place, () => 0);
-  const all = new Uint8Array(segmentHeadBytes + bytes.length);
-  all.set(headBytes);
-  all.set(bytes, segmentHeadBytes);
+  const { bytes } = frame.finish(location, () => 0);
+  const all = new Uint8Array(segmentHeaderBytes + bytes.length);
+  all.set(headerBytes);
+  all.set(bytes, segmentHeaderBytes);
   return { bytes: all, chain: frame.chain };
 }

@@ -44,7 +44,7 @@ interface Run {
 export class EntryRuns implements RecordSink {
   /** Entries not yet emitted: those after `#emitted`, up to `#last`. */
   #runs: Run[] = [];
-  #given: number;
+  #emitted: number;
   #last: number;
   #committed = 0;
 
@@ -52,18 +52,18 @@ export class EntryRuns implements RecordSink {
    * Only entries after `emitted` are returned. `last` is the log's last index before the first record to be
    * read.
    */
-  constructor(given: RaftIndex, last: RaftIndex) {
-    this.#given = given;
+  constructor(emitted: RaftIndex, last: RaftIndex) {
+    this.#emitted = emitted;
     this.#last = last;
   }
 
   /** Index of the last entry emitted. */
-  get given(): RaftIndex {
-    return this.#given as RaftIndex;
+  get emitted(): RaftIndex {
+    return this.#emitted as RaftIndex;
   }
 
   /** Whether views into a payload passed to `read` are still retained. */
-  get keepsViews(): boolean {
+  get retainsViews(): boolean {
     return this.#runs.length > 0;
   }
 
@@ -79,17 +79,17 @@ export class EntryRuns implements RecordSink {
    * Passes the final entries up to `to` to `onRun`, which must copy any data that it retains. Returns the
    * number of bytes emitted.
    */
-  give(to: LogPosition, take: (run: EntryRun) => void): number {
+  emit(to: LogPosition, onRun: (run: EntryRun) => void): number {
     const end = Math.min(this.#finalIndex(to), to.index);
     let bytes = 0;
     while (this.#runs.length > 0 && this.#runs[0]!.first <= end) {
       const run = this.#runs[0]!;
       const last = Math.min(run.last, end);
-      const endAt = last === run.last ? run.end : startOf(run, last + 1);
+      const endAt = last === run.last ? run.end : recordOffset(run, last + 1);
       const records = run.payload.subarray(run.start, endAt);
-      take({ records, firstIndex: run.first as RaftIndex, lastIndex: last as RaftIndex });
+      onRun({ records, firstIndex: run.first as RaftIndex, lastIndex: last as RaftIndex });
       bytes += records.length;
-      this.#given = last;
+      this.#emitted = last;
       if (last === run.last) this.#runs.shift();
       else this.#runs[0] = { ...run, start: endAt, first: last + 1 };
     }
@@ -97,8 +97,8 @@ export class EntryRuns implements RecordSink {
   }
 
   #finalIndex({ index, term }: LogPosition): number {
-    const ofTerm = this.#runs.findLast((run) => run.term === term && run.first <= index);
-    return Math.max(this.#committed, ofTerm?.last ?? 0);
+    const sameTermRun = this.#runs.findLast((run) => run.term === term && run.first <= index);
+    return Math.max(this.#committed, sameTermRun?.last ?? 0);
   }
 
   // RecordSink implementation.
@@ -118,9 +118,9 @@ export class EntryRuns implements RecordSink {
       run.last = index;
       run.end = end;
     } else {
-      if (index > this.#last + 1) throw new EntriesGoneError(this.#given);
+      if (index > this.#last + 1) throw new EntriesGoneError(this.#emitted);
       if (!isNext) this.#dropFrom(index);
-      if (index > this.#given) this.#runs.push({ payload, start, term, first: index, last: index, end });
+      if (index > this.#emitted) this.#runs.push({ payload, start, term, first: index, last: index, end });
     }
     this.#last = index;
   }
@@ -134,12 +134,12 @@ export class EntryRuns implements RecordSink {
    * will never contain.
    */
   snapshot({ index, term }: SnapshotMetadata): void {
-    if (index <= this.#given) {
+    if (index <= this.#emitted) {
       this.#last = Math.max(this.#last, index);
       return;
     }
     const run = this.#runs.find(({ first, last }) => first <= index && index <= last);
-    if (run?.term !== term) throw new EntriesGoneError(this.#given);
+    if (run?.term !== term) throw new EntriesGoneError(this.#emitted);
   }
 
   metadata(): void {}
@@ -151,7 +151,7 @@ export class EntryRuns implements RecordSink {
     while (this.#runs.length > 0 && this.#runs.at(-1)!.first >= index) this.#runs.pop();
     const run = this.#runs.at(-1);
     if (run === undefined || run.last < index) return;
-    run.end = startOf(run, index);
+    run.end = recordOffset(run, index);
     run.last = index - 1;
   }
 }
@@ -159,12 +159,12 @@ export class EntryRuns implements RecordSink {
 /**
  * Returns the offset of the record of entry `index`, given that the record of entry `first` is at `start`.
  */
-export function startOf(
+export function recordOffset(
   { payload, start, first }: Pick<Run, "payload" | "start" | "first">,
   index: number,
 ): number {
   let at = start;
-  for (let passed = first; passed < index; passed++) {
+  for (let current = first; current < index; current++) {
     at++;
     let length = 0;
     for (let shift = 1; ; shift *= 128) {

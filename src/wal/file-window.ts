@@ -1,6 +1,6 @@
 /** A sliding read-ahead buffer over a file. */
 import type { DiskFile } from "../lib/disk.ts";
-import { explained } from "./wal.ts";
+import { withIoContext } from "./wal.ts";
 
 /**
  * Size of one read. Decoding it takes under 1 ms, or a few ms while the code is cold. Each read yields to the
@@ -12,7 +12,7 @@ const defaultReadBytes = 256 * 1024;
  * The file shrank during a read. This happens on rotation, when the full segment's trailing zeros are
  * truncated.
  */
-export class ShortenedError extends Error {
+export class FileTruncatedError extends Error {
   constructor(path: string) {
     super(`wal: ${path} was truncated while being read`);
   }
@@ -36,8 +36,8 @@ export class FileWindow {
     this.#readBytes = readBytes;
   }
 
-  static async over(file: DiskFile, path: string, readBytes = defaultReadBytes): Promise<FileWindow> {
-    return new FileWindow(file, path, await explained("read", path, file.size()), readBytes);
+  static async create(file: DiskFile, path: string, readBytes = defaultReadBytes): Promise<FileWindow> {
+    return new FileWindow(file, path, await withIoContext("read", path, file.size()), readBytes);
   }
 
   /** Returns `count` bytes at `position`, or fewer at the end of the file. */
@@ -57,18 +57,23 @@ export class FileWindow {
     const count = Math.min(Math.max(end - position, this.#readBytes), this.sizeBytes - position);
     const old = this.#bytes;
     const start = position - this.#from;
-    const known = start >= 0 && start < old.length ? old.subarray(start, start + count) : old.subarray(0, 0);
+    const buffered =
+      start >= 0 && start < old.length ? old.subarray(start, start + count) : old.subarray(0, 0);
     if (this.#pinned || count > this.#buffer.length) {
       this.#buffer = new Uint8Array(Math.max(count, Math.min(this.#readBytes, this.sizeBytes)));
       this.#pinned = false;
     }
     const next = this.#buffer.subarray(0, count);
-    next.set(known);
+    next.set(buffered);
     this.#bytes = next;
     this.#from = position;
-    const missing = next.subarray(known.length);
+    const missing = next.subarray(buffered.length);
     if (missing.length === 0) return;
-    const got = await explained("read", this.path, this.#file.read(missing, position + known.length));
-    if (got !== missing.length) throw new ShortenedError(this.path);
+    const bytesRead = await withIoContext(
+      "read",
+      this.path,
+      this.#file.read(missing, position + buffered.length),
+    );
+    if (bytesRead !== missing.length) throw new FileTruncatedError(this.path);
   }
 }

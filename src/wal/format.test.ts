@@ -3,10 +3,10 @@ import { describe, it } from "node:test";
 import {
   type FrameHeader,
   readFrameHeader,
-  readSegmentHead,
-  type SegmentHead,
+  readSegmentHeader,
+  type SegmentHeader,
   writeFrameHeader,
-  writeSegmentHead,
+  writeSegmentHeader,
 } from "./format.ts";
 
 const salt = 0xdeadbeef;
@@ -59,7 +59,7 @@ describe("frame header", () => {
 });
 
 describe("segment header", () => {
-  const head: SegmentHead = {
+  const header: SegmentHeader = {
     sequence: 2 ** 40,
     firstIndex: Number.MAX_SAFE_INTEGER,
     salt: 0xffffffff,
@@ -69,16 +69,16 @@ describe("segment header", () => {
 
   it("round-trips", () => {
     const view = new DataView(new ArrayBuffer(64));
-    const checksum = writeSegmentHead(view, head);
-    assert.deepEqual(readSegmentHead(view), { head, checksum });
+    const checksum = writeSegmentHeader(view, header);
+    assert.deepEqual(readSegmentHeader(view), { header, checksum });
   });
 
   it("is rejected with any bit flipped", () => {
     for (let bit = 0; bit < 512; bit++) {
       const view = new DataView(new ArrayBuffer(64));
-      writeSegmentHead(view, head);
+      writeSegmentHeader(view, header);
       view.setUint8(bit >> 3, view.getUint8(bit >> 3) ^ (1 << (bit & 7)));
-      assert.equal(typeof readSegmentHead(view), "string", `bit ${bit}`);
+      assert.equal(typeof readSegmentHeader(view), "string", `bit ${bit}`);
     }
   });
 });

@@ -10,7 +10,7 @@ export const unitBytes = 32;
 /** The unit in which disks write atomically. */
 export const sectorBytes = 512;
 
-export const segmentHeadBytes = 64;
+export const segmentHeaderBytes = 64;
 export const frameHeaderBytes = 32;
 
 /**
@@ -36,7 +36,7 @@ const frameMagicDurable = 0x464c4157;
 const frameMagicUnsynced = 0x664c4157;
 
 /** The first 64 bytes of a segment. */
-export interface SegmentHead {
+export interface SegmentHeader {
   /** The segment's sequence number, starting at 0. */
   readonly sequence: number;
   /** Index of the first entry after those in earlier segments. */
@@ -66,22 +66,22 @@ export interface FrameHeader {
   readonly headerChecksum: number;
 }
 
-export type FrameHeaderFound = FrameHeader | "zeros" | "invalid";
+export type FrameHeaderResult = FrameHeader | "zeros" | "invalid";
 
 export function roundUpToUnit(bytes: number): number {
   return Math.ceil(bytes / unitBytes) * unitBytes;
 }
 
 /** Writes a segment header to the first 64 bytes of `view`. Returns its checksum, which starts the chain. */
-export function writeSegmentHead(view: DataView, head: SegmentHead): number {
+export function writeSegmentHeader(view: DataView, header: SegmentHeader): number {
   view.setUint32(0, segmentMagicLow, true);
   view.setUint32(4, segmentMagicHigh, true);
   view.setUint32(8, formatVersion, true);
-  view.setUint32(12, head.salt, true);
-  view.setBigUint64(16, BigInt(head.sequence), true);
-  view.setBigUint64(24, BigInt(head.firstIndex), true);
-  view.setBigUint64(32, BigInt(head.previousEnd), true);
-  view.setUint32(40, head.previousChain, true);
+  view.setUint32(12, header.salt, true);
+  view.setBigUint64(16, BigInt(header.sequence), true);
+  view.setBigUint64(24, BigInt(header.firstIndex), true);
+  view.setBigUint64(32, BigInt(header.previousEnd), true);
+  view.setUint32(40, header.previousChain, true);
   for (let at = 44; at < 60; at += 4) view.setUint32(at, 0, true);
   const checksum = crc32cOfView(view, 0, 60);
   view.setUint32(60, checksum, true);
@@ -89,8 +89,8 @@ export function writeSegmentHead(view: DataView, head: SegmentHead): number {
 }
 
 /** Parses a segment header. Returns an error message if it is invalid. */
-export function readSegmentHead(view: DataView): { head: SegmentHead; checksum: number } | string {
-  if (view.byteLength < segmentHeadBytes) return "truncated segment header";
+export function readSegmentHeader(view: DataView): { header: SegmentHeader; checksum: number } | string {
+  if (view.byteLength < segmentHeaderBytes) return "truncated segment header";
   if (view.getUint32(0, true) !== segmentMagicLow || view.getUint32(4, true) !== segmentMagicHigh) {
     return "invalid segment magic number";
   }
@@ -100,14 +100,14 @@ export function readSegmentHead(view: DataView): { head: SegmentHead; checksum: 
   const intact = view.getUint32(60, true) === checksum;
   if (version !== formatVersion && intact) return `unsupported format version ${version}`;
   if (!intact) return "segment header checksum mismatch";
-  const head: SegmentHead = {
+  const header: SegmentHeader = {
     salt: view.getUint32(12, true),
     sequence: Number(view.getBigUint64(16, true)),
     firstIndex: Number(view.getBigUint64(24, true)),
     previousEnd: Number(view.getBigUint64(32, true)),
     previousChain: view.getUint32(40, true),
   };
-  return { head, checksum };
+  return { header, checksum };
 }
 
 /**
@@ -140,7 +140,7 @@ export function readFrameHeader(
   at: number,
   salt: number,
   position: number,
-): FrameHeaderFound {
+): FrameHeaderResult {
   const magic = view.getUint32(at, true);
   if (magic !== frameMagicDurable && magic !== frameMagicUnsynced) {
     return magic === 0 && isZero(view, at, at + frameHeaderBytes) ? "zeros" : "invalid";

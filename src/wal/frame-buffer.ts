@@ -20,7 +20,7 @@ const initialBytes = 64 * 1024;
 /** The buffer is halved after this many consecutive frames that use less than a quarter of it. */
 const smallFramesMax = 64;
 
-export interface FramePlace {
+export interface FrameLocation {
   /** File offset of the frame. */
   readonly position: number;
   readonly salt: number;
@@ -28,7 +28,7 @@ export interface FramePlace {
   /** Whether all earlier frames are known to be durable. */
   readonly durable: boolean;
   /** The part of the frame's first sector that is already on disk. It is rewritten along with the frame. */
-  readonly sectorStart: Uint8Array;
+  readonly sectorPrefix: Uint8Array;
 }
 
 export class FrameBuffer {
@@ -38,7 +38,7 @@ export class FrameBuffer {
   #view = new DataView(this.#buffer, sectorBytes);
   /** End of the records, relative to the start of the frame header. */
   #end = frameHeaderBytes;
-  #summedTo = frameHeaderBytes;
+  #checksummedEnd = frameHeaderBytes;
   #checksum = 0;
   #smallFrames = 0;
   /** `headerChecksum` of the finished frame. */
@@ -68,10 +68,10 @@ export class FrameBuffer {
    * Adds the bytes appended since the last call to the checksum and returns a view of them, valid until the
    * next call. Called after each batch to keep this work out of the flush.
    */
-  sum(): Uint8Array {
-    const from = this.#summedTo;
+  updateChecksum(): Uint8Array {
+    const from = this.#checksummedEnd;
     this.#checksum = crc32cOfView(this.#view, from, this.#end, this.#checksum);
-    this.#summedTo = this.#end;
+    this.#checksummedEnd = this.#end;
     return this.#bytes.subarray(from, this.#end);
   }
 
@@ -79,27 +79,30 @@ export class FrameBuffer {
    * Pads the frame and writes its header. Returns the bytes to write: `location.sectorPrefix`, the frame, and
    * `zeros(frameEnd)` zero bytes. They alias this buffer, so do not call `clear` until the write completes.
    */
-  finish(place: FramePlace, zeros: (frameEnd: number) => number): { frameBytes: number; bytes: Uint8Array } {
+  finish(
+    location: FrameLocation,
+    zeros: (frameEnd: number) => number,
+  ): { frameBytes: number; bytes: Uint8Array } {
     const frameBytes = roundUpToUnit(this.#end + paddingBytesMin);
     assert(frameBytes <= frameMaxBytes, `wal: frame of ${frameBytes} bytes exceeds the maximum size`);
-    const zeroBytes = zeros(place.position + frameBytes);
+    const zeroBytes = zeros(location.position + frameBytes);
     this.#reserve(frameBytes + zeroBytes - this.#end);
     this.#bytes.fill(RecordKind.end, this.#end, frameBytes);
     this.#end = frameBytes;
-    this.sum();
-    const mask = chooseMask(this.#view, frameBytes, place.position, place.salt);
+    this.updateChecksum();
+    const mask = chooseMask(this.#view, frameBytes, location.position, location.salt);
     applyMask(this.#view, frameBytes, mask);
-    this.chain = writeFrameHeader(this.#view, place.salt, place.position, {
-      durable: place.durable,
+    this.chain = writeFrameHeader(this.#view, location.salt, location.position, {
+      durable: location.durable,
       payloadBytes: frameBytes - frameHeaderBytes,
       mask,
-      chain: place.chain,
+      chain: location.chain,
       payloadChecksum: this.#checksum,
     });
     this.#bytes.fill(0, frameBytes, frameBytes + zeroBytes);
-    const start = sectorBytes - place.sectorStart.length;
-    const bytes = new Uint8Array(this.#buffer, start, place.sectorStart.length + frameBytes + zeroBytes);
-    bytes.set(place.sectorStart);
+    const start = sectorBytes - location.sectorPrefix.length;
+    const bytes = new Uint8Array(this.#buffer, start, location.sectorPrefix.length + frameBytes + zeroBytes);
+    bytes.set(location.sectorPrefix);
     return { frameBytes, bytes };
   }
 
@@ -111,18 +114,18 @@ export class FrameBuffer {
       this.#smallFrames = 0;
     }
     this.#end = frameHeaderBytes;
-    this.#summedTo = frameHeaderBytes;
+    this.#checksummedEnd = frameHeaderBytes;
     this.#checksum = 0;
   }
 
   #reserve(bytes: number): void {
-    const wanted = this.#end + bytes;
-    if (wanted <= this.#bytes.length) return;
+    const needed = this.#end + bytes;
+    if (needed <= this.#bytes.length) return;
     let size = this.#bytes.length;
-    while (size < wanted) size *= 2;
-    const smaller = this.#bytes;
+    while (size < needed) size *= 2;
+    const previous = this.#bytes;
     this.#allocate(size);
-    this.#bytes.set(smaller.subarray(0, this.#end));
+    this.#bytes.set(previous.subarray(0, this.#end));
   }
 
   #allocate(bytes: number): void {

@@ -3,7 +3,15 @@ import { describe, it } from "node:test";
 import { AssertionError } from "../lib/assert.ts";
 import type { DiskOperation } from "../lib/testing/fault-disk.ts";
 import { lazyWriteDelayMs } from "./group-commit.ts";
-import { brief, entries, entry, framesEnd, hardState, mark, SmallLog } from "./testing/small-log.ts";
+import {
+  entries,
+  entry,
+  formatEntries,
+  framesEnd,
+  hardState,
+  SmallLog,
+  snapshotAt,
+} from "./testing/small-log.ts";
 import type { WalBatch } from "./wal.ts";
 
 /** Records the WAL's writes and can block them. */
@@ -21,30 +29,30 @@ class Gate {
     };
   }
 
-  shut(): void {
+  block(): void {
     this.#open = false;
   }
 
   open(): void {
     this.#open = true;
-    for (const go of this.#waiting.splice(0)) go();
+    for (const resume of this.#waiting.splice(0)) resume();
   }
 
   /** Unblocks the next blocked write. */
-  async pass(): Promise<void> {
-    while (this.#waiting.length === 0) await turn();
+  async releaseOne(): Promise<void> {
+    while (this.#waiting.length === 0) await nextTurn();
     this.#waiting.shift()!();
-    await turn();
+    await nextTurn();
   }
 }
 
-const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
+const nextTurn = () => new Promise<void>((resolve) => setImmediate(resolve));
 
-function batch(part: Partial<WalBatch>): WalBatch {
-  return { entries: [], mustSync: true, ...part };
+function batch(overrides: Partial<WalBatch>): WalBatch {
+  return { entries: [], mustSync: true, ...overrides };
 }
 
-async function opened(): Promise<{ log: SmallLog; gate: Gate }> {
+async function openGated(): Promise<{ log: SmallLog; gate: Gate }> {
   const log = new SmallLog();
   await log.open();
   return { log, gate: new Gate(log) };
@@ -52,8 +60,8 @@ async function opened(): Promise<{ log: SmallLog; gate: Gate }> {
 
 describe("save", () => {
   it("groups batches saved synchronously or during a write", async () => {
-    const { log, gate } = await opened();
-    gate.shut();
+    const { log, gate } = await openGated();
+    gate.block();
     const done: number[] = [];
     const save = (index: number) =>
       log.wal.save(batch({ entries: [entry(index)] }), (error) => {
@@ -62,16 +70,16 @@ describe("save", () => {
       });
     for (let index = 1; index <= 3; index++) save(index);
     assert.equal(gate.writes.length, 0, "save does not write synchronously");
-    await turn();
+    await nextTurn();
     assert.equal(gate.writes.length, 1);
     for (let index = 4; index <= 50; index++) save(index);
-    await turn();
+    await nextTurn();
     assert.equal(gate.writes.length, 1, "one write at a time");
     assert.deepEqual(done, []);
-    await gate.pass();
+    await gate.releaseOne();
     assert.deepEqual(done, [1, 2, 3]);
     assert.equal(gate.writes.length, 2);
-    await gate.pass();
+    await gate.releaseOne();
     assert.equal(done.length, 50);
     assert.deepEqual(
       done,
@@ -81,22 +89,22 @@ describe("save", () => {
   });
 
   it("starts the next write before acknowledging the previous one", async () => {
-    const { log, gate } = await opened();
-    gate.shut();
-    let writesAtAnswer = 0;
+    const { log, gate } = await openGated();
+    gate.block();
+    let writesAtAck = 0;
     log.wal.save(batch({ entries: [entry(1)] }), () => {
-      writesAtAnswer = gate.writes.length;
+      writesAtAck = gate.writes.length;
     });
-    await turn();
+    await nextTurn();
     log.wal.save(batch({ entries: [entry(2)] }), () => {});
-    await gate.pass();
-    assert.equal(writesAtAnswer, 2);
-    await gate.pass();
+    await gate.releaseOne();
+    assert.equal(writesAtAck, 2);
+    await gate.releaseOne();
     await log.close();
   });
 
   it("can be called from a callback", async () => {
-    const { log } = await opened();
+    const { log } = await openGated();
     const last = await new Promise<number>((resolve) => {
       const next = (index: number): void => {
         log.wal.save(batch({ entries: [entry(index)] }), () =>
@@ -110,23 +118,23 @@ describe("save", () => {
   });
 
   it("never calls back synchronously", async () => {
-    const { log } = await opened();
-    for (const part of [{ entries: [entry(1)] }, { mustSync: false }, { mustSync: true }]) {
+    const { log } = await openGated();
+    for (const overrides of [{ entries: [entry(1)] }, { mustSync: false }, { mustSync: true }]) {
       let inside = true;
-      const answered = new Promise<void>((resolve) => {
-        log.wal.save(batch(part), () => {
+      const acknowledged = new Promise<void>((resolve) => {
+        log.wal.save(batch(overrides), () => {
           assert.equal(inside, false);
           resolve();
         });
       });
       inside = false;
-      await answered;
+      await acknowledged;
     }
     await log.close();
   });
 
   it("splits a large batch into several frames", async () => {
-    const { log, gate } = await opened();
+    const { log, gate } = await openGated();
     const many = entries(1, 40, 1, 300_000);
     await log.save({ entries: many, hardState: hardState(1, 1n, 40) });
     assert.equal(gate.writes.length, 3);
@@ -148,32 +156,32 @@ describe("save", () => {
   });
 
   it("rejects an inconsistent batch and remains usable", async () => {
-    const { log, gate } = await opened();
+    const { log, gate } = await openGated();
     await log.save({ entries: entries(1, 5), hardState: hardState(1, 1n, 3) });
-    const misfits: [Partial<WalBatch>, RegExp][] = [
+    const invalidBatches: [Partial<WalBatch>, RegExp][] = [
       [{ entries: [entry(7)] }, /entry 7 does not follow entry 5/],
       [{ entries: [entry(0)] }, /entry 0 does not follow/],
       [{ entries: [entry(6), entry(8)] }, /entry 8 does not follow entry 6/],
       [{ entries: [entry(6), entry(6)] }, /entry 6 does not follow entry 6/],
       [{ hardState: hardState(1, 1n, 6) }, /commit index 6 is beyond the last entry 5/],
       [{ entries: [entry(2)], hardState: hardState(1, 1n, 3) }, /commit index 3 is beyond the last entry 2/],
-      [{ snapshot: mark(9, 1), entries: [entry(11)] }, /entry 11 does not follow entry 9/],
+      [{ snapshot: snapshotAt(9, 1), entries: [entry(11)] }, /entry 11 does not follow entry 9/],
     ];
     const { length } = gate.writes;
-    for (const [part, message] of misfits) {
+    for (const [overrides, message] of invalidBatches) {
       assert.throws(
-        () => log.wal.save(batch(part), () => assert.fail("acknowledged")),
+        () => log.wal.save(batch(overrides), () => assert.fail("acknowledged")),
         (error) => error instanceof AssertionError && message.test(error.message),
       );
     }
-    await turn();
+    await nextTurn();
     assert.equal(gate.writes.length, length, "nothing was written");
     await log.save({ entries: [entry(6)] });
-    assert.equal(brief((await log.reopen()).entries), "1@1 2@1 3@1 4@1 5@1 6@1");
+    assert.equal(formatEntries((await log.reopen()).entries), "1@1 2@1 3@1 4@1 5@1 6@1");
   });
 
   it("survives an exception in a callback and rethrows it", async () => {
-    const { log } = await opened();
+    const { log } = await openGated();
     const thrown = new Error("from a callback");
     // An exception in a microtask is reported to the process, where tests cannot catch it on every runtime.
     const queued: (() => void)[] = [];
@@ -202,7 +210,7 @@ describe("save", () => {
 
 describe("a commit index update", () => {
   it("is written with the next batch", async () => {
-    const { log, gate } = await opened();
+    const { log, gate } = await openGated();
     await log.save({ entries: entries(1, 3), hardState: hardState(1, 1n, 0) });
     const { length } = gate.writes;
     await log.save({ hardState: hardState(1, 1n, 2), mustSync: false });
@@ -216,7 +224,7 @@ describe("a commit index update", () => {
   });
 
   it("is written once after a delay if no batch follows", async () => {
-    const { log, gate } = await opened();
+    const { log, gate } = await openGated();
     await log.save({ entries: entries(1, 3), hardState: hardState(1, 1n, 0) });
     const { length } = gate.writes;
     await log.save({ hardState: hardState(1, 1n, 3), mustSync: false });
@@ -225,7 +233,7 @@ describe("a commit index update", () => {
       [lazyWriteDelayMs],
     );
     log.clock.fire();
-    await turn();
+    await nextTurn();
     assert.equal(gate.writes.length, length + 1);
     // An unchanged hard state is not written again.
     await log.save({ hardState: hardState(1, 1n, 3), mustSync: false });
@@ -237,23 +245,23 @@ describe("a commit index update", () => {
   });
 
   it("is written on close", async () => {
-    const { log } = await opened();
+    const { log } = await openGated();
     await log.save({ entries: entries(1, 3), hardState: hardState(1, 1n, 0) });
     await log.save({ hardState: hardState(1, 1n, 2), mustSync: false });
     assert.deepEqual((await log.reopen()).hardState, hardState(1, 1n, 2));
   });
 
   it("is acknowledged after earlier batches", async () => {
-    const { log, gate } = await opened();
-    gate.shut();
+    const { log, gate } = await openGated();
+    gate.block();
     const order: string[] = [];
     log.wal.save(batch({ entries: [entry(1)], hardState: hardState(1, 1n, 0) }), () => order.push("entry"));
     log.wal.save(batch({ hardState: hardState(1, 1n, 1), mustSync: false }), () => order.push("commit"));
-    await turn();
+    await nextTurn();
     log.wal.save(batch({ mustSync: false }), () => order.push("nothing"));
-    await turn();
+    await nextTurn();
     assert.deepEqual(order, []);
-    await gate.pass();
+    await gate.releaseOne();
     assert.deepEqual(order, ["entry", "commit", "nothing"]);
     gate.open();
     await log.close();
@@ -262,7 +270,7 @@ describe("a commit index update", () => {
 
 describe("a vote or a new term", () => {
   it("is durable before it is acknowledged, even without mustSync", async () => {
-    const { log, gate } = await opened();
+    const { log, gate } = await openGated();
     for (const state of [hardState(1, 0n, 0), hardState(1, 5n, 0), hardState(2, 5n, 0)]) {
       const { length } = gate.writes;
       await log.save({ hardState: state, mustSync: false });
@@ -283,7 +291,7 @@ describe("after a failed write", () => {
   for (const fault of faults) {
     const { code } = fault;
     it(`(${code} after ${fault.writtenBytes} bytes) all batches fail and nothing more is written`, async () => {
-      const { log, gate } = await opened();
+      const { log, gate } = await openGated();
       await log.save({ entries: [entry(1)] });
       const hook = log.disk.hook!;
       log.disk.hook = async (operation) => {
@@ -294,17 +302,17 @@ describe("after a failed write", () => {
         return { code, writtenBytes: held + fault.writtenBytes };
       };
       const errors: (Error | undefined)[] = [];
-      const note = (error?: Error): void => void errors.push(error);
-      log.wal.save(batch({ entries: [entry(2)] }), note);
-      await turn();
-      log.wal.save(batch({ entries: [entry(3)] }), note);
-      while (errors.length < 2) await turn();
+      const recordError = (error?: Error): void => void errors.push(error);
+      log.wal.save(batch({ entries: [entry(2)] }), recordError);
+      await nextTurn();
+      log.wal.save(batch({ entries: [entry(3)] }), recordError);
+      while (errors.length < 2) await nextTurn();
       log.disk.hook = hook;
       const { length } = gate.writes;
-      log.wal.save(batch({ entries: [entry(4)] }), note);
-      log.wal.save(batch({ mustSync: false }), note);
+      log.wal.save(batch({ entries: [entry(4)] }), recordError);
+      log.wal.save(batch({ mustSync: false }), recordError);
       log.wal.release(1 as never, 1);
-      await turn();
+      await nextTurn();
       assert.equal(errors.length, 4);
       for (const error of errors) {
         assert.equal(error?.name, "WalIoError");
@@ -314,10 +322,10 @@ describe("after a failed write", () => {
       assert.equal(gate.writes.length, length);
       await log.close();
       // The acknowledged entry survives and the partially written one does not.
-      assert.equal(brief((await log.open()).entries), "1@1");
+      assert.equal(formatEntries((await log.open()).entries), "1@1");
       assert.match(log.warnings.join(), /repaired a torn write/);
       await log.save({ entries: [entry(2, 2)] });
-      assert.equal(brief((await log.reopen()).entries), "1@1 2@2");
+      assert.equal(formatEntries((await log.reopen()).entries), "1@1 2@2");
     });
   }
 
@@ -343,7 +351,7 @@ describe("after a failed write", () => {
 
 describe("an idle WAL", () => {
   it("writes nothing", async () => {
-    const { log } = await opened();
+    const { log } = await openGated();
     await log.save({ entries: [entry(1)], hardState: hardState(1, 1n, 0) });
     const seen: string[] = [];
     log.disk.hook = ({ kind }) => {
@@ -351,7 +359,7 @@ describe("an idle WAL", () => {
       return undefined;
     };
     log.clock.fire();
-    await turn();
+    await nextTurn();
     await log.save({ mustSync: false });
     await log.save({ mustSync: true });
     assert.deepEqual(seen, []);
@@ -363,16 +371,16 @@ describe("an idle WAL", () => {
 
 describe("close", () => {
   it("waits for pending batches, is idempotent, and rejects later batches", async () => {
-    const { log, gate } = await opened();
-    gate.shut();
+    const { log, gate } = await openGated();
+    gate.block();
     let saved = false;
     log.wal.save(batch({ entries: [entry(1)] }), () => {
       saved = true;
     });
     const closing = log.close();
-    await turn();
+    await nextTurn();
     assert.equal(saved, false);
-    await gate.pass();
+    await gate.releaseOne();
     await closing;
     assert.equal(saved, true);
     await log.close();
@@ -382,7 +390,7 @@ describe("close", () => {
 
 describe("sync latency", () => {
   it("is reported for each durable write, with a warning if it is slow", async () => {
-    const { log } = await opened();
+    const { log } = await openGated();
     const hook = log.disk.hook!;
     let tookMs = 2;
     log.disk.hook = (operation) => {
@@ -400,7 +408,7 @@ describe("sync latency", () => {
 
 describe("each write", () => {
   it("covers complete sectors and preserves the first sector's contents, also after reopening", async () => {
-    const { log, gate } = await opened();
+    const { log, gate } = await openGated();
     for (let index = 1; index <= 100; index++) {
       if (index % 30 === 0) await log.reopen(0, { segmentBytes: 8192 });
       await log.save({ entries: [entry(index, 1, 5 * index)] });
@@ -416,7 +424,7 @@ describe("each write", () => {
 
 describe("preallocation", () => {
   it("applies only to small writes, covers several at a time, and stays within the segment size", async () => {
-    const { log, gate } = await opened();
+    const { log, gate } = await openGated();
     for (let index = 1; index <= 400; index++) await log.save({ entries: [entry(index, 1, 300)] });
     const small = gate.writes.map((write) => write.length);
     const filling = small.filter((length) => length > 60_000);

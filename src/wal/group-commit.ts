@@ -9,10 +9,10 @@ import type { Entry, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
 import { EntryCursor } from "./entry-cursor.ts";
 import { frameTargetBytes } from "./format.ts";
 import { FrameBuffer } from "./frame-buffer.ts";
-import { type LogState, markReplacesLog, sameHardState } from "./log-state.ts";
+import { type LogState, sameHardState, snapshotReplacesLog } from "./log-state.ts";
 import type { RecentEntries } from "./recent-entries.ts";
 import { hardStateRecord, snapshotRecord } from "./records.ts";
-import { notHeld, removableSegments } from "./release.ts";
+import { removableSegments, removableWithHold } from "./release.ts";
 import type { SegmentWriter } from "./segment-writer.ts";
 import type { TermRuns } from "./term-runs.ts";
 import type { LogHold, Wal, WalBatch } from "./wal.ts";
@@ -36,7 +36,7 @@ interface PendingFrame {
   readonly buffer: FrameBuffer;
   /** The log state before this frame. */
   before: LogState;
-  dones: Done[];
+  callbacks: Done[];
 }
 
 export class GroupCommit implements Wal {
@@ -50,7 +50,7 @@ export class GroupCommit implements Wal {
    * Frames waiting to be written; the last is still being filled. The caller must bound their size (Raft
    * limits the entries in flight).
    */
-  #waiting: PendingFrame[] = [];
+  #queued: PendingFrame[] = [];
   #writing: PendingFrame | undefined;
   #started = false;
   #spare: PendingFrame[] = [];
@@ -58,7 +58,7 @@ export class GroupCommit implements Wal {
   #lazyState: HardState | undefined;
   #lazyTimer: Timer | undefined;
   #failure: Error | undefined;
-  #idle: (() => void)[] = [];
+  #idleWaiters: (() => void)[] = [];
   #closed: Promise<void> | undefined;
 
   constructor(writer: SegmentWriter, clock: Clock, state: LogState, terms: TermRuns, recent?: RecentEntries) {
@@ -81,19 +81,19 @@ export class GroupCommit implements Wal {
       queueMicrotask(() => done(failure));
       return;
     }
-    this.#check(batch);
+    this.#validate(batch);
     const hardState = batch.hardState ?? this.#lazyState;
-    if (!this.#isUrgent(batch, hardState)) {
+    if (!this.#needsSync(batch, hardState)) {
       if (batch.hardState !== undefined) this.#saveLater(batch.hardState);
-      this.#afterAllBefore(done);
+      this.#afterPendingWrites(done);
       return;
     }
-    let frame = this.#gatheringFrame();
+    let frame = this.#currentFrame();
     if (batch.snapshot !== undefined) this.#addSnapshot(frame, batch.snapshot);
     if (batch.entries.length > 0) frame = this.#addEntries(frame, batch.entries);
     if (hardState !== undefined) this.#addHardState(frame, hardState);
-    frame.buffer.sum();
-    frame.dones.push(done);
+    frame.buffer.updateChecksum();
+    frame.callbacks.push(done);
     this.#start();
   }
 
@@ -103,7 +103,7 @@ export class GroupCommit implements Wal {
     const names = segments.map((segment) => segment.name);
     const removable = removableSegments(names, index, maxWals);
     this.#writer.removeOldest(
-      Math.min(removable, ...holds.map((hold) => notHeld(segments, removable, hold))),
+      Math.min(removable, ...holds.map((hold) => removableWithHold(segments, removable, hold))),
     );
   }
 
@@ -118,7 +118,7 @@ export class GroupCommit implements Wal {
 
   async #close(): Promise<void> {
     this.#writeLazyState();
-    if (this.#started) await new Promise<void>((resolve) => this.#idle.push(resolve));
+    if (this.#started) await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
     this.#failure ??= new Error("wal: the log is closed");
     await this.#writer.close();
   }
@@ -127,9 +127,9 @@ export class GroupCommit implements Wal {
    * Throws before anything is written if the batch is inconsistent with the log. Such a batch is a bug and
    * would make the WAL unreadable at the next startup.
    */
-  #check({ entries, snapshot, hardState }: WalBatch): void {
+  #validate({ entries, snapshot, hardState }: WalBatch): void {
     let last: number = this.#state.lastIndex;
-    if (snapshot !== undefined && markReplacesLog(snapshot, last, this.#terms)) last = snapshot.index;
+    if (snapshot !== undefined && snapshotReplacesLog(snapshot, last, this.#terms)) last = snapshot.index;
     if (entries.length > 0) {
       const first = entries[0]!.index;
       if (!(first >= 1 && first <= last + 1)) fail(`wal: entry ${first} does not follow entry ${last}`);
@@ -145,28 +145,28 @@ export class GroupCommit implements Wal {
   }
 
   /** Whether the batch contains state that must be durable before it is acknowledged. */
-  #isUrgent({ entries, snapshot, mustSync }: WalBatch, hardState: HardState | undefined): boolean {
+  #needsSync({ entries, snapshot, mustSync }: WalBatch, hardState: HardState | undefined): boolean {
     if (entries.length > 0 || snapshot !== undefined) return true;
-    const known = this.#state.hardState;
-    if (hardState === undefined || sameHardState(known, hardState)) return false;
-    return mustSync || hardState.term !== known?.term || hardState.vote !== known.vote;
+    const current = this.#state.hardState;
+    if (hardState === undefined || sameHardState(current, hardState)) return false;
+    return mustSync || hardState.term !== current?.term || hardState.vote !== current.vote;
   }
 
   /** Returns the frame to append to, which is never the one being written. */
-  #gatheringFrame(): PendingFrame {
-    const last = this.#waiting.at(-1);
+  #currentFrame(): PendingFrame {
+    const last = this.#queued.at(-1);
     if (last !== undefined && last.buffer.size < frameTargetBytes) return last;
-    const next = this.#spare.pop() ?? { buffer: new FrameBuffer(), before: this.#state, dones: [] };
+    const next = this.#spare.pop() ?? { buffer: new FrameBuffer(), before: this.#state, callbacks: [] };
     next.before = this.#state;
-    this.#waiting.push(next);
+    this.#queued.push(next);
     return next;
   }
 
   #addSnapshot(frame: PendingFrame, snapshot: SnapshotMetadata): void {
     const { index, term } = snapshot;
     frame.buffer.addRecord(snapshotRecord(snapshot));
-    frame.buffer.sum();
-    if (markReplacesLog(snapshot, this.#state.lastIndex, this.#terms)) {
+    frame.buffer.updateChecksum();
+    if (snapshotReplacesLog(snapshot, this.#state.lastIndex, this.#terms)) {
       this.#terms.set(index, term);
       this.#recent?.clear();
       this.#state = { ...this.#state, snapshot, lastIndex: index, lastTerm: term };
@@ -179,16 +179,16 @@ export class GroupCommit implements Wal {
   #addEntries(frame: PendingFrame, entries: readonly Entry[]): PendingFrame {
     let { lastIndex, lastTerm } = this.#state;
     let firstIndex = entries[0]!.index;
-    const sum = () => {
-      const records = frame.buffer.sum();
+    const finishRun = () => {
+      const records = frame.buffer.updateChecksum();
       this.#recent?.add({ records, firstIndex, lastIndex });
     };
     for (const entry of entries) {
       if (frame.buffer.size >= frameTargetBytes) {
-        sum();
+        finishRun();
         firstIndex = entry.index;
         this.#state = { ...this.#state, lastIndex, lastTerm };
-        frame = this.#gatheringFrame();
+        frame = this.#currentFrame();
       }
       frame.buffer.addEntry(entry);
       // An entry that overwrites an earlier one starts a new run, regardless of its term.
@@ -196,7 +196,7 @@ export class GroupCommit implements Wal {
       lastIndex = entry.index;
       lastTerm = entry.term;
     }
-    sum();
+    finishRun();
     this.#state = { ...this.#state, lastIndex, lastTerm };
     return frame;
   }
@@ -218,16 +218,16 @@ export class GroupCommit implements Wal {
 
   #writeLazyState(): void {
     if (this.#lazyState === undefined || this.#failure !== undefined) return;
-    const frame = this.#gatheringFrame();
+    const frame = this.#currentFrame();
     this.#addHardState(frame, this.#lazyState);
-    frame.buffer.sum();
+    frame.buffer.updateChecksum();
     this.#start();
   }
 
   /** Calls `done` after the callbacks of all earlier batches. Used for batches that need no write. */
-  #afterAllBefore(done: Done): void {
-    const last = this.#waiting.at(-1) ?? this.#writing;
-    if (last !== undefined) last.dones.push(done);
+  #afterPendingWrites(done: Done): void {
+    const last = this.#queued.at(-1) ?? this.#writing;
+    if (last !== undefined) last.callbacks.push(done);
     else queueMicrotask(() => done());
   }
 
@@ -254,30 +254,30 @@ export class GroupCommit implements Wal {
       this.#fail(error instanceof Error ? error : new Error(String(error)));
     }
     this.#started = false;
-    for (const resolve of this.#idle.splice(0)) resolve();
+    for (const resolve of this.#idleWaiters.splice(0)) resolve();
   }
 
   #writeNext(): Promise<void> | undefined {
-    this.#writing = this.#waiting.shift();
+    this.#writing = this.#queued.shift();
     if (this.#writing === undefined) return undefined;
     return this.#writer.append(this.#writing.buffer, this.#writing.before);
   }
 
   #finish(frame: PendingFrame): void {
-    const { dones } = frame;
-    frame.dones = [];
+    const { callbacks } = frame;
+    frame.callbacks = [];
     frame.buffer.clear();
     if (this.#spare.length < spareFramesMax) this.#spare.push(frame);
-    for (const done of dones) callSafely(done, undefined);
+    for (const done of callbacks) callSafely(done, undefined);
   }
 
   #fail(error: Error): void {
     this.#failure = error;
     this.#lazyTimer?.cancel();
-    const frames = this.#writing === undefined ? this.#waiting : [this.#writing, ...this.#waiting];
+    const frames = this.#writing === undefined ? this.#queued : [this.#writing, ...this.#queued];
     this.#writing = undefined;
-    this.#waiting = [];
-    for (const frame of frames) for (const done of frame.dones) callSafely(done, error);
+    this.#queued = [];
+    for (const frame of frames) for (const done of frame.callbacks) callSafely(done, error);
   }
 }
 

@@ -3,8 +3,16 @@ import { describe, it } from "node:test";
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import { EntriesGoneError } from "./entry-runs.ts";
 import { LiveReader } from "./live-reader.ts";
-import { Collected } from "./testing/collected.ts";
-import { brief, entries, hardState, logDir, mark, SmallLog, smallSegments } from "./testing/small-log.ts";
+import { EntryCollector } from "./testing/entry-collector.ts";
+import {
+  entries,
+  formatEntries,
+  hardState,
+  logDir,
+  SmallLog,
+  smallSegments,
+  snapshotAt,
+} from "./testing/small-log.ts";
 
 const to = (index: number, term = 1) => ({ index: index as RaftIndex, term: term as Term });
 
@@ -26,7 +34,7 @@ describe("EntryCursor", () => {
     const read = async (after: number) => {
       const { prevTerm, entries: found } = await cursor.read(after as RaftIndex, to(58, 3), 1200);
       assert.equal(prevTerm, termOf(after));
-      assert.ok(found.length === 1 || found.length === 2, brief(found));
+      assert.ok(found.length === 1 || found.length === 2, formatEntries(found));
       for (const [i, entry] of found.entries()) {
         assert.deepEqual(entry, entries(after + 1 + i, after + 1 + i, termOf(after + 1 + i), 500)[0]);
       }
@@ -53,12 +61,12 @@ describe("LiveReader", () => {
     const { log, open } = await logOf();
     await log.save({ entries: entries(1, 5) });
     const reader = await open(2);
-    const got = new Collected();
-    await reader.read(to(4), got.take);
+    const got = new EntryCollector();
+    await reader.read(to(4), got.onRun);
     assert.equal(got.text, "3@1 4@1");
-    await reader.read(to(4), got.take);
+    await reader.read(to(4), got.onRun);
     await log.save({ entries: entries(6, 7) });
-    await reader.read(to(7), got.take);
+    await reader.read(to(7), got.onRun);
     assert.equal(got.text, "3@1 4@1 5@1 6@1 7@1");
   });
 
@@ -66,23 +74,23 @@ describe("LiveReader", () => {
     const { log, open } = await logOf();
     await log.save({ entries: entries(1, 6, 1) });
     const reader = await open(0);
-    const got = new Collected();
-    await reader.read(to(2), got.take);
+    const got = new EntryCollector();
+    await reader.read(to(2), got.onRun);
     await log.save({ entries: entries(4, 5, 2) });
-    await reader.read(to(4, 2), got.take);
+    await reader.read(to(4, 2), got.onRun);
     assert.equal(got.text, "1@1 2@1 3@1 4@2");
   });
 
   it("reads across segments and stops at the byte limit", async () => {
     const { log, open } = await logOf(smallSegments);
     const reader = await open(0);
-    const got = new Collected();
+    const got = new EntryCollector();
     for (let index = 1; index <= 60; index++) await log.save({ entries: entries(index, index, 1, 500) });
     assert.ok(log.files().length > 5);
-    await reader.read(to(60), got.take, 5_000);
+    await reader.read(to(60), got.onRun, 5_000);
     assert.ok(got.entries.length >= 10 && got.entries.length < 20, got.text);
-    await reader.read(to(60), got.take);
-    assert.equal(got.text, brief(entries(1, 60)));
+    await reader.read(to(60), got.onRun);
+    assert.equal(got.text, formatEntries(entries(1, 60)));
   });
 
   it("throws EntriesGoneError for entries that were released or replaced by a snapshot", async () => {
@@ -98,7 +106,7 @@ describe("LiveReader", () => {
     await assert.rejects(open(0), EntriesGoneError);
     const late = await open(61);
     await log.save({
-      snapshot: mark(100, 2),
+      snapshot: snapshotAt(100, 2),
       hardState: hardState(2, 0n, 100),
       entries: entries(101, 102, 2),
     });
@@ -106,8 +114,8 @@ describe("LiveReader", () => {
       late.read(to(102, 2), () => {}),
       EntriesGoneError,
     );
-    const got = new Collected();
-    await (await open(100)).read(to(102, 2), got.take);
+    const got = new EntryCollector();
+    await (await open(100)).read(to(102, 2), got.onRun);
     assert.equal(got.text, "101@2 102@2");
   });
 

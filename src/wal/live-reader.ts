@@ -7,8 +7,8 @@ import type { Clock } from "../lib/clock.ts";
 import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import { EntriesGoneError, type EntryRun, EntryRuns, type LogPosition } from "./entry-runs.ts";
-import { FileWindow, ShortenedError } from "./file-window.ts";
-import { frameHeaderBytes, segmentHeadBytes } from "./format.ts";
+import { FileTruncatedError, FileWindow } from "./file-window.ts";
+import { frameHeaderBytes, segmentHeaderBytes } from "./format.ts";
 import { RecordError } from "./records.ts";
 import { listSegments, segmentsFrom } from "./segment-list.ts";
 import { readFrame, readSegmentStart, type SegmentStart } from "./segment-reader.ts";
@@ -25,7 +25,7 @@ export interface LiveReaderOptions {
 }
 
 /** The location of the next frame. */
-interface Place {
+interface ReadPosition {
   readonly start: SegmentStart;
   readonly position: number;
   readonly chain: number;
@@ -34,12 +34,12 @@ interface Place {
 export class LiveReader {
   readonly #options: LiveReaderOptions;
   readonly #runs: EntryRuns;
-  #place: Place;
+  #next: ReadPosition;
 
-  private constructor(options: LiveReaderOptions, runs: EntryRuns, place: Place) {
+  private constructor(options: LiveReaderOptions, runs: EntryRuns, next: ReadPosition) {
     this.#options = options;
     this.#runs = runs;
-    this.#place = place;
+    this.#next = next;
   }
 
   /**
@@ -51,13 +51,17 @@ export class LiveReader {
     const { segments } = await listSegments(disk, dir);
     const name = segmentsFrom(segments, after)[0];
     if (name === undefined || name.firstIndex > after + 1) throw new EntriesGoneError(after);
-    const start = await orGone(after, () => readSegmentStart(disk, dir, name));
-    return new LiveReader(options, new EntryRuns(after, (name.firstIndex - 1) as RaftIndex), beginOf(start));
+    const start = await mapMissingSegment(after, () => readSegmentStart(disk, dir, name));
+    return new LiveReader(
+      options,
+      new EntryRuns(after, (name.firstIndex - 1) as RaftIndex),
+      firstFramePosition(start),
+    );
   }
 
   /** Index of the last entry returned. */
   get index(): RaftIndex {
-    return this.#runs.given;
+    return this.#runs.emitted;
   }
 
   /**
@@ -67,17 +71,17 @@ export class LiveReader {
    */
   async read(
     to: LogPosition,
-    take: (run: EntryRun) => void,
+    onRun: (run: EntryRun) => void,
     bytesMax = Number.POSITIVE_INFINITY,
   ): Promise<void> {
     const runs = this.#runs;
-    let bytes = runs.give(to, take);
-    const isDone = () => runs.given >= to.index || bytes >= bytesMax;
+    let bytes = runs.emit(to, onRun);
+    const isDone = () => runs.emitted >= to.index || bytes >= bytesMax;
     while (!isDone()) {
       const problem = await this.#readFrames(() => {
-        bytes += runs.give(to, take);
+        bytes += runs.emit(to, onRun);
         return isDone();
-      }).catch(unlessShortened);
+      }).catch(ignoreTruncation);
       if (problem !== undefined) await this.#nextSegment(problem);
     }
   }
@@ -88,20 +92,20 @@ export class LiveReader {
    */
   async #readFrames(onFrame: () => boolean): Promise<string | undefined> {
     const { disk, dir, clock } = this.#options;
-    const { start } = this.#place;
+    const { start } = this.#next;
     const path = `${dir}/${start.name.name}`;
-    const file = await orGone(this.index, () => disk.open(path, "read"));
+    const file = await mapMissingSegment(this.index, () => disk.open(path, "read"));
     try {
-      const window = await FileWindow.over(file, path, readBytes);
+      const window = await FileWindow.create(file, path, readBytes);
       for (let isDone = false; !isDone; ) {
-        const { position, chain } = this.#place;
-        const frame = await readFrame(window, { position, salt: start.head.salt, chain }, clock);
+        const { position, chain } = this.#next;
+        const frame = await readFrame(window, { position, salt: start.header.salt, chain }, clock);
         if ("reason" in frame) return frame.what;
         this.#readRecords(path, position, frame.payload);
         isDone = onFrame();
-        if (this.#runs.keepsViews) window.pin();
+        if (this.#runs.retainsViews) window.pin();
         const end = position + frameHeaderBytes + frame.payload.length;
-        this.#place = { start, position: end, chain: frame.header.headerChecksum };
+        this.#next = { start, position: end, chain: frame.header.headerChecksum };
       }
       return undefined;
     } finally {
@@ -124,36 +128,36 @@ export class LiveReader {
    */
   async #nextSegment(problem: string): Promise<void> {
     const { disk, dir } = this.#options;
-    const { start, position, chain } = this.#place;
+    const { start, position, chain } = this.#next;
     const { segments } = await listSegments(disk, dir);
     const name = segments.find(({ sequence }) => sequence === start.name.sequence + 1);
     if (name === undefined) {
       if ((segments[0]?.sequence ?? 0) > start.name.sequence) throw new EntriesGoneError(this.index);
-      const what = `${problem} before the applied entries after ${this.index}`;
-      throw new WalCorruptError(`${dir}/${start.name.name}`, position, what);
+      const reason = `${problem} before the applied entries after ${this.index}`;
+      throw new WalCorruptError(`${dir}/${start.name.name}`, position, reason);
     }
-    const next = await orGone(this.index, () => readSegmentStart(disk, dir, name));
-    if (next.head.previousEnd !== position || next.head.previousChain !== chain) {
-      const what = `segment end does not match the next segment (${name.name})`;
-      throw new WalCorruptError(`${dir}/${start.name.name}`, position, what);
+    const next = await mapMissingSegment(this.index, () => readSegmentStart(disk, dir, name));
+    if (next.header.previousEnd !== position || next.header.previousChain !== chain) {
+      const reason = `segment end does not match the next segment (${name.name})`;
+      throw new WalCorruptError(`${dir}/${start.name.name}`, position, reason);
     }
-    this.#place = beginOf(next);
+    this.#next = firstFramePosition(next);
   }
 }
 
-const beginOf = (start: SegmentStart): Place => ({
+const firstFramePosition = (start: SegmentStart): ReadPosition => ({
   start,
-  position: segmentHeadBytes,
+  position: segmentHeaderBytes,
   chain: start.checksum,
 });
 
 /** Ignores a FileTruncatedError. Truncation removes no frames, so the caller retries the read. */
-function unlessShortened(error: unknown): undefined {
-  if (!(error instanceof ShortenedError)) throw error;
+function ignoreTruncation(error: unknown): undefined {
+  if (!(error instanceof FileTruncatedError)) throw error;
 }
 
 /** Converts ENOENT to EntriesGoneError, because a missing segment has been released. */
-async function orGone<T>(after: RaftIndex, open: () => Promise<T>): Promise<T> {
+async function mapMissingSegment<T>(after: RaftIndex, open: () => Promise<T>): Promise<T> {
   try {
     return await open();
   } catch (error) {

@@ -8,69 +8,69 @@ import { LiveReader } from "./live-reader.ts";
 import { type FollowedLog, LogFollower } from "./log-follower.ts";
 import { openWal } from "./open.ts";
 import { RecentEntries } from "./recent-entries.ts";
-import { Collected } from "./testing/collected.ts";
 import { optionsFor, Recorder, testDir } from "./testing/crash-trial.ts";
-import { brief, entries, logDir, mark, SmallLog } from "./testing/small-log.ts";
+import { EntryCollector } from "./testing/entry-collector.ts";
+import { entries, formatEntries, logDir, SmallLog, snapshotAt } from "./testing/small-log.ts";
 
 const to = (index: number, term = 1) => ({ index: index as RaftIndex, term: term as Term });
 
 /** Creates a WAL and a follower that has read up to entry 3 from the files. */
-async function followed(recent = new RecentEntries()) {
+async function createFollower(recent = new RecentEntries()) {
   const log = new SmallLog();
   await log.open(0, { recent });
   await log.save({ entries: entries(1, 3) });
   const { disk, clock } = log;
   const follower = await LogFollower.open({ disk, clock, dir: logDir, recent }, 0 as RaftIndex);
-  const got = new Collected();
-  await follower.read(to(3), got.take);
+  const got = new EntryCollector();
+  await follower.read(to(3), got.onRun);
   return { log, follower, got };
 }
 
 /** Makes all further reads of the files fail. */
-function spoilFiles({ disk }: SmallLog): void {
+function corruptFiles({ disk }: SmallLog): void {
   for (const path of disk.paths()) disk.put(path, new Uint8Array(10));
 }
 
 describe("LogFollower", () => {
   it("reads from memory once it has caught up", async () => {
-    const { log, follower, got } = await followed();
+    const { log, follower, got } = await createFollower();
     await log.save({ entries: entries(4, 9) });
     await log.save({ entries: entries(10, 12) });
-    spoilFiles(log);
-    await follower.read(to(5), got.take);
-    assert.equal(got.text, brief(entries(1, 5)));
-    await follower.read(to(11), got.take);
-    assert.equal(got.text, brief(entries(1, 11)));
+    corruptFiles(log);
+    await follower.read(to(5), got.onRun);
+    assert.equal(got.text, formatEntries(entries(1, 5)));
+    await follower.read(to(11), got.onRun);
+    assert.equal(got.text, formatEntries(entries(1, 11)));
     assert.equal(follower.index, 11);
   });
 
   it("falls back to the files when the memory limit is exceeded", async () => {
-    const { log, follower, got } = await followed(new RecentEntries(2000, 1000));
+    const { log, follower, got } = await createFollower(new RecentEntries(2000, 1000));
     for (let index = 4; index <= 30; index++) await log.save({ entries: entries(index, index, 1, 300) });
-    await follower.read(to(30), got.take);
+    await follower.read(to(30), got.onRun);
     await log.save({ entries: entries(31, 31, 1, 5000) });
-    spoilFiles(log);
-    await follower.read(to(31), got.take);
+    corruptFiles(log);
+    await follower.read(to(31), got.onRun);
     assert.deepEqual(got.entries.slice(-28), [...entries(4, 30, 1, 300), ...entries(31, 31, 1, 5000)]);
   });
 
   it("respects the memory limit with entries larger than a chunk", async () => {
     const recent = new RecentEntries(2000, 1000);
-    const { log, follower, got } = await followed(recent);
+    const { log, follower, got } = await createFollower(recent);
     for (let index = 4; index <= 8; index++) await log.save({ entries: entries(index, index, 1, 1500) });
-    spoilFiles(log);
-    await assert.rejects(follower.read(to(8), got.take));
+    corruptFiles(log);
+    await assert.rejects(follower.read(to(8), got.onRun));
   });
 
   it("omits entries replaced by other entries or by a leader's snapshot", async () => {
-    const { log, follower, got } = await followed();
+    const { log, follower, got } = await createFollower();
     await log.save({ entries: entries(4, 9, 1) });
     await log.save({ entries: entries(6, 7, 2) });
-    await follower.read(to(7, 2), got.take);
+    await follower.read(to(7, 2), got.onRun);
     assert.equal(got.text, "1@1 2@1 3@1 4@1 5@1 6@2 7@2");
     await log.save({ entries: entries(8, 9, 2) });
-    await log.save({ snapshot: mark(9, 3), entries: entries(10, 11, 3) });
-    await assert.rejects(follower.read(to(11, 3), got.take), EntriesGoneError);
+    await log.save({ snapshot: snapshotAt(9, 3), entries: entries(10, 11, 3) });
+    await assert.rejects(follower.read(to(11, 3), got.onRun), EntriesGoneError);
   });
 
   it("continues after the segments that it has read are removed", async () => {
@@ -88,22 +88,22 @@ describe("LogFollower", () => {
       await saveTo(40);
       const { disk, clock } = log;
       const follower = await LogFollower.open({ disk, clock, dir: logDir, recent }, 0 as RaftIndex);
-      const got = new Collected();
-      await follower.read(to(read), got.take);
-      follower.rest();
+      const got = new EntryCollector();
+      await follower.read(to(read), got.onRun);
+      follower.releaseMemory();
       log.wal.release(read as RaftIndex, 1, { after: read as RaftIndex, bytesMax: 1e9 });
       await saveTo(60);
-      await follower.read(to(60), got.take);
-      assert.equal(got.text, brief(entries(1, 60)), `read to ${read}`);
+      await follower.read(to(60), got.onRun);
+      assert.equal(got.text, formatEntries(entries(1, 60)), `read to ${read}`);
     }
   });
 
   it("reads from the files again after releasing its memory", async () => {
-    const { log, follower, got } = await followed();
+    const { log, follower, got } = await createFollower();
     await log.save({ entries: entries(4, 5) });
-    follower.rest();
-    await follower.read(to(5), got.take);
-    assert.equal(got.text, brief(entries(1, 5)));
+    follower.releaseMemory();
+    await follower.read(to(5), got.onRun);
+    assert.equal(got.text, formatEntries(entries(1, 5)));
   });
 });
 
@@ -114,9 +114,10 @@ describe("readers of a randomly written WAL", () => {
 
   for (const [name, kind] of Object.entries(kinds)) {
     it(`${name} returns exactly the committed entries (SEED=${seed})`, async () => {
-      let given = 0;
-      for (let trial = 0; trial < trials; trial++) given += await readBeside(new Prng(seed, trial), kind);
-      assert.ok(given > trials * 20, `only ${given} entries were compared`);
+      let entriesRead = 0;
+      for (let trial = 0; trial < trials; trial++)
+        entriesRead += await readWhileWriting(new Prng(seed, trial), kind);
+      assert.ok(entriesRead > trials * 20, `only ${entriesRead} entries were compared`);
     });
   }
 });
@@ -125,7 +126,7 @@ describe("readers of a randomly written WAL", () => {
  * Interleaves reads with random batches and compares the results with the model. Returns the number of
  * entries read.
  */
-async function readBeside(
+async function readWhileWriting(
   random: Prng,
   kind: { open(log: FollowedLog, after: RaftIndex): Promise<LiveReader | LogFollower> },
 ): Promise<number> {
@@ -137,19 +138,19 @@ async function readBeside(
   const open = (after: number) =>
     kind.open({ disk, clock: clock!, dir: testDir, recent }, after as RaftIndex);
   let reader = await open(0);
-  let given = 0;
+  let entriesRead = 0;
   for (let batch = 0; batch < 120; batch++) {
     recorder.save(random);
     if (random.chance(0.6)) continue;
-    if (random.chance(0.5)) await recorder.settle();
+    if (random.chance(0.5)) await recorder.flush();
     const { base, entries: logged, hardState: known } = recorder.states[recorder.acked]!;
     const index = known.commit - random.below(2);
     const last = logged[index - base - 1];
     if (last === undefined || index <= reader.index) continue;
-    const got = new Collected();
+    const got = new EntryCollector();
     const before = reader.index;
     try {
-      await reader.read(last, got.take, random.chance(0.2) ? 1000 : undefined);
+      await reader.read(last, got.onRun, random.chance(0.2) ? 1000 : undefined);
     } catch (error) {
       if (!(error instanceof EntriesGoneError)) throw error;
       assert.ok(
@@ -160,9 +161,9 @@ async function readBeside(
     }
     const expected = logged.slice(Math.max(0, before - base)).slice(0, got.entries.length);
     if (before >= base) assert.deepEqual(got.entries, expected);
-    given += got.entries.length;
+    entriesRead += got.entries.length;
   }
-  await recorder.settle();
+  await recorder.flush();
   await recorder.wal.close();
-  return given;
+  return entriesRead;
 }

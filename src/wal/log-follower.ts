@@ -13,12 +13,12 @@ export class LogFollower {
   readonly #log: FollowedLog;
   #index: RaftIndex;
   /** Undefined while entries are served from memory. */
-  #files: LiveReader | undefined;
+  #fileReader: LiveReader | undefined;
 
-  private constructor(log: FollowedLog, index: RaftIndex, files: LiveReader) {
+  private constructor(log: FollowedLog, index: RaftIndex, fileReader: LiveReader) {
     this.#log = log;
     this.#index = index;
-    this.#files = files;
+    this.#fileReader = fileReader;
   }
 
   /**
@@ -37,33 +37,33 @@ export class LogFollower {
   /** See `LiveReader.read`. */
   async read(
     to: LogPosition,
-    take: (run: EntryRun) => void,
+    onRun: (run: EntryRun) => void,
     bytesMax = Number.POSITIVE_INFINITY,
   ): Promise<void> {
     let bytes = 0;
-    const takeNext = (run: EntryRun) => {
-      take(run);
+    const forwardRun = (run: EntryRun) => {
+      onRun(run);
       bytes += run.records.length;
       this.#index = run.lastIndex;
     };
     const before = this.#index;
-    this.#log.recent.read(before, to.index, takeNext, bytesMax);
-    if (this.#index > before) this.#files = undefined;
+    this.#log.recent.read(before, to.index, forwardRun, bytesMax);
+    if (this.#index > before) this.#fileReader = undefined;
     if (this.#index >= to.index || bytes >= bytesMax) return;
     try {
-      await this.#files?.read(to, takeNext, bytesMax - bytes);
+      await this.#fileReader?.read(to, forwardRun, bytesMax - bytes);
     } catch (error) {
       // The reader may be at the end of a segment that was removed after being read completely.
       if (!(error instanceof EntriesGoneError)) throw error;
-      this.#files = undefined;
+      this.#fileReader = undefined;
     }
-    if (this.#files !== undefined) return;
-    this.#files = await LiveReader.open(this.#log, this.#index);
-    await this.#files.read(to, takeNext, bytesMax - bytes);
+    if (this.#fileReader !== undefined) return;
+    this.#fileReader = await LiveReader.open(this.#log, this.#index);
+    await this.#fileReader.read(to, forwardRun, bytesMax - bytes);
   }
 
   /** Releases the in-memory entries. Called while the WAL is idle. */
-  rest(): void {
+  releaseMemory(): void {
     this.#log.recent.clear();
   }
 }

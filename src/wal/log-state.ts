@@ -26,8 +26,8 @@ export function sameHardState(a: HardState | undefined, b: HardState): boolean {
  * Whether a snapshot record replaces the log, which then continues after the snapshot. This is the case if it
  * is past the last entry or its term conflicts with the entry at its index (Raft paper, section 7).
  */
-export function markReplacesLog(mark: SnapshotMetadata, lastIndex: number, terms: TermRuns): boolean {
-  if (mark.index > lastIndex) return true;
-  const term = terms.at(mark.index);
-  return term !== undefined && term !== mark.term;
+export function snapshotReplacesLog(snapshot: SnapshotMetadata, lastIndex: number, terms: TermRuns): boolean {
+  if (snapshot.index > lastIndex) return true;
+  const term = terms.at(snapshot.index);
+  return term !== undefined && term !== snapshot.term;
 }

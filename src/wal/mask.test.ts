@@ -12,7 +12,7 @@ function frameOf(payload: Uint8Array): DataView {
 }
 
 /** Returns the minimum number of nonzero words in any sector. */
-function leastWords(view: DataView, position: number): number {
+function minNonZeroWords(view: DataView, position: number): number {
   const counts = new Map<number, number>();
   for (let at = 0; at < view.byteLength; at += 4) {
     const sector = Math.floor((position + at) / 512);
@@ -44,7 +44,7 @@ describe("chooseMask", () => {
       const position = 32 * random.below(100);
       const mask = chooseMask(view, view.byteLength, position, seed);
       applyMask(view, view.byteLength, mask);
-      assert.ok(leastWords(view, position) >= 4, `seed ${seed}`);
+      assert.ok(minNonZeroWords(view, position) >= 4, `seed ${seed}`);
       assert.ok(!hasZeroSector(view, 0, view.byteLength, position), `seed ${seed}`);
       applyMask(view, view.byteLength, mask);
       assert.deepEqual(new Uint8Array(view.buffer), before, `seed ${seed}`);
@@ -64,7 +64,7 @@ describe("chooseMask", () => {
     const view = frameOf(payload);
     const chosen = chooseMask(view, view.byteLength, 480, seed);
     applyMask(view, view.byteLength, chosen);
-    assert.ok(leastWords(view, 480) >= 4);
+    assert.ok(minNonZeroWords(view, 480) >= 4);
   });
 });
 

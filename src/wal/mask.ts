@@ -24,22 +24,22 @@ const wordsMin = 4;
 export function chooseMask(view: DataView, end: number, position: number, seed: number): number {
   let mask = 0;
   // Each sector rules out at most one mask, so the number of sectors bounds the iterations.
-  while (mask === forbiddenMask || !everySectorShows(view, end, position, mask)) {
+  while (mask === forbiddenMask || !allSectorsNonZero(view, end, position, mask)) {
     mask = (Math.imul(mask, 0x9e3779b1) + (seed | 1)) >>> 0;
   }
   return mask;
 }
 
 /** Whether every sector has at least `wordsMin` payload words that differ from `mask`. */
-function everySectorShows(view: DataView, end: number, position: number, mask: number): boolean {
-  const wanted = mask | 0;
+function allSectorsNonZero(view: DataView, end: number, position: number, mask: number): boolean {
+  const signedMask = mask | 0;
   // The header makes its own sector nonzero, so start at the next sector boundary.
   let start = sectorBytes - (position % sectorBytes);
   while (start < end) {
     const sectorEnd = Math.min(start + sectorBytes, end);
     let different = 0;
     for (let at = start; at < sectorEnd && different < wordsMin; at += 4) {
-      if (view.getInt32(at, true) !== wanted) different++;
+      if (view.getInt32(at, true) !== signedMask) different++;
     }
     if (different < wordsMin) return false;
     start = sectorEnd;

@@ -19,7 +19,7 @@ export class MemoryWal implements Wal {
     this.#clock.nextTurn(() => {
       const waiting = this.#waiting;
       this.#waiting = [];
-      for (const tell of waiting) tell();
+      for (const callback of waiting) callback();
     });
   }
 

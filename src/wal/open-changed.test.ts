@@ -6,15 +6,15 @@ import { createSegment } from "./create-segment.ts";
 import { emptyLogState } from "./log-state.ts";
 import { segmentName } from "./segment-name.ts";
 import {
-  brief,
+  assertCorrupt,
   entries,
   entry,
+  formatEntries,
   frameStarts,
   hardState,
   logDir,
   logMetadata,
   longLog,
-  refuses,
   SmallLog,
   smallSegments,
 } from "./testing/small-log.ts";
@@ -47,14 +47,14 @@ describe("openWal on a modified directory", () => {
     const files = log.files();
     assert.ok(files.length > 4);
     await log.disk.remove(`${logDir}/${files[2]}`);
-    const error = await refuses(
+    const error = await assertCorrupt(
       log.open(0, smallSegments),
       new RegExp(`the segment after ${files[1]} is missing`),
     );
     assert.equal(error.file, `${logDir}/${files[3]}`);
     assert.deepEqual(log.warnings, []);
     const contents = await log.open(38, smallSegments);
-    assert.equal(brief(contents.entries), "39@1 40@1");
+    assert.equal(formatEntries(contents.entries), "39@1 40@1");
     assert.deepEqual(log.files(), files.slice(3));
     assert.equal(log.warnings.length, 2);
   });
@@ -63,13 +63,13 @@ describe("openWal on a modified directory", () => {
     const log = await longLog(40);
     await log.close();
     const files = log.files();
-    const gone = log.disk.contentOf(`${logDir}/${files.at(-1)}`);
+    const removed = log.disk.contentOf(`${logDir}/${files.at(-1)}`);
     await log.disk.remove(`${logDir}/${files.at(-1)}`);
-    await refuses(
+    await assertCorrupt(
       log.open(40, smallSegments),
       /the log ends with entry \d+, but entries up to 40 were applied/,
     );
-    log.disk.put(`${logDir}/${files.at(-1)}`, gone);
+    log.disk.put(`${logDir}/${files.at(-1)}`, removed);
     await log.open(40, smallSegments);
   });
 
@@ -80,7 +80,7 @@ describe("openWal on a modified directory", () => {
     const [a, b] = [log.disk.contentOf(first!), log.disk.contentOf(second!)];
     log.disk.put(first!, b);
     log.disk.put(second!, a);
-    await refuses(log.open(0, smallSegments), /file name does not match the segment header/);
+    await assertCorrupt(log.open(0, smallSegments), /file name does not match the segment header/);
     log.disk.put(first!, a);
     log.disk.put(second!, b);
     await log.open(0, smallSegments);
@@ -102,7 +102,7 @@ describe("openWal on a modified directory", () => {
       return again.disk;
     })();
     foreign.disk.put(third!, salted.contentOf(third!));
-    await refuses(foreign.open(0, smallSegments), /does not match the next segment/);
+    await assertCorrupt(foreign.open(0, smallSegments), /does not match the next segment/);
   });
 
   it("rejects a frame that was copied to another offset", async () => {
@@ -117,7 +117,7 @@ describe("openWal on a modified directory", () => {
     const copied = content.slice();
     copied.copyWithin(frames[3]!, frames[2]!, frames[3]!);
     log.disk.put(path, copied);
-    const error = await refuses(log.open(), /invalid frame header/);
+    const error = await assertCorrupt(log.open(), /invalid frame header/);
     assert.equal(error.offset, frames[3]);
   });
 
@@ -142,7 +142,7 @@ describe("openWal on a modified directory", () => {
     const third = frameStarts(content)[3]!;
     content.set(copy.disk.contentOf(path).subarray(third), third);
     log.disk.put(path, content);
-    const error = await refuses(log.open(), /broken frame checksum chain/);
+    const error = await assertCorrupt(log.open(), /broken frame checksum chain/);
     assert.equal(error.offset, third);
   });
 
@@ -155,17 +155,17 @@ describe("openWal on a modified directory", () => {
     const content = log.disk.contentOf(path);
     const last = frameStarts(content).at(-1)!;
     const frameEnd = last + 32 + new DataView(content.buffer).getUint32(last + 12, true);
-    const refusesWith = async (change: (bytes: Uint8Array) => void, words: RegExp) => {
+    const assertCorruptAfter = async (change: (bytes: Uint8Array) => void, pattern: RegExp) => {
       const changed = content.slice();
       change(changed);
       log.disk.put(path, changed);
-      const error = await refuses(log.open(), words);
+      const error = await assertCorrupt(log.open(), pattern);
       assert.equal(error.offset, last);
     };
     // The header is zeroed, but the rest of its sector is intact.
-    await refusesWith((bytes) => bytes.fill(0, last, last + 32), /zeroed frame header/);
+    await assertCorruptAfter((bytes) => bytes.fill(0, last, last + 32), /zeroed frame header/);
     // A sector is zeroed, and nonzero data follows the frame.
-    await refusesWith((bytes) => {
+    await assertCorruptAfter((bytes) => {
       bytes.fill(0, 1024, 1536);
       bytes[frameEnd + 600] = 1;
     }, /followed by nonzero data/);
@@ -186,31 +186,31 @@ describe("openWal on a modified directory", () => {
       previousChain: 0,
     });
     await file.close();
-    await refuses(log.open(5), /ends with entry 5, but entries up to 9 were committed/);
+    await assertCorrupt(log.open(5), /ends with entry 5, but entries up to 9 were committed/);
   });
 
   it("rejects an empty segment, an unrelated file and a newer format", async () => {
     const name = segmentName(0, 1).name;
-    const refusesFile = async (content: Uint8Array, words: RegExp) => {
+    const assertCorruptFile = async (content: Uint8Array, pattern: RegExp) => {
       const log = new SmallLog();
       log.disk.put(`${logDir}/${name}`, content);
-      const error = await refuses(log.open(), words);
+      const error = await assertCorrupt(log.open(), pattern);
       assert.equal(error.offset, 0);
     };
-    await refusesFile(new Uint8Array(0), /truncated segment header/);
-    await refusesFile(new Uint8Array(4096), /invalid segment magic number/);
-    await refusesFile(new Uint8Array(4096).fill(65), /invalid segment magic number/);
+    await assertCorruptFile(new Uint8Array(0), /truncated segment header/);
+    await assertCorruptFile(new Uint8Array(4096), /invalid segment magic number/);
+    await assertCorruptFile(new Uint8Array(4096).fill(65), /invalid segment magic number/);
     const log = new SmallLog();
     await log.open();
     await log.close();
     const content = log.disk.contentOf(log.disk.paths()[0]!);
-    const damaged = content.slice();
-    damaged[20] = 9;
-    await refusesFile(damaged, /segment header checksum mismatch/);
+    const corrupted = content.slice();
+    corrupted[20] = 9;
+    await assertCorruptFile(corrupted, /segment header checksum mismatch/);
     const later = content.slice();
     later[8] = 2;
     new DataView(later.buffer).setUint32(60, crc32c(later.subarray(0, 60)), true);
-    await refusesFile(later, /unsupported format version 2/);
+    await assertCorruptFile(later, /unsupported format version 2/);
   });
 
   it("truncates a torn tail with a warning, and keeps a copy until its segment is removed", async () => {

@@ -3,17 +3,17 @@ import { describe, it } from "node:test";
 import { FaultDisk } from "../lib/testing/fault-disk.ts";
 import { openWal, walExists } from "./open.ts";
 import {
-  brief,
+  assertCorrupt,
   entries,
   entry,
+  formatEntries,
   hardState,
   logDir,
   logMetadata,
   longLog,
-  mark,
-  refuses,
   SmallLog,
   smallSegments,
+  snapshotAt,
 } from "./testing/small-log.ts";
 
 describe("openWal", () => {
@@ -39,11 +39,11 @@ describe("openWal", () => {
     const log = new SmallLog();
     const contents = await log.open(500);
     assert.equal(contents.lastIndex, 500);
-    await log.save({ snapshot: mark(500, 4), hardState: hardState(4, 0n, 500) });
+    await log.save({ snapshot: snapshotAt(500, 4), hardState: hardState(4, 0n, 500) });
     await log.save({ entries: entries(501, 503, 5) });
     const found = await log.reopen(500);
-    assert.equal(brief(found.entries), "501@5 502@5 503@5");
-    assert.deepEqual(found.snapshot, mark(500, 4));
+    assert.equal(formatEntries(found.entries), "501@5 502@5 503@5");
+    assert.deepEqual(found.snapshot, snapshotAt(500, 4));
     assert.deepEqual(log.files(), ["0000000000000000-00000000000001f5.wal"]);
   });
 
@@ -54,12 +54,12 @@ describe("openWal", () => {
     await log.save({
       entries: entries(4, 5, 2),
       hardState: hardState(2, 2n ** 64n - 1n, 3),
-      snapshot: mark(2, 1),
+      snapshot: snapshotAt(2, 1),
     });
     const contents = await log.reopen();
     assert.deepEqual(contents.entries, [...entries(1, 3), ...entries(4, 5, 2)]);
     assert.deepEqual(contents.hardState, hardState(2, 2n ** 64n - 1n, 3));
-    assert.deepEqual(contents.snapshot, mark(2, 1));
+    assert.deepEqual(contents.snapshot, snapshotAt(2, 1));
     assert.equal(contents.lastIndex, 5);
     assert.equal(contents.lastTerm, 2);
     assert.deepEqual(contents.metadata, logMetadata);
@@ -95,46 +95,46 @@ describe("openWal", () => {
     await log.open();
     await log.save({ entries: entries(1, 10) });
     await log.save({ entries: entries(6, 7, 3) });
-    assert.equal(brief((await log.reopen()).entries), "1@1 2@1 3@1 4@1 5@1 6@3 7@3");
+    assert.equal(formatEntries((await log.reopen()).entries), "1@1 2@1 3@1 4@1 5@1 6@3 7@3");
     await log.save({ entries: [entry(8, 3)] });
     await log.save({ entries: [entry(2, 4)] });
-    assert.equal(brief((await log.reopen()).entries), "1@1 2@4");
+    assert.equal(formatEntries((await log.reopen()).entries), "1@1 2@4");
     // Read from an index next to the overwritten range.
-    assert.equal(brief((await log.reopen(1)).entries), "2@4");
+    assert.equal(formatEntries((await log.reopen(1)).entries), "2@4");
   });
 
   it("replaces the log with a snapshot that is past its end or conflicts with an entry", async () => {
     const log = new SmallLog();
     await log.open();
     await log.save({ entries: entries(1, 10) });
-    await log.save({ snapshot: mark(5, 1) });
+    await log.save({ snapshot: snapshotAt(5, 1) });
     assert.equal((await log.reopen()).entries.length, 10);
-    await log.save({ snapshot: mark(7, 2), entries: entries(8, 9, 2) });
+    await log.save({ snapshot: snapshotAt(7, 2), entries: entries(8, 9, 2) });
     let contents = await log.reopen();
-    assert.equal(brief(contents.entries), "8@2 9@2");
-    assert.deepEqual(contents.snapshot, mark(7, 2));
-    await log.save({ snapshot: mark(50, 3) });
+    assert.equal(formatEntries(contents.entries), "8@2 9@2");
+    assert.deepEqual(contents.snapshot, snapshotAt(7, 2));
+    await log.save({ snapshot: snapshotAt(50, 3) });
     contents = await log.reopen();
     assert.equal(contents.entries.length, 0);
     assert.equal(contents.lastIndex, 50);
     assert.equal(contents.lastTerm, 3);
     await log.save({ entries: [entry(51, 3)] });
-    assert.equal(brief((await log.reopen(20)).entries), "51@3");
+    assert.equal(formatEntries((await log.reopen(20)).entries), "51@3");
   });
 
   it("repeats the state in each segment, so that older segments can be removed", async () => {
     const log = await longLog(40);
-    await log.save({ snapshot: mark(20, 1) });
+    await log.save({ snapshot: snapshotAt(20, 1) });
     for (let index = 41; index <= 60; index++) await log.save({ entries: [entry(index, 1, 500)] });
     const before = log.files().length;
     log.wal.release(55 as never, 1);
     await log.close();
     assert.ok(log.files().length < before - 3);
     const contents = await log.open(55, smallSegments);
-    assert.equal(brief(contents.entries), "56@1 57@1 58@1 59@1 60@1");
+    assert.equal(formatEntries(contents.entries), "56@1 57@1 58@1 59@1 60@1");
     assert.deepEqual(contents.hardState, hardState(1, 2n, 40));
-    assert.deepEqual(contents.snapshot, mark(20, 1));
-    await refuses(log.reopen(3, smallSegments), /entries 4 to \d+ are missing/);
+    assert.deepEqual(contents.snapshot, snapshotAt(20, 1));
+    await assertCorrupt(log.reopen(3, smallSegments), /entries 4 to \d+ are missing/);
   });
 
   it("retains maxWals segments", async () => {

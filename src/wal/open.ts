@@ -7,7 +7,7 @@ import { systemClock } from "../runtime/system-clock.ts";
 import { createSegment, type OpenSegment } from "./create-segment.ts";
 import { GroupCommit } from "./group-commit.ts";
 import { emptyLogState } from "./log-state.ts";
-import { type LogRead, readLog, sameBytes } from "./read-log.ts";
+import { type ReadLogResult, readLog, sameBytes } from "./read-log.ts";
 import type { RecentEntries } from "./recent-entries.ts";
 import { repairTail } from "./repair.ts";
 import { listSegments, type SegmentList, segmentsFrom } from "./segment-list.ts";
@@ -15,12 +15,12 @@ import type { SegmentName } from "./segment-name.ts";
 import { type SegmentFile, SegmentWriter, type SegmentWriterOptions } from "./segment-writer.ts";
 import { TermRuns } from "./term-runs.ts";
 import {
-  explained,
   type Wal,
   type WalContents,
   WalCorruptError,
   WalMetadataError,
   type WalOptions,
+  withIoContext,
 } from "./wal.ts";
 
 const defaultSegmentBytes = 16 * 1024 * 1024;
@@ -43,17 +43,17 @@ export interface OpenedWal {
  */
 export async function openWal(options: WalOptions, from: RaftIndex): Promise<OpenedWal> {
   const { dir, recent } = options;
-  const settings = settingsOf(options);
+  const settings = resolveOptions(options);
   const { disk, sync, onWarning } = settings;
   if (sync && disk === nodeDisk && !flushesDriveCache) {
     onWarning("fsync does not flush the drive cache on this runtime; a power failure may lose data", {
       dir,
     });
   }
-  await explained("create directory", dir, disk.makeDir(dir));
+  await withIoContext("create directory", dir, disk.makeDir(dir));
   const list = await listSegments(disk, dir);
   for (const name of list.temporary) {
-    await explained("remove", `${dir}/${name}`, disk.remove(`${dir}/${name}`));
+    await withIoContext("remove", `${dir}/${name}`, disk.remove(`${dir}/${name}`));
   }
   if (list.segments.length === 0) return createLog(settings, from, recent);
   return openLog(settings, list, from, recent);
@@ -69,7 +69,7 @@ export async function walExists(dir: string, disk: Disk = nodeDisk): Promise<boo
   }
 }
 
-function settingsOf(options: WalOptions): SegmentWriterOptions {
+function resolveOptions(options: WalOptions): SegmentWriterOptions {
   return {
     disk: options.disk ?? nodeDisk,
     clock: options.clock ?? systemClock,
@@ -113,65 +113,65 @@ async function openLog(
   const { disk, dir, clock } = settings;
   const segments = segmentsFrom(list.segments, from);
   const read = await readLog({ disk, clock, dir, segments, from, keepEntries: true });
-  checkBeginning(dir, list, segments, read, from);
+  checkStart(dir, list, segments, read, from);
   const { state, terms, entries, metadataFound } = read.replay;
   const metadata = metadataFound!;
-  const newestName = list.segments.at(-1)!;
+  const latestName = list.segments.at(-1)!;
   if (settings.metadata.length > 0 && !sameBytes(settings.metadata, metadata)) {
-    throw new WalMetadataError(`${dir}/${newestName.name}`, metadata);
+    throw new WalMetadataError(`${dir}/${latestName.name}`, metadata);
   }
-  const newest = await openNewest(settings, read);
-  const older = await sizesOf(disk, dir, list.segments.slice(0, -1));
-  const writer = new SegmentWriter({ ...settings, metadata }, older, newest);
+  const latest = await openLatest(settings, read);
+  const older = await statSegments(disk, dir, list.segments.slice(0, -1));
+  const writer = new SegmentWriter({ ...settings, metadata }, older, latest);
   await removeLeftovers(settings, list);
   const wal = new GroupCommit(writer, clock, state, terms, recent);
   return { wal, contents: { ...state, metadata, entries, created: false } };
 }
 
 /** Checks that the entries read start directly after `from` or after a snapshot. */
-function checkBeginning(
+function checkStart(
   dir: string,
   list: SegmentList,
   segments: readonly SegmentName[],
-  { replay: { base, state } }: LogRead,
+  { replay: { base, state } }: ReadLogResult,
   from: RaftIndex,
 ): void {
   if (base === from || base <= (state.snapshot?.index ?? 0)) return;
   const missing =
     list.detached.length > 0 ? ` (the segment after ${list.detached.at(-1)!.name} is missing)` : "";
-  const what = `entries ${from + 1} to ${base} are missing${missing} before the start of the log`;
-  throw new WalCorruptError(`${dir}/${segments[0]!.name}`, 0, what);
+  const reason = `entries ${from + 1} to ${base} are missing${missing} before the start of the log`;
+  throw new WalCorruptError(`${dir}/${segments[0]!.name}`, 0, reason);
 }
 
 /**
  * Opens the latest segment for writing and syncs it. A killed process may have left data only in the page
  * cache, and Raft will treat everything that was read as durable.
  */
-async function openNewest(settings: SegmentWriterOptions, read: LogRead): Promise<OpenSegment> {
+async function openLatest(settings: SegmentWriterOptions, read: ReadLogResult): Promise<OpenSegment> {
   const { disk, dir, sync, onWarning } = settings;
-  const { name, head } = read.lastStart;
+  const { name, header } = read.lastStart;
   const path = `${dir}/${name.name}`;
-  const file = await explained("open", path, disk.open(path, "write"));
-  const { torn, end, chain, headEnd } = read.last;
+  const file = await withIoContext("open", path, disk.open(path, "write"));
+  const { torn, end, chain, firstFrameEnd } = read.last;
   let { sizeBytes } = read.last;
   if (torn !== undefined) {
     await repairTail({ disk, dir, segment: name.name, file, torn, onWarning });
     sizeBytes = end;
   }
   if (sync) {
-    await explained("sync", path, file.sync());
-    await explained("sync the directory of", path, disk.syncDir(dir));
+    await withIoContext("sync", path, file.sync());
+    await withIoContext("sync the directory of", path, disk.syncDir(dir));
   }
-  return { name, file, salt: head.salt, headEnd, position: end, chain, sizeBytes };
+  return { name, file, salt: header.salt, firstFrameEnd, position: end, chain, sizeBytes };
 }
 
-async function sizesOf(disk: Disk, dir: string, names: readonly SegmentName[]): Promise<SegmentFile[]> {
+async function statSegments(disk: Disk, dir: string, names: readonly SegmentName[]): Promise<SegmentFile[]> {
   const files: SegmentFile[] = [];
   for (const name of names) {
     const path = `${dir}/${name.name}`;
-    const file = await explained("open", path, disk.open(path, "read"));
+    const file = await withIoContext("open", path, disk.open(path, "read"));
     try {
-      files.push({ name, sizeBytes: await explained("read", path, file.size()) });
+      files.push({ name, sizeBytes: await withIoContext("read", path, file.size()) });
     } finally {
       await file.close();
     }
@@ -186,6 +186,6 @@ async function removeLeftovers(settings: SegmentWriterOptions, list: SegmentList
   const orphans = list.broken.filter((name) => !kept.has(name.slice(0, name.indexOf(".wal") + 4)));
   for (const name of [...list.detached.map((segment) => segment.name), ...orphans]) {
     onWarning("removing leftover WAL file", { path: `${dir}/${name}` });
-    await explained("remove", `${dir}/${name}`, disk.remove(`${dir}/${name}`));
+    await withIoContext("remove", `${dir}/${name}`, disk.remove(`${dir}/${name}`));
   }
 }

@@ -4,10 +4,15 @@ import type { Disk } from "../lib/disk.ts";
 import type { RaftIndex } from "../lib/ids.ts";
 import { Replay } from "./replay.ts";
 import type { SegmentName } from "./segment-name.ts";
-import { type ReadSegment, readSegment, readSegmentStart, type SegmentStart } from "./segment-reader.ts";
-import { explained, WalCorruptError } from "./wal.ts";
+import {
+  type ReadSegmentResult,
+  readSegment,
+  readSegmentStart,
+  type SegmentStart,
+} from "./segment-reader.ts";
+import { WalCorruptError, withIoContext } from "./wal.ts";
 
-export interface LogReading {
+export interface ReadLogOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly dir: string;
@@ -18,28 +23,28 @@ export interface LogReading {
   /** False when only verifying the WAL, so that memory use does not grow with its size. */
   readonly keepEntries: boolean;
   /** Called after each segment is read. */
-  readonly onSegment?: (start: SegmentStart, read: ReadSegment, replay: Replay) => void;
+  readonly onSegment?: (start: SegmentStart, read: ReadSegmentResult, replay: Replay) => void;
 }
 
-export interface LogRead {
+export interface ReadLogResult {
   readonly replay: Replay;
   /** The latest segment. */
-  readonly last: ReadSegment;
+  readonly last: ReadSegmentResult;
   readonly lastStart: SegmentStart;
 }
 
-export async function readLog(reading: LogReading): Promise<LogRead> {
-  const { disk, dir, segments, clock, from } = reading;
+export async function readLog(options: ReadLogOptions): Promise<ReadLogResult> {
+  const { disk, dir, segments, clock, from } = options;
   let start = await readSegmentStart(disk, dir, segments[0]!);
-  const replay = new Replay((start.head.firstIndex - 1) as RaftIndex, from, reading.keepEntries);
+  const replay = new Replay((start.header.firstIndex - 1) as RaftIndex, from, options.keepEntries);
   for (let i = 0; ; i++) {
     const following = segments[i + 1];
     const next = following === undefined ? undefined : await readSegmentStart(disk, dir, following);
     const path = `${dir}/${start.name.name}`;
     const before = replay.metadataFound;
-    const read = await readOne(disk, path, start, next, clock, replay);
+    const read = await replaySegment(disk, path, start, next, clock, replay);
     checkMetadata(path, before, replay.metadataFound);
-    reading.onSegment?.(start, read, replay);
+    options.onSegment?.(start, read, replay);
     if (next === undefined) {
       checkEnd(path, read, replay);
       return { replay, last: read, lastStart: start };
@@ -48,15 +53,15 @@ export async function readLog(reading: LogReading): Promise<LogRead> {
   }
 }
 
-async function readOne(
+async function replaySegment(
   disk: Disk,
   path: string,
   start: SegmentStart,
   next: SegmentStart | undefined,
   clock: Clock,
   replay: Replay,
-): Promise<ReadSegment> {
-  const file = await explained("open", path, disk.open(path, "read"));
+): Promise<ReadSegmentResult> {
+  const file = await withIoContext("open", path, disk.open(path, "read"));
   try {
     return await readSegment({
       file,
@@ -82,15 +87,15 @@ function checkMetadata(path: string, before: Uint8Array | undefined, found: Uint
  * Checks that the log reaches the commit and applied indexes. A commit index is always written after the
  * entries that it covers.
  */
-function checkEnd(path: string, { end }: ReadSegment, { state, base }: Replay): void {
+function checkEnd(path: string, { end }: ReadSegmentResult, { state, base }: Replay): void {
   const commit = state.hardState?.commit ?? 0;
   if (commit > state.lastIndex) {
-    const what = `the log ends with entry ${state.lastIndex}, but entries up to ${commit} were committed,`;
-    throw new WalCorruptError(path, end, what);
+    const reason = `the log ends with entry ${state.lastIndex}, but entries up to ${commit} were committed,`;
+    throw new WalCorruptError(path, end, reason);
   }
   if (state.lastIndex < base) {
-    const what = `the log ends with entry ${state.lastIndex}, but entries up to ${base} were applied,`;
-    throw new WalCorruptError(path, end, what);
+    const reason = `the log ends with entry ${state.lastIndex}, but entries up to ${base} were applied,`;
+    throw new WalCorruptError(path, end, reason);
   }
 }
 

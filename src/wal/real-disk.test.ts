@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import type { RaftIndex } from "../lib/ids.ts";
 import { openWal } from "./open.ts";
-import { brief, entries, hardState, logMetadata } from "./testing/small-log.ts";
+import { entries, formatEntries, hardState, logMetadata } from "./testing/small-log.ts";
 import { verifyWal } from "./verify.ts";
 import type { Wal, WalBatch } from "./wal.ts";
 
@@ -66,7 +66,7 @@ describe("WAL on a real disk", () => {
       assert.equal((await verifyWal(dir)).tornTail, undefined);
 
       const third = await openWal(options, from(397));
-      assert.equal(brief(third.contents.entries), "398@1 399@1 400@1");
+      assert.equal(formatEntries(third.contents.entries), "398@1 399@1 400@1");
       await third.wal.close();
     });
   }

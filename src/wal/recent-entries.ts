@@ -6,12 +6,12 @@
  * then inactive or so far behind that it must use the files.
  */
 import type { RaftIndex } from "../lib/ids.ts";
-import { type EntryRun, startOf } from "./entry-runs.ts";
+import { type EntryRun, recordOffset } from "./entry-runs.ts";
 
 const defaultBytesMax = 32 * 1024 * 1024;
 const defaultChunkBytes = 1024 * 1024;
 /** `onBacklog` is called whenever the number of buffered chunks reaches a multiple of this. */
-const chunksMany = 4;
+const backlogChunks = 4;
 
 /** The records of entries `first` to `last`, stored in `payload` at [start, end). */
 interface Chunk {
@@ -24,13 +24,13 @@ interface Chunk {
 
 export class RecentEntries {
   /** Called when a backlog builds up, so that a polling reader can read early. */
-  onMuch: (() => void) | undefined;
+  onBacklog: (() => void) | undefined;
   readonly #bytesMax: number;
   readonly #chunkBytes: number;
   #chunks: Chunk[] = [];
   /** Buffers of consumed chunks, pooled for reuse. */
   #spare: Uint8Array[] = [];
-  #isWanted = false;
+  #isActive = false;
   /** The index that the next `add` must start at to be contiguous. */
   #next = 0;
 
@@ -44,7 +44,7 @@ export class RecentEntries {
    * discarded.
    */
   add({ records, firstIndex, lastIndex }: EntryRun): void {
-    if (!this.#isWanted || records.length === 0) return;
+    if (!this.#isActive || records.length === 0) return;
     if (firstIndex !== this.#next) this.#chunks = [];
     this.#next = lastIndex + 1;
     let chunk = this.#chunks.at(-1);
@@ -62,7 +62,7 @@ export class RecentEntries {
         last: 0,
       };
       this.#chunks.push(chunk);
-      if (this.#chunks.length % chunksMany === 0) this.onMuch?.();
+      if (this.#chunks.length % backlogChunks === 0) this.onBacklog?.();
     }
     chunk.payload.set(records, chunk.end);
     chunk.end += records.length;
@@ -73,27 +73,27 @@ export class RecentEntries {
   clear(): void {
     this.#chunks = [];
     this.#spare = [];
-    this.#isWanted = false;
+    this.#isActive = false;
   }
 
   /**
    * Passes the entries in (after, to] to `onRun` and discards them. `to` must be applied. Stops early after
    * `bytesMax` bytes or if the next entry is not buffered. A run is valid only during the callback.
    */
-  read(after: RaftIndex, to: RaftIndex, take: (run: EntryRun) => void, bytesMax: number): void {
-    this.#isWanted = true;
-    let given: number = after;
-    for (let bytes = 0; given < to && bytes < bytesMax; ) {
+  read(after: RaftIndex, to: RaftIndex, onRun: (run: EntryRun) => void, bytesMax: number): void {
+    this.#isActive = true;
+    let emitted: number = after;
+    for (let bytes = 0; emitted < to && bytes < bytesMax; ) {
       const chunk = this.#chunks[0];
-      if (chunk === undefined || chunk.first > given + 1) return;
+      if (chunk === undefined || chunk.first > emitted + 1) return;
       const last = Math.min(chunk.last, to);
-      if (last > given) {
-        const start = startOf(chunk, given + 1);
-        const end = last === chunk.last ? chunk.end : startOf(chunk, last + 1);
+      if (last > emitted) {
+        const start = recordOffset(chunk, emitted + 1);
+        const end = last === chunk.last ? chunk.end : recordOffset(chunk, last + 1);
         const records = chunk.payload.subarray(start, end);
-        take({ records, firstIndex: (given + 1) as RaftIndex, lastIndex: last as RaftIndex });
+        onRun({ records, firstIndex: (emitted + 1) as RaftIndex, lastIndex: last as RaftIndex });
         bytes += records.length;
-        given = last;
+        emitted = last;
         chunk.start = end;
         chunk.first = last + 1;
       }

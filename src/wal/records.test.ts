@@ -26,7 +26,7 @@ const numbers = [0, 1, 127, 128, 16384, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 40 +
 const ids = [0n, 1n, 127n, 128n, 2n ** 53n, 2n ** 63n, 2n ** 64n - 1n];
 
 /** Collects records in order. */
-class Collected implements RecordSink {
+class RecordCollector implements RecordSink {
   readonly all: unknown[] = [];
   metadata(metadata: Uint8Array): void {
     this.all.push({ metadata: [...metadata] });
@@ -37,8 +37,8 @@ class Collected implements RecordSink {
   hardState(state: HardState): void {
     this.all.push(state);
   }
-  snapshot(mark: unknown): void {
-    this.all.push(mark);
+  snapshot(snapshot: unknown): void {
+    this.all.push(snapshot);
   }
   position(index: RaftIndex, term: Term): void {
     this.all.push({ index, term });
@@ -46,7 +46,7 @@ class Collected implements RecordSink {
 }
 
 function readAll(payload: Uint8Array): unknown[] {
-  const sink = new Collected();
+  const sink = new RecordCollector();
   readRecords(payload, sink);
   return sink.all;
 }
@@ -93,10 +93,10 @@ describe("records", () => {
   it("encode entries as raftpb.Entry, byte for byte as etcd does", () => {
     for (const entry of entries()) {
       const { type, term, index, data } = entry;
-      const wanted = create(EntrySchema, { Type: type, Term: BigInt(term), Index: BigInt(index) });
-      if (data.length > 0) wanted.Data = data;
+      const expected = create(EntrySchema, { Type: type, Term: BigInt(term), Index: BigInt(index) });
+      if (data.length > 0) expected.Data = data;
       const body = bodyOf(entryRecord(entry));
-      assert.deepEqual(body, toBinary(EntrySchema, wanted));
+      assert.deepEqual(body, toBinary(EntrySchema, expected));
       assert.ok(entryRecord(entry).length <= entryOverheadBytes + data.length);
       assert.deepEqual(readAll(entryRecord(entry)), [{ type, term, index, data: [...data] }]);
     }
@@ -117,8 +117,8 @@ describe("records", () => {
       for (const number of numbers) {
         const state = { term: number as Term, vote: vote as MemberId, commit: number as RaftIndex };
         const record = hardStateRecord(state);
-        const wanted = create(HardStateSchema, { term: BigInt(number), vote, commit: BigInt(number) });
-        assert.deepEqual(bodyOf(record), toBinary(HardStateSchema, wanted));
+        const expected = create(HardStateSchema, { term: BigInt(number), vote, commit: BigInt(number) });
+        assert.deepEqual(bodyOf(record), toBinary(HardStateSchema, expected));
         assert.deepEqual(readAll(record), [state]);
       }
     }
@@ -126,32 +126,32 @@ describe("records", () => {
 
   it("encode snapshots as raftpb.SnapshotMetadata", () => {
     for (const confState of confStates) {
-      const mark = { index: (2 ** 40) as RaftIndex, term: 130 as Term, confState };
-      const record = snapshotRecord(mark);
+      const snapshot = { index: (2 ** 40) as RaftIndex, term: 130 as Term, confState };
+      const record = snapshotRecord(snapshot);
       const found = fromBinary(SnapshotMetadataSchema, bodyOf(record));
       assert.equal(found.index, 2n ** 40n);
       assert.equal(found.term, 130n);
       const { voters, learners, votersOutgoing, learnersNext, autoLeave } = confState;
-      const wanted = create(ConfStateSchema, {
+      const expected = create(ConfStateSchema, {
         voters: [...voters],
         learners: [...learners],
         votersOutgoing: [...votersOutgoing],
         learnersNext: [...learnersNext],
         autoLeave,
       });
-      assert.deepEqual(toBinary(ConfStateSchema, found.confState!), toBinary(ConfStateSchema, wanted));
-      assert.deepEqual(readAll(record), [mark]);
+      assert.deepEqual(toBinary(ConfStateSchema, found.confState!), toBinary(ConfStateSchema, expected));
+      assert.deepEqual(readAll(record), [snapshot]);
     }
   });
 
   it("are read in sequence up to the padding", () => {
-    const parts = [
+    const records = [
       metadataRecord(Uint8Array.from([1, 2, 3])),
       positionRecord(700 as RaftIndex, 3 as Term),
       entryRecord({ type: 0, term: 1 as Term, index: 2 as RaftIndex, data: new Uint8Array(2) }),
       Uint8Array.from([RecordKind.end, RecordKind.end]),
     ];
-    const found = readAll(Uint8Array.from(parts.flatMap((part) => [...part])));
+    const found = readAll(Uint8Array.from(records.flatMap((record) => [...record])));
     assert.deepEqual(found, [
       { metadata: [1, 2, 3] },
       { index: 700, term: 3 },
@@ -160,7 +160,7 @@ describe("records", () => {
   });
 
   it("are rejected with their offset if malformed", () => {
-    const good = positionRecord(1 as RaftIndex, 1 as Term);
+    const valid = positionRecord(1 as RaftIndex, 1 as Term);
     const bad: [number[], RegExp][] = [
       [[RecordKind.entry, 9, 0x08], /kind 2/],
       [[RecordKind.entry], /kind 2/],
@@ -171,8 +171,8 @@ describe("records", () => {
     ];
     for (const [bytes, message] of bad) {
       assert.throws(
-        () => readAll(Uint8Array.from([...good, ...bytes])),
-        (error) => error instanceof RecordError && error.at === good.length && message.test(error.message),
+        () => readAll(Uint8Array.from([...valid, ...bytes])),
+        (error) => error instanceof RecordError && error.at === valid.length && message.test(error.message),
         `${bytes}`,
       );
     }

@@ -65,8 +65,8 @@ export function hardStateRecord(state: HardState): Uint8Array {
   return record(RecordKind.hardState, encodeHardState(state));
 }
 
-export function snapshotRecord(mark: SnapshotMetadata): Uint8Array {
-  return record(RecordKind.snapshot, encodeSnapshotMetadata(mark));
+export function snapshotRecord(snapshot: SnapshotMetadata): Uint8Array {
+  return record(RecordKind.snapshot, encodeSnapshotMetadata(snapshot));
 }
 
 export function positionRecord(index: RaftIndex, term: Term): Uint8Array {
@@ -102,7 +102,7 @@ export interface RecordSink {
     start: number,
   ): void;
   hardState(state: HardState): void;
-  snapshot(mark: SnapshotMetadata): void;
+  snapshot(snapshot: SnapshotMetadata): void;
   position(index: RaftIndex, term: Term): void;
 }
 

@@ -8,11 +8,11 @@ import type { LogHold } from "./wal.ts";
  * are always retained; 0 retains all. `segments` is sorted oldest first.
  */
 export function removableSegments(segments: readonly SegmentName[], index: number, maxWals: number): number {
-  const most = maxWals === 0 ? 0 : segments.length - maxWals;
+  const maxRemovable = maxWals === 0 ? 0 : segments.length - maxWals;
   let removable = 0;
   // Entries up to `index` are not needed, so a segment that starts at or before `index + 1` makes all earlier
   // segments obsolete. First indexes are not monotonic, because entries can be overwritten.
-  for (let i = 1; i <= most; i++) if (segments[i]!.firstIndex <= index + 1) removable = i;
+  for (let i = 1; i <= maxRemovable; i++) if (segments[i]!.firstIndex <= index + 1) removable = i;
   return removable;
 }
 
@@ -20,13 +20,17 @@ export function removableSegments(segments: readonly SegmentName[], index: numbe
  * Returns how many of the `removable` oldest segments can be removed despite `hold`: those that its reader
  * has finished, and those that exceed its size limit.
  */
-export function notHeld(segments: readonly SegmentFile[], removable: number, hold: LogHold): number {
+export function removableWithHold(
+  segments: readonly SegmentFile[],
+  removable: number,
+  hold: LogHold,
+): number {
   const names = segments.map(({ name }) => name);
-  const readAlready = Math.min(removable, removableSegments(names, hold.after, 1));
+  const consumed = Math.min(removable, removableSegments(names, hold.after, 1));
   let bytes = 0;
-  for (let i = segments.length - 1; i >= readAlready; i--) {
+  for (let i = segments.length - 1; i >= consumed; i--) {
     bytes += segments[i]!.sizeBytes;
     if (bytes > hold.bytesMax) return Math.min(removable, i + 1);
   }
-  return readAlready;
+  return consumed;
 }

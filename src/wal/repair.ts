@@ -2,12 +2,12 @@
 import type { Disk, DiskFile } from "../lib/disk.ts";
 import { brokenName } from "./segment-name.ts";
 import type { TornTail } from "./tail.ts";
-import { explained } from "./wal.ts";
+import { withIoContext } from "./wal.ts";
 
 /** Maximum size of the saved copy of a torn tail. This is enough for diagnosis. */
-const keptBytesMax = 1024 * 1024;
+const savedBytesMax = 1024 * 1024;
 
-export interface Repair {
+export interface RepairOptions {
   readonly disk: Disk;
   readonly dir: string;
   readonly segment: string;
@@ -20,12 +20,19 @@ export interface Repair {
  * Truncates the segment after its last complete frame and syncs it. The removed bytes were never
  * acknowledged. If disk space permits, they are saved in a `.broken` file (etcd uses the same suffix).
  */
-export async function repairTail({ disk, dir, segment, file, torn, onWarning }: Repair): Promise<void> {
+export async function repairTail({
+  disk,
+  dir,
+  segment,
+  file,
+  torn,
+  onWarning,
+}: RepairOptions): Promise<void> {
   const path = `${dir}/${segment}`;
   const copy = brokenName(segment, torn.position);
-  const fields = { path, offset: torn.position, bytes: torn.end - torn.position, reason: torn.what };
+  const fields = { path, offset: torn.position, bytes: torn.end - torn.position, reason: torn.reason };
   try {
-    await keepTail(disk, `${dir}/${copy}`, file, torn);
+    await saveTail(disk, `${dir}/${copy}`, file, torn);
     onWarning("repaired a torn write at the end of the WAL", { ...fields, "kept-as": copy });
   } catch (error) {
     onWarning("repaired a torn write at the end of the WAL; failed to save a copy", {
@@ -33,12 +40,12 @@ export async function repairTail({ disk, dir, segment, file, torn, onWarning }: 
       error: String(error),
     });
   }
-  await explained("truncate", path, file.truncate(torn.position));
-  await explained("sync", path, file.sync());
+  await withIoContext("truncate", path, file.truncate(torn.position));
+  await withIoContext("sync", path, file.sync());
 }
 
-async function keepTail(disk: Disk, path: string, file: DiskFile, torn: TornTail): Promise<void> {
-  const tail = new Uint8Array(Math.min(torn.end - torn.position, keptBytesMax));
+async function saveTail(disk: Disk, path: string, file: DiskFile, torn: TornTail): Promise<void> {
+  const tail = new Uint8Array(Math.min(torn.end - torn.position, savedBytesMax));
   const count = await file.read(tail, torn.position);
   const copy = await disk.open(path, "create");
   try {

@@ -1,7 +1,7 @@
 /** Rebuilds the log by replaying its records in write order. */
 import type { RaftIndex, Term } from "../lib/ids.ts";
 import type { Entry, EntryType, HardState, SnapshotMetadata } from "../lib/raft-entry.ts";
-import { emptyLogState, type LogState, markReplacesLog } from "./log-state.ts";
+import { emptyLogState, type LogState, snapshotReplacesLog } from "./log-state.ts";
 import { RecordError, type RecordSink, readRecords } from "./records.ts";
 import { TermRuns } from "./term-runs.ts";
 import { WalCorruptError } from "./wal.ts";
@@ -26,10 +26,10 @@ export class Replay implements RecordSink {
    * `startIndex` is the last index before the first segment. Entries after `from` are retained if
    * `keepEntries` is true.
    */
-  constructor(begin: RaftIndex, from: RaftIndex, keepEntries: boolean) {
+  constructor(startIndex: RaftIndex, from: RaftIndex, keepEntries: boolean) {
     this.#keepEntries = keepEntries;
-    this.#state = { ...emptyLogState(begin) };
-    this.#base = Math.max(begin, from);
+    this.#state = { ...emptyLogState(startIndex) };
+    this.#base = Math.max(startIndex, from);
   }
 
   get state(): LogState {
@@ -80,15 +80,15 @@ export class Replay implements RecordSink {
     this.#state.hardState = hardState;
   }
 
-  snapshot(mark: SnapshotMetadata): void {
-    const replaces = markReplacesLog(mark, this.#state.lastIndex, this.terms);
-    this.#state.snapshot = mark;
+  snapshot(snapshot: SnapshotMetadata): void {
+    const replaces = snapshotReplacesLog(snapshot, this.#state.lastIndex, this.terms);
+    this.#state.snapshot = snapshot;
     if (!replaces) return;
     this.entries.length = 0;
-    this.#base = Math.max(this.#base, mark.index);
-    this.terms.set(mark.index, mark.term);
-    this.#state.lastIndex = mark.index;
-    this.#state.lastTerm = mark.term;
+    this.#base = Math.max(this.#base, snapshot.index);
+    this.terms.set(snapshot.index, snapshot.term);
+    this.#state.lastIndex = snapshot.index;
+    this.#state.lastTerm = snapshot.term;
   }
 
   entry(type: EntryType, term: Term, index: RaftIndex, payload: Uint8Array, from: number, to: number): void {
@@ -122,7 +122,7 @@ export class Replay implements RecordSink {
     this.entries.length = Math.max(0, Math.min(this.entries.length, index - this.#base - 1));
   }
 
-  #corrupt(what: string): never {
-    throw new WalCorruptError(this.#path, this.#position, what);
+  #corrupt(reason: string): never {
+    throw new WalCorruptError(this.#path, this.#position, reason);
   }
 }

@@ -1,7 +1,7 @@
 /** Lists the segments in a WAL directory and selects those that a reader needs. */
 import type { Disk } from "../lib/disk.ts";
 import { brokenSuffix, parseSegmentName, type SegmentName, temporarySuffix } from "./segment-name.ts";
-import { explained, WalCorruptError } from "./wal.ts";
+import { WalCorruptError, withIoContext } from "./wal.ts";
 
 export interface SegmentList {
   /** The latest consecutive segments, oldest first. */
@@ -17,7 +17,7 @@ export interface SegmentList {
 }
 
 export async function listSegments(disk: Disk, dir: string): Promise<SegmentList> {
-  const names = (await explained("read directory", dir, disk.list(dir))).sort();
+  const names = (await withIoContext("read directory", dir, disk.list(dir))).sort();
   const all: SegmentName[] = [];
   const temporary: string[] = [];
   const broken: string[] = [];
@@ -29,20 +29,20 @@ export async function listSegments(disk: Disk, dir: string): Promise<SegmentList
     else if (name.endsWith(brokenSuffix)) broken.push(name);
     else foreign.push(name);
   }
-  let begin = all.length - 1;
-  for (; begin > 0; begin--) {
-    const gap = all[begin]!.sequence - all[begin - 1]!.sequence;
+  let start = all.length - 1;
+  for (; start > 0; start--) {
+    const gap = all[start]!.sequence - all[start - 1]!.sequence;
     if (gap === 0) {
       throw new WalCorruptError(
-        `${dir}/${all[begin]!.name}`,
+        `${dir}/${all[start]!.name}`,
         0,
-        `duplicate segment sequence number (${all[begin - 1]!.name})`,
+        `duplicate segment sequence number (${all[start - 1]!.name})`,
       );
     }
     if (gap > 1) break;
   }
-  begin = Math.max(begin, 0);
-  return { segments: all.slice(begin), detached: all.slice(0, begin), temporary, broken, foreign };
+  start = Math.max(start, 0);
+  return { segments: all.slice(start), detached: all.slice(0, start), temporary, broken, foreign };
 }
 
 /**

@@ -8,29 +8,29 @@ import {
   frameHeaderBytes,
   frameTargetBytes,
   readFrameHeader,
-  readSegmentHead,
-  type SegmentHead,
-  segmentHeadBytes,
+  readSegmentHeader,
+  type SegmentHeader,
+  segmentHeaderBytes,
 } from "./format.ts";
 import { applyMask } from "./mask.ts";
 import type { SegmentName } from "./segment-name.ts";
-import { type BadFrame, judgeTail, type TornTail, viewOf } from "./tail.ts";
-import { explained, WalCorruptError } from "./wal.ts";
+import { type BadFrame, classifyTail, type TornTail, viewOf } from "./tail.ts";
+import { WalCorruptError, withIoContext } from "./wal.ts";
 
 export interface SegmentStart {
   readonly name: SegmentName;
-  readonly head: SegmentHead;
+  readonly header: SegmentHeader;
   /** The segment header's checksum, which starts the frame chain. */
   readonly checksum: number;
 }
 
 /** The result of reading a segment. */
-export interface ReadSegment {
+export interface ReadSegmentResult {
   /**
    * End offset of the first frame. `end` and `chain` are the end offset and header checksum of the last
    * frame.
    */
-  readonly headEnd: number;
+  readonly firstFrameEnd: number;
   readonly end: number;
   readonly chain: number;
   readonly sizeBytes: number;
@@ -41,24 +41,24 @@ export interface ReadSegment {
 /** Reads and validates a segment's header. */
 export async function readSegmentStart(disk: Disk, dir: string, name: SegmentName): Promise<SegmentStart> {
   const path = `${dir}/${name.name}`;
-  const bytes = new Uint8Array(segmentHeadBytes);
-  const file = await explained("open", path, disk.open(path, "read"));
+  const bytes = new Uint8Array(segmentHeaderBytes);
+  const file = await withIoContext("open", path, disk.open(path, "read"));
   let count: number;
   try {
-    count = await explained("read", path, file.read(bytes, 0));
+    count = await withIoContext("read", path, file.read(bytes, 0));
   } finally {
     await file.close();
   }
-  const found = readSegmentHead(viewOf(bytes.subarray(0, count)));
+  const found = readSegmentHeader(viewOf(bytes.subarray(0, count)));
   if (typeof found === "string") throw new WalCorruptError(path, 0, found);
-  const { head, checksum } = found;
-  if (head.sequence !== name.sequence || head.firstIndex !== name.firstIndex) {
+  const { header, checksum } = found;
+  if (header.sequence !== name.sequence || header.firstIndex !== name.firstIndex) {
     throw new WalCorruptError(path, 0, "file name does not match the segment header (was the file renamed?)");
   }
-  return { name, head, checksum };
+  return { name, header, checksum };
 }
 
-export interface SegmentReading {
+export interface ReadSegmentOptions {
   readonly file: DiskFile;
   readonly path: string;
   readonly start: SegmentStart;
@@ -72,34 +72,34 @@ export interface SegmentReading {
   readonly onPayload: (payload: Uint8Array, position: number) => boolean;
 }
 
-export async function readSegment(reading: SegmentReading): Promise<ReadSegment> {
-  const { start, next, clock, path } = reading;
-  const window = await FileWindow.over(reading.file, path);
-  let position = segmentHeadBytes;
+export async function readSegment(options: ReadSegmentOptions): Promise<ReadSegmentResult> {
+  const { start, next, clock, path } = options;
+  const window = await FileWindow.create(options.file, path);
+  let position = segmentHeaderBytes;
   let chain = start.checksum;
-  let headEnd = position;
+  let firstFrameEnd = position;
   let frames = 0;
   let torn: TornTail | undefined;
-  while (next === undefined || position < next.head.previousEnd) {
-    const frame = await readFrame(window, { position, salt: start.head.salt, chain }, clock);
+  while (next === undefined || position < next.header.previousEnd) {
+    const frame = await readFrame(window, { position, salt: start.header.salt, chain }, clock);
     if ("reason" in frame) {
       if (next !== undefined || frames === 0) throw new WalCorruptError(path, position, frame.what);
-      torn = await judgeTail(window, frame, clock);
+      torn = await classifyTail(window, frame, clock);
       break;
     }
-    if (reading.onPayload(frame.payload, position + frameHeaderBytes)) window.pin();
+    if (options.onPayload(frame.payload, position + frameHeaderBytes)) window.pin();
     position += frameHeaderBytes + frame.payload.length;
     chain = frame.header.headerChecksum;
-    if (frames++ === 0) headEnd = position;
+    if (frames++ === 0) firstFrameEnd = position;
   }
-  if (next !== undefined && (position !== next.head.previousEnd || chain !== next.head.previousChain)) {
+  if (next !== undefined && (position !== next.header.previousEnd || chain !== next.header.previousChain)) {
     throw new WalCorruptError(
       path,
       position,
       `segment end does not match the next segment (${next.name.name})`,
     );
   }
-  return { headEnd, end: position, chain, sizeBytes: window.sizeBytes, frames, torn };
+  return { firstFrameEnd, end: position, chain, sizeBytes: window.sizeBytes, frames, torn };
 }
 
 /**
@@ -108,29 +108,29 @@ export async function readSegment(reading: SegmentReading): Promise<ReadSegment>
  */
 export async function readFrame(
   window: FileWindow,
-  place: { position: number; salt: number; chain: number },
+  location: { position: number; salt: number; chain: number },
   clock: Clock,
 ): Promise<{ header: FrameHeader; payload: Uint8Array } | BadFrame> {
-  const { position, salt, chain } = place;
+  const { position, salt, chain } = location;
   const headerBytes = await window.bytes(position, frameHeaderBytes);
   if (headerBytes.length < frameHeaderBytes) {
-    return { position, salt, what: "truncated frame header", header: "truncated" };
+    return { position, salt, reason: "truncated frame header", header: "truncated" };
   }
   const header = readFrameHeader(viewOf(headerBytes), 0, salt, position);
-  if (header === "zeros") return { position, salt, what: "zeroed frame header", header };
-  if (header === "invalid") return { position, salt, what: "invalid frame header", header };
+  if (header === "zeros") return { position, salt, reason: "zeroed frame header", header };
+  if (header === "invalid") return { position, salt, reason: "invalid frame header", header };
   if (header.chain !== chain) {
     throw new WalCorruptError(window.path, position, "broken frame checksum chain");
   }
   const frameBytes = frameHeaderBytes + header.payloadBytes;
   const frame = await window.bytes(position, frameBytes);
-  if (frame.length < frameBytes) return { position, salt, what: "truncated frame", header };
+  if (frame.length < frameBytes) return { position, salt, reason: "truncated frame", header };
   const view = viewOf(frame);
   applyMask(view, frameBytes, header.mask);
   if ((await checksumOf(view, clock)) !== header.payloadChecksum) {
     // Restore the on-disk bytes, which the caller checks for unwritten sectors.
     applyMask(view, frameBytes, header.mask);
-    return { position, salt, what: "frame checksum mismatch", header };
+    return { position, salt, reason: "frame checksum mismatch", header };
   }
   return { header, payload: frame.subarray(frameHeaderBytes) };
 }

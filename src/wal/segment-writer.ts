@@ -6,7 +6,7 @@ import { sectorBytes } from "./format.ts";
 import type { FrameBuffer } from "./frame-buffer.ts";
 import type { LogState } from "./log-state.ts";
 import type { SegmentName } from "./segment-name.ts";
-import { explained, WalIoError } from "./wal.ts";
+import { WalIoError, withIoContext } from "./wal.ts";
 
 /** Durable writes slower than this log a warning, because they can cause leader elections. */
 const slowSyncSeconds = 1;
@@ -23,7 +23,7 @@ const zeroFillBytesMax = 512 * 1024;
 const zeroFillFlushes = 8;
 const pageBytes = 4096;
 
-const nothing = new Uint8Array();
+const emptyBytes = new Uint8Array();
 
 export interface SegmentFile {
   readonly name: SegmentName;
@@ -51,16 +51,16 @@ export class SegmentWriter {
   #position: number;
   #chain: number;
   /** The bytes of the current sector before `#position`, or undefined if they must be read from disk. */
-  #sectorStart: Uint8Array | undefined;
+  #sectorPrefix: Uint8Array | undefined;
   /** Closing and removal of old segments. Only `close` waits for it. Never rejects. */
   #background: Promise<void> = Promise.resolve();
 
-  constructor(options: SegmentWriterOptions, older: readonly SegmentFile[], newest: OpenSegment) {
+  constructor(options: SegmentWriterOptions, older: readonly SegmentFile[], latest: OpenSegment) {
     this.#options = options;
-    this.segments = [...older, { name: newest.name, sizeBytes: newest.sizeBytes }];
-    this.#open = newest;
-    this.#position = newest.position;
-    this.#chain = newest.chain;
+    this.segments = [...older, { name: latest.name, sizeBytes: latest.sizeBytes }];
+    this.#open = latest;
+    this.#position = latest.position;
+    this.#chain = latest.chain;
   }
 
   /** The options that a reader needs to locate the segments. */
@@ -75,39 +75,39 @@ export class SegmentWriter {
   async append(frame: FrameBuffer, before: LogState): Promise<void> {
     const full = this.#position + frame.size > this.#options.segmentBytes;
     // Never rotate an empty segment: an oversized frame gets a segment to itself.
-    if (full && !this.#isFresh()) await this.#onceThereIsRoom(() => this.#cut(before));
+    if (full && !this.#isEmpty()) await this.#retryWhileDiskFull(() => this.#rotate(before));
     const { sync } = this.#options;
-    const sectorStart = sync ? (this.#sectorStart ?? (await this.#readSectorStart())) : nothing;
+    const sectorPrefix = sync ? (this.#sectorPrefix ?? (await this.#readSectorPrefix())) : emptyBytes;
     const { file, name, salt } = this.#open;
-    const place = { position: this.#position, salt, chain: this.#chain, durable: sync, sectorStart };
-    const { frameBytes, bytes } = frame.finish(place, (end) => this.#zerosAfter(end));
-    const start = this.#position - sectorStart.length;
-    const neededBytes = Math.ceil((sectorStart.length + frameBytes) / sectorBytes) * sectorBytes;
+    const location = { position: this.#position, salt, chain: this.#chain, durable: sync, sectorPrefix };
+    const { frameBytes, bytes } = frame.finish(location, (end) => this.#zerosAfter(end));
+    const start = this.#position - sectorPrefix.length;
+    const neededBytes = Math.ceil((sectorPrefix.length + frameBytes) / sectorBytes) * sectorBytes;
     let written = bytes;
-    await this.#onceThereIsRoom(async (isFirst) => {
+    await this.#retryWhileDiskFull(async (isFirstAttempt) => {
       // Do not preallocate on a full disk.
-      if (!isFirst) written = bytes.subarray(0, neededBytes);
-      if (sync) await this.#durably(name.name, () => file.writeDurably(written, start));
-      else await explained("write", this.#path(name.name), file.write(written, start));
+      if (!isFirstAttempt) written = bytes.subarray(0, neededBytes);
+      if (sync) await this.#timedWrite(name.name, () => file.writeDurably(written, start));
+      else await withIoContext("write", this.#path(name.name), file.write(written, start));
     });
     const current = this.segments.at(-1)!;
     current.sizeBytes = Math.max(current.sizeBytes, start + written.length);
     this.#position += frameBytes;
     this.#chain = frame.chain;
     if (!sync) return;
-    const end = sectorStart.length + frameBytes;
-    this.#sectorStart = bytes.slice(end - (end % sectorBytes), end);
+    const end = sectorPrefix.length + frameBytes;
+    this.#sectorPrefix = bytes.slice(end - (end % sectorBytes), end);
   }
 
   /**
    * Retries `write` while it fails because the disk is full. This is safe because the entire write is
    * repeated, regardless of where it failed (DESIGN.md, "Full disk").
    */
-  async #onceThereIsRoom(write: (isFirst: boolean) => Promise<void>): Promise<void> {
+  async #retryWhileDiskFull(write: (isFirstAttempt: boolean) => Promise<void>): Promise<void> {
     const { whenFull } = this.#options;
-    for (let isFirst = true; ; isFirst = false) {
+    for (let isFirstAttempt = true; ; isFirstAttempt = false) {
       try {
-        await write(isFirst);
+        await write(isFirstAttempt);
         return;
       } catch (error) {
         if (whenFull === undefined || !(error instanceof WalIoError && error.diskFull)) throw error;
@@ -116,20 +116,20 @@ export class SegmentWriter {
     }
   }
 
-  async #readSectorStart(): Promise<Uint8Array> {
+  async #readSectorPrefix(): Promise<Uint8Array> {
     const { file, name } = this.#open;
     const bytes = new Uint8Array(this.#position % sectorBytes);
-    await explained("read", this.#path(name.name), file.read(bytes, this.#position - bytes.length));
+    await withIoContext("read", this.#path(name.name), file.read(bytes, this.#position - bytes.length));
     return bytes;
   }
 
   /** Removes the oldest `count` segments in the background. */
   removeOldest(count: number): void {
-    const gone = this.segments.splice(0, count);
-    if (gone.length === 0) return;
+    const removed = this.segments.splice(0, count);
+    if (removed.length === 0) return;
     const { disk, dir } = this.#options;
-    this.#inBackground("remove old WAL segments", async () => {
-      for (const { name } of gone) await disk.remove(this.#path(name.name));
+    this.#runInBackground("remove old WAL segments", async () => {
+      for (const { name } of removed) await disk.remove(this.#path(name.name));
       await disk.syncDir(dir);
     });
   }
@@ -144,8 +144,8 @@ export class SegmentWriter {
   }
 
   /** Whether the segment contains only its header and first frame. */
-  #isFresh(): boolean {
-    return this.#position === this.#open.headEnd;
+  #isEmpty(): boolean {
+    return this.#position === this.#open.firstFrameEnd;
   }
 
   #zerosAfter(frameEnd: number): number {
@@ -153,25 +153,25 @@ export class SegmentWriter {
     if (!sync) return 0;
     const flushBytes = frameEnd - this.#position;
     const sizeBytes = this.segments.at(-1)!.sizeBytes;
-    const sectorRest = -frameEnd & (sectorBytes - 1);
-    if (frameEnd <= sizeBytes || flushBytes > zeroFillFlushBytesMax) return sectorRest;
+    const sectorPadding = -frameEnd & (sectorBytes - 1);
+    if (frameEnd <= sizeBytes || flushBytes > zeroFillFlushBytesMax) return sectorPadding;
     const ahead = Math.min(Math.max(flushBytes * zeroFillFlushes, zeroFillBytesMin), zeroFillBytesMax);
     const end = Math.ceil(Math.min(frameEnd + ahead, segmentBytes) / pageBytes) * pageBytes;
-    return Math.max(end - frameEnd, sectorRest);
+    return Math.max(end - frameEnd, sectorPadding);
   }
 
-  async #durably(name: string, write: () => Promise<void>): Promise<void> {
+  async #timedWrite(name: string, write: () => Promise<void>): Promise<void> {
     const { clock, onSync, onWarning } = this.#options;
-    const begun = clock.monotonicMs();
-    await explained("write", this.#path(name), write());
-    const seconds = (clock.monotonicMs() - begun) / 1000;
+    const startMs = clock.monotonicMs();
+    await withIoContext("write", this.#path(name), write());
+    const seconds = (clock.monotonicMs() - startMs) / 1000;
     onSync(seconds);
     if (seconds > slowSyncSeconds) {
       onWarning("slow fdatasync", { took: `${seconds}s`, "expected-duration": `${slowSyncSeconds}s` });
     }
   }
 
-  async #cut(state: LogState): Promise<void> {
+  async #rotate(state: LogState): Promise<void> {
     const { disk, dir, sync, metadata, random } = this.#options;
     const old = this.#open;
     const end = this.#position;
@@ -191,17 +191,17 @@ export class SegmentWriter {
     this.segments.push({ name: this.#open.name, sizeBytes: this.#open.sizeBytes });
     this.#position = this.#open.position;
     this.#chain = this.#open.chain;
-    this.#sectorStart = undefined;
+    this.#sectorPrefix = undefined;
     // Only zeros follow the last frame, and the next segment's header records the end offset.
-    this.#inBackground("close a full WAL segment", async () => {
+    this.#runInBackground("close a full WAL segment", async () => {
       await old.file.truncate(end);
       await old.file.close();
     });
   }
 
-  #inBackground(what: string, work: () => Promise<void>): void {
+  #runInBackground(operation: string, work: () => Promise<void>): void {
     this.#background = this.#background.then(work).catch((error: unknown) => {
-      this.#options.onWarning(`failed to ${what}`, { error: String(error) });
+      this.#options.onWarning(`failed to ${operation}`, { error: String(error) });
     });
   }
 }

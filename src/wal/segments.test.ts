@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftIndex } from "../lib/ids.ts";
 import { FaultDisk } from "../lib/testing/fault-disk.ts";
-import { notHeld, removableSegments } from "./release.ts";
+import { removableSegments, removableWithHold } from "./release.ts";
 import { listSegments, segmentsFrom } from "./segment-list.ts";
 import { parseSegmentName, segmentName } from "./segment-name.ts";
 import { TermRuns } from "./term-runs.ts";
@@ -12,9 +12,9 @@ const named = (...firstIndexes: number[]) => firstIndexes.map((index, i) => segm
 
 describe("segment names", () => {
   it("use etcd's format and round-trip", () => {
-    const made = segmentName(10, 2 ** 40 + 1);
-    assert.equal(made.name, "000000000000000a-0000010000000001.wal");
-    assert.deepEqual(parseSegmentName(made.name), made);
+    const segment = segmentName(10, 2 ** 40 + 1);
+    assert.equal(segment.name, "000000000000000a-0000010000000001.wal");
+    assert.deepEqual(parseSegmentName(segment.name), segment);
   });
 
   it("do not match other file names", () => {
@@ -121,20 +121,20 @@ describe("removableWithHold", () => {
   const hold = (after: number, bytesMax: number) => ({ after: after as RaftIndex, bytesMax });
 
   it("counts the segments that have been read", () => {
-    assert.equal(notHeld(files, 4, hold(250, 1000)), 2);
-    assert.equal(notHeld(files, 1, hold(250, 1000)), 1);
-    assert.equal(notHeld(files, 4, hold(0, 1000)), 0);
+    assert.equal(removableWithHold(files, 4, hold(250, 1000)), 2);
+    assert.equal(removableWithHold(files, 1, hold(250, 1000)), 1);
+    assert.equal(removableWithHold(files, 4, hold(0, 1000)), 0);
   });
 
   it("includes the oldest unread segments if the size limit is exceeded", () => {
-    assert.equal(notHeld(files, 4, hold(0, 50)), 0);
-    assert.equal(notHeld(files, 4, hold(0, 49)), 1);
-    assert.equal(notHeld(files, 4, hold(250, 25)), 3);
+    assert.equal(removableWithHold(files, 4, hold(0, 50)), 0);
+    assert.equal(removableWithHold(files, 4, hold(0, 49)), 1);
+    assert.equal(removableWithHold(files, 4, hold(250, 25)), 3);
   });
 
   it("never includes segments that the store needs", () => {
-    assert.equal(notHeld(files, 2, hold(0, 0)), 2);
-    assert.equal(notHeld(files, 0, hold(450, 0)), 0);
+    assert.equal(removableWithHold(files, 2, hold(0, 0)), 2);
+    assert.equal(removableWithHold(files, 0, hold(450, 0)), 0);
   });
 });
 

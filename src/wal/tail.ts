@@ -13,7 +13,7 @@
 import type { Clock } from "../lib/clock.ts";
 import type { FileWindow } from "./file-window.ts";
 import {
-  type FrameHeaderFound,
+  type FrameHeaderResult,
   frameHeaderBytes,
   isZero,
   paddingBytesMin,
@@ -30,14 +30,14 @@ const scanBytes = 1024 * 1024;
 export interface BadFrame {
   readonly position: number;
   readonly salt: number;
-  readonly what: string;
-  readonly header: FrameHeaderFound | "truncated";
+  readonly reason: string;
+  readonly header: FrameHeaderResult | "truncated";
 }
 
 /** An incomplete write. Nothing at or after `position` was acknowledged. */
 export interface TornTail {
   readonly position: number;
-  readonly what: string;
+  readonly reason: string;
   /** End offset of the nonzero data. */
   readonly end: number;
 }
@@ -46,41 +46,41 @@ export interface TornTail {
  * Returns the torn tail, or undefined if the log ends cleanly at `bad.position`.
  * @throws WalCorruptError if a torn write cannot explain the data.
  */
-export async function judgeTail(
+export async function classifyTail(
   window: FileWindow,
   bad: BadFrame,
   clock: Clock,
 ): Promise<TornTail | undefined> {
-  const { position, what, header } = bad;
+  const { position, reason, header } = bad;
   const { end, laterFrame } = await scanRest(window, bad, clock);
   if (end === position) return undefined;
   if (laterFrame !== undefined) {
-    throw damage(window, bad, `${what} (followed by a valid frame at offset ${laterFrame})`);
+    throw corruptionError(window, bad, `${reason} (followed by a valid frame at offset ${laterFrame})`);
   }
-  const torn = { position, what, end };
+  const torn = { position, reason, end };
   if (header === "truncated") return torn;
   if (header === "invalid") {
     // A complete frame would have at least padding after its header.
     if (end === position + frameHeaderBytes) return torn;
-    throw damage(window, bad, what);
+    throw corruptionError(window, bad, reason);
   }
   if (header === "zeros") {
     const sectorEnd = position + sectorBytes - (position % sectorBytes);
     const sector = await window.bytes(position, sectorEnd - position);
     if (isZero(viewOf(sector), 0, sector.length)) return torn;
-    throw damage(window, bad, what);
+    throw corruptionError(window, bad, reason);
   }
   const frameEnd = position + frameHeaderBytes + header.payloadBytes;
   if (frameEnd > window.sizeBytes) return torn;
-  if (end > frameEnd) throw damage(window, bad, `${what} (followed by nonzero data)`);
+  if (end > frameEnd) throw corruptionError(window, bad, `${reason} (followed by nonzero data)`);
   const frame = await window.bytes(position, frameEnd - position);
   if (isZero(viewOf(frame), frame.length - paddingBytesMin, frame.length)) return torn;
   if (hasZeroSector(viewOf(frame), 0, frame.length, position)) return torn;
-  throw damage(window, bad, what);
+  throw corruptionError(window, bad, reason);
 }
 
-function damage(window: FileWindow, bad: BadFrame, what: string): WalCorruptError {
-  return new WalCorruptError(window.path, bad.position, what);
+function corruptionError(window: FileWindow, bad: BadFrame, reason: string): WalCorruptError {
+  return new WalCorruptError(window.path, bad.position, reason);
 }
 
 /**

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FaultDisk } from "../lib/testing/fault-disk.ts";
-import { frameStarts, logDir, longLog, refuses, smallSegments } from "./testing/small-log.ts";
+import { assertCorrupt, frameStarts, logDir, longLog, smallSegments } from "./testing/small-log.ts";
 import { verifyWal } from "./verify.ts";
 
 describe("verifyWal", () => {
@@ -37,22 +37,22 @@ describe("verifyWal", () => {
     assert.deepEqual(report.tornTail, {
       file: log.files().at(-1),
       offset: start,
-      what: "truncated frame",
+      reason: "truncated frame",
     });
     assert.equal(log.disk.contentOf(last).length, start + 40);
     const first = log.disk.paths()[0]!;
-    const damaged = log.disk.contentOf(first);
-    damaged[700] = damaged[700]! ^ 4;
-    log.disk.put(first, damaged);
+    const corrupted = log.disk.contentOf(first);
+    corrupted[700] = corrupted[700]! ^ 4;
+    log.disk.put(first, corrupted);
     await log.open(19, smallSegments);
     await log.close();
-    const error = await refuses(verifyWal(logDir, log.disk, log.clock), /frame checksum mismatch/);
+    const error = await assertCorrupt(verifyWal(logDir, log.disk, log.clock), /frame checksum mismatch/);
     assert.equal(error.file, first);
   });
 
   it("fails if there is no WAL", async () => {
     const disk = new FaultDisk();
     await disk.makeDir(logDir);
-    await refuses(verifyWal(logDir, disk), /no WAL segments/);
+    await assertCorrupt(verifyWal(logDir, disk), /no WAL segments/);
   });
 });

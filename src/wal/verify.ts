@@ -26,7 +26,7 @@ export interface WalReport {
     readonly sizeBytes: number;
   }[];
   /** An incomplete write left by a crash. It is not corruption; the next startup truncates it. */
-  readonly tornTail: { readonly file: string; readonly offset: number; readonly what: string } | undefined;
+  readonly tornTail: { readonly file: string; readonly offset: number; readonly reason: string } | undefined;
   /** Files in the directory that are not part of the WAL. */
   readonly otherFiles: readonly string[];
 }
@@ -66,7 +66,7 @@ export async function verifyWal(
     termAt: (index) => replay.terms.at(index) as Term | undefined,
     state: replay.state,
     segments,
-    tornTail: torn && { file: lastStart.name.name, offset: torn.position, what: torn.what },
+    tornTail: torn && { file: lastStart.name.name, offset: torn.position, reason: torn.reason },
     otherFiles: [
       ...list.detached.map((segment) => segment.name),
       ...list.temporary,

@@ -116,8 +116,8 @@ export interface Wal {
 export class WalCorruptError extends Error {
   readonly file: string;
   readonly offset: number;
-  constructor(file: string, offset: number, what: string) {
-    super(`wal: ${what} in ${file} at offset ${offset}`);
+  constructor(file: string, offset: number, reason: string) {
+    super(`wal: ${reason} in ${file} at offset ${offset}`);
     this.name = "WalCorruptError";
     this.file = file;
     this.offset = offset;
@@ -138,11 +138,14 @@ export class WalMetadataError extends Error {
 export class WalIoError extends Error {
   readonly file: string;
   readonly code: string;
-  constructor(doing: string, file: string, cause: unknown) {
+  constructor(operation: string, file: string, cause: unknown) {
     const code = (cause as { code?: unknown } | undefined)?.code;
     const text = cause instanceof Error ? cause.message : String(cause);
-    const known = typeof code === "string" ? plainWords[code] : undefined;
-    super(`wal: cannot ${doing} ${file}: ${known === undefined ? text : `${known} (${code})`}`, { cause });
+    const description = typeof code === "string" ? errnoMessages[code] : undefined;
+    super(
+      `wal: cannot ${operation} ${file}: ${description === undefined ? text : `${description} (${code})`}`,
+      { cause },
+    );
     this.name = "WalIoError";
     this.file = file;
     this.code = typeof code === "string" ? code : "";
@@ -154,7 +157,7 @@ export class WalIoError extends Error {
   }
 }
 
-const plainWords: Readonly<Record<string, string>> = {
+const errnoMessages: Readonly<Record<string, string>> = {
   ENOSPC: "no space left on device",
   EDQUOT: "disk quota exceeded",
   EROFS: "read-only file system",
@@ -167,10 +170,10 @@ const plainWords: Readonly<Record<string, string>> = {
 };
 
 /** Awaits `work` and wraps any error in a WalIoError that names the operation and the file. */
-export async function explained<T>(doing: string, file: string, work: Promise<T>): Promise<T> {
+export async function withIoContext<T>(operation: string, file: string, work: Promise<T>): Promise<T> {
   try {
     return await work;
   } catch (cause) {
-    throw new WalIoError(doing, file, cause);
+    throw new WalIoError(operation, file, cause);
   }
 }

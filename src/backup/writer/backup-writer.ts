@@ -55,7 +55,7 @@ export class BackupWriter {
     // The checkpoint names the history of the old cluster.
     if (deps.settings.isForcedCluster) await writer.#saveCheckpoint({});
     writer.#schedulePoll();
-    deps.log.recent.onMuch = () => deps.clock.nextTurn(() => writer.#poll());
+    deps.log.recent.onBacklog = () => deps.clock.nextTurn(() => writer.#poll());
     return writer;
   }
 
@@ -107,7 +107,7 @@ export class BackupWriter {
     this.#isStopping = true;
     this.#timer?.cancel();
     this.#housekeeper.cancel();
-    log.recent.onMuch = undefined;
+    log.recent.onBacklog = undefined;
     const { promise: timeout, resolve } = Promise.withResolvers<void>();
     const timer = clock.after(stopTimeoutMs, resolve);
     await Promise.race([this.#flush(), timeout]);

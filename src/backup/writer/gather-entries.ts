@@ -60,7 +60,7 @@ export class EntriesGatherer {
     else if (this.#failure !== undefined) throw this.#failure;
     else if (++this.#idlePolls === idlePollsMax) {
       this.#writer = new EntriesWriter();
-      this.#reader.rest();
+      this.#reader.releaseMemory();
     }
   }
 

@@ -8,7 +8,7 @@ import { DatabaseFile } from "../../bbolt/database-file.ts";
 import { readBuckets } from "../../bbolt/read-rows.ts";
 import { decodeLogMetadata } from "../../codec/log-metadata.ts";
 import { type EtcdLog, readEtcdLog } from "../../etcd-wal/read-log.ts";
-import { newestSnapshot } from "../../etcd-wal/snapshot-file.ts";
+import { latestSnapshot } from "../../etcd-wal/snapshot-file.ts";
 import { type MemberId, noMember, type RaftIndex, type Term } from "../../lib/ids.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { formatMinor, isBefore, parseVersion } from "../../lib/minor-version.ts";
@@ -159,20 +159,20 @@ async function openDatabase(
     checkStorageVersion(path, storageVersion);
     const row = await readFileRow(file, metaBucket, confStateKey);
     const upTo = Math.max(stored, minIndex) as RaftIndex;
-    const snapshot = await newestSnapshot(nodeDisk, join(from.member, "snap"), upTo || undefined);
+    const snapshot = await latestSnapshot(nodeDisk, join(from.member, "snap"), upTo || undefined);
     // If etcd was killed right after its first start, all of its state is in the WAL.
     const after = snapshot?.metadata.index ?? (0 as RaftIndex);
     const index = upTo || after;
-    const log = await readEtcdLog(nodeDisk, from.wal, index, { after, isWanted: concernsMembers });
+    const log = await readEtcdLog(nodeDisk, from.wal, index, { after, matches: concernsMembers });
     const ids = decodeLogMetadata(log.metadata);
     if (row && storageVersion !== undefined && stored >= minIndex) {
-      const { isChanged } = replayMembers(ids, snapshot, log.past, logger, Number.POSITIVE_INFINITY);
+      const { isChanged } = replayMembers(ids, snapshot, log.applied, logger, Number.POSITIVE_INFINITY);
       // etcd writes this row only on membership changes. Until then, a restored snapshot has the row of its
       // old cluster.
       const confState = snapshot && !isChanged ? snapshot.metadata.confState : confStateFromJson(row);
       return { file, options: { index, term, rows: [confStateRow(confState)] }, confState, log };
     }
-    const { confState, rows } = replayMembers(ids, snapshot, log.past, logger);
+    const { confState, rows } = replayMembers(ids, snapshot, log.applied, logger);
     // Up to etcd 3.4, the database does not store the term of its last entry.
     const lastTerm = log.term ?? (index === after ? snapshot?.metadata.term : undefined) ?? term;
     return { file, options: { index, term: lastTerm, rows, skipBuckets: memberBuckets }, confState, log };

@@ -84,7 +84,7 @@ async function inspectLog(dir: string, problems: string[], notes: string[]): Pro
     const otherFiles = report.otherFiles.filter((name) => !expected.includes(name));
     if (tornTail) {
       const where = `${join(dir, tornTail.file)} at offset ${tornTail.offset}`;
-      notes.push(`${where}: ${tornTail.what}, as a crash leaves it; the next start cuts it off`);
+      notes.push(`${where}: ${tornTail.reason}, as a crash leaves it; the next start cuts it off`);
     }
     if (otherFiles.length > 0) notes.push(`${dir}: not part of the log: ${otherFiles.join(", ")}`);
     return report;

@@ -72,13 +72,13 @@ export class Recorder {
     this.wal.release(this.released as RaftIndex, 1 + random.below(2));
   }
 
-  async settle(): Promise<void> {
+  async flush(): Promise<void> {
     await Promise.all(this.#pending.splice(0));
   }
 }
 
 /** The disk after a crash, and the states that it may contain. */
-export interface Survivor {
+export interface CrashImage {
   readonly disk: FaultDisk;
   readonly states: readonly ModelState[];
   readonly acked: number;
@@ -88,7 +88,7 @@ export interface Survivor {
 /** Returns the index of the state, at or after `acked`, that matches `contents`. Throws if there is none. */
 export function checkContents(
   contents: WalContents,
-  { states, acked, released }: Omit<Survivor, "disk">,
+  { states, acked, released }: Omit<CrashImage, "disk">,
 ): number {
   const found = describeContents(contents);
   const commit = contents.hardState?.commit ?? 0;
@@ -96,9 +96,9 @@ export function checkContents(
     const state = states[i]!;
     if (commit <= state.hardState.commit && describeState(state, released) === found) return i;
   }
-  const wanted = describeState(states[acked]!, released);
+  const expected = describeState(states[acked]!, released);
   throw new Error(
-    `the log matches no state after batches ${acked} to ${states.length - 1}:\nfound        ${found}\nacknowledged ${wanted}`,
+    `the log matches no state after batches ${acked} to ${states.length - 1}:\nfound        ${found}\nacknowledged ${expected}`,
   );
 }
 
@@ -106,11 +106,11 @@ export function checkContents(
  * Recovers the WAL and checks it against the model. Then injects another power failure to check that the
  * recovered data is durable, and finally appends and reopens.
  */
-export async function checkSurvivor(survivor: Survivor, random: Prng): Promise<void> {
-  const { disk, states, released } = survivor;
+export async function checkRecovery(image: CrashImage, random: Prng): Promise<void> {
+  const { disk, states, released } = image;
   const from = released as RaftIndex;
   const { wal, contents } = await openWal(optionsFor(disk, random), from);
-  const read = checkContents(contents, survivor);
+  const read = checkContents(contents, image);
   const second = await openWal(optionsFor(disk.afterPowerLoss(random), random), from);
   checkContents(second.contents, { states: [states[read]!], acked: 0, released });
   await second.wal.close();
@@ -118,7 +118,7 @@ export async function checkSurvivor(survivor: Survivor, random: Prng): Promise<v
   const recorder = new Recorder(wal, { ...states[read]!, hardState: { ...states[read]!.hardState, commit } });
   for (let i = 0; i < 3; i++) recorder.save(random);
   await wal.close();
-  await recorder.settle();
+  await recorder.flush();
   const third = await openWal(optionsFor(disk, random), from);
   checkContents(third.contents, { states: recorder.states, acked: 3, released });
   await third.wal.close();
@@ -132,65 +132,66 @@ export interface CrashTrial {
   /** Number of random outcomes to test for each crash. */
   readonly losses: number;
   /** Probability that an operation that may allocate space fails with ENOSPC. Defaults to 0. */
-  readonly fullness?: number;
+  readonly diskFullProbability?: number;
 }
 
-const operationsThatNeedRoom = new Set(["open", "rename", "write", "writeDurably", "persist", "syncDir"]);
+const allocatingOperations = new Set(["open", "rename", "write", "writeDurably", "persist", "syncDir"]);
 
 /** Returns an ENOSPC fault. A write may partially succeed, or succeed and then fail when it is flushed. */
 function fullDisk({ kind, length }: DiskOperation, random: Prng): DiskFault {
-  const takesPart = kind === "write" || kind === "writeDurably";
-  return takesPart ? { code: "ENOSPC", writtenBytes: random.below(length) } : { code: "ENOSPC" };
+  const isWrite = kind === "write" || kind === "writeDurably";
+  return isWrite ? { code: "ENOSPC", writtenBytes: random.below(length) } : { code: "ENOSPC" };
 }
 
 /**
  * Saves `batches` batches and tests a crash at every `step`th disk operation. Returns the numbers of crashes
  * and disk-full errors injected, or rejects with the first violation.
  */
-export async function crashTrial(trial: CrashTrial): Promise<{ crashes: number; refusals: number }> {
-  const { seed, batches, step, losses, fullness = 0 } = trial;
+export async function crashTrial(trial: CrashTrial): Promise<{ crashes: number; diskFullErrors: number }> {
+  const { seed, batches, step, losses, diskFullProbability = 0 } = trial;
   const random = new Prng(seed);
   const disk = new FaultDisk();
   const crashes: { disk: FaultDisk; acked: number; saved: number; released: number; operation: string }[] =
     [];
   let recorder: Recorder | undefined;
   let operations = 0;
-  let refusals = 0;
-  const refuse = (operation: DiskOperation): DiskFault | undefined => {
-    const isTried = fullness > 0 && recorder !== undefined && operationsThatNeedRoom.has(operation.kind);
-    if (!isTried || !random.chance(fullness)) return undefined;
-    refusals++;
+  let diskFullErrors = 0;
+  const injectDiskFull = (operation: DiskOperation): DiskFault | undefined => {
+    const isEligible =
+      diskFullProbability > 0 && recorder !== undefined && allocatingOperations.has(operation.kind);
+    if (!isEligible || !random.chance(diskFullProbability)) return undefined;
+    diskFullErrors++;
     return fullDisk(operation, random);
   };
-  disk.hook = (asked) => {
-    const { kind, path } = asked;
-    if (operations++ % step !== seed % step) return refuse(asked);
+  disk.hook = (diskOperation) => {
+    const { kind, path } = diskOperation;
+    if (operations++ % step !== seed % step) return injectDiskFull(diskOperation);
     const operation = `${kind} ${path} (operation ${operations - 1})`;
     const saved = (recorder?.states.length ?? 1) - 1;
     const { acked, released } = recorder ?? { acked: 0, released: 0 };
     for (let i = 0; i < losses; i++) {
-      const left = random.chance(0.2) ? disk.afterKill() : disk.afterPowerLoss(random);
-      crashes.push({ disk: left, acked, saved, released, operation });
+      const crashed = random.chance(0.2) ? disk.afterKill() : disk.afterPowerLoss(random);
+      crashes.push({ disk: crashed, acked, saved, released, operation });
     }
-    return refuse(asked);
+    return injectDiskFull(diskOperation);
   };
   const options = { ...optionsFor(disk, random), whenFull: async () => {} };
   const { wal } = await openWal(options, 0 as RaftIndex);
   recorder = new Recorder(wal);
   for (let i = 0; i < batches; i++) {
     recorder.save(random);
-    if (random.chance(0.5)) await recorder.settle();
+    if (random.chance(0.5)) await recorder.flush();
     if (random.chance(0.1)) recorder.release(random);
   }
-  await recorder.settle();
+  await recorder.flush();
   await wal.close();
   for (const { saved, operation, ...crash } of crashes) {
     try {
-      await checkSurvivor({ ...crash, states: recorder.states.slice(0, saved + 1) }, new Prng(seed, 1));
+      await checkRecovery({ ...crash, states: recorder.states.slice(0, saved + 1) }, new Prng(seed, 1));
     } catch (error) {
       const reason = (error as Error).message;
       throw new Error(`seed ${seed}, power failure at ${operation}: ${reason}`, { cause: error });
     }
   }
-  return { crashes: crashes.length, refusals };
+  return { crashes: crashes.length, diskFullErrors };
 }

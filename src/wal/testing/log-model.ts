@@ -42,12 +42,15 @@ function termAt(state: ModelState, index: number): number | undefined {
 /** Returns the state after applying `batch`. */
 export function withBatch(state: ModelState, batch: WalBatch): ModelState {
   let { base, entries, snapshot, hardState } = state;
-  const mark = batch.snapshot;
-  if (mark !== undefined) {
-    snapshot = mark;
-    const known = mark.index > lastIndexOf(state) ? -1 : (termAt(state, mark.index) ?? mark.term);
-    if (known !== mark.term) {
-      base = mark.index;
+  const snapshotRecord = batch.snapshot;
+  if (snapshotRecord !== undefined) {
+    snapshot = snapshotRecord;
+    const existingTerm =
+      snapshotRecord.index > lastIndexOf(state)
+        ? -1
+        : (termAt(state, snapshotRecord.index) ?? snapshotRecord.term);
+    if (existingTerm !== snapshotRecord.term) {
+      base = snapshotRecord.index;
       entries = [];
     }
   }
@@ -77,10 +80,10 @@ function describe(
   { term, vote }: HardState,
   snapshot: SnapshotMetadata | undefined,
 ): string {
-  const mark =
+  const snapshotRecord =
     snapshot === undefined ? "none" : `${snapshot.index}@${snapshot.term} ${conf(snapshot.confState)}`;
   const lines = entries.map((entry) => `${entry.index}@${entry.term} ${entry.type} ${hash(entry.data)}`);
-  return [`base ${base} term ${term} vote ${vote} snapshot ${mark}`, ...lines].join("\n");
+  return [`base ${base} term ${term} vote ${vote} snapshot ${snapshotRecord}`, ...lines].join("\n");
 }
 
 function conf(state: ConfState): string {
@@ -94,11 +97,11 @@ function hash(bytes: Uint8Array): string {
 
 /** Generates a batch that a Raft node in `state` could save. */
 export function randomBatch(state: ModelState, random: Prng): WalBatch {
-  const what = random.below(20);
-  if (what === 0) return election(state, random);
-  if (what === 1) return commitOnly(state, random);
-  if (what === 2) return localSnapshot(state, random);
-  if (what === 3) return receivedSnapshot(state, random);
+  const choice = random.below(20);
+  if (choice === 0) return election(state, random);
+  if (choice === 1) return commitOnly(state, random);
+  if (choice === 2) return localSnapshot(state, random);
+  if (choice === 3) return receivedSnapshot(state, random);
   return append(state, random);
 }
 
@@ -145,8 +148,8 @@ function append(state: ModelState, random: Prng): WalBatch {
   const { hardState } = state;
   const last = lastIndexOf(state);
   const replaces = last > hardState.commit && random.chance(0.15);
-  const grown = replaces || hardState.term === 0 ? 1 : 0;
-  const term = (hardState.term + grown) as Term;
+  const termIncrement = replaces || hardState.term === 0 ? 1 : 0;
+  const term = (hardState.term + termIncrement) as Term;
   const first = replaces ? hardState.commit + 1 + random.below(last - hardState.commit) : last + 1;
   const entries = randomEntries(first, term, random);
   const now = { ...state, hardState: { ...hardState, term } };
@@ -154,8 +157,8 @@ function append(state: ModelState, random: Prng): WalBatch {
   return { entries, hardState: committed(now, Math.max(end - 1, hardState.commit), random), mustSync: true };
 }
 
-function committed({ hardState }: ModelState, most: number, random: Prng): HardState {
-  const commit = hardState.commit + random.below(Math.max(most - hardState.commit, 0) + 1);
+function committed({ hardState }: ModelState, maxIndex: number, random: Prng): HardState {
+  const commit = hardState.commit + random.below(Math.max(maxIndex - hardState.commit, 0) + 1);
   return { ...hardState, commit: commit as RaftIndex };
 }
 

@@ -30,7 +30,7 @@ export function hardState(term: number, vote: bigint, commit: number): HardState
   return { term: term as Term, vote: vote as MemberId, commit: commit as RaftIndex };
 }
 
-export function mark(index: number, term: number): SnapshotMetadata {
+export function snapshotAt(index: number, term: number): SnapshotMetadata {
   const confState = { ...emptyConfState, voters: [7n as MemberId] };
   return { index: index as RaftIndex, term: term as Term, confState };
 }
@@ -91,7 +91,7 @@ export class SmallLog {
 }
 
 /** Formats each entry as "index@term". */
-export function brief(list: readonly Entry[]): string {
+export function formatEntries(list: readonly Entry[]): string {
   return list.map((item) => `${item.index}@${item.term}`).join(" ");
 }
 
@@ -108,12 +108,12 @@ export async function longLog(last: number): Promise<SmallLog> {
 }
 
 /** Asserts that `opening` rejects with a WalCorruptError that matches `pattern`. */
-export async function refuses(opening: Promise<unknown>, words: RegExp): Promise<WalCorruptError> {
+export async function assertCorrupt(opening: Promise<unknown>, pattern: RegExp): Promise<WalCorruptError> {
   try {
     await opening;
   } catch (error) {
     assert.ok(error instanceof WalCorruptError, String(error));
-    assert.match(error.message, words);
+    assert.match(error.message, pattern);
     return error;
   }
   assert.fail("expected a WalCorruptError");
@@ -121,20 +121,20 @@ export async function refuses(opening: Promise<unknown>, words: RegExp): Promise
 
 /** Returns the start offsets of a segment's frames. */
 export function frameStarts(content: Uint8Array): number[] {
-  return framePlaces(content).slice(0, -1);
+  return frameBoundaries(content).slice(0, -1);
 }
 
 /** Returns the end offset of a segment's last frame. */
 export function framesEnd(content: Uint8Array): number {
-  return framePlaces(content).at(-1)!;
+  return frameBoundaries(content).at(-1)!;
 }
 
-function framePlaces(content: Uint8Array): number[] {
+function frameBoundaries(content: Uint8Array): number[] {
   const view = new DataView(content.buffer, content.byteOffset, content.byteLength);
-  const places = [64];
+  const offsets = [64];
   for (let at = 64; at + 32 <= content.length && view.getUint32(at, true) !== 0; ) {
     at += 32 + view.getUint32(at + 12, true);
-    places.push(at);
+    offsets.push(at);
   }
-  return places;
+  return offsets;
 }

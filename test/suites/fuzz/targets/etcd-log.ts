@@ -8,17 +8,17 @@ import { readEtcdLog } from "../../../../src/etcd-wal/read-log.ts";
 import {
   decodeRecord,
   encodeFrame,
-  frameHeadBytes,
+  frameHeaderBytes,
   nextCrc,
   RecordType,
   readFrameLength,
 } from "../../../../src/etcd-wal/record.ts";
 import { segmentName } from "../../../../src/etcd-wal/segment-names.ts";
-import { newestSnapshot, writeSnapshotFile } from "../../../../src/etcd-wal/snapshot-file.ts";
+import { latestSnapshot, writeSnapshotFile } from "../../../../src/etcd-wal/snapshot-file.ts";
 import { writeEtcdLog } from "../../../../src/etcd-wal/write-log.ts";
 import type { RaftIndex, Term } from "../../../../src/lib/ids.ts";
 import { FaultDisk } from "../../../../src/lib/testing/fault-disk.ts";
-import { entries, hardState, mark } from "../../../../src/wal/testing/small-log.ts";
+import { entries, hardState, snapshotAt } from "../../../../src/wal/testing/small-log.ts";
 import { catchExpected, type Target } from "../target.ts";
 
 const logPath = `/wal/${segmentName(0, 0)}`;
@@ -27,10 +27,15 @@ const snapshotPath = "/snap/0000000000000002-0000000000000009.snap";
 export async function open(): Promise<Target> {
   const disk = new FaultDisk();
   const metadata = Uint8Array.of(8, 1, 16, 2);
-  const log = { metadata, hardState: hardState(3, 5n, 9), snapshot: mark(9, 3), entries: entries(10, 12, 3) };
+  const log = {
+    metadata,
+    hardState: hardState(3, 5n, 9),
+    snapshot: snapshotAt(9, 3),
+    entries: entries(10, 12, 3),
+  };
   await writeEtcdLog(disk, "/wal", log);
   await disk.makeDir("/snap");
-  const metadataOf = { index: 9 as RaftIndex, term: 2 as Term, confState: mark(9, 2).confState };
+  const metadataOf = { index: 9 as RaftIndex, term: 2 as Term, confState: snapshotAt(9, 2).confState };
   await writeSnapshotFile(disk, "/snap", { metadata: metadataOf, data: Uint8Array.of(5) });
   return {
     seeds: [Uint8Array.of(0, ...disk.contentOf(logPath)), Uint8Array.of(1, ...disk.contentOf(snapshotPath))],
@@ -58,7 +63,7 @@ async function checkLog(bytes: Uint8Array): Promise<void> {
 async function checkSnapshot(bytes: Uint8Array): Promise<void> {
   const disk = new FaultDisk();
   disk.put(snapshotPath, bytes);
-  await newestSnapshot(disk, "/snap");
+  await latestSnapshot(disk, "/snap");
 }
 
 /** Recomputes the rolling checksum of each frame, up to the first frame that cannot be decoded. */
@@ -67,9 +72,9 @@ function repairFrames(bytes: Uint8Array): Uint8Array {
   const frames: Uint8Array[] = [];
   let crc = 0;
   let at = 0;
-  while (at + frameHeadBytes <= bytes.length) {
+  while (at + frameHeaderBytes <= bytes.length) {
     const length = readFrameLength(view, at);
-    const from = at + frameHeadBytes;
+    const from = at + frameHeaderBytes;
     if (length === undefined || from + length.recordBytes + length.paddingBytes > bytes.length) break;
     const body = bytes.subarray(from, from + length.recordBytes);
     const record = catchExpected([DecodeError], () => decodeRecord(body));

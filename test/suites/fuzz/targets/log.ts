@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { crc32cOfView } from "../../../../src/lib/crc32c.ts";
 import { FaultDisk } from "../../../../src/lib/testing/fault-disk.ts";
-import { frameHeaderBytes, segmentHeadBytes, writeFrameHeader } from "../../../../src/wal/format.ts";
+import { frameHeaderBytes, segmentHeaderBytes, writeFrameHeader } from "../../../../src/wal/format.ts";
 import { applyMask } from "../../../../src/wal/mask.ts";
-import { entries, hardState, logDir, mark, SmallLog } from "../../../../src/wal/testing/small-log.ts";
+import { entries, hardState, logDir, SmallLog, snapshotAt } from "../../../../src/wal/testing/small-log.ts";
 import { WalCorruptError } from "../../../../src/wal/wal.ts";
 import type { Target } from "../target.ts";
 
@@ -19,7 +19,11 @@ export async function open(): Promise<Target> {
   await log.save({ entries: entries(3, 5, 2), hardState: hardState(2, 0n, 3) });
   const path = `${logDir}/${log.files()[0]}`;
   const early = log.disk.contentOf(path);
-  await log.save({ snapshot: mark(9, 3), entries: entries(10, 11, 3), hardState: hardState(3, 1n, 10) });
+  await log.save({
+    snapshot: snapshotAt(9, 3),
+    entries: entries(10, 11, 3),
+    hardState: hardState(3, 1n, 10),
+  });
   await log.close();
   return {
     seeds: [early, log.disk.contentOf(path)],
@@ -54,11 +58,11 @@ async function check(path: string, input: Uint8Array): Promise<void> {
 function repair(input: Uint8Array): Uint8Array {
   const bytes = input.slice();
   const view = new DataView(bytes.buffer);
-  if (bytes.length < segmentHeadBytes) return bytes;
-  let chain = crc32cOfView(view, 0, segmentHeadBytes - 4);
-  view.setUint32(segmentHeadBytes - 4, chain, true);
+  if (bytes.length < segmentHeaderBytes) return bytes;
+  let chain = crc32cOfView(view, 0, segmentHeaderBytes - 4);
+  view.setUint32(segmentHeaderBytes - 4, chain, true);
   const salt = view.getUint32(12, true);
-  for (let at = segmentHeadBytes; at + frameHeaderBytes <= bytes.length; ) {
+  for (let at = segmentHeaderBytes; at + frameHeaderBytes <= bytes.length; ) {
     const payloadBytes = view.getUint32(at + 12, true);
     const end = at + frameHeaderBytes + payloadBytes;
     if (payloadBytes === 0 || payloadBytes % 32 !== 0 || end > bytes.length) break;

@@ -4,15 +4,15 @@ import { Reader } from "../../codec/protowire-read.ts";
 import { readEntry } from "../../codec/raft-log.ts";
 import type { Entry } from "../../lib/raft-entry.ts";
 import type { EntryRun } from "../entry-runs.ts";
-import { brief } from "./small-log.ts";
+import { formatEntries } from "./small-log.ts";
 
-export class Collected {
+export class EntryCollector {
   readonly entries: Entry[] = [];
-  readonly take = (run: EntryRun): void => {
+  readonly onRun = (run: EntryRun): void => {
     for (const entry of entriesOf(run)) this.entries.push(entry);
   };
   get text(): string {
-    return brief(this.entries);
+    return formatEntries(this.entries);
   }
 }
 

@@ -35,7 +35,7 @@ async function writeLog(seed: number, batches: number, segmentBytes: number): Pr
   const flushes: WrittenLog["flushes"] = [];
   for (let i = 0; i < batches; i++) {
     recorder.save(random);
-    await recorder.settle();
+    await recorder.flush();
     if (last !== "") flushes.push({ state: recorder.states.at(-1)!, path: last, end: ends.get(last)! });
   }
   await wal.close();
@@ -79,8 +79,8 @@ describe("a WAL truncated within its last write", () => {
       const content = log.disk.contentOf(path);
       for (let length = before.end; length <= content.length; length++) {
         const found = await openChanged(log, path, content.slice(0, length), [before.state, state]);
-        const wanted: ModelState = length >= end ? state : before.state;
-        assert.equal(found, wanted, `seed ${seed}, ${length} bytes of ${path}`);
+        const expected: ModelState = length >= end ? state : before.state;
+        assert.equal(found, expected, `seed ${seed}, ${length} bytes of ${path}`);
         if (length > end + 64) break;
       }
     }
@@ -145,7 +145,7 @@ describe("a WAL with flipped bits", () => {
       const { state } = log.flushes.at(-1)!;
       const paths = log.disk.paths();
       assert.ok(paths.length > 2);
-      let refused = 0;
+      let rejected = 0;
       for (let round = 0; round < 150; round++) {
         const path = random.pick(paths);
         const content = log.disk.contentOf(path);
@@ -158,11 +158,11 @@ describe("a WAL with flipped bits", () => {
         }
         const found = await openChanged(log, path, content, [state]);
         if (!(found instanceof WalCorruptError)) continue;
-        refused++;
+        rejected++;
         assert.ok(found.message.includes(found.file) && found.message.includes(String(found.offset)));
         assert.ok(found.file.startsWith(testDir));
       }
-      assert.ok(refused > 50, `seed ${seed}: only ${refused} were rejected`);
+      assert.ok(rejected > 50, `seed ${seed}: only ${rejected} were rejected`);
     }
   });
 
@@ -186,9 +186,9 @@ describe("a WAL with flipped bits", () => {
     const { path, before, state } = lastFlush(log);
     const content = log.disk.contentOf(path);
     for (let from = 512; from + 512 < before!.end - 4096; from += 512) {
-      const holed = content.slice();
-      holed.fill(0, from, from + 512);
-      const found = await openChanged(log, path, holed, [state]);
+      const zeroed = content.slice();
+      zeroed.fill(0, from, from + 512);
+      const found = await openChanged(log, path, zeroed, [state]);
       assert.ok(found instanceof WalCorruptError, `sector at ${from}`);
       assert.match(found.message, /followed by a valid frame|truncated|invalid|mismatch|zeroed/);
     }

@@ -10,7 +10,7 @@ import type { RaftIndex, Term } from "../lib/ids.ts";
 import { emptyConfState, type SnapshotMetadata } from "../lib/raft-entry.ts";
 
 /** @throws DecodeError if `bytes` is malformed. */
-export function decodeMark(bytes: Uint8Array): SnapshotMetadata {
+export function decodeSnapshotRecord(bytes: Uint8Array): SnapshotMetadata {
   const reader = new Reader(bytes);
   let [index, term] = [0, 0];
   let confState = emptyConfState;
@@ -25,7 +25,7 @@ export function decodeMark(bytes: Uint8Array): SnapshotMetadata {
 }
 
 /** Omits the configuration if it is empty, as in the snapshot record that starts every WAL. */
-export function encodeMark({ index, term, confState }: SnapshotMetadata): Uint8Array {
+export function encodeSnapshotRecord({ index, term, confState }: SnapshotMetadata): Uint8Array {
   const conf = confState.voters.length === 0 ? new Uint8Array(0) : encodeConfState(confState);
   const buffer = new Uint8Array(2 + varintSize(index) + varintSize(term) + bytesFieldSize(conf));
   buffer[0] = 0x08;
