@@ -1,4 +1,7 @@
-/** What authentication costs, and what a flood of logins with wrong passwords does to everybody else. */
+/**
+ * Measures the overhead of authentication, and how a flood of Authenticate calls with wrong passwords affects
+ * other clients.
+ */
 import { mustExec } from "../test/support/exec.ts";
 import { postJson } from "../test/support/http.ts";
 import type { ServerProcess } from "../test/support/server-process.ts";
@@ -9,7 +12,7 @@ import { requestsPerSecond } from "./throughput.ts";
 
 const load = { connections: 10, streams: 100 };
 const requests = { puts: 60_000, ranges: 100_000 };
-/** As many as a user of a shared cluster may have. */
+/** A realistic number of permissions for a user of a shared cluster. */
 const permissions = 10;
 const floodSeconds = 8;
 
@@ -32,7 +35,7 @@ export async function auth(context: Context): Promise<void> {
   }
 }
 
-/** The same requests by nobody in particular and then by a user, to the same server. */
+/** Sends the same requests to one server, first with authentication disabled and then with a user's token. */
 async function cost(context: Context, subject: Subject, server: ServerProcess, dir: string): Promise<void> {
   const rates = async (token?: string) => {
     const rate = async (what: "puts" | "ranges") => {
@@ -55,7 +58,10 @@ async function cost(context: Context, subject: Subject, server: ServerProcess, d
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 
-/** Makes root, and a user with a role, turns authentication on, and gives the user's token. */
+/**
+ * Creates root and a regular user with a role each, enables authentication, and returns the regular user's
+ * token.
+ */
 async function turnOn({ clientPort }: ServerProcess): Promise<string> {
   const post = (path: string, body: unknown) => postJson<{ token: string }>(clientPort, path, body);
   for (const name of ["root", "user"]) {

@@ -1,6 +1,7 @@
 /**
- * What the backends can do, alone: `bun bench/backend.ts [--kind sqlite|memory] [--keys N] [--driver NAME]
- * [--page-size BYTES] [--writer-cache MIB] [--wal-max MIB] [--writes-only]`. Figures are in src/backend/DESIGN.md.
+ * Benchmarks a backend in isolation: `bun bench/backend.ts [--kind sqlite|memory] [--keys N] [--driver NAME]
+ * [--page-size BYTES] [--writer-cache MIB] [--wal-max MIB] [--writes-only]`. Results are in
+ * src/backend/DESIGN.md.
  */
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -56,7 +57,7 @@ function generation(picks: readonly number[]): Generation {
     key: name(i),
     modRevision: ++revision as Revision,
     sub: 0,
-    // The truth does not matter here, only that it is a number of this size.
+    // The value need not be correct; only its magnitude matters here.
     createRevision: (i + 2) as Revision,
     version: ++versionOf[i]!,
     lease: i % 10 === 0 ? (7587848943239472000n as LeaseId) : noLease,
@@ -84,7 +85,7 @@ const fileMb = () => {
   return `${size(file).toFixed(0)} MB, -wal ${size(`${file}-wal`).toFixed(0)} MB`;
 };
 
-/** Two generations under way, as mvcc has them: one being written, one being filled. */
+/** Keeps two generations in flight, as mvcc does: one being written and one being filled. */
 async function load(what: string, rows: number, pick: (i: number) => number): Promise<void> {
   const start = performance.now();
   const cpu = process.cpuUsage();
@@ -101,7 +102,7 @@ async function load(what: string, rows: number, pick: (i: number) => number): Pr
   }
   await before;
   const seconds = (performance.now() - start) / 1000;
-  // Processor time of all threads says more than the rate when the machine is busy with other things.
+  // On a busy host, CPU time across all threads is more informative than the rate.
   const { user, system } = process.cpuUsage(cpu);
   const rate = `${(rows / seconds / 1000).toFixed(0)}k/s`;
   const [main, all] = [(mainMs * 1000) / rows, (user + system) / rows].map((us) => us.toFixed(2));

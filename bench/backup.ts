@@ -1,4 +1,7 @@
-/** What `--backup-to` costs a busy server: its processor's time for a put, beside that of a server without it. */
+/**
+ * Measures the overhead of `--backup-to` on a busy server: CPU time per put, relative to a server without
+ * backups.
+ */
 import { join } from "node:path";
 import type { ServerProcess } from "../test/support/server-process.ts";
 import { type Context, withServer } from "./context.ts";
@@ -12,10 +15,10 @@ const ratio = {
 };
 
 const load = { connections: 10, streams: 100 };
-/** So short that both servers meet the same moods of the machine. */
+/** Batches are short so that fluctuations in host load affect both servers equally. */
 const putsAtOnce = 30_000;
 const turns = 60;
-/** Until the code is compiled, and the first snapshot is in the backup. */
+/** Enough for the JIT to compile the hot paths and for the first snapshot to be backed up. */
 const putsBefore = 600_000;
 
 export async function backup(context: Context): Promise<void> {

@@ -1,6 +1,7 @@
 /**
- * A server that answers every transaction as if it had put a key, and keeps nothing (limits.ts): what remains is the client and
- * HTTP/2. With `--log`, each batch of requests is written to a file before it is answered. Takes a server's flags.
+ * A stub server for limits.ts that responds to every transaction as if it had put a key, but stores nothing,
+ * leaving only the cost of the client and HTTP/2. With `--log`, it syncs each batch of requests to a file
+ * before responding. Accepts etcd's server flags.
  */
 import { mkdirSync } from "node:fs";
 import { open } from "node:fs/promises";
@@ -11,7 +12,10 @@ import { RpcServer } from "../src/transport/rpc-server.ts";
 const flag = (name: string): string =>
   process.argv.find((word) => word.startsWith(`--${name}=`))?.split("=")[1] ?? "";
 
-/** A TxnResponse: a header with four numbers, `succeeded`, and the header of a put. */
+/**
+ * An encoded TxnResponse: a header with all four fields, `succeeded`, and one PutResponse that contains only
+ * a header.
+ */
 const answer = Uint8Array.of(10, 8, 8, 1, 16, 1, 24, 1, 32, 1, 16, 1, 26, 6, 18, 4, 10, 2, 24, 1);
 
 async function logged(file: string): Promise<GrpcHandler> {

@@ -1,4 +1,4 @@
-/** What it takes to open connections, and the memory that they hold once they are idle. */
+/** Measures the time to open connections and the memory that they use when idle. */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { RangeRequestSchema } from "../src/gen/etcdserverpb/rpc_pb.ts";
 import { RawClient } from "../src/transport/testing/raw-client.ts";
@@ -6,9 +6,9 @@ import type { ServerProcess } from "../test/support/server-process.ts";
 import { type Context, inTurn, mebibytes, sleep, withServer } from "./context.ts";
 
 const connections = 1_000;
-/** Opened at the same time: fewer than any server lets wait. */
+/** Number of connections opened concurrently; below the listen backlog of every server. */
 const atOnce = 50;
-/** After this long, what the calls needed for a moment is given back. */
+/** Time for the server to release the temporary memory used by the calls. */
 const settledMs = 5_000;
 const message = toBinary(RangeRequestSchema, create(RangeRequestSchema, { key: Buffer.from("none") }));
 
@@ -33,7 +33,7 @@ export async function idleConnections(context: Context): Promise<void> {
   }
 }
 
-/** Opens so many connections, and waits for an answer on each. */
+/** Opens `count` connections and completes one get on each. */
 async function open({ clientPort }: ServerProcess, count: number): Promise<RawClient[]> {
   const clients: RawClient[] = [];
   let left = count;

@@ -1,4 +1,4 @@
-/** What every part of the benchmark is given. */
+/** Settings and helpers shared by all workloads. */
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { mustExec } from "../test/support/exec.ts";
@@ -14,23 +14,26 @@ export interface Subject {
 export interface Context {
   readonly subjects: readonly Subject[];
   readonly results: Results;
-  /** Where the servers keep their data: should be on the disk that is meant. */
+  /** Parent of the servers' data directories. It should be on the disk to be measured. */
   readonly folder: string;
   readonly rounds: number;
-  /** Keys of the parts with a large store. */
+  /** Number of keys for the workloads that use a large store. */
   readonly keys: number;
-  /** How long each server is under the steady load. */
+  /** Duration of the steady load on each server. */
   readonly minutes: number;
-  /** Multiplies the number of requests of a throughput run. */
+  /** Multiplier for the number of requests in a throughput run. */
   readonly scale: number;
 }
 
-/** The subjects in an order that changes from round to round, so that neither always comes first. */
+/** Returns the subjects in an order that alternates between rounds, so that neither always runs first. */
 export function inTurn(context: Context, round: number): readonly Subject[] {
   return round % 2 === 0 ? context.subjects : context.subjects.toReversed();
 }
 
-/** Runs `body` with a healthy server on an empty folder, and removes both afterwards. */
+/**
+ * Runs `body` against a healthy server with an empty data directory, then kills the server and deletes its
+ * data.
+ */
 export async function withServer<T>(
   context: Context,
   subject: Subject,
@@ -55,7 +58,9 @@ export async function withServer<T>(
   }
 }
 
-/** Compiles a program of this folder as ours is, and gives its path. */
+/**
+ * Compiles `bench/<name>.ts` in the same way as the etclite binary and returns the path of the executable.
+ */
 export async function compiled(name: string, dir: string): Promise<string> {
   const program = join(dir, name);
   const how = ["--compile", "--minify", "--bytecode", "--format=esm", "--outfile", program];

@@ -1,7 +1,7 @@
 /**
- * What a server costs its disk: the bytes that reach the device, metadata and journal of the file system included. A loop
- * device with ext4 on it counts them, which takes Linux and root. What a drive or a card then writes inside is its own
- * affair.
+ * Measures the bytes that a server writes to its block device, including file system metadata and journal.
+ * The count comes from a loop device formatted with ext4, which requires Linux and root. Write amplification
+ * inside an SSD or SD card is not included.
  */
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -22,7 +22,7 @@ const eachSecond = {
 };
 const inAnHour = { title: "idle, written to the disk", unit: "KiB/h", goal: { ratioMax: 1 } };
 
-/** After a start a server still tidies up. */
+/** Time for a server to finish its background work, for example after startup. */
 const settledMs = 15_000;
 const pacedMs = 60_000;
 
@@ -65,7 +65,7 @@ export async function disk(context: Context): Promise<void> {
 class LoopDevice {
   readonly #image: string;
   readonly #device: string;
-  /** Where its file system is. */
+  /** The mount point. */
   readonly folder: string;
 
   private constructor(image: string, device: string, dir: string) {
@@ -81,13 +81,13 @@ class LoopDevice {
     await mustExec("truncate", ["-s", "1G", image]);
     const { stdout } = await mustExec("losetup", ["--find", "--show", image]);
     const device = stdout.trim();
-    // What is left for later would be written, and counted, while a server runs.
+    // With lazy initialization, ext4 would write while the server runs and inflate the count.
     await mustExec("mkfs.ext4", ["-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", device]);
     await mustExec("mount", [device, dir]);
     return new LoopDevice(image, device, dir);
   }
 
-  /** The bytes that were written because of what `work` did. */
+  /** Returns the number of bytes written to the device as a result of `work`. */
   async during(work: () => Promise<unknown>): Promise<number> {
     await this.#sync();
     const before = this.#writtenBytes();
@@ -106,7 +106,10 @@ class LoopDevice {
     await mustExec("sync", ["--file-system", this.folder]);
   }
 
-  /** The seventh figure is of sectors of 512 bytes (the kernel's Documentation/block/stat.rst). */
+  /**
+   * The seventh field is the number of 512-byte sectors written (see the kernel's
+   * Documentation/block/stat.rst).
+   */
   #writtenBytes(): number {
     const figures = readFileSync(`/sys/block/${basename(this.#device)}/stat`, "utf8")
       .trim()

@@ -1,4 +1,4 @@
-/** What others feel of one connection that sends floods: their puts beside it, against their puts alone. */
+/** Measures how an HTTP/2 flood on one connection affects the put throughput of other connections. */
 import { connect, type Socket } from "node:net";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { PutRequestSchema, RangeRequestSchema } from "../src/gen/etcdserverpb/rpc_pb.ts";
@@ -11,9 +11,8 @@ import type { ServerProcess } from "../test/support/server-process.ts";
 import { type Context, mebibytes, sleep, withServer } from "./context.ts";
 import { h2loadFor } from "./h2load.ts";
 
-/** How long the flood comes, and stays away, at a time. */
+/** Duration of each phase, with or without the flood. */
 const windowMs = 1_000;
-/** What leaves in one write. */
 const framesPerWrite = 1_000;
 const key = Buffer.from("others");
 const putOf = (key: Uint8Array) =>
@@ -25,11 +24,11 @@ const largeBytes = 1_000_000;
 interface Flood {
   /** SETTINGS_INITIAL_WINDOW_SIZE. */
   readonly window?: number;
-  /** Sent first. */
+  /** Frames sent once, after the connection preface. */
   readonly opening?: Buffer;
-  /** Sent again and again. `nextId` gives a new stream's number. */
+  /** Frames sent repeatedly. `nextId` allocates a new stream ID. */
   readonly frames?: (nextId: () => number) => Buffer;
-  /** What is said to a frame of the server. */
+  /** Returns the reply to a frame from the server, if any. */
   readonly answer?: (type: number, streamId: number, length: number) => Buffer | undefined;
 }
 
@@ -45,7 +44,7 @@ const repeat = (frame: Buffer) => () => Buffer.concat(new Array<Buffer>(framesPe
 const openWatch = call(1, watchHead, Buffer.alloc(0), false);
 const watchCreate = grpcMessage(Buffer.from("0a030a016b", "hex"));
 
-/** A call cut off as soon as it is made. */
+/** Builds batches of `count` streams that end as soon as they are opened. */
 function resets(count: number, make: (id: number) => Buffer): NonNullable<Flood["frames"]> {
   return (nextId) => Buffer.concat(Array.from({ length: count }, () => make(nextId())));
 }
@@ -92,7 +91,7 @@ const floods: Readonly<Record<string, Flood>> = {
   },
 };
 
-/** Sends a flood over one connection, and over the next when that is ended. */
+/** Sends a flood over one connection and reconnects whenever the server closes it. */
 class Flooder {
   readonly #port: number;
   readonly #flood: Flood;
@@ -167,7 +166,10 @@ export async function floodedPuts(context: Context): Promise<void> {
   }
 }
 
-/** The flood comes and goes while others put all the time, so that whatever else the machine does meets both alike. */
+/**
+ * Alternates phases with and without the flood under a continuous put load, so that other activity on the
+ * host affects both equally.
+ */
 async function beside(context: Context, server: ServerProcess, dir: string, flood: Flood) {
   const putsSoFar = async () => {
     const { kvs } = await postJson<{ kvs?: { version: string }[] }>(server.clientPort, "/v3/kv/range", {

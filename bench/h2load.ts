@@ -1,27 +1,30 @@
-/** Drives h2load, which sends the same gRPC request again and again over HTTP/2, and reads what it measured. */
+/** Runs h2load, which repeatedly sends the same gRPC request over HTTP/2, and parses its report. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { mustExec } from "../test/support/exec.ts";
 
 export interface H2loadOptions {
   readonly url: string;
-  /** `/etcdserverpb.KV/Put` and so on. Each connection asks several in turn, all with the one message. */
+  /**
+   * The method path, such as `/etcdserverpb.KV/Put`. Given several paths, each connection cycles through them
+   * with the same message.
+   */
   readonly path: string | readonly string[];
-  /** The request message, without gRPC's prefix. */
+  /** The request message, without the gRPC length prefix. */
   readonly message: Uint8Array;
   readonly requests: number;
   readonly connections: number;
-  /** Requests under way on each connection. */
+  /** Concurrent requests per connection. */
   readonly streams: number;
-  /** Sent along, as `name:value`. */
+  /** Additional request headers, as `name:value`. */
   readonly headers?: readonly string[];
-  /** Where the body of the request may be written. */
+  /** Directory for the file that holds the request body. */
   readonly folder: string;
 }
 
 export interface H2loadResult {
   readonly perSecond: number;
-  /** Bytes of DATA frames that came back. */
+  /** Total bytes received in DATA frames. */
   readonly dataBytes: number;
 }
 
@@ -29,7 +32,7 @@ export interface H2loadForOptions extends Omit<H2loadOptions, "requests"> {
   readonly seconds: number;
 }
 
-/** As many requests as are answered within a time. */
+/** Runs h2load for a fixed duration instead of a fixed number of requests. */
 export async function h2loadFor(options: H2loadForOptions): Promise<{ readonly perSecond: number }> {
   const body = join(options.folder, "body");
   writeFileSync(body, grpcFrame(options.message));
@@ -51,7 +54,10 @@ export async function h2loadFor(options: H2loadForOptions): Promise<{ readonly p
   return { perSecond: Number(rate[1]) };
 }
 
-/** h2load sees HTTP statuses and not gRPC's: the caller must check that the work was done. */
+/**
+ * h2load checks only the HTTP status, not the gRPC status, so the caller must verify that the requests
+ * succeeded.
+ */
 export async function h2load(options: H2loadOptions): Promise<H2loadResult> {
   const body = join(options.folder, "body");
   writeFileSync(body, grpcFrame(options.message));
@@ -80,7 +86,7 @@ export function parseH2load(output: string, requests: number): H2loadResult {
   return { perSecond: Number(rate[1]), dataBytes: Number(data[1]) };
 }
 
-/** A message as gRPC sends it: not compressed, length, bytes. */
+/** Frames a message for gRPC: compression flag (0), 4-byte length, payload. */
 export function grpcFrame(message: Uint8Array): Uint8Array {
   const frame = new Uint8Array(5 + message.length);
   new DataView(frame.buffer).setUint32(1, message.length);

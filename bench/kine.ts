@@ -1,6 +1,6 @@
 /**
- * What Kubernetes asks of its store, beside kine, which has just these calls of etcd's and keeps the data in SQLite or
- * another database.
+ * Runs a Kubernetes-style workload and compares with kine, which implements only the etcd calls that
+ * Kubernetes uses, on top of SQLite or another database.
  */
 import { spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync, rmSync } from "node:fs";
@@ -71,7 +71,7 @@ async function measure(context: Context, name: SubjectName, clientPort: number):
   add("updates until the last event, 99th percentile", "ms", event.p99Ms, { ratioMax: 1 });
 }
 
-/** Runs `measure` with a kine on an empty folder, or on the database that `words` name. */
+/** Runs `measure` against a kine started in an empty directory. `extraFlags` can select another database. */
 async function withKine(
   context: Context,
   program: string,
@@ -83,7 +83,7 @@ async function withKine(
   const port = await freePort();
   const log = openSync(join(dir, "log"), "a");
   const flags = [`--listen-address=127.0.0.1:${port}`, "--metrics-bind-address=0", ...words];
-  // Without an endpoint it keeps a SQLite file in the folder it is started in.
+  // Without `--endpoint`, kine creates a SQLite database in its working directory.
   const child = spawn(program, flags, { cwd: dir, stdio: ["ignore", log, log] });
   closeSync(log);
   killOnExit(child);

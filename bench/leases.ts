@@ -1,4 +1,4 @@
-/** Leases granted a second, and grants and keepalives in turn. */
+/** Measures the throughput of lease grants, both alone and alternating with keepalives. */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { LeaseGrantRequestSchema } from "../src/gen/etcdserverpb/rpc_pb.ts";
 import { httpGet, postJson } from "../test/support/http.ts";
@@ -10,8 +10,9 @@ const load = { connections: 10, streams: 100 };
 const requests = 60_000;
 
 /**
- * h2load sends one message to both calls. Its first field is a grant's TTL and a keepalive's lease: so each grant makes
- * a lease of so many seconds, and each keepalive is for the lease of that number, which is there from the start.
+ * h2load sends the same message to both methods. Field 1 is the TTL in a grant and the lease ID in a
+ * keepalive. Each grant therefore creates a lease with this TTL in seconds, and each keepalive renews the
+ * lease with this ID, which is created beforehand.
  */
 const ttlAndLease = 5_000n;
 const message = toBinary(LeaseGrantRequestSchema, create(LeaseGrantRequestSchema, { TTL: ttlAndLease }));
@@ -38,7 +39,7 @@ export async function leases(context: Context): Promise<void> {
   }
 }
 
-/** As many leases must have been granted and renewed as there were answers. */
+/** Returns requests per second, after verifying that every request granted or renewed a lease. */
 async function run(server: ServerProcess, dir: string, count: number, path: readonly string[]) {
   const before = await done(server);
   const result = await h2load({ url: server.url, path, message, requests: count, ...load, folder: dir });

@@ -1,4 +1,7 @@
-/** What no server could exceed on this machine, for the goals that are missed: programs that do but a part of the work. */
+/**
+ * Measures upper bounds on this host for the goals that are not met, by doing only a subset of a server's
+ * work.
+ */
 import { join } from "node:path";
 import { sqliteDriver } from "../src/runtime/sqlite.ts";
 import { mustExec } from "../test/support/exec.ts";
@@ -6,7 +9,10 @@ import { ServerProcess } from "../test/support/server-process.ts";
 import { goProgram } from "../test/support/tools.ts";
 import { type Context, compiled } from "./context.ts";
 
-/** Creates a second when nothing is kept, and when all there is is a log. */
+/**
+ * Measures creates per second against a stub server that stores nothing, and against one that only appends to
+ * a log.
+ */
 export async function createsLimit({ folder: dir, rounds, results }: Context): Promise<void> {
   const program = await compiled("bare", dir);
   const load = await goProgram("bench/load");
@@ -27,7 +33,7 @@ export async function createsLimit({ folder: dir, rounds, results }: Context): P
 const rangeRows = 20_000;
 const measureMs = 3_000;
 
-/** Rows a second that SQLite gives out in ranges at random places of the store of a server that has ended. */
+/** Measures the rows per second that SQLite returns for random ranges in the database of a stopped server. */
 export async function rowsLimit({ rounds, results, keys }: Context, dataDir: string): Promise<void> {
   const driver = await sqliteDriver();
   const store = driver.open(join(dataDir, "member", "store", "store.db"), { readOnly: true });

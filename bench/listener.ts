@@ -1,4 +1,7 @@
-/** A program that only listens (small.ts): what it holds in memory is its runtime's. Takes a server's flags. */
+/**
+ * A minimal HTTP server that small.ts uses to measure the memory of the runtime itself. Accepts etcd's server
+ * flags.
+ */
 import { createServer } from "node:http";
 
 const url = process.argv.find((word) => word.startsWith("--listen-client-urls="))?.split("=")[1] ?? "";

@@ -1,6 +1,6 @@
 /**
- * A store with a million keys: memory, start, idleness, and how long a put waits while all of them are read. One
- * subject after the other, each once: the load takes about a minute.
+ * Workloads on a store with a million keys: memory, startup time, idle CPU, and put latency during a read of
+ * all keys. The store is loaded only once per subject, because loading takes about a minute.
  */
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -18,7 +18,7 @@ interface FillResult {
   readonly countMs: number;
 }
 
-/** As `load` prints them. */
+/** Latency percentiles as printed by `bench/load`. */
 export interface Percentiles {
   readonly count: number;
   readonly p50Ms: number;
@@ -60,7 +60,7 @@ async function fill(context: Context, subject: Subject, server: ServerProcess, l
   );
   add({ title: `load of ${suffix(context)}`, unit: "puts/s" }, result.putsPerSecond);
   add({ title: `count of ${suffix(context)}`, unit: "ms", digits: 1 }, result.countMs);
-  await sleep(5_000); // what was put off during the load
+  await sleep(5_000); // Lets work that was deferred during the load finish.
   add(
     { title: `resident 5 s after loading ${suffix(context)}`, unit: "MiB", goal },
     mebibytes(server.residentBytes()),
@@ -95,7 +95,7 @@ async function latency(
   add({ title, unit: "MiB" }, mebibytes(server.residentBytes()));
 }
 
-/** Starts again on the same data: after a clean end, and after a kill. */
+/** Measures restarts on the existing data, after a clean shutdown and after SIGKILL. */
 async function restarts(
   context: Context,
   subject: Subject,

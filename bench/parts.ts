@@ -1,4 +1,6 @@
-/** The parts of the benchmark, in the order in which they run. A new part needs a line here and one in DESIGN.md. */
+/**
+ * The workloads, in the order in which they run. Add a new workload both here and to the table in DESIGN.md.
+ */
 import { auth } from "./auth.ts";
 import { backup } from "./backup.ts";
 import { catchup } from "./cluster/catchup.ts";
@@ -22,7 +24,10 @@ import { txns } from "./txns.ts";
 import { watches } from "./watches.ts";
 
 interface Part {
-  /** What `--only` calls it. Parts that share a load of keys are one function, which is told the names asked for. */
+  /**
+   * The names accepted by `--only`. Workloads that share a data set use one `run` function, which receives
+   * the selected names.
+   */
   readonly names: readonly string[];
   readonly run: (context: Context, asked: ReadonlySet<string>) => Promise<void>;
 }

@@ -1,6 +1,6 @@
 /**
- * What the transport between members can do, alone: one process sends, another receives.
- * `bun bench/peers.ts [--seconds N]`; also with node and deno. Figures are in src/peers/DESIGN.md.
+ * Benchmarks the peer transport in isolation, with one sending and one receiving process: `bun bench/peers.ts
+ * [--seconds N]`. Also runs under Node and Deno. Results are in src/peers/DESIGN.md.
  */
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
@@ -54,7 +54,10 @@ async function startMember(id: MemberId, receive: (message: Message) => void) {
 
 let losses = 0;
 
-/** The other process: answers each message with how many it has, at most once a turn. */
+/**
+ * Runs the receiving process, which acknowledges with its cumulative counts at most once per event-loop
+ * iteration.
+ */
 async function receive(senderUrl: string): Promise<void> {
   let messages = 0;
   let entries = 0;
@@ -81,7 +84,7 @@ interface Load {
   readonly name: string;
   readonly make: (index: number) => Message;
   readonly messageBytes: number;
-  /** Messages on their way at once. */
+  /** Maximum number of unacknowledged messages. */
   readonly window: number;
 }
 

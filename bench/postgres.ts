@@ -1,4 +1,4 @@
-/** A PostgreSQL server in a folder of its own, of the programs that the machine has: Debian's package `postgresql`. */
+/** Runs a temporary PostgreSQL server, using the binaries from Debian's `postgresql` package. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { chownSync, existsSync, readdirSync } from "node:fs";
 import { connect } from "node:net";
@@ -20,7 +20,7 @@ export class Postgres {
     this.#port = port;
   }
 
-  /** With its data below `dir`. Undefined if it is not installed. */
+  /** Starts a server with its data under `dir`. Returns undefined if PostgreSQL is not installed. */
   static async start(dir: string): Promise<Postgres | undefined> {
     const version = existsSync(debianDir) ? readdirSync(debianDir).sort().at(-1) : undefined;
     if (version === undefined) return undefined;
@@ -41,19 +41,22 @@ export class Postgres {
     return new Postgres(child, port);
   }
 
-  /** The address of a database that is not there yet. */
+  /** Returns the URL of a database that does not exist yet. */
   newDatabase(): string {
     return `postgres://kine@127.0.0.1:${this.#port}/bench${++this.#databases}?sslmode=disable`;
   }
 
   async stop(): Promise<void> {
     const exited = new Promise((resolve) => this.#child.once("exit", resolve));
-    this.#child.kill("SIGINT"); // without waiting for connections
+    this.#child.kill("SIGINT"); // Fast shutdown, which does not wait for clients.
     await exited;
   }
 }
 
-/** PostgreSQL refuses to run as root: what to write before its commands, so that the package's own user runs them. */
+/**
+ * PostgreSQL does not run as root. When running as root, transfers `dir` to the `postgres` user and returns a
+ * command prefix that switches to that user.
+ */
 async function unprivileged(dir: string): Promise<string[]> {
   if (process.getuid?.() !== 0) return [];
   const id = async (flag: string) => Number((await mustExec("id", [flag, "postgres"])).stdout);
@@ -61,7 +64,7 @@ async function unprivileged(dir: string): Promise<string[]> {
   return ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"];
 }
 
-/** Waits until somebody listens on a port of this machine. */
+/** Waits up to a minute for a local port to accept connections. */
 export async function listening(port: number): Promise<void> {
   for (let triesLeft = 600; triesLeft > 0; triesLeft--) {
     const isOpen = await new Promise<boolean>((resolve) => {

@@ -1,4 +1,7 @@
-/** Ranges, counts and a stream of a large store while its keys change, and keys that are created as Kubernetes does. */
+/**
+ * Measures ranges and counts on a large store under concurrent writes, RangeStream, and Kubernetes-style
+ * creates.
+ */
 import { mustExec } from "../test/support/exec.ts";
 import type { ServerProcess } from "../test/support/server-process.ts";
 import type { Context, Subject } from "./context.ts";
@@ -8,7 +11,7 @@ interface ReadsResult {
   readonly keysPerSecond: number;
 }
 
-/** For a server that has the keys of `load fill`. */
+/** Requires a server that has been populated by `load fill`. */
 export async function reads(
   context: Context,
   subject: Subject,
@@ -26,7 +29,7 @@ export async function reads(
     results.add({ title, unit, goal: { ratioMin } }, subject.name, value);
   const store = ["-keys", String(keys)];
   for (let round = 1; round <= rounds; round++) {
-    // A round reads other places than those before it.
+    // Each round uses a new seed, so that it reads different ranges.
     const options = [...store, "-seed", String(round)];
     for (const [rows, callers] of [
       [20_000, 4],

@@ -1,19 +1,19 @@
-/** Collects figures by metric and subject; a metric's value is the median of its figures. */
+/** Collects samples by metric and subject. The reported value of a metric is the median of its samples. */
 import { type Cell, table } from "../test/support/table.ts";
 
-/** kine has some of etcd's calls, and keeps its data in a database. */
+/** kine implements a subset of the etcd API on top of a SQL database. */
 export const kines = ["kine on SQLite", "kine on PostgreSQL"] as const;
 
-/** What a run compares: others, and the program that is measured against them. */
+/** The servers that a run can compare. */
 export type SubjectName = "etcd" | "ours" | (typeof kines)[number];
 
 export interface Metric {
   readonly title: string;
   readonly unit: string;
   readonly digits?: number;
-  /** Whose figure ours is divided by: etcd's, if not given. */
+  /** The baseline by which etclite's value is divided. Defaults to etcd. */
   readonly against?: SubjectName;
-  /** What is aimed at: ours divided by the other's, or ours alone. */
+  /** The target: a bound on etclite's ratio to the baseline, or (`max`) on its absolute value. */
   readonly goal?: {
     readonly ratioMin?: number;
     readonly ratioMax?: number;
@@ -42,7 +42,7 @@ export class Results {
     return figures.length % 2 === 1 ? upper : (upper + (figures[middle - 1] as number)) / 2;
   }
 
-  /** All figures. Those of kine have a table of their own. */
+  /** Renders all metrics. The comparison with kine gets a separate table. */
   markdown(): string {
     const of = (subjects: readonly SubjectName[], against: SubjectName, metrics: readonly Metric[]) => {
       const head = ["what", ...subjects, `ours / ${against}`, "goal", "met"];
@@ -72,7 +72,7 @@ export class Results {
     ].join("\n\n");
   }
 
-  /** What has a goal, and how many of the goals were reached. */
+  /** Renders the metrics that have a goal, followed by the number of goals met. */
   goals(): { readonly text: string; readonly areReached: boolean } {
     const rows = [...this.#metrics.values()]
       .filter(({ goal }) => goal !== undefined)
@@ -85,7 +85,7 @@ export class Results {
     };
   }
 
-  /** The ratio, the goal, and whether it was reached. */
+  /** Returns the table cells for the ratio, the goal, and whether the goal was met. */
   #verdict(metric: Metric): [string, string, string] {
     const other = this.median(metric.title, metric.against ?? "etcd");
     const ours = this.median(metric.title, "ours");

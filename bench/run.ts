@@ -1,4 +1,7 @@
-/** `npm run bench`: real etcd and ours in turns, in one run, and a table with a ratio for each figure. */
+/**
+ * `npm run bench`: measures etcd and etclite alternately in one run and prints a table with the ratio for
+ * each metric.
+ */
 import { writeFileSync } from "node:fs";
 import { cpus } from "node:os";
 import { resolve } from "node:path";
@@ -66,7 +69,7 @@ for (const { names, run } of parts) {
   try {
     await run(context, asked);
   } catch (error) {
-    // The figures of the other parts took long, and are worth having.
+    // Continue, so that the results of the other long-running workloads are not lost.
     console.error(`${names.join()} failed:`, error);
     process.exitCode = 1;
   }

@@ -1,6 +1,6 @@
 /**
- * What a server holds in memory that keeps little: the usual case on a small machine. Most of ours is its runtime, so a
- * program that only listens, compiled by the same compiler, is measured beside it.
+ * Measures memory use with a small data set, the typical case on a small host. Most of etclite's memory
+ * belongs to its runtime, so a minimal HTTP server built with the same compiler is measured as a baseline.
  */
 import { join } from "node:path";
 import { mustExec } from "../test/support/exec.ts";
@@ -24,7 +24,7 @@ const aboveRuntime = {
   goal: { max: 10 },
 };
 
-/** A server gives memory back some seconds after the work has ended. */
+/** Servers release memory several seconds after they become idle. */
 const settledMs = 25_000;
 
 export async function smallStore(context: Context): Promise<void> {
@@ -47,7 +47,7 @@ export async function smallStore(context: Context): Promise<void> {
   }
 }
 
-/** What a program holds that answers HTTP/1.1 and does nothing else. */
+/** Returns the resident memory, in MiB, of a minimal HTTP/1.1 server. */
 async function listenerMiB(dir: string): Promise<number> {
   const program = await compiled("listener", dir);
   const clientPort = await freePort();

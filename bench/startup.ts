@@ -1,4 +1,4 @@
-/** How long an empty server takes to be healthy, and what it costs while nobody asks it anything. */
+/** Measures the startup time and the idle resource use of an empty server. */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { ServerProcess } from "../test/support/server-process.ts";
@@ -22,7 +22,10 @@ export async function startup(context: Context): Promise<void> {
 const idleProcessor = { title: "idle, processor", unit: "% of a core", digits: 2, goal: { max: 1 } };
 const idleMemory = { title: "idle, resident", unit: "MiB", digits: 1, goal: { max: 70 } };
 
-/** What a start leaves to do, such as giving memory back and finding again what of it is needed, is not idleness. */
+/**
+ * Excludes work that follows startup, such as releasing memory and faulting back in the pages that are still
+ * needed.
+ */
 const settledMs = 20_000;
 
 export async function idle(context: Context): Promise<void> {
@@ -38,7 +41,7 @@ export async function idle(context: Context): Promise<void> {
   }
 }
 
-/** The share of one core that a server uses over that time. */
+/** Returns the server's CPU usage over the next `ms` milliseconds, as a percentage of one core. */
 export async function processorPercent(server: ServerProcess, ms: number): Promise<number> {
   const before = server.cpuSeconds();
   const started = performance.now();

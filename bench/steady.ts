@@ -1,6 +1,6 @@
 /**
- * Whether latency stays flat: the times of puts and gets at half of the highest throughput that etcd has on this machine,
- * for some minutes, while all keys are watched and history is compacted every ten seconds.
+ * Measures latency under sustained load: puts and gets at half of etcd's peak throughput on this host, for
+ * several minutes, while all keys are watched and the history is compacted every ten seconds.
  */
 import { mustExec } from "../test/support/exec.ts";
 import { goProgram } from "../test/support/tools.ts";
@@ -30,7 +30,8 @@ export async function steady(context: Context): Promise<void> {
   console.error(
     `highest throughput of ${first.name}: ${highest.map(Math.round).join(", ")} requests a second`,
   );
-  // Once each, whatever the rounds are: minutes at thousands of requests a second are many rounds of themselves.
+  // Run once per subject regardless of `--rounds`: minutes at thousands of requests per second provide enough
+  // samples.
   for (const subject of context.subjects) {
     const result = await load(context, subject, seconds, ["-rate", String(rate)]);
     context.results.add({ title: "steady load, puts and gets", unit: "1/s" }, subject.name, result.perSecond);
@@ -49,7 +50,10 @@ export async function steady(context: Context): Promise<void> {
   }
 }
 
-/** With a fresh server each time. The program checks that each put brought an event, and each get a value. */
+/**
+ * Runs `load steady` against a fresh server. The load generator verifies that every put produced an event and
+ * every get returned a value.
+ */
 function load(
   context: Context,
   subject: Subject,

@@ -1,4 +1,7 @@
-/** Puts and linearizable ranges a second, by number of connections and of requests under way on each. */
+/**
+ * Measures the throughput of puts and linearizable ranges for several combinations of connections and
+ * concurrent requests per connection.
+ */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { PutRequestSchema, RangeRequestSchema } from "../src/gen/etcdserverpb/rpc_pb.ts";
 import { postJson } from "../test/support/http.ts";
@@ -10,7 +13,7 @@ import type { Metric } from "./results.ts";
 interface Shape {
   readonly connections: number;
   readonly streams: number;
-  /** Requests of a run: some seconds of etcd's time. */
+  /** Requests per run, chosen so that etcd takes a few seconds. */
   readonly puts: number;
   readonly ranges: number;
 }
@@ -27,7 +30,7 @@ const value = new Uint8Array(256).fill(120);
 const putMessage = toBinary(PutRequestSchema, create(PutRequestSchema, { key, value }));
 const rangeMessage = toBinary(RangeRequestSchema, create(RangeRequestSchema, { key }));
 
-/** Puts and ranges as they are counted everywhere. `url` is the server's, plain, if not given. */
+/** The put and range measurements shared by all workloads. `url` defaults to the server's plaintext URL. */
 export const requestsPerSecond = { puts: put, ranges: range };
 
 export async function throughput(context: Context, what: "puts" | "ranges"): Promise<void> {
@@ -62,7 +65,7 @@ function metricOf(what: "puts" | "ranges", { connections, streams }: Shape): Met
 
 export type Load = Pick<Shape, "connections" | "streams">;
 
-/** Where requests go to, and in whose name. */
+/** The endpoint and auth token for the requests. */
 interface To {
   readonly url?: string;
   readonly token?: string | undefined;
@@ -70,7 +73,7 @@ interface To {
 
 const headersOf = (token: string | undefined) => (token === undefined ? [] : [`token:${token}`]);
 
-/** Puts a second. Each put of a run must have made its own revision. */
+/** Returns puts per second, after verifying that each put created one revision. */
 async function put(
   server: ServerProcess,
   dir: string,
@@ -87,7 +90,10 @@ async function put(
   return result.perSecond;
 }
 
-/** Ranges of one key a second. Each answer must have been long enough to hold the value. */
+/**
+ * Returns single-key ranges per second, after verifying that the responses were large enough to contain the
+ * value.
+ */
 async function range(
   server: ServerProcess,
   dir: string,

@@ -1,4 +1,7 @@
-/** What TLS costs: the same requests plain and over TLS, to the same port of the same server. */
+/**
+ * Measures TLS overhead by sending the same requests in plaintext and over TLS to the same port of one
+ * server.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TestAuthority } from "../src/transport/testing/make-certificates.ts";
@@ -8,7 +11,7 @@ import { requestsPerSecond } from "./throughput.ts";
 
 const load = { connections: 10, streams: 100 };
 const requests = { puts: 60_000, ranges: 100_000 };
-/** Each with a handshake and one request. */
+/** Each connection performs one handshake and one request. */
 const shortConnections = 400;
 
 export async function tls(context: Context): Promise<void> {

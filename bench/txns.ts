@@ -1,4 +1,7 @@
-/** Transactions a second: each compares a key, puts it and reads it together with some others. */
+/**
+ * Measures transaction throughput. Each transaction compares a key, puts it, and reads it along with three
+ * other keys.
+ */
 import { create, toBinary } from "@bufbuild/protobuf";
 import {
   Compare_CompareResult,
@@ -56,7 +59,7 @@ export async function txns(context: Context): Promise<void> {
   }
 }
 
-/** Each transaction must have put its key, and have answered with all the values. */
+/** Returns transactions per second, after verifying that each one put its key and returned all values. */
 async function run(server: ServerProcess, dir: string, count: number): Promise<number> {
   const before = await revision(server);
   const path = "/etcdserverpb.KV/Txn";

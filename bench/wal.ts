@@ -1,6 +1,7 @@
 /**
- * How quick the log is: `bun bench/wal.ts [folder]` (on the disk to be measured; a temporary folder otherwise). Entries
- * of 300 bytes, each batch saved when the one before is durable; and a start that reads 32 MiB.
+ * Benchmarks the WAL in isolation: `bun bench/wal.ts [dir]`, where `dir` is on the disk to measure (default:
+ * the temporary directory). Saves batches of 300-byte entries, each after the previous batch is durable, and
+ * measures opening a 32 MiB WAL.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,6 @@
-/** Events to many watches, how soon they come, and the memory of watches that wait: the first two with etcd's own benchmark. */
+/**
+ * Measures watch fan-out and event latency with etcd's benchmark tool, and the memory used by idle watches.
+ */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { WatchRequestSchema } from "../src/gen/etcdserverpb/rpc_pb.ts";
 import { grpcMessage, RawClient } from "../src/transport/testing/raw-client.ts";
@@ -9,21 +11,21 @@ import { tool } from "../test/support/tools.ts";
 import { type Context, inTurn, mebibytes, sleep, withServer } from "./context.ts";
 import type { Metric } from "./results.ts";
 
-/** Of one key. */
+/** All watches on these streams observe the same key. */
 const streams = 10;
 const watchesOfStream = 100;
 const putsAtOnce = 400;
 const puts = 3_000;
-/** The first puts find a server that has never told a watch anything. */
+/** Warms up the server's event delivery path. */
 const warmingPuts = 1_000;
 
 const latencyPuts = 2_000;
 const latencyRate = 500;
 
-/** Each of a key of its own. */
+/** Each watch has its own key. */
 const idleWatches = 10_000;
 const idleConnections = 10;
-/** After this long, what was needed for a moment is given back. */
+/** Time for the server to release temporary memory. */
 const settledMs = 10_000;
 
 export async function watches(context: Context): Promise<void> {
@@ -50,7 +52,7 @@ export async function watches(context: Context): Promise<void> {
   }
 }
 
-/** Ends when every watch has an event of every put. */
+/** Returns once every watch has received the event for every put. */
 async function events(server: ServerProcess, count: number) {
   const before = server.cpuSeconds();
   const output = await benchmark(server, [
@@ -65,7 +67,7 @@ async function events(server: ServerProcess, count: number) {
   };
 }
 
-/** An event that comes before the answer of its put counts as 0 ms. */
+/** An event that arrives before its put's response counts as 0 ms. */
 async function latency(server: ServerProcess, count: number) {
   const output = await benchmark(server, [
     ...["--precise", "watch-latency", "--put-rate", latencyRate, "--put-total", count],
@@ -88,7 +90,10 @@ function numberIn(text: string, pattern: RegExp): number {
   return Number(number);
 }
 
-/** Bytes that the server needs for the watches, and for what it has not done before it has some. */
+/**
+ * Returns the server's memory growth in bytes for the idle watches, measured after a warm-up with a smaller
+ * number of watches.
+ */
 async function idle(server: ServerProcess): Promise<number> {
   for (const client of await open(server, idleConnections * watchesOfStream)) client.destroy();
   await sleep(settledMs);
@@ -102,7 +107,7 @@ async function idle(server: ServerProcess): Promise<number> {
   return bytes;
 }
 
-/** So many watches on a few connections, once the server has them all. */
+/** Creates `count` watches on a few connections and waits until the server has registered all of them. */
 async function open(server: ServerProcess, count: number): Promise<RawClient[]> {
   const clients: RawClient[] = [];
   for (let index = 0; index < count; index++) {

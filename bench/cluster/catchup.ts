@@ -1,4 +1,4 @@
-/** A member that was down while many puts went by catches up through a snapshot: what the leader's clients notice. */
+/** Measures put latency at the leader while a member that missed many puts catches up from a snapshot. */
 
 import { hashKv, status } from "../../test/support/cluster/calls.ts";
 import type { ClusterMember, ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
@@ -23,7 +23,7 @@ export async function catchup(context: Context): Promise<void> {
       await behind.kill();
       const endpoint = `127.0.0.1:${leader.address.clientPort}`;
       await mustExec(load, ["fill", "-endpoint", endpoint, "-keys", String(keys)], { timeoutMs: 600_000 });
-      await sleep(5_000); // what was put off during the load
+      await sleep(5_000); // Lets work that was deferred during the load finish.
       await measure(context, subject, cluster, leader, behind);
     });
   }
@@ -46,7 +46,7 @@ async function measure(
   const { revision } = await status(leader.url);
   const startedMs = performance.now();
   await cluster.startMember(behind);
-  // Asked through its own connection each time, and not too often: the machine is shared.
+  // Each poll opens a new connection. Poll sparingly, because the benchmark shares the host with the servers.
   const isThere = async () => (await status(behind.url, 1_000).catch(() => undefined))?.revision;
   await eventually("the member has caught up", async () => ((await isThere()) ?? 0) >= revision, {
     timeoutMs: catchUpMs,
@@ -74,7 +74,7 @@ function timesOf(puts: PacedPuts): number[] {
   return done.map(({ startedMs, endedMs }) => endedMs - startedMs);
 }
 
-/** Waits until all members are at the leader's revision, and compares HashKV. */
+/** Waits until all members reach the highest current revision, then compares their HashKV results. */
 export async function sameEverywhere(cluster: ProcessCluster): Promise<void> {
   const revisions = await Promise.all(cluster.urls.map(async (url) => (await status(url)).revision));
   const revision = Math.max(...revisions);

@@ -1,4 +1,7 @@
-/** How long nobody can write after the leader is killed, or told to end, at default timeouts and under load. */
+/**
+ * Measures how long writes are unavailable after the leader receives SIGKILL or SIGTERM, under load and with
+ * default timeouts.
+ */
 import type { ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
 import { type Context, type Subject, sleep } from "../context.ts";
 import { type PacedPut, PacedPuts, quantile } from "./paced-puts.ts";
@@ -32,7 +35,7 @@ async function series(
   for (let i = 0; i < times; i++) {
     const leader = await cluster.waitForLeader();
     await puts.next();
-    await sleep(300 + 37 * i); // not always at the same moment of a heartbeat
+    await sleep(300 + 37 * i); // Varies the phase relative to the heartbeat.
     puts.take();
     const startedMs = performance.now();
     leader.server!.signal(signal);
@@ -62,7 +65,10 @@ async function series(
   );
 }
 
-/** A member that is told to end hands over, and writes may go on before: what counts is the longest pause. */
+/**
+ * Returns the longest gap in ms between acknowledged puts. After SIGTERM the leader may acknowledge more
+ * writes before it transfers leadership, so the time to the next write would understate the outage.
+ */
 function longestGap(puts: readonly PacedPut[], sinceMs: number): number {
   const answeredMs = puts
     .filter(({ error, endedMs }) => error === undefined && endedMs > sinceMs)
@@ -71,7 +77,10 @@ function longestGap(puts: readonly PacedPut[], sinceMs: number): number {
   return Math.max(...sorted.slice(1).map((at, i) => at - sorted[i]!));
 }
 
-/** When the first put was acknowledged that began after now, by a member that stays. */
+/**
+ * Returns the completion time of the first put that starts after this call and is acknowledged by a member
+ * other than `leaving`.
+ */
 async function firstAfter(puts: PacedPuts, leaving: string): Promise<number> {
   for (;;) {
     const put = await puts.next();

@@ -1,19 +1,20 @@
 /**
- * Puts at a steady pace through all endpoints in turn, whether those before are answered or not: so the first answer after
- * something happened, and the time of each put, do not depend on how long a client waits for a call that is lost.
+ * Open-loop load generator: sends puts at a fixed rate, round-robin across endpoints, without waiting for
+ * earlier responses. Recovery times and latencies therefore do not depend on the client's timeout for a lost
+ * call.
  */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { PutRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
 import { GrpcClient, type GrpcError } from "../../test/support/grpc-client.ts";
 
 export interface PacedPut {
-  /** `performance.now()` when it was due. */
+  /** The scheduled start time, on the `performance.now()` clock. */
   readonly startedMs: number;
   readonly endedMs: number;
   readonly url: string;
-  /** What the server said instead of an answer. */
+  /** The error message, if the put failed. */
   readonly error: string | undefined;
-  /** It never reached a server. */
+  /** The connection failed, so the put never reached a server. */
   readonly isRefused: boolean;
 }
 
@@ -27,7 +28,7 @@ export class PacedPuts {
   readonly #everyMs: number;
   readonly #clients = new Map<string, GrpcClient>();
   #done: PacedPut[] = [];
-  /** How many are under way to each member. */
+  /** Number of in-flight puts per member URL. */
   readonly #open = new Map<string, number>();
   #turn = 0;
   #stopped = false;
@@ -40,14 +41,14 @@ export class PacedPuts {
     this.#tick();
   }
 
-  /** Those that ended since the last call. */
+  /** Returns the puts that have completed since the last call. */
   take(): PacedPut[] {
     const done = this.#done;
     this.#done = [];
     return done;
   }
 
-  /** Resolves to the first put that begins after now and is acknowledged. */
+  /** Resolves to the first acknowledged put that starts after this call. */
   next(): Promise<PacedPut> {
     const sinceMs = performance.now();
     return new Promise((resolve) => {
@@ -59,12 +60,12 @@ export class PacedPuts {
     });
   }
 
-  /** Waits until none is under way to that member. */
+  /** Waits until no put to `url` is in flight. */
   async settled(url: string): Promise<void> {
     while ((this.#open.get(url) ?? 0) > 0) await pause(5);
   }
 
-  /** Starts no more, and waits for those under way. */
+  /** Stops sending and waits for in-flight puts. */
   async stop(): Promise<void> {
     this.#stopped = true;
     for (const url of this.#open.keys()) await this.settled(url);
@@ -115,7 +116,7 @@ export class PacedPuts {
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** The value below which that part of them is; `part` 0.5 is the median. */
+/** Returns the nearest-rank quantile, or NaN if `values` is empty. A `fraction` of 0.5 gives the median. */
 export function quantile(values: readonly number[], part: number): number {
   const sorted = values.toSorted((a, b) => a - b);
   return sorted[Math.min(sorted.length - 1, Math.ceil(part * sorted.length) - 1)] ?? Number.NaN;

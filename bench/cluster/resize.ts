@@ -1,4 +1,7 @@
-/** A cluster grows from one member to five by learners, and shrinks back to one, under load: which writes fail. */
+/**
+ * Counts failed writes while a cluster under load grows from one member to five, by adding and promoting
+ * learners, and shrinks back to one.
+ */
 import { memberList, memberRemove, status } from "../../test/support/cluster/calls.ts";
 import { grow, retryUntilSuccess } from "../../test/support/cluster/grow.ts";
 import type { ClusterMember, ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
@@ -19,7 +22,7 @@ export async function resize(context: Context): Promise<void> {
 
 async function once(context: Context, subject: Subject): Promise<void> {
   await withCluster(context, subject, 1, async (cluster) => {
-    /** Clients know voters only, as those who run a cluster would have it. */
+    /** Clients use only voting members, as an operator would configure them. */
     let voters: readonly ClusterMember[] = [...cluster.members];
     const puts = new PacedPuts(() => voters.map(({ url }) => url), everyMs);
     const started = performance.now();
@@ -31,7 +34,7 @@ async function once(context: Context, subject: Subject): Promise<void> {
     await sameEverywhere(cluster);
     while (voters.length > 1) {
       const leader = await cluster.waitForLeader();
-      // The leader is the first to go, and then every other time.
+      // Alternate between removing the leader and a follower, starting with the leader.
       const leaves = voters.length % 2 === 1 ? leader : voters.find((member) => member !== leader)!;
       voters = voters.filter((member) => member !== leaves);
       await puts.settled(leaves.url);
@@ -77,11 +80,11 @@ async function shrink(cluster: ProcessCluster, member: ClusterMember): Promise<v
   const through = others[0]!.url;
   const id = (await memberList(through)).find(({ name }) => name === member.name)!.id;
   await retryUntilSuccess("a member is removed", async () => {
-    // A call that was not answered may have been done all the same.
+    // An earlier attempt may have succeeded even though it returned no response.
     if ((await memberList(through)).some((other) => other.id === id)) await memberRemove(through, id);
   });
   cluster.members.splice(cluster.members.indexOf(member), 1);
-  // It ends by itself when it learns of it.
+  // The member exits once it learns that it was removed.
   await Promise.race([member.server!.exited, sleep(5_000)]);
   await member.kill();
 }

@@ -1,4 +1,4 @@
-/** Puts a second of three members, through all of their endpoints at once. */
+/** Measures the put throughput of a three-member cluster, using all endpoints concurrently. */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { PutRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
 import { status } from "../../test/support/cluster/calls.ts";
@@ -41,14 +41,14 @@ async function run(
   const { urls } = cluster;
   const seconds = Math.max(1, Math.round(4 * context.scale));
   const before = (await status(urls[0]!)).revision;
-  // A single connection goes to one member after the other.
+  // With a single connection, measure each member in turn.
   const perSecond =
     connections < urls.length
       ? mean(await inOrder(urls.map((url) => () => load(url, connections))))
       : sum(await Promise.all(urls.map((url, i) => load(url, share(connections, urls.length, i)))));
   const made = (await status(urls[0]!)).revision - before;
   const runs = connections < urls.length ? urls.length : 1;
-  // What was under way at the end of the time may have been made without being counted.
+  // This is a lower bound: puts in flight at the deadline may have been applied without being counted.
   const least = perSecond * seconds * runs;
   if (made < least * 0.9) throw new Error(`${Math.round(least)} puts made ${made} revisions`);
   const title = `puts of three members, ${connections} x ${streams}`;

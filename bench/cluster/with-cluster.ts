@@ -1,10 +1,12 @@
-/** A cluster of one kind on empty folders, for as long as a part of the benchmark needs it. */
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ProcessCluster, type Settings } from "../../test/support/cluster/process-cluster.ts";
 import type { Context, Subject } from "../context.ts";
 
-/** Runs `body` with a healthy cluster, and ends it and removes its data afterwards. */
+/**
+ * Runs `body` against a healthy cluster with empty data directories, then stops the cluster and deletes its
+ * data.
+ */
 export async function withCluster<T>(
   context: Context,
   subject: Subject,
