@@ -52,7 +52,7 @@ async function cost(context: Context, subject: Subject, server: ServerProcess, d
     const add = (title: string, unit: string, value: number, digits = 0) =>
       context.results.add({ title, unit, digits }, subject.name, value);
     add(`${what} with auth, 10 x 100`, "1/s", secured[what]);
-    add(`${what}, with auth to without`, "of the rate", secured[what] / open[what], 2);
+    add(`${what}, with auth relative to without`, "times", secured[what] / open[what], 2);
   }
 }
 
@@ -103,10 +103,14 @@ async function flood(context: Context, subject: Subject, server: ServerProcess):
   const result = JSON.parse(stdout) as LoginsResult;
   const add = (title: string, unit: string, value: number, digits = 1) =>
     context.results.add({ title, unit, digits }, subject.name, value);
-  add("put at a steady pace, 99%", "ms", result.alone.p99Ms);
-  add("the same under 1,000 wrong logins", "ms", result.during.p99Ms);
-  add("the second to the first", "times", result.during.p99Ms / result.alone.p99Ms);
-  add("right login meanwhile, median", "ms", result.right.p50Ms);
-  add("wrong logins looked at", "1/s", result.wrong / floodSeconds);
-  add("memory that the flood took", "MiB", mebibytes(server.residentBytes() - before), 0);
+  add("paced put latency, p99", "ms", result.alone.p99Ms);
+  add("paced put latency during auth flood (1,000 clients), p99", "ms", result.during.p99Ms);
+  add(
+    "paced put p99 during auth flood, relative to baseline",
+    "times",
+    result.during.p99Ms / result.alone.p99Ms,
+  );
+  add("valid Authenticate latency during auth flood, median", "ms", result.right.p50Ms);
+  add("wrong passwords checked", "1/s", result.wrong / floodSeconds);
+  add("memory growth during auth flood", "MiB", mebibytes(server.residentBytes() - before), 0);
 }

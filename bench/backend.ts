@@ -106,7 +106,7 @@ async function load(what: string, rows: number, pick: (i: number) => number): Pr
   const { user, system } = process.cpuUsage(cpu);
   const rate = `${(rows / seconds / 1000).toFixed(0)}k/s`;
   const [main, all] = [(mainMs * 1000) / rows, (user + system) / rows].map((us) => us.toFixed(2));
-  say(what, `${rate}, a row: encode ${main} us, processor ${all} us`);
+  say(what, `${rate}, per row: encode ${main} us, CPU ${all} us`);
 }
 
 function time(what: string, times: number, action: (i: number) => void): void {
@@ -116,7 +116,7 @@ function time(what: string, times: number, action: (i: number) => void): void {
   for (let i = 0; i < times; i++) action(i);
   const us = ((performance.now() - start) * 1000) / times;
   const { user, system } = process.cpuUsage(cpu);
-  say(what, `${us.toFixed(2)} us, processor ${((user + system) / times).toFixed(2)} us`);
+  say(what, `${us.toFixed(2)} us, CPU ${((user + system) / times).toFixed(2)} us`);
 }
 
 const atNewest = () => revision as Revision;
@@ -138,28 +138,30 @@ if (values["writes-only"]) {
 time("newestHead, random", 100_000, () => backend.newestHead(name(anyKey())));
 time("newestHead, 1,000 hot keys", 100_000, () => backend.newestHead(name(random.below(1000))));
 time("newestHead, missing", 100_000, () => backend.newestHead(`${name(anyKey())}x`));
-time("versionAt newest, random", 50_000, () => backend.versionAt(name(anyKey()), atNewest()));
-time("versionAt newest, 1,000 hot keys", 50_000, () =>
+time("versionAt latest, random", 50_000, () => backend.versionAt(name(anyKey()), atNewest()));
+time("versionAt latest, 1,000 hot keys", 50_000, () =>
   backend.versionAt(name(random.below(1000)), atNewest()),
 );
-time("versionAt newest, missing", 50_000, () => backend.versionAt(`${name(anyKey())}x`, atNewest()));
+time("versionAt latest, missing", 50_000, () => backend.versionAt(`${name(anyKey())}x`, atNewest()));
 const past = () => (keyCount + random.below(300_000)) as Revision;
-time("versionAt in the past, hot keys (300 versions)", 5000, () =>
+time("versionAt historical, hot keys (300 versions)", 5000, () =>
   backend.versionAt(name(random.below(1000)), past()),
 );
 const same = (keyCount + 150_000) as Revision;
-time("the same, at one revision", 5000, () => backend.versionAt(name(random.below(1000)), same));
+time("versionAt fixed historical revision, hot keys", 5000, () =>
+  backend.versionAt(name(random.below(1000)), same),
+);
 const part = { from: name(Math.floor(keyCount / 2)), to: undefined };
 time("scan 1,000 rows (a row)", 100, () => backend.scan(part, { atRevision: atNewest(), limit: 1000 }));
-time("scan 1,000 keys only (a scan)", 100, () =>
+time("scan 1,000 keys only (per scan)", 100, () =>
   backend.scan(part, { atRevision: atNewest(), limit: 1000, keysOnly: true }),
 );
 time("scan 10 rows, random", 20_000, () => {
   backend.scan({ from: name(anyKey()), to: undefined }, { atRevision: atNewest(), limit: 10 });
 });
 const everything = { from: "", to: "\xff" };
-time("count 50,000 at the newest", 20, () => backend.count(everything, atNewest(), 50_000));
-time("count 50,000 at the newest but one", 20, () =>
+time("count 50,000 at the latest revision", 20, () => backend.count(everything, atNewest(), 50_000));
+time("count 50,000 at the previous revision", 20, () =>
   backend.count(everything, (revision - 1) as Revision, 50_000),
 );
 time("history, 1,000 rows", 100, () =>
@@ -190,8 +192,8 @@ say("after the reads", `rss ${rss().toFixed(0)} MB`);
   }
   const removed = await compacting;
   const seconds = (performance.now() - start) / 1000;
-  say("compact, with writes beside it", `${removed} rows, ${(removed / seconds / 1000).toFixed(0)}k/s`);
-  say("longest wait of such a write", `${longest.toFixed(1)} ms`);
+  say("compact, with concurrent writes", `${removed} rows, ${(removed / seconds / 1000).toFixed(0)}k/s`);
+  say("maximum concurrent write latency", `${longest.toFixed(1)} ms`);
   const { totalBytes, inUseBytes } = backend.sizes();
   say("sizes", `${(totalBytes / 1e6).toFixed(0)} MB, in use ${(inUseBytes / 1e6).toFixed(0)} MB`);
 }
@@ -208,8 +210,8 @@ say("after the reads", `rss ${rss().toFixed(0)} MB`);
     longest = Math.max(longest, performance.now() - t);
   }
   await defragmenting;
-  say("defragment, with writes beside it", `${((performance.now() - start) / 1000).toFixed(1)} s`);
-  say("longest wait of such a write", `${longest.toFixed(1)} ms`);
+  say("defragment, with concurrent writes", `${((performance.now() - start) / 1000).toFixed(1)} s`);
+  say("maximum concurrent write latency", `${longest.toFixed(1)} ms`);
   say("sizes", `${(backend.sizes().totalBytes / 1e6).toFixed(0)} MB, file ${fileMb()}`);
 }
 {
@@ -219,7 +221,7 @@ say("after the reads", `rss ${rss().toFixed(0)} MB`);
   if (values.kind !== "memory") {
     const again = performance.now();
     backend = await openBackend(options);
-    say("open again", `${(performance.now() - again).toFixed(1)} ms`);
+    say("reopen", `${(performance.now() - again).toFixed(1)} ms`);
     await backend.close();
   }
 }

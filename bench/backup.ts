@@ -8,7 +8,7 @@ import { type Context, withServer } from "./context.ts";
 import { requestsPerSecond } from "./throughput.ts";
 
 const ratio = {
-  title: "processor time for a put with backups, to one without, 10 x 100",
+  title: "CPU time per put, with backups relative to without, 10 x 100",
   unit: "times",
   digits: 3,
   goal: { max: 1.05 },
@@ -39,7 +39,7 @@ export async function backup(context: Context): Promise<void> {
             }
           }
           const [without, withIt] = [plain, backedUp].map((server, at) => server.cpuSeconds() - before[at]!);
-          context.results.add(ratio, "ours", withIt! / without!);
+          context.results.add(ratio, "etclite", withIt! / without!);
         }
       },
       ["--backup-to", join(dir, "kept")],

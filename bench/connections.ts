@@ -23,7 +23,7 @@ export async function idleConnections(context: Context): Promise<void> {
         const before = server.residentBytes();
         const startedMs = performance.now();
         const clients = await open(server, connections);
-        add("opening 1,000 connections, with a get on each", "ms", performance.now() - startedMs);
+        add("opening 1,000 connections, one get each", "ms", performance.now() - startedMs);
         await sleep(settledMs);
         add("memory of 1,000 idle connections", "MiB", mebibytes(server.residentBytes() - before), 1);
         if (clients.some(({ isClosed }) => isClosed)) throw new Error("the server closed an idle connection");
@@ -43,7 +43,8 @@ async function open({ clientPort }: ServerProcess, count: number): Promise<RawCl
       clients.push(client);
       client.unary(1, "/etcdserverpb.KV/Range", message);
       const { trailers } = await client.answer(1);
-      if (trailers["grpc-status"] !== "0") throw new Error(`a get ended with ${JSON.stringify(trailers)}`);
+      if (trailers["grpc-status"] !== "0")
+        throw new Error(`get failed with trailers ${JSON.stringify(trailers)}`);
     }
   };
   await Promise.all(Array.from({ length: atOnce }, openOthers));

@@ -11,16 +11,16 @@ import { type Context, inTurn, sleep, withServer } from "./context.ts";
 import { requestsPerSecond } from "./throughput.ts";
 
 const oneByOne = {
-  title: "bytes to the disk for a put, one after the other",
+  title: "disk writes per put, sequential puts",
   unit: "bytes",
   goal: { ratioMax: 0.75 },
 };
 const eachSecond = {
-  title: "bytes to the disk for a put, one a second",
+  title: "disk writes per put, one put per second",
   unit: "bytes",
   goal: { ratioMax: 0.75 },
 };
-const inAnHour = { title: "idle, written to the disk", unit: "KiB/h", goal: { ratioMax: 1 } };
+const inAnHour = { title: "idle, disk writes", unit: "KiB/h", goal: { ratioMax: 1 } };
 
 /** Time for a server to finish its background work, for example after startup. */
 const settledMs = 15_000;
@@ -28,7 +28,7 @@ const pacedMs = 60_000;
 
 export async function disk(context: Context): Promise<void> {
   if (process.platform !== "linux" || process.getuid?.() !== 0) {
-    console.error("what reaches the disk is left out: only root can make a loop device");
+    console.error("skipping the disk workload: creating a loop device requires Linux and root");
     return;
   }
   for (let round = 0; round < context.rounds; round++) {

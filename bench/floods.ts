@@ -53,13 +53,13 @@ const large = grpcMessage(toBinary(RangeRequestSchema, create(RangeRequestSchema
 const rangeHead = callHead("/etcdserverpb.KV/Range");
 
 const floods: Readonly<Record<string, Flood>> = {
-  "puts cancelled at once": {
+  "rapid reset of puts": {
     frames: resets(200, (id) => Buffer.concat([call(id, putHead, putData, true), cancel(id)])),
   },
-  "watches cancelled at once": {
+  "rapid reset of watches": {
     frames: resets(200, (id) => Buffer.concat([call(id, watchHead, watchCreate, false), cancel(id)])),
   },
-  "header blocks in 30 pieces": {
+  "header blocks in 30 fragments": {
     frames: resets(50, (id) =>
       Buffer.concat([
         frameBytes(1, 1, id, putHead),
@@ -69,21 +69,21 @@ const floods: Readonly<Record<string, Flood>> = {
     ),
   },
   "window updates": { frames: repeat(update(0, 1)) },
-  "window updates and an octet": {
+  "window updates and one data byte": {
     opening: openWatch,
     frames: () =>
       Buffer.concat([repeat(update(0, 1))(), frameBytes(0, 0, 1, Buffer.of(0)), repeat(update(0, 1))()]),
   },
   pings: { frames: repeat(frameBytes(6, 0, 0, Buffer.alloc(8))) },
-  "answers to pings": { frames: repeat(frameBytes(6, 1, 0, Buffer.alloc(8))) },
+  "ping acks": { frames: repeat(frameBytes(6, 1, 0, Buffer.alloc(8))) },
   settings: { frames: repeat(frameBytes(4, 0, 0, Buffer.alloc(0))) },
   priorities: { frames: repeat(frameBytes(2, 0, 1, Buffer.of(0, 0, 0, 0, 9))) },
-  "empty data": { opening: openWatch, frames: repeat(frameBytes(0, 0, 1, Buffer.alloc(0))) },
-  "data of one octet": {
+  "empty DATA frames": { opening: openWatch, frames: repeat(frameBytes(0, 0, 1, Buffer.alloc(0))) },
+  "one-byte DATA frames": {
     opening: Buffer.concat([openWatch, frameBytes(0, 0, 1, Buffer.of(0, 0, 0x10, 0, 0))]),
     frames: repeat(frameBytes(0, 0, 1, Buffer.of(0))),
   },
-  "windows of one octet": {
+  "one-byte windows": {
     window: 1,
     opening: Buffer.concat(Array.from({ length: 100 }, (_, n) => call(1 + 2 * n, rangeHead, large, true))),
     answer: (type, id, length) =>
@@ -158,8 +158,8 @@ export async function floodedPuts(context: Context): Promise<void> {
         const { rate, work, heldBytes } = await beside(context, server, dir, flood);
         const add = (title: string, unit: string, figure: number, digits: number) =>
           context.results.add({ title: `${title}, ${name}`, unit, digits }, subject.name, figure);
-        add("puts beside a flood", "of the rate alone", rate, 2);
-        add("the same for each second of the server's processor", "of those alone", work, 2);
+        add("put throughput during flood", "of baseline", rate, 2);
+        add("puts per server CPU second during flood", "of baseline", work, 2);
         add("memory", "MiB", mebibytes(heldBytes), 0);
       }
     });

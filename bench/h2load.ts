@@ -49,8 +49,8 @@ export async function h2loadFor(options: H2loadForOptions): Promise<{ readonly p
   );
   const rate = /finished in [\d.]+\w+, ([\d.]+) req\/s/.exec(stdout);
   const counts = /requests: .* (\d+) succeeded, (\d+) failed/.exec(stdout);
-  if (!rate || !counts) throw new Error(`h2load printed what this does not read:\n${stdout}`);
-  if (Number(counts[2]) !== 0) throw new Error(`h2load had failures:\n${stdout}`);
+  if (!rate || !counts) throw new Error(`cannot parse h2load output:\n${stdout}`);
+  if (Number(counts[2]) !== 0) throw new Error(`h2load reported failed requests:\n${stdout}`);
   return { perSecond: Number(rate[1]) };
 }
 
@@ -80,9 +80,9 @@ export function parseH2load(output: string, requests: number): H2loadResult {
   const rate = /finished in [\d.]+\w+, ([\d.]+) req\/s/.exec(output);
   const counts = /requests: (\d+) total, \d+ started, (\d+) done, (\d+) succeeded, (\d+) failed/.exec(output);
   const data = /traffic: .* \(\d+\) total, .* headers .*, \S+ \((\d+)\) data/.exec(output);
-  if (!rate || !counts || !data) throw new Error(`h2load printed what this does not read:\n${output}`);
+  if (!rate || !counts || !data) throw new Error(`cannot parse h2load output:\n${output}`);
   const [succeeded, failed] = [Number(counts[3]), Number(counts[4])];
-  if (succeeded !== requests || failed !== 0) throw new Error(`h2load had failures:\n${output}`);
+  if (succeeded !== requests || failed !== 0) throw new Error(`h2load reported failed requests:\n${output}`);
   return { perSecond: Number(rate[1]), dataBytes: Number(data[1]) };
 }
 

@@ -26,7 +26,7 @@ type Measure = (clientPort: number) => Promise<void>;
 export async function besideKine(context: Context): Promise<void> {
   const kine = await tool("kine");
   const postgres = await Postgres.start(dirname(context.folder));
-  if (postgres === undefined) console.error("PostgreSQL is not installed: kine is measured on SQLite alone");
+  if (postgres === undefined) console.error("PostgreSQL is not installed; measuring kine on SQLite only");
   const runs: readonly (readonly [SubjectName, (measure: Measure) => Promise<void>])[] = [
     ...context.subjects.map((subject) => {
       const run = (measure: Measure) => withServer(context, subject, ({ clientPort }) => measure(clientPort));
@@ -59,16 +59,16 @@ async function measure(context: Context, name: SubjectName, clientPort: number):
     return JSON.parse((await mustExec(load, args, { timeoutMs: 600_000 })).stdout) as T;
   };
   const add = (title: string, unit: string, value: number, goal: object) =>
-    context.results.add({ title: `Kubernetes' ${title}`, unit, against: onSqlite, goal }, name, value);
+    context.results.add({ title: `Kubernetes ${title}`, unit, against: onSqlite, goal }, name, value);
   const more = { ratioMin: 1 };
   add("creates", "1/s", (await run<{ createsPerSecond: number }>("creates")).createsPerSecond, more);
   const { getsPerSecond, listedPerSecond, updatesPerSecond, event } =
     await run<KubernetesResult>("kubernetes");
   add("gets", "1/s", getsPerSecond, more);
   add("lists in pages of 500", "keys/s", listedPerSecond, more);
-  add("updates, watched ten times", "1/s", updatesPerSecond, more);
-  add("updates until the last event, median", "ms", event.p50Ms, { ratioMax: 1 });
-  add("updates until the last event, 99th percentile", "ms", event.p99Ms, { ratioMax: 1 });
+  add("updates with ten watchers", "1/s", updatesPerSecond, more);
+  add("update to last watcher, median", "ms", event.p50Ms, { ratioMax: 1 });
+  add("update to last watcher, p99", "ms", event.p99Ms, { ratioMax: 1 });
 }
 
 /** Runs `measure` against a kine started in an empty directory. `extraFlags` can select another database. */

@@ -29,9 +29,9 @@ export async function leases(context: Context): Promise<void> {
         const add = (title: string, value: number) =>
           context.results.add({ title, unit: "1/s", goal: { ratioMin: 2.5 } }, subject.name, value);
         await run(server, dir, 2_000, [grant, keepAlive]);
-        add("leases granted, 10 x 100", await run(server, dir, count, [grant]));
+        add("lease grants, 10 x 100", await run(server, dir, count, [grant]));
         add(
-          "leases granted and keepalives in turn, 10 x 100",
+          "alternating lease grants and keepalives, 10 x 100",
           await run(server, dir, count, [grant, keepAlive]),
         );
       });

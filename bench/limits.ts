@@ -17,14 +17,18 @@ export async function createsLimit({ folder: dir, rounds, results }: Context): P
   const program = await compiled("bare", dir);
   const load = await goProgram("bench/load");
   for (const [what, flags] of [
-    ["only answers", []],
-    ["only logs and answers", ["--log"]],
+    ["only responds", []],
+    ["only logs and responds", ["--log"]],
   ] as const) {
     const server = await ServerProcess.ready({ program, dir: join(dir, "bare-data"), flags });
     for (let round = 0; round < rounds; round++) {
       const { stdout } = await mustExec(load, ["creates", "-endpoint", `127.0.0.1:${server.clientPort}`]);
       const { createsPerSecond } = JSON.parse(stdout) as { createsPerSecond: number };
-      results.add({ title: `creates at a server that ${what}`, unit: "creates/s" }, "ours", createsPerSecond);
+      results.add(
+        { title: `creates against a server that ${what}`, unit: "creates/s" },
+        "etclite",
+        createsPerSecond,
+      );
     }
     await server.kill();
   }
@@ -48,7 +52,7 @@ export async function rowsLimit({ rounds, results, keys }: Context, dataDir: str
       rows += range.all(1 + Math.floor(Math.random() * keys)).length;
     }
     const perSecond = (rows * 1000) / (performance.now() - startMs);
-    results.add({ title: "rows that SQLite alone reads in ranges", unit: "keys/s" }, "ours", perSecond);
+    results.add({ title: "range reads directly from SQLite", unit: "keys/s" }, "etclite", perSecond);
   }
   store.close();
 }

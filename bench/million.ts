@@ -41,7 +41,7 @@ export async function million(context: Context, parts: ReadonlySet<string>): Pro
       if (parts.has("latency")) await latency(context, subject, first, load);
       if (parts.has("reads")) await reads(context, subject, first, load);
       await first.stop(60_000);
-      if (parts.has("reads") && subject.name === "ours") await rowsLimit(context, first.dataDir);
+      if (parts.has("reads") && subject.name === "etclite") await rowsLimit(context, first.dataDir);
       if (!parts.has("start")) return;
       await restarts(context, subject, dir, first);
     });
@@ -55,19 +55,19 @@ async function fill(context: Context, subject: Subject, server: ServerProcess, l
   const result = await goLoad<FillResult>(load, "fill", context, server);
   const goal = { ratioMax: 0.33 };
   add(
-    { title: `resident after loading ${suffix(context)}`, unit: "MiB", goal },
+    { title: `RSS after loading ${suffix(context)}`, unit: "MiB", goal },
     mebibytes(server.residentBytes()),
   );
-  add({ title: `load of ${suffix(context)}`, unit: "puts/s" }, result.putsPerSecond);
+  add({ title: `loading ${suffix(context)}`, unit: "puts/s" }, result.putsPerSecond);
   add({ title: `count of ${suffix(context)}`, unit: "ms", digits: 1 }, result.countMs);
   await sleep(5_000); // Lets work that was deferred during the load finish.
   add(
-    { title: `resident 5 s after loading ${suffix(context)}`, unit: "MiB", goal },
+    { title: `RSS 5 s after loading ${suffix(context)}`, unit: "MiB", goal },
     mebibytes(server.residentBytes()),
   );
-  add({ title: `data folder with ${suffix(context)}`, unit: "MiB" }, mebibytes(dirBytes(server.dataDir)));
+  add({ title: `data directory with ${suffix(context)}`, unit: "MiB" }, mebibytes(dirBytes(server.dataDir)));
   const idle = await processorPercent(server, 3_000);
-  add({ title: `idle with ${suffix(context)}, processor`, unit: "% of a core", digits: 2 }, idle);
+  add({ title: `idle with ${suffix(context)}, CPU`, unit: "% of a core", digits: 2 }, idle);
 }
 
 async function latency(
@@ -78,20 +78,17 @@ async function latency(
 ): Promise<void> {
   const add = (metric: Metric, value: number) => context.results.add(metric, subject.name, value);
   const result = await goLoad<LatencyResult>(load, "latency", context, server);
-  const puts = (title: string) => ({ title: `put ${title}`, unit: "ms", digits: 1 });
-  add(puts("alone, median"), result.alone.p50Ms);
-  add(puts("alone, 99th percentile"), result.alone.p99Ms);
+  const puts = (title: string) => ({ title: `put latency ${title}`, unit: "ms", digits: 1 });
+  add(puts("at baseline, median"), result.alone.p50Ms);
+  add(puts("at baseline, p99"), result.alone.p99Ms);
   add(puts(`during a range of ${suffix(context)}, median`), result.during.p50Ms);
-  add(
-    { ...puts(`during a range of ${suffix(context)}, 99th percentile`), goal: { max: 20 } },
-    result.during.p99Ms,
-  );
-  add(puts(`during a range of ${suffix(context)}, slowest`), result.during.maxMs);
-  for (const ms of result.rangeMs) add({ title: `a range of ${suffix(context)}`, unit: "ms" }, ms);
+  add({ ...puts(`during a range of ${suffix(context)}, p99`), goal: { max: 20 } }, result.during.p99Ms);
+  add(puts(`during a range of ${suffix(context)}, maximum`), result.during.maxMs);
+  for (const ms of result.rangeMs) add({ title: `range of ${suffix(context)}`, unit: "ms" }, ms);
   const backup = await goLoad<LatencyResult>(load, "latency", context, server, ["-backup"]);
   add(puts(`during a backup of ${suffix(context)}, median`), backup.during.p50Ms);
-  add(puts(`during a backup of ${suffix(context)}, 99th percentile`), backup.during.p99Ms);
-  const title = `resident after ranges and backups of ${suffix(context)}`;
+  add(puts(`during a backup of ${suffix(context)}, p99`), backup.during.p99Ms);
+  const title = `RSS after ranges and backups of ${suffix(context)}`;
   add({ title, unit: "MiB" }, mebibytes(server.residentBytes()));
 }
 
@@ -106,10 +103,10 @@ async function restarts(
   const add = (metric: Metric, value: number) => context.results.add(metric, subject.name, value);
   for (let round = 0; round < Math.max(3, context.rounds); round++) {
     const clean = await ServerProcess.start(again);
-    const title = `start to healthy with ${suffix(context)}`;
+    const title = `startup until healthy with ${suffix(context)}`;
     add({ title, unit: "ms", goal: { max: 300 } }, await clean.ready());
     add(
-      { title: `resident after a start with ${suffix(context)}`, unit: "MiB" },
+      { title: `RSS after startup with ${suffix(context)}`, unit: "MiB" },
       mebibytes(clean.residentBytes()),
     );
     await clean.kill();

@@ -75,5 +75,5 @@ export async function listening(port: number): Promise<void> {
     if (isOpen) return;
     await sleep(100);
   }
-  throw new Error(`nobody listens on port ${port} after a minute`);
+  throw new Error(`port ${port} did not accept connections within a minute`);
 }

@@ -37,13 +37,13 @@ export async function reads(
     ] as const) {
       const load = ["-rows", String(rows), "-callers", String(callers)];
       const { keysPerSecond } = await run<ReadsResult>("reads", ...options, ...load);
-      add(`ranges of ${rows.toLocaleString("en")} keys, ${callers} callers`, "keys/s", keysPerSecond, 2);
+      add(`ranges of ${rows.toLocaleString("en")} keys, ${callers} clients`, "keys/s", keysPerSecond, 2);
     }
     const { readsPerSecond } = await run<ReadsResult>("reads", ...options, "-rows", "20000", "-count");
-    add("counts of 20,000 keys, 10 callers", "counts/s", readsPerSecond, 10);
+    add("counts of 20,000 keys, 10 clients", "counts/s", readsPerSecond, 10);
     const prefix = `/registry/round-${round}/`;
     const { createsPerSecond } = await run<{ createsPerSecond: number }>("creates", "-prefix", prefix);
-    add("creates as Kubernetes makes them, 100 callers", "creates/s", createsPerSecond, 2);
+    add("Kubernetes-style creates, 100 clients", "creates/s", createsPerSecond, 2);
   }
   const stream = await run<{ keysPerSecond: number[] }>("stream", ...store, "-rounds", String(rounds));
   const title = `RangeStream of ${keys.toLocaleString("en")} keys`;

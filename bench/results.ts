@@ -5,7 +5,7 @@ import { type Cell, table } from "../test/support/table.ts";
 export const kines = ["kine on SQLite", "kine on PostgreSQL"] as const;
 
 /** The servers that a run can compare. */
-export type SubjectName = "etcd" | "ours" | (typeof kines)[number];
+export type SubjectName = "etcd" | "etclite" | (typeof kines)[number];
 
 export interface Metric {
   readonly title: string;
@@ -31,7 +31,7 @@ export class Results {
     const figures = this.#figures.get(key) ?? [];
     this.#figures.set(key, figures);
     figures.push(value);
-    console.error(`${subject.padEnd(4)} ${metric.title}: ${format(value, metric)} ${metric.unit}`);
+    console.error(`${subject.padEnd(7)} ${metric.title}: ${format(value, metric)} ${metric.unit}`);
   }
 
   median(title: string, subject: SubjectName): number | undefined {
@@ -45,7 +45,7 @@ export class Results {
   /** Renders all metrics. The comparison with kine gets a separate table. */
   markdown(): string {
     const of = (subjects: readonly SubjectName[], against: SubjectName, metrics: readonly Metric[]) => {
-      const head = ["what", ...subjects, `ours / ${against}`, "goal", "met"];
+      const head = ["metric", ...subjects, `etclite / ${against}`, "goal", "met"];
       const rows = metrics.map((metric): Cell[] => {
         const medians = subjects.map((subject) => this.median(metric.title, subject));
         return [
@@ -60,12 +60,12 @@ export class Results {
     const [kine] = kines;
     return [
       ...of(
-        ["etcd", "ours"],
+        ["etcd", "etclite"],
         "etcd",
         all.filter(({ against }) => against === undefined),
       ),
       ...of(
-        ["etcd", ...kines, "ours"],
+        ["etcd", ...kines, "etclite"],
         kine,
         all.filter(({ against }) => against === kine),
       ),
@@ -78,9 +78,9 @@ export class Results {
       .filter(({ goal }) => goal !== undefined)
       .map((metric): Cell[] => [`${metric.title}, ${metric.unit}`, ...this.#verdict(metric)]);
     const reached = rows.filter((row) => row.at(-1) === "yes").length;
-    const text = table(["what", "ours / the other", "goal", "met"], rows);
+    const text = table(["metric", "etclite / baseline", "goal", "met"], rows);
     return {
-      text: `${text}\n\n${reached} of ${rows.length} goals reached`,
+      text: `${text}\n\n${reached} of ${rows.length} goals met`,
       areReached: reached === rows.length,
     };
   }
@@ -88,7 +88,7 @@ export class Results {
   /** Returns the table cells for the ratio, the goal, and whether the goal was met. */
   #verdict(metric: Metric): [string, string, string] {
     const other = this.median(metric.title, metric.against ?? "etcd");
-    const ours = this.median(metric.title, "ours");
+    const ours = this.median(metric.title, "etclite");
     const ratio = other !== undefined && ours !== undefined && other > 0 ? ours / other : undefined;
     return [ratio === undefined ? "" : `${ratio.toFixed(2)}x`, goalText(metric), met(metric, ours, ratio)];
   }
@@ -97,7 +97,7 @@ export class Results {
     return [...this.#metrics.values()].map((metric) => ({
       ...metric,
       etcd: this.#of(metric.title, "etcd"),
-      ours: this.#of(metric.title, "ours"),
+      ours: this.#of(metric.title, "etclite"),
       ...(metric.against !== undefined &&
         Object.fromEntries(kines.map((name) => [name, this.#of(metric.title, name)]))),
     }));

@@ -33,23 +33,23 @@ if (options.help) {
   console.log(`usage: npm run bench -- [options]
 ${commonHelp}
   --etcd PATH     the etcd to compare with (default: 3.7.5, built from its Go module)
-  --no-etcd       ours alone
-  --only LIST     of ${allNames.join()}
-                  (memory, latency, reads and start share one load of the keys)
+  --no-etcd       measure etclite only
+  --only LIST     workloads to run: ${allNames.join()}
+                  (memory, latency, reads and start share one data set)
   --rounds N      rounds of each throughput run (default 3)
-  --keys N        keys of the large store (default 1,000,000)
-  --minutes N     of the steady load on each server (default 10)
-  --quick         one round, a tenth of the requests and keys: to see that it works
-  --goals         only what has a goal, with its ratio; status 1 unless all goals are reached
-  --json FILE     the figures as JSON too`);
+  --keys N        number of keys in the large store (default 1,000,000)
+  --minutes N     duration of the steady load on each server (default 10)
+  --quick         smoke test: one round with a tenth of the requests and keys
+  --goals         print only the metrics that have a goal; exit with status 1 unless all are met
+  --json FILE     also write the results to FILE as JSON`);
   process.exit(0);
 }
 
 const asked = new Set(options.only.split(","));
 for (const name of asked) {
-  if (!allNames.includes(name)) throw new Error(`--only has no part ${name}`);
+  if (!allNames.includes(name)) throw new Error(`--only: unknown workload ${name}`);
 }
-const ours: Subject = { name: "ours", program: serverBinary(options.server) };
+const ours: Subject = { name: "etclite", program: serverBinary(options.server) };
 const etcd = async (): Promise<Subject> => ({
   name: "etcd",
   program: options.etcd === undefined ? await tool("etcd") : resolve(options.etcd),

@@ -11,14 +11,14 @@ import { type Context, compiled, inTurn, mebibytes, sleep, withServer } from "./
 
 const keys = 5_000;
 const afterPuts = {
-  title: "resident after 5,000 puts of 1 kB",
+  title: "RSS after 5,000 puts of 1 kB",
   unit: "MiB",
   digits: 1,
   goal: { ratioMax: 1 },
 };
-const empty = { title: "resident, empty", unit: "MiB", digits: 1 };
+const empty = { title: "RSS, empty", unit: "MiB", digits: 1 };
 const aboveRuntime = {
-  title: "resident, empty, above a program that only listens",
+  title: "RSS, empty, above a minimal HTTP server",
   unit: "MiB",
   digits: 1,
   goal: { max: 10 },
@@ -37,7 +37,7 @@ export async function smallStore(context: Context): Promise<void> {
         await sleep(settledMs);
         const emptyMiB = mebibytes(server.residentBytes());
         add(empty, emptyMiB);
-        if (subject.name === "ours") add(aboveRuntime, emptyMiB - runtimeMiB);
+        if (subject.name === "etclite") add(aboveRuntime, emptyMiB - runtimeMiB);
         const shape = ["-keys", String(keys), "-value-bytes", "1000", "-connections", "1", "-streams", "1"];
         await mustExec(load, ["fill", "-endpoint", `127.0.0.1:${server.clientPort}`, ...shape]);
         await sleep(settledMs);

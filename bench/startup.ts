@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { ServerProcess } from "../test/support/server-process.ts";
 import { type Context, inTurn, mebibytes, sleep, withServer } from "./context.ts";
 
-const startEmpty = { title: "start to healthy, empty", unit: "ms", goal: { max: 150 } };
-const stopIdle = { title: "SIGTERM to end, idle", unit: "ms", goal: { max: 1000 } };
+const startEmpty = { title: "startup until healthy, empty", unit: "ms", goal: { max: 150 } };
+const stopIdle = { title: "SIGTERM to exit, idle", unit: "ms", goal: { max: 1000 } };
 
 export async function startup(context: Context): Promise<void> {
   for (let round = 0; round < Math.max(3, context.rounds); round++) {
@@ -19,8 +19,8 @@ export async function startup(context: Context): Promise<void> {
   }
 }
 
-const idleProcessor = { title: "idle, processor", unit: "% of a core", digits: 2, goal: { max: 1 } };
-const idleMemory = { title: "idle, resident", unit: "MiB", digits: 1, goal: { max: 70 } };
+const idleProcessor = { title: "idle, CPU", unit: "% of a core", digits: 2, goal: { max: 1 } };
+const idleMemory = { title: "idle, RSS", unit: "MiB", digits: 1, goal: { max: 70 } };
 
 /**
  * Excludes work that follows startup, such as releasing memory and faulting back in the pages that are still

@@ -27,9 +27,7 @@ export async function steady(context: Context): Promise<void> {
   }
   const rate = Math.round(quantile(highest, 0.5) / 2);
   const seconds = Math.round(context.minutes * 60);
-  console.error(
-    `highest throughput of ${first.name}: ${highest.map(Math.round).join(", ")} requests a second`,
-  );
+  console.error(`peak throughput of ${first.name}: ${highest.map(Math.round).join(", ")} requests/s`);
   // Run once per subject regardless of `--rounds`: minutes at thousands of requests per second provide enough
   // samples.
   for (const subject of context.subjects) {
@@ -37,16 +35,16 @@ export async function steady(context: Context): Promise<void> {
     context.results.add({ title: "steady load, puts and gets", unit: "1/s" }, subject.name, result.perSecond);
     for (const what of ["puts", "gets"] as const) {
       const add = (name: string, value: number, more = {}) => {
-        const title = `${what} under the steady load, ${name}`;
+        const title = `${what} under steady load, ${name}`;
         context.results.add({ title, unit: "ms", digits: 2, ...more }, subject.name, value);
       };
       add("median", result[what].p50Ms);
-      add("99th percentile", result[what].p99Ms);
-      add("99.9th percentile", result[what].p999Ms, { goal: { ratioMax: 1 } });
+      add("p99", result[what].p99Ms);
+      add("p99.9", result[what].p999Ms, { goal: { ratioMax: 1 } });
     }
-    const refused = { title: "puts refused under the steady load", unit: "" };
+    const refused = { title: "puts rejected under steady load", unit: "" };
     context.results.add(refused, subject.name, result.refused);
-    console.error(`requests left up to ${result.late.p999Ms} ms late (99.9%)`);
+    console.error(`load generator send delay, p99.9: ${result.late.p999Ms} ms`);
   }
 }
 

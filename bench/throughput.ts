@@ -86,7 +86,7 @@ async function put(
   const headers = headersOf(token);
   const result = await h2load({ url, path, message: putMessage, requests, ...load, folder: dir, headers });
   const made = (await revision(server, token)) - before;
-  if (made !== requests) throw new Error(`${requests} puts made ${made} revisions`);
+  if (made !== requests) throw new Error(`${requests} puts created ${made} revisions`);
   return result.perSecond;
 }
 
@@ -107,7 +107,7 @@ async function range(
   const least = requests * (value.length + key.length);
   if (result.dataBytes < least) {
     throw new Error(
-      `${requests} answers had ${result.dataBytes} bytes, fewer than ${least}: some were errors`,
+      `${requests} responses had ${result.dataBytes} bytes, expected at least ${least}: some requests failed`,
     );
   }
   return result.perSecond;

@@ -43,13 +43,13 @@ export async function tls(context: Context): Promise<void> {
             const plain = await run(server, dir, count, load);
             const overTls = await run(server, dir, count, load, { url: secure });
             add(`${what} over TLS, 10 x 100`, "1/s", overTls);
-            add(`${what}, TLS to plain`, "of the rate", overTls / plain, 2);
+            add(`${what}, TLS relative to plaintext`, "times", overTls / plain, 2);
           }
           const short = { connections: shortConnections, streams: 1 };
           const rate = await requestsPerSecond.ranges(server, dir, shortConnections, short, {
             url: secure,
           });
-          add("connections with a handshake and a range", "1/s", rate);
+          add("new TLS connections, one range each", "1/s", rate);
         },
         flags,
         port,

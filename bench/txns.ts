@@ -65,12 +65,10 @@ async function run(server: ServerProcess, dir: string, count: number): Promise<n
   const path = "/etcdserverpb.KV/Txn";
   const result = await h2load({ url: server.url, path, message, requests: count, ...load, folder: dir });
   const made = (await revision(server)) - before;
-  if (made !== count) throw new Error(`${count} transactions made ${made} revisions`);
+  if (made !== count) throw new Error(`${count} transactions created ${made} revisions`);
   const least = count * keys.length * value.length;
   if (result.dataBytes < least) {
-    throw new Error(
-      `${count} answers had ${result.dataBytes} bytes, fewer than the ${least} of their values`,
-    );
+    throw new Error(`${count} responses had ${result.dataBytes} bytes, expected at least ${least}`);
   }
   return result.perSecond;
 }

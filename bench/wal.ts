@@ -37,7 +37,7 @@ function measureEncoding(): void {
     bestUs = Math.min(bestUs, performance.now() - begun);
     frame.clear();
   }
-  console.log(`encode, sum, frame: ${bestUs.toFixed(3)} us an entry`);
+  console.log(`encode, checksum, frame: ${bestUs.toFixed(3)} us per entry`);
 }
 
 function save(wal: Wal, entries: Entry[], commit: number): Promise<void> {
@@ -65,7 +65,7 @@ async function measureSaving(dir: string, batch: number): Promise<void> {
   const quantile = (part: number) => syncs[Math.floor(syncs.length * part)]!.toFixed(0);
   console.log(
     `batches of ${batch}: ${Math.round(last / seconds)} entries/s, ${(megabytes / seconds).toFixed(1)} MB/s, ` +
-      `${((seconds * 1e6) / last).toFixed(2)} us an entry; sync p50 ${quantile(0.5)} us, p99 ${quantile(0.99)} us`,
+      `${((seconds * 1e6) / last).toFixed(2)} us per entry; sync p50 ${quantile(0.5)} us, p99 ${quantile(0.99)} us`,
   );
 }
 
@@ -80,7 +80,7 @@ async function measureOpening(dir: string): Promise<void> {
     const ms = performance.now() - begun;
     await opened.wal.close();
     console.log(
-      `open 32 MiB, ${opened.contents.entries.length} of ${last} entries wanted: ${ms.toFixed(1)} ms`,
+      `open 32 MiB, ${opened.contents.entries.length} of ${last} entries loaded: ${ms.toFixed(1)} ms`,
     );
   }
   rmSync(dir, { recursive: true });

@@ -35,14 +35,14 @@ export async function watches(context: Context): Promise<void> {
       await withServer(context, subject, async (server) => {
         await events(server, warmingPuts);
         const { perSecond, processorUs } = await events(server, Math.ceil(puts * context.scale));
-        const title = `events to ${streams} x ${watchesOfStream} watches of a key`;
+        const title = `events to ${streams} x ${watchesOfStream} watches on one key`;
         add({ title, unit: "1/s", goal: { ratioMin: 1.5 } }, perSecond);
-        const time = { title: `${title}, the server's processor`, unit: "us", digits: 2 };
+        const time = { title: `${title}, server CPU per event`, unit: "us", digits: 2 };
         add({ ...time, goal: { ratioMax: 0.5 } }, processorUs);
         const { putMs, eventMs } = await latency(server, Math.ceil(latencyPuts * context.scale));
         const ms = { unit: "ms", digits: 2 };
-        add({ title: "put with 100 watches of its key, mean", ...ms }, putMs);
-        add({ title: "from a put's answer to its event, mean", ...ms, goal: { ratioMax: 1 } }, eventMs);
+        add({ title: "put latency with 100 watches on the key, mean", ...ms }, putMs);
+        add({ title: "put response to event, mean", ...ms, goal: { ratioMax: 1 } }, eventMs);
       });
       await withServer(context, subject, async (server) => {
         const title = `memory of ${idleWatches.toLocaleString("en")} watches`;
@@ -86,7 +86,7 @@ async function benchmark(server: ServerProcess, args: readonly (string | number)
 
 function numberIn(text: string, pattern: RegExp): number {
   const [, number] = pattern.exec(text) ?? [];
-  if (number === undefined) throw new Error(`etcd's benchmark printed what this does not read:\n${text}`);
+  if (number === undefined) throw new Error(`cannot parse etcd benchmark output:\n${text}`);
   return Number(number);
 }
 

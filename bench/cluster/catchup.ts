@@ -55,22 +55,22 @@ async function measure(
   const seconds = (performance.now() - startedMs) / 1000;
   const during = timesOf(puts);
   await puts.stop();
-  add("catching up on 500,000 puts", "s", seconds, { digits: 1 });
-  add("put at the leader, usual, 99th percentile", "ms", quantile(usual, 0.99), { digits: 1 });
-  add("put at the leader while another catches up, median", "ms", quantile(during, 0.5), { digits: 1 });
-  add("put at the leader while another catches up, 99th percentile", "ms", quantile(during, 0.99), {
+  add("catch-up time after 500,000 puts", "s", seconds, { digits: 1 });
+  add("put latency at the leader, baseline, p99", "ms", quantile(usual, 0.99), { digits: 1 });
+  add("put latency at the leader during catch-up, median", "ms", quantile(during, 0.5), { digits: 1 });
+  add("put latency at the leader during catch-up, p99", "ms", quantile(during, 0.99), {
     digits: 1,
   });
   const times = quantile(during, 0.99) / quantile(usual, 0.99);
   const goal = { goal: { max: 3 } };
-  add("99th percentile while another catches up, by the usual", "times", times, { digits: 1, ...goal });
+  add("put p99 during catch-up, relative to baseline", "times", times, { digits: 1, ...goal });
   await sameEverywhere(cluster);
 }
 
 function timesOf(puts: PacedPuts): number[] {
   const done = puts.take();
   const failed = done.find(({ error }) => error !== undefined);
-  if (failed) throw new Error(`a put failed: ${failed.error}`);
+  if (failed) throw new Error(`put failed: ${failed.error}`);
   return done.map(({ startedMs, endedMs }) => endedMs - startedMs);
 }
 

@@ -50,16 +50,14 @@ async function series(
     if (signal === "SIGTERM") tookMs.push(longestGap(ended, startedMs));
   }
   const title =
-    signal === "SIGKILL"
-      ? "kill -9 of the leader to the next write"
-      : "SIGTERM of the leader, longest time without a write";
+    signal === "SIGKILL" ? "leader SIGKILL, time to the next write" : "leader SIGTERM, longest write pause";
   const goal = signal === "SIGKILL" ? { goal: { max: 2_000 } } : {};
   const add = (what: string, value: number, more = {}) =>
     context.results.add({ title: `${title}, ${what}`, unit: "ms", ...more }, subject.name, value);
   add("median", quantile(tookMs, 0.5));
-  add("longest", Math.max(...tookMs), goal);
+  add("maximum", Math.max(...tookMs), goal);
   context.results.add(
-    { title: `${title}, puts failed each time`, unit: "", digits: 1 },
+    { title: `${title}, failed puts per failover`, unit: "", digits: 1 },
     subject.name,
     failed / times,
   );

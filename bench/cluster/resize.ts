@@ -48,7 +48,7 @@ async function once(context: Context, subject: Subject): Promise<void> {
     const { revision } = await status(cluster.urls[0]!);
     const acknowledged = done.filter(({ error }) => error === undefined).length;
     if (revision - 1 < acknowledged)
-      throw new Error(`${acknowledged} acknowledged puts made ${revision - 1} revisions`);
+      throw new Error(`${acknowledged} acknowledged puts created only ${revision - 1} revisions`);
   });
 }
 
@@ -65,14 +65,14 @@ function report(
   const slowest = Math.max(...done.map(({ startedMs, endedMs }) => endedMs - startedMs));
   const add = (what: string, unit: string, value: number, more = {}) =>
     context.results.add(
-      { title: `one to five members and back, ${what}`, unit, ...more },
+      { title: `resize from one member to five and back, ${what}`, unit, ...more },
       subject.name,
       value,
     );
   add("puts", "", done.length);
-  add("puts failed", "", failed.length, { goal: { max: 0 } });
-  add("slowest put", "ms", slowest);
-  add("took", "s", seconds, { digits: 1 });
+  add("failed puts", "", failed.length, { goal: { max: 0 } });
+  add("maximum put latency", "ms", slowest);
+  add("duration", "s", seconds, { digits: 1 });
 }
 
 async function shrink(cluster: ProcessCluster, member: ClusterMember): Promise<void> {

@@ -50,8 +50,8 @@ async function run(
   const runs = connections < urls.length ? urls.length : 1;
   // This is a lower bound: puts in flight at the deadline may have been applied without being counted.
   const least = perSecond * seconds * runs;
-  if (made < least * 0.9) throw new Error(`${Math.round(least)} puts made ${made} revisions`);
-  const title = `puts of three members, ${connections} x ${streams}`;
+  if (made < least * 0.9) throw new Error(`${Math.round(least)} puts created only ${made} revisions`);
+  const title = `puts, three members, ${connections} x ${streams}`;
   const goal = connections === 10 ? { goal: { ratioMin: 1.3 } } : {};
   context.results.add({ title, unit: "1/s", ...goal }, subject.name, perSecond);
 
