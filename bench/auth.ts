@@ -6,7 +6,7 @@ import { mustExec } from "../test/support/exec.ts";
 import { postJson } from "../test/support/http.ts";
 import type { ServerProcess } from "../test/support/server-process.ts";
 import { goProgram } from "../test/support/tools.ts";
-import { type Context, inTurn, mebibytes, type Subject, sleep, withServer } from "./context.ts";
+import { type Context, mebibytes, orderForRound, type Subject, sleep, withServer } from "./context.ts";
 import type { Percentiles } from "./million.ts";
 import { requestsPerSecond } from "./throughput.ts";
 
@@ -26,9 +26,9 @@ interface LoginsResult {
 
 export async function auth(context: Context): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
-    for (const subject of inTurn(context, round)) {
+    for (const subject of orderForRound(context, round)) {
       await withServer(context, subject, async (server, dir) => {
-        await cost(context, subject, server, dir);
+        await measureOverhead(context, subject, server, dir);
         await flood(context, subject, server);
       });
     }
@@ -36,23 +36,28 @@ export async function auth(context: Context): Promise<void> {
 }
 
 /** Sends the same requests to one server, first with authentication disabled and then with a user's token. */
-async function cost(context: Context, subject: Subject, server: ServerProcess, dir: string): Promise<void> {
+async function measureOverhead(
+  context: Context,
+  subject: Subject,
+  server: ServerProcess,
+  dir: string,
+): Promise<void> {
   const rates = async (token?: string) => {
-    const rate = async (what: "puts" | "ranges") => {
-      const count = Math.max(1_000, Math.round(requests[what] * context.scale));
-      return requestsPerSecond[what](server, dir, count, load, { token });
+    const rate = async (kind: "puts" | "ranges") => {
+      const count = Math.max(1_000, Math.round(requests[kind] * context.scale));
+      return requestsPerSecond[kind](server, dir, count, load, { token });
     };
     return { puts: await rate("puts"), ranges: await rate("ranges") };
   };
   await rates();
-  const open = await rates();
-  const token = await turnOn(server);
-  const secured = await rates(token);
-  for (const what of ["puts", "ranges"] as const) {
+  const withoutAuth = await rates();
+  const token = await enableAuth(server);
+  const withAuth = await rates(token);
+  for (const kind of ["puts", "ranges"] as const) {
     const add = (title: string, unit: string, value: number, digits = 0) =>
       context.results.add({ title, unit, digits }, subject.name, value);
-    add(`${what} with auth, 10 x 100`, "1/s", secured[what]);
-    add(`${what}, with auth relative to without`, "times", secured[what] / open[what], 2);
+    add(`${kind} with auth, 10 x 100`, "1/s", withAuth[kind]);
+    add(`${kind}, with auth relative to without`, "times", withAuth[kind] / withoutAuth[kind], 2);
   }
 }
 
@@ -62,7 +67,7 @@ const base64 = (text: string) => Buffer.from(text).toString("base64");
  * Creates root and a regular user with a role each, enables authentication, and returns the regular user's
  * token.
  */
-async function turnOn({ clientPort }: ServerProcess): Promise<string> {
+async function enableAuth({ clientPort }: ServerProcess): Promise<string> {
   const post = (path: string, body: unknown) => postJson<{ token: string }>(clientPort, path, body);
   for (const name of ["root", "user"]) {
     await post("/v3/auth/user/add", { name, password: `${name} password` });

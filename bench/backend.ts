@@ -74,7 +74,7 @@ function generation(picks: readonly number[]): Generation {
   };
 }
 
-const say = (what: string, figure: string) => console.log(`${what.padEnd(46)} ${figure}`);
+const report = (label: string, result: string) => console.log(`${label.padEnd(46)} ${result}`);
 const rss = () => {
   if (!existsSync("/proc/self/status")) return process.memoryUsage().rss / 1e6;
   return Number(/VmRSS:\s+(\d+)/.exec(readFileSync("/proc/self/status", "utf8"))![1]) / 1e3;
@@ -86,16 +86,16 @@ const fileMb = () => {
 };
 
 /** Keeps two generations in flight, as mvcc does: one being written and one being filled. */
-async function load(what: string, rows: number, pick: (i: number) => number): Promise<void> {
+async function load(label: string, rows: number, pick: (i: number) => number): Promise<void> {
   const start = performance.now();
   const cpu = process.cpuUsage();
   let before: Promise<void> = Promise.resolve();
   let mainMs = 0;
   for (let i = 0; i < rows; i += generationRows) {
     const picks = Array.from({ length: Math.min(generationRows, rows - i) }, (_, j) => pick(i + j));
-    const made = generation(picks);
+    const batch = generation(picks);
     const t = performance.now();
-    const written = backend.write(made);
+    const written = backend.write(batch);
     mainMs += performance.now() - t;
     await before;
     before = written;
@@ -106,61 +106,63 @@ async function load(what: string, rows: number, pick: (i: number) => number): Pr
   const { user, system } = process.cpuUsage(cpu);
   const rate = `${(rows / seconds / 1000).toFixed(0)}k/s`;
   const [main, all] = [(mainMs * 1000) / rows, (user + system) / rows].map((us) => us.toFixed(2));
-  say(what, `${rate}, per row: encode ${main} us, CPU ${all} us`);
+  report(label, `${rate}, per row: encode ${main} us, CPU ${all} us`);
 }
 
-function time(what: string, times: number, action: (i: number) => void): void {
+function time(label: string, times: number, action: (i: number) => void): void {
   for (let i = 0; i < Math.min(times, 2000); i++) action(i);
   const start = performance.now();
   const cpu = process.cpuUsage();
   for (let i = 0; i < times; i++) action(i);
   const us = ((performance.now() - start) * 1000) / times;
   const { user, system } = process.cpuUsage(cpu);
-  say(what, `${us.toFixed(2)} us, CPU ${((user + system) / times).toFixed(2)} us`);
+  report(label, `${us.toFixed(2)} us, CPU ${((user + system) / times).toFixed(2)} us`);
 }
 
-const atNewest = () => revision as Revision;
-const anyKey = () => random.below(keyCount);
+const latestRevision = () => revision as Revision;
+const randomKey = () => random.below(keyCount);
 
 console.log(
   `${"bun" in process.versions ? "Bun" : "Deno" in globalThis ? "Deno" : "Node"}, ${keyCount} keys`,
 );
 await load("insert in key order", keyCount, (i) => i);
-say("after the load", `rss ${rss().toFixed(0)} MB, file ${fileMb()}`);
+report("after the load", `rss ${rss().toFixed(0)} MB, file ${fileMb()}`);
 await load("overwrite 1,000 hot keys", 300_000, () => random.below(1000));
-await load("overwrite at random", 200_000, anyKey);
-say("after the overwrites", `rss ${rss().toFixed(0)} MB, file ${fileMb()}`);
+await load("overwrite at random", 200_000, randomKey);
+report("after the overwrites", `rss ${rss().toFixed(0)} MB, file ${fileMb()}`);
 if (values["writes-only"]) {
   await backend.close();
   process.exit();
 }
 
-time("newestHead, random", 100_000, () => backend.newestHead(name(anyKey())));
+time("newestHead, random", 100_000, () => backend.newestHead(name(randomKey())));
 time("newestHead, 1,000 hot keys", 100_000, () => backend.newestHead(name(random.below(1000))));
-time("newestHead, missing", 100_000, () => backend.newestHead(`${name(anyKey())}x`));
-time("versionAt latest, random", 50_000, () => backend.versionAt(name(anyKey()), atNewest()));
+time("newestHead, missing", 100_000, () => backend.newestHead(`${name(randomKey())}x`));
+time("versionAt latest, random", 50_000, () => backend.versionAt(name(randomKey()), latestRevision()));
 time("versionAt latest, 1,000 hot keys", 50_000, () =>
-  backend.versionAt(name(random.below(1000)), atNewest()),
+  backend.versionAt(name(random.below(1000)), latestRevision()),
 );
-time("versionAt latest, missing", 50_000, () => backend.versionAt(`${name(anyKey())}x`, atNewest()));
+time("versionAt latest, missing", 50_000, () => backend.versionAt(`${name(randomKey())}x`, latestRevision()));
 const past = () => (keyCount + random.below(300_000)) as Revision;
 time("versionAt historical, hot keys (300 versions)", 5000, () =>
   backend.versionAt(name(random.below(1000)), past()),
 );
-const same = (keyCount + 150_000) as Revision;
+const fixedRevision = (keyCount + 150_000) as Revision;
 time("versionAt fixed historical revision, hot keys", 5000, () =>
-  backend.versionAt(name(random.below(1000)), same),
+  backend.versionAt(name(random.below(1000)), fixedRevision),
 );
-const part = { from: name(Math.floor(keyCount / 2)), to: undefined };
-time("scan 1,000 rows (a row)", 100, () => backend.scan(part, { atRevision: atNewest(), limit: 1000 }));
+const range = { from: name(Math.floor(keyCount / 2)), to: undefined };
+time("scan 1,000 rows (a row)", 100, () =>
+  backend.scan(range, { atRevision: latestRevision(), limit: 1000 }),
+);
 time("scan 1,000 keys only (per scan)", 100, () =>
-  backend.scan(part, { atRevision: atNewest(), limit: 1000, keysOnly: true }),
+  backend.scan(range, { atRevision: latestRevision(), limit: 1000, keysOnly: true }),
 );
 time("scan 10 rows, random", 20_000, () => {
-  backend.scan({ from: name(anyKey()), to: undefined }, { atRevision: atNewest(), limit: 10 });
+  backend.scan({ from: name(randomKey()), to: undefined }, { atRevision: latestRevision(), limit: 10 });
 });
 const everything = { from: "", to: "\xff" };
-time("count 50,000 at the latest revision", 20, () => backend.count(everything, atNewest(), 50_000));
+time("count 50,000 at the latest revision", 20, () => backend.count(everything, latestRevision(), 50_000));
 time("count 50,000 at the previous revision", 20, () =>
   backend.count(everything, (revision - 1) as Revision, 50_000),
 );
@@ -168,12 +170,12 @@ time("history, 1,000 rows", 100, () =>
   backend.history({ revision: random.below(revision) as Revision, sub: 0 }, 1000, 1e9),
 );
 time("keysOfLease, 1,000", 20, () => backend.keysOfLease(7587848943239472000n as LeaseId, undefined, 1000));
-say("after the reads", `rss ${rss().toFixed(0)} MB`);
+report("after the reads", `rss ${rss().toFixed(0)} MB`);
 
 {
   const start = performance.now();
   await backend.sync();
-  say("sync", `${(performance.now() - start).toFixed(1)} ms`);
+  report("sync", `${(performance.now() - start).toFixed(1)} ms`);
 }
 {
   compactRevision = revision;
@@ -187,15 +189,15 @@ say("after the reads", `rss ${rss().toFixed(0)} MB`);
   let longest = 0;
   while (running) {
     const t = performance.now();
-    await backend.write(generation([anyKey()]));
+    await backend.write(generation([randomKey()]));
     longest = Math.max(longest, performance.now() - t);
   }
   const removed = await compacting;
   const seconds = (performance.now() - start) / 1000;
-  say("compact, with concurrent writes", `${removed} rows, ${(removed / seconds / 1000).toFixed(0)}k/s`);
-  say("maximum concurrent write latency", `${longest.toFixed(1)} ms`);
+  report("compact, with concurrent writes", `${removed} rows, ${(removed / seconds / 1000).toFixed(0)}k/s`);
+  report("maximum concurrent write latency", `${longest.toFixed(1)} ms`);
   const { totalBytes, inUseBytes } = backend.sizes();
-  say("sizes", `${(totalBytes / 1e6).toFixed(0)} MB, in use ${(inUseBytes / 1e6).toFixed(0)} MB`);
+  report("sizes", `${(totalBytes / 1e6).toFixed(0)} MB, in use ${(inUseBytes / 1e6).toFixed(0)} MB`);
 }
 {
   const start = performance.now();
@@ -206,22 +208,22 @@ say("after the reads", `rss ${rss().toFixed(0)} MB`);
   let longest = 0;
   while (running) {
     const t = performance.now();
-    await backend.write(generation([anyKey()]));
+    await backend.write(generation([randomKey()]));
     longest = Math.max(longest, performance.now() - t);
   }
   await defragmenting;
-  say("defragment, with concurrent writes", `${((performance.now() - start) / 1000).toFixed(1)} s`);
-  say("maximum concurrent write latency", `${longest.toFixed(1)} ms`);
-  say("sizes", `${(backend.sizes().totalBytes / 1e6).toFixed(0)} MB, file ${fileMb()}`);
+  report("defragment, with concurrent writes", `${((performance.now() - start) / 1000).toFixed(1)} s`);
+  report("maximum concurrent write latency", `${longest.toFixed(1)} ms`);
+  report("sizes", `${(backend.sizes().totalBytes / 1e6).toFixed(0)} MB, file ${fileMb()}`);
 }
 {
   const start = performance.now();
   await backend.close();
-  say("close", `${(performance.now() - start).toFixed(1)} ms`);
+  report("close", `${(performance.now() - start).toFixed(1)} ms`);
   if (values.kind !== "memory") {
-    const again = performance.now();
+    const reopenStart = performance.now();
     backend = await openBackend(options);
-    say("reopen", `${(performance.now() - again).toFixed(1)} ms`);
+    report("reopen", `${(performance.now() - reopenStart).toFixed(1)} ms`);
     await backend.close();
   }
 }

@@ -16,30 +16,32 @@ const ratio = {
 
 const load = { connections: 10, streams: 100 };
 /** Batches are short so that fluctuations in host load affect both servers equally. */
-const putsAtOnce = 30_000;
-const turns = 60;
+const putsPerBatch = 30_000;
+const batches = 60;
 /** Enough for the JIT to compile the hot paths and for the first snapshot to be backed up. */
-const putsBefore = 600_000;
+const warmupPuts = 600_000;
 
 export async function backup(context: Context): Promise<void> {
-  const ours = context.subjects.at(-1)!;
-  const dir = join(context.folder, "backup");
-  await withServer(context, ours, (plain) =>
+  const etclite = context.subjects.at(-1)!;
+  const dir = join(context.dir, "backup");
+  await withServer(context, etclite, (plain) =>
     withServer(
-      { ...context, folder: dir },
-      ours,
+      { ...context, dir },
+      etclite,
       async (backedUp) => {
         const put = (server: ServerProcess, puts: number) => requestsPerSecond.puts(server, dir, puts, load);
-        for (const server of [plain, backedUp]) await put(server, Math.round(putsBefore * context.scale));
+        for (const server of [plain, backedUp]) await put(server, Math.round(warmupPuts * context.scale));
         for (let round = 0; round < context.rounds; round++) {
           const before = [plain, backedUp].map((server) => server.cpuSeconds());
-          for (let turn = 0; turn < turns * context.scale; turn++) {
-            for (const server of turn % 2 === 0 ? [plain, backedUp] : [backedUp, plain]) {
-              await put(server, putsAtOnce);
+          for (let batch = 0; batch < batches * context.scale; batch++) {
+            for (const server of batch % 2 === 0 ? [plain, backedUp] : [backedUp, plain]) {
+              await put(server, putsPerBatch);
             }
           }
-          const [without, withIt] = [plain, backedUp].map((server, at) => server.cpuSeconds() - before[at]!);
-          context.results.add(ratio, "etclite", withIt! / without!);
+          const [without, withBackup] = [plain, backedUp].map(
+            (server, at) => server.cpuSeconds() - before[at]!,
+          );
+          context.results.add(ratio, "etclite", withBackup! / without!);
         }
       },
       ["--backup-to", join(dir, "kept")],

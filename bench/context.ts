@@ -8,14 +8,14 @@ import type { Results, SubjectName } from "./results.ts";
 
 export interface Subject {
   readonly name: SubjectName;
-  readonly program: string;
+  readonly binary: string;
 }
 
 export interface Context {
   readonly subjects: readonly Subject[];
   readonly results: Results;
   /** Parent of the servers' data directories. It should be on the disk to be measured. */
-  readonly folder: string;
+  readonly dir: string;
   readonly rounds: number;
   /** Number of keys for the workloads that use a large store. */
   readonly keys: number;
@@ -26,7 +26,7 @@ export interface Context {
 }
 
 /** Returns the subjects in an order that alternates between rounds, so that neither always runs first. */
-export function inTurn(context: Context, round: number): readonly Subject[] {
+export function orderForRound(context: Context, round: number): readonly Subject[] {
   return round % 2 === 0 ? context.subjects : context.subjects.toReversed();
 }
 
@@ -41,11 +41,11 @@ export async function withServer<T>(
   flags: readonly string[] = [],
   clientPort?: number,
 ): Promise<T> {
-  const folder = join(context.folder, subject.name);
+  const folder = join(context.dir, subject.name);
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
   const server = await ServerProcess.ready({
-    program: subject.program,
+    program: subject.binary,
     dir: folder,
     flags,
     ...(clientPort !== undefined && { clientPort }),
@@ -61,11 +61,11 @@ export async function withServer<T>(
 /**
  * Compiles `bench/<name>.ts` in the same way as the etclite binary and returns the path of the executable.
  */
-export async function compiled(name: string, dir: string): Promise<string> {
-  const program = join(dir, name);
-  const how = ["--compile", "--minify", "--bytecode", "--format=esm", "--outfile", program];
-  await mustExec(process.execPath, ["build", ...how, join(repository, "bench", `${name}.ts`)]);
-  return program;
+export async function compileHelper(name: string, dir: string): Promise<string> {
+  const binary = join(dir, name);
+  const buildFlags = ["--compile", "--minify", "--bytecode", "--format=esm", "--outfile", binary];
+  await mustExec(process.execPath, ["build", ...buildFlags, join(repository, "bench", `${name}.ts`)]);
+  return binary;
 }
 
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

@@ -7,23 +7,23 @@ import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import { mustExec } from "../test/support/exec.ts";
 import { PacedPuts } from "./cluster/paced-puts.ts";
-import { type Context, inTurn, sleep, withServer } from "./context.ts";
+import { type Context, orderForRound, sleep, withServer } from "./context.ts";
 import { requestsPerSecond } from "./throughput.ts";
 
-const oneByOne = {
+const sequentialMetric = {
   title: "disk writes per put, sequential puts",
   unit: "bytes",
   goal: { ratioMax: 0.75 },
 };
-const eachSecond = {
+const pacedMetric = {
   title: "disk writes per put, one put per second",
   unit: "bytes",
   goal: { ratioMax: 0.75 },
 };
-const inAnHour = { title: "idle, disk writes", unit: "KiB/h", goal: { ratioMax: 1 } };
+const idleMetric = { title: "idle, disk writes", unit: "KiB/h", goal: { ratioMax: 1 } };
 
 /** Time for a server to finish its background work, for example after startup. */
-const settledMs = 15_000;
+const quiesceMs = 15_000;
 const pacedMs = 60_000;
 
 export async function disk(context: Context): Promise<void> {
@@ -32,28 +32,31 @@ export async function disk(context: Context): Promise<void> {
     return;
   }
   for (let round = 0; round < context.rounds; round++) {
-    for (const subject of inTurn(context, round)) {
-      const device = await LoopDevice.make(context.folder);
-      const add = (metric: typeof inAnHour, value: number) =>
+    for (const subject of orderForRound(context, round)) {
+      const device = await LoopDevice.create(context.dir);
+      const add = (metric: typeof idleMetric, value: number) =>
         context.results.add(metric, subject.name, value);
       try {
-        await withServer({ ...context, folder: device.folder }, subject, async (server, dir) => {
-          await sleep(settledMs);
+        await withServer({ ...context, dir: device.mountPoint }, subject, async (server, dir) => {
+          await sleep(quiesceMs);
           const puts = Math.round(2_000 * context.scale);
           const load = { connections: 1, streams: 1 };
-          add(oneByOne, (await device.during(() => requestsPerSecond.puts(server, dir, puts, load))) / puts);
-          await sleep(settledMs);
+          add(
+            sequentialMetric,
+            (await device.bytesWrittenDuring(() => requestsPerSecond.puts(server, dir, puts, load))) / puts,
+          );
+          await sleep(quiesceMs);
           let paced = 0;
-          const written = await device.during(async () => {
+          const written = await device.bytesWrittenDuring(async () => {
             const client = new PacedPuts(() => [server.url], 1_000);
             await sleep(pacedMs * context.scale);
             await client.stop();
             paced = client.take().filter(({ error }) => error === undefined).length;
           });
-          add(eachSecond, written / paced);
-          await sleep(settledMs);
-          const idle = await device.during(() => sleep(pacedMs * context.scale));
-          add(inAnHour, (idle / 1024) * (3_600_000 / (pacedMs * context.scale)));
+          add(pacedMetric, written / paced);
+          await sleep(quiesceMs);
+          const idle = await device.bytesWrittenDuring(() => sleep(pacedMs * context.scale));
+          add(idleMetric, (idle / 1024) * (3_600_000 / (pacedMs * context.scale)));
         });
       } finally {
         await device.remove();
@@ -66,15 +69,15 @@ class LoopDevice {
   readonly #image: string;
   readonly #device: string;
   /** The mount point. */
-  readonly folder: string;
+  readonly mountPoint: string;
 
   private constructor(image: string, device: string, dir: string) {
     this.#image = image;
     this.#device = device;
-    this.folder = dir;
+    this.mountPoint = dir;
   }
 
-  static async make(scratch: string): Promise<LoopDevice> {
+  static async create(scratch: string): Promise<LoopDevice> {
     const image = join(scratch, "disk.img");
     const dir = join(scratch, "disk");
     mkdirSync(dir, { recursive: true });
@@ -88,7 +91,7 @@ class LoopDevice {
   }
 
   /** Returns the number of bytes written to the device as a result of `work`. */
-  async during(work: () => Promise<unknown>): Promise<number> {
+  async bytesWrittenDuring(work: () => Promise<unknown>): Promise<number> {
     await this.#sync();
     const before = this.#writtenBytes();
     await work();
@@ -97,13 +100,13 @@ class LoopDevice {
   }
 
   async remove(): Promise<void> {
-    await mustExec("umount", [this.folder]);
+    await mustExec("umount", [this.mountPoint]);
     await mustExec("losetup", ["--detach", this.#device]);
     rmSync(this.#image);
   }
 
   async #sync(): Promise<void> {
-    await mustExec("sync", ["--file-system", this.folder]);
+    await mustExec("sync", ["--file-system", this.mountPoint]);
   }
 
   /**
@@ -111,9 +114,9 @@ class LoopDevice {
    * Documentation/block/stat.rst).
    */
   #writtenBytes(): number {
-    const figures = readFileSync(`/sys/block/${basename(this.#device)}/stat`, "utf8")
+    const fields = readFileSync(`/sys/block/${basename(this.#device)}/stat`, "utf8")
       .trim()
       .split(/\s+/);
-    return Number(figures[6]) * 512;
+    return Number(fields[6]) * 512;
   }
 }

@@ -25,11 +25,11 @@ interface Flood {
   /** SETTINGS_INITIAL_WINDOW_SIZE. */
   readonly window?: number;
   /** Frames sent once, after the connection preface. */
-  readonly opening?: Buffer;
+  readonly prelude?: Buffer;
   /** Frames sent repeatedly. `nextId` allocates a new stream ID. */
   readonly frames?: (nextId: () => number) => Buffer;
   /** Returns the reply to a frame from the server, if any. */
-  readonly answer?: (type: number, streamId: number, length: number) => Buffer | undefined;
+  readonly reply?: (type: number, streamId: number, length: number) => Buffer | undefined;
 }
 
 const callHead = (path: string) => encodeFields(grpcFields(path));
@@ -45,8 +45,8 @@ const openWatch = call(1, watchHead, Buffer.alloc(0), false);
 const watchCreate = grpcMessage(Buffer.from("0a030a016b", "hex"));
 
 /** Builds batches of `count` streams that end as soon as they are opened. */
-function resets(count: number, make: (id: number) => Buffer): NonNullable<Flood["frames"]> {
-  return (nextId) => Buffer.concat(Array.from({ length: count }, () => make(nextId())));
+function resets(count: number, build: (id: number) => Buffer): NonNullable<Flood["frames"]> {
+  return (nextId) => Buffer.concat(Array.from({ length: count }, () => build(nextId())));
 }
 
 const large = grpcMessage(toBinary(RangeRequestSchema, create(RangeRequestSchema, { key: largeKey })));
@@ -70,7 +70,7 @@ const floods: Readonly<Record<string, Flood>> = {
   },
   "window updates": { frames: repeat(update(0, 1)) },
   "window updates and one data byte": {
-    opening: openWatch,
+    prelude: openWatch,
     frames: () =>
       Buffer.concat([repeat(update(0, 1))(), frameBytes(0, 0, 1, Buffer.of(0)), repeat(update(0, 1))()]),
   },
@@ -78,15 +78,15 @@ const floods: Readonly<Record<string, Flood>> = {
   "ping acks": { frames: repeat(frameBytes(6, 1, 0, Buffer.alloc(8))) },
   settings: { frames: repeat(frameBytes(4, 0, 0, Buffer.alloc(0))) },
   priorities: { frames: repeat(frameBytes(2, 0, 1, Buffer.of(0, 0, 0, 0, 9))) },
-  "empty DATA frames": { opening: openWatch, frames: repeat(frameBytes(0, 0, 1, Buffer.alloc(0))) },
+  "empty DATA frames": { prelude: openWatch, frames: repeat(frameBytes(0, 0, 1, Buffer.alloc(0))) },
   "one-byte DATA frames": {
-    opening: Buffer.concat([openWatch, frameBytes(0, 0, 1, Buffer.of(0, 0, 0x10, 0, 0))]),
+    prelude: Buffer.concat([openWatch, frameBytes(0, 0, 1, Buffer.of(0, 0, 0x10, 0, 0))]),
     frames: repeat(frameBytes(0, 0, 1, Buffer.of(0))),
   },
   "one-byte windows": {
     window: 1,
-    opening: Buffer.concat(Array.from({ length: 100 }, (_, n) => call(1 + 2 * n, rangeHead, large, true))),
-    answer: (type, id, length) =>
+    prelude: Buffer.concat(Array.from({ length: 100 }, (_, n) => call(1 + 2 * n, rangeHead, large, true))),
+    reply: (type, id, length) =>
       type === 0 ? Buffer.concat([update(id, length), update(0, length)]) : undefined,
   },
 };
@@ -96,7 +96,7 @@ class Flooder {
   readonly #port: number;
   readonly #flood: Flood;
   #socket: Socket | undefined;
-  #isOver = false;
+  #isStopped = false;
 
   constructor(port: number, flood: Flood) {
     this.#port = port;
@@ -105,7 +105,7 @@ class Flooder {
   }
 
   #connect(): void {
-    const { window, opening, frames, answer } = this.#flood;
+    const { window, prelude, frames, reply } = this.#flood;
     const socket = connect({ port: this.#port, host: "127.0.0.1", noDelay: true });
     this.#socket = socket;
     let id = -1;
@@ -113,16 +113,16 @@ class Flooder {
       id += 2;
       return id;
     };
-    const goOn = () => {
-      if (this.#isOver || socket.destroyed || frames === undefined) return;
-      if (socket.write(frames(nextId))) setImmediate(goOn);
+    const pump = () => {
+      if (this.#isStopped || socket.destroyed || frames === undefined) return;
+      if (socket.write(frames(nextId))) setImmediate(pump);
     };
-    const answers: Buffer[] = [];
+    const replies: Buffer[] = [];
     const reader = new FrameReader(
       {
         onFrame: (type, _flags, streamId, _bytes, start, end) => {
-          const bytes = answer?.(type, streamId, end - start);
-          if (bytes !== undefined) answers.push(bytes);
+          const bytes = reply?.(type, streamId, end - start);
+          if (bytes !== undefined) replies.push(bytes);
         },
         shouldYield: () => false,
       },
@@ -130,21 +130,21 @@ class Flooder {
     );
     socket.on("data", (chunk: Buffer) => {
       reader.read(chunk, 0);
-      if (answers.length > 0) socket.write(Buffer.concat(answers.splice(0)));
+      if (replies.length > 0) socket.write(Buffer.concat(replies.splice(0)));
     });
-    socket.on("drain", goOn);
+    socket.on("drain", pump);
     socket.on("error", () => {});
     socket.on("close", () => {
-      if (!this.#isOver) this.#connect();
+      if (!this.#isStopped) this.#connect();
     });
     const settings =
       window === undefined ? Buffer.alloc(0) : Buffer.concat([Buffer.of(0, 4), uint32(window)]);
-    socket.write(Buffer.concat([clientPreface, frameBytes(4, 0, 0, settings), opening ?? Buffer.alloc(0)]));
-    goOn();
+    socket.write(Buffer.concat([clientPreface, frameBytes(4, 0, 0, settings), prelude ?? Buffer.alloc(0)]));
+    pump();
   }
 
   stop(): void {
-    this.#isOver = true;
+    this.#isStopped = true;
     this.#socket?.destroy();
   }
 }
@@ -155,9 +155,9 @@ export async function floodedPuts(context: Context): Promise<void> {
       const value = Buffer.alloc(largeBytes);
       await postJson(server.clientPort, "/v3/kv/put", { key: base64(largeKey), value: base64(value) });
       for (const [name, flood] of Object.entries(floods)) {
-        const { rate, work, heldBytes } = await beside(context, server, dir, flood);
-        const add = (title: string, unit: string, figure: number, digits: number) =>
-          context.results.add({ title: `${title}, ${name}`, unit, digits }, subject.name, figure);
+        const { rate, work, heldBytes } = await measureFlood(context, server, dir, flood);
+        const add = (title: string, unit: string, value: number, digits: number) =>
+          context.results.add({ title: `${title}, ${name}`, unit, digits }, subject.name, value);
         add("put throughput during flood", "of baseline", rate, 2);
         add("puts per server CPU second during flood", "of baseline", work, 2);
         add("memory", "MiB", mebibytes(heldBytes), 0);
@@ -170,35 +170,35 @@ export async function floodedPuts(context: Context): Promise<void> {
  * Alternates phases with and without the flood under a continuous put load, so that other activity on the
  * host affects both equally.
  */
-async function beside(context: Context, server: ServerProcess, dir: string, flood: Flood) {
-  const putsSoFar = async () => {
+async function measureFlood(context: Context, server: ServerProcess, dir: string, flood: Flood) {
+  const putCount = async () => {
     const { kvs } = await postJson<{ kvs?: { version: string }[] }>(server.clientPort, "/v3/kv/range", {
       key: base64(key),
     });
     return Number(kvs?.[0]?.version ?? 0);
   };
   const load = h2loadFor({
-    ...{ url: server.url, path: "/etcdserverpb.KV/Put", message: putOf(key), folder: dir },
+    ...{ url: server.url, path: "/etcdserverpb.KV/Put", message: putOf(key), dir },
     ...{ seconds: 2 * context.rounds * (windowMs / 1000) + 2, connections: 10, streams: 10 },
   });
   await sleep(500);
-  const alone = { puts: 0, ms: 0, cpuSeconds: 0 };
-  const flooded = { ...alone };
+  const baseline = { puts: 0, ms: 0, cpuSeconds: 0 };
+  const flooded = { ...baseline };
   let heldBytes = 0;
   for (let round = 0; round < 2 * context.rounds; round++) {
     const flooder = round % 2 === 1 ? new Flooder(server.clientPort, flood) : undefined;
-    const window = flooder === undefined ? alone : flooded;
-    window.puts -= await putsSoFar();
+    const window = flooder === undefined ? baseline : flooded;
+    window.puts -= await putCount();
     window.ms -= performance.now();
     window.cpuSeconds -= server.cpuSeconds();
     await sleep(windowMs);
-    window.puts += await putsSoFar();
+    window.puts += await putCount();
     window.ms += performance.now();
     window.cpuSeconds += server.cpuSeconds();
     flooder?.stop();
     heldBytes = Math.max(heldBytes, server.residentBytes());
   }
   await load;
-  const ratio = (of: "ms" | "cpuSeconds") => flooded.puts / flooded[of] / (alone.puts / alone[of]);
+  const ratio = (of: "ms" | "cpuSeconds") => flooded.puts / flooded[of] / (baseline.puts / baseline[of]);
   return { rate: ratio("ms"), work: ratio("cpuSeconds"), heldBytes };
 }

@@ -19,7 +19,7 @@ export interface H2loadOptions {
   /** Additional request headers, as `name:value`. */
   readonly headers?: readonly string[];
   /** Directory for the file that holds the request body. */
-  readonly folder: string;
+  readonly dir: string;
 }
 
 export interface H2loadResult {
@@ -34,7 +34,7 @@ export interface H2loadForOptions extends Omit<H2loadOptions, "requests"> {
 
 /** Runs h2load for a fixed duration instead of a fixed number of requests. */
 export async function h2loadFor(options: H2loadForOptions): Promise<{ readonly perSecond: number }> {
-  const body = join(options.folder, "body");
+  const body = join(options.dir, "body");
   writeFileSync(body, grpcFrame(options.message));
   const { stdout } = await mustExec(
     "h2load",
@@ -59,7 +59,7 @@ export async function h2loadFor(options: H2loadForOptions): Promise<{ readonly p
  * succeeded.
  */
 export async function h2load(options: H2loadOptions): Promise<H2loadResult> {
-  const body = join(options.folder, "body");
+  const body = join(options.dir, "body");
   writeFileSync(body, grpcFrame(options.message));
   const { stdout } = await mustExec(
     "h2load",

@@ -9,10 +9,10 @@ import { killOnExit, mustExec } from "../test/support/exec.ts";
 import { freePort } from "../test/support/ports.ts";
 import { goProgram, tool } from "../test/support/tools.ts";
 import { type Context, withServer } from "./context.ts";
-import { listening, Postgres } from "./postgres.ts";
-import { kines, type SubjectName } from "./results.ts";
+import { Postgres, waitForPort } from "./postgres.ts";
+import { kineSubjects, type SubjectName } from "./results.ts";
 
-const [onSqlite, onPostgres] = kines;
+const [onSqlite, onPostgres] = kineSubjects;
 
 interface KubernetesResult {
   readonly getsPerSecond: number;
@@ -23,9 +23,9 @@ interface KubernetesResult {
 
 type Measure = (clientPort: number) => Promise<void>;
 
-export async function besideKine(context: Context): Promise<void> {
+export async function compareWithKine(context: Context): Promise<void> {
   const kine = await tool("kine");
-  const postgres = await Postgres.start(dirname(context.folder));
+  const postgres = await Postgres.start(dirname(context.dir));
   if (postgres === undefined) console.error("PostgreSQL is not installed; measuring kine on SQLite only");
   const runs: readonly (readonly [SubjectName, (measure: Measure) => Promise<void>])[] = [
     ...context.subjects.map((subject) => {
@@ -60,13 +60,18 @@ async function measure(context: Context, name: SubjectName, clientPort: number):
   };
   const add = (title: string, unit: string, value: number, goal: object) =>
     context.results.add({ title: `Kubernetes ${title}`, unit, against: onSqlite, goal }, name, value);
-  const more = { ratioMin: 1 };
-  add("creates", "1/s", (await run<{ createsPerSecond: number }>("creates")).createsPerSecond, more);
+  const throughputGoal = { ratioMin: 1 };
+  add(
+    "creates",
+    "1/s",
+    (await run<{ createsPerSecond: number }>("creates")).createsPerSecond,
+    throughputGoal,
+  );
   const { getsPerSecond, listedPerSecond, updatesPerSecond, event } =
     await run<KubernetesResult>("kubernetes");
-  add("gets", "1/s", getsPerSecond, more);
-  add("lists in pages of 500", "keys/s", listedPerSecond, more);
-  add("updates with ten watchers", "1/s", updatesPerSecond, more);
+  add("gets", "1/s", getsPerSecond, throughputGoal);
+  add("lists in pages of 500", "keys/s", listedPerSecond, throughputGoal);
+  add("updates with ten watchers", "1/s", updatesPerSecond, throughputGoal);
   add("update to last watcher, median", "ms", event.p50Ms, { ratioMax: 1 });
   add("update to last watcher, p99", "ms", event.p99Ms, { ratioMax: 1 });
 }
@@ -74,22 +79,22 @@ async function measure(context: Context, name: SubjectName, clientPort: number):
 /** Runs `measure` against a kine started in an empty directory. `extraFlags` can select another database. */
 async function withKine(
   context: Context,
-  program: string,
-  words: readonly string[],
+  binary: string,
+  extraFlags: readonly string[],
   measure: Measure,
 ): Promise<void> {
-  const dir = join(context.folder, "kine");
+  const dir = join(context.dir, "kine");
   mkdirSync(dir, { recursive: true });
   const port = await freePort();
   const log = openSync(join(dir, "log"), "a");
-  const flags = [`--listen-address=127.0.0.1:${port}`, "--metrics-bind-address=0", ...words];
+  const flags = [`--listen-address=127.0.0.1:${port}`, "--metrics-bind-address=0", ...extraFlags];
   // Without `--endpoint`, kine creates a SQLite database in its working directory.
-  const child = spawn(program, flags, { cwd: dir, stdio: ["ignore", log, log] });
+  const child = spawn(binary, flags, { cwd: dir, stdio: ["ignore", log, log] });
   closeSync(log);
   killOnExit(child);
   const exited = new Promise((resolve) => child.once("exit", resolve));
   try {
-    await listening(port);
+    await waitForPort(port);
     await measure(port);
   } finally {
     child.kill("SIGKILL");

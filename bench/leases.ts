@@ -3,7 +3,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { LeaseGrantRequestSchema } from "../src/gen/etcdserverpb/rpc_pb.ts";
 import { httpGet, postJson } from "../test/support/http.ts";
 import type { ServerProcess } from "../test/support/server-process.ts";
-import { type Context, inTurn, withServer } from "./context.ts";
+import { type Context, orderForRound, withServer } from "./context.ts";
 import { h2load } from "./h2load.ts";
 
 const load = { connections: 10, streams: 100 };
@@ -21,7 +21,7 @@ const keepAlive = "/etcdserverpb.Lease/LeaseKeepAlive";
 
 export async function leases(context: Context): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
-    for (const subject of inTurn(context, round)) {
+    for (const subject of orderForRound(context, round)) {
       await withServer(context, subject, async (server, dir) => {
         const lease = String(ttlAndLease);
         await postJson(server.clientPort, "/v3/lease/grant", { ID: lease, TTL: lease });
@@ -41,14 +41,14 @@ export async function leases(context: Context): Promise<void> {
 
 /** Returns requests per second, after verifying that every request granted or renewed a lease. */
 async function run(server: ServerProcess, dir: string, count: number, path: readonly string[]) {
-  const before = await done(server);
-  const result = await h2load({ url: server.url, path, message, requests: count, ...load, folder: dir });
-  const made = (await done(server)) - before;
-  if (made !== count) throw new Error(`${count} requests granted or renewed ${made} leases`);
+  const before = await leaseOperationCount(server);
+  const result = await h2load({ url: server.url, path, message, requests: count, ...load, dir });
+  const applied = (await leaseOperationCount(server)) - before;
+  if (applied !== count) throw new Error(`${count} requests granted or renewed ${applied} leases`);
   return result.perSecond;
 }
 
-async function done(server: ServerProcess): Promise<number> {
+async function leaseOperationCount(server: ServerProcess): Promise<number> {
   const { body } = await httpGet(server.clientPort, "/metrics");
   const counts = body.matchAll(/^etcd_debugging_lease_(?:granted|renewed)_total (\S+)/gm);
   return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);

@@ -4,7 +4,7 @@
  */
 import { createServer } from "node:http";
 
-const url = process.argv.find((word) => word.startsWith("--listen-client-urls="))?.split("=")[1] ?? "";
+const url = process.argv.find((arg) => arg.startsWith("--listen-client-urls="))?.split("=")[1] ?? "";
 createServer((_request, response) => response.end('{"health":"true"}')).listen(
   Number(new URL(url).port),
   "127.0.0.1",

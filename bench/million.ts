@@ -8,10 +8,10 @@ import { mustExec } from "../test/support/exec.ts";
 import { ServerProcess } from "../test/support/server-process.ts";
 import { goProgram } from "../test/support/tools.ts";
 import { type Context, mebibytes, type Subject, sleep, withServer } from "./context.ts";
-import { rowsLimit } from "./limits.ts";
 import { reads } from "./reads.ts";
 import type { Metric } from "./results.ts";
-import { processorPercent } from "./startup.ts";
+import { cpuPercent } from "./startup.ts";
+import { rowsUpperBound } from "./upper-bounds.ts";
 
 interface FillResult {
   readonly putsPerSecond: number;
@@ -33,16 +33,16 @@ interface LatencyResult {
   readonly rangeMs: readonly number[];
 }
 
-export async function million(context: Context, parts: ReadonlySet<string>): Promise<void> {
+export async function million(context: Context, selected: ReadonlySet<string>): Promise<void> {
   const load = await goProgram("bench/load");
   for (const subject of context.subjects) {
     await withServer(context, subject, async (first, dir) => {
       await fill(context, subject, first, load);
-      if (parts.has("latency")) await latency(context, subject, first, load);
-      if (parts.has("reads")) await reads(context, subject, first, load);
+      if (selected.has("latency")) await latency(context, subject, first, load);
+      if (selected.has("reads")) await reads(context, subject, first, load);
       await first.stop(60_000);
-      if (parts.has("reads") && subject.name === "etclite") await rowsLimit(context, first.dataDir);
-      if (!parts.has("start")) return;
+      if (selected.has("reads") && subject.name === "etclite") await rowsUpperBound(context, first.dataDir);
+      if (!selected.has("start")) return;
       await restarts(context, subject, dir, first);
     });
   }
@@ -66,7 +66,7 @@ async function fill(context: Context, subject: Subject, server: ServerProcess, l
     mebibytes(server.residentBytes()),
   );
   add({ title: `data directory with ${suffix(context)}`, unit: "MiB" }, mebibytes(dirBytes(server.dataDir)));
-  const idle = await processorPercent(server, 3_000);
+  const idle = await cpuPercent(server, 3_000);
   add({ title: `idle with ${suffix(context)}, CPU`, unit: "% of a core", digits: 2 }, idle);
 }
 
@@ -99,10 +99,10 @@ async function restarts(
   dir: string,
   { clientPort, peerPort }: ServerProcess,
 ): Promise<void> {
-  const again = { program: subject.program, dir, clientPort, peerPort };
+  const options = { program: subject.binary, dir, clientPort, peerPort };
   const add = (metric: Metric, value: number) => context.results.add(metric, subject.name, value);
   for (let round = 0; round < Math.max(3, context.rounds); round++) {
-    const clean = await ServerProcess.start(again);
+    const clean = await ServerProcess.start(options);
     const title = `startup until healthy with ${suffix(context)}`;
     add({ title, unit: "ms", goal: { max: 300 } }, await clean.ready());
     add(
@@ -110,7 +110,7 @@ async function restarts(
       mebibytes(clean.residentBytes()),
     );
     await clean.kill();
-    const killed = await ServerProcess.start(again);
+    const killed = await ServerProcess.start(options);
     add({ title: `${title}, after SIGKILL`, unit: "ms" }, await killed.ready());
     await killed.stop(60_000);
   }
@@ -121,10 +121,10 @@ async function goLoad<T>(
   command: string,
   context: Context,
   server: ServerProcess,
-  more: readonly string[] = [],
+  extra: readonly string[] = [],
 ): Promise<T> {
   const endpoint = `127.0.0.1:${server.clientPort}`;
-  const args = [command, "-endpoint", endpoint, "-keys", String(context.keys), ...more];
+  const args = [command, "-endpoint", endpoint, "-keys", String(context.keys), ...extra];
   const { stdout } = await mustExec(load, args, { timeoutMs: 1_800_000 });
   return JSON.parse(stdout) as T;
 }

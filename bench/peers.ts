@@ -82,7 +82,7 @@ async function receive(senderUrl: string): Promise<void> {
 
 interface Load {
   readonly name: string;
-  readonly make: (index: number) => Message;
+  readonly build: (index: number) => Message;
   readonly messageBytes: number;
   /** Maximum number of unacknowledged messages. */
   readonly window: number;
@@ -101,13 +101,13 @@ function appends(count: number, bytes: number): (index: number) => Message {
 const loads: readonly Load[] = [
   {
     name: "heartbeats",
-    make: () => createMessage({ type: MessageType.heartbeat, from: sender, to: receiver, term }),
+    build: () => createMessage({ type: MessageType.heartbeat, from: sender, to: receiver, term }),
     messageBytes: 0,
     window: 2_000,
   },
-  { name: "appends of 1 entry of 256 B", make: appends(1, 256), messageBytes: 256, window: 500 },
-  { name: "appends of 100 entries of 256 B", make: appends(100, 256), messageBytes: 25_600, window: 100 },
-  { name: "appends of 1 entry of 1 MB", make: appends(1, 1_000_000), messageBytes: 1_000_000, window: 30 },
+  { name: "appends of 1 entry of 256 B", build: appends(1, 256), messageBytes: 256, window: 500 },
+  { name: "appends of 100 entries of 256 B", build: appends(100, 256), messageBytes: 25_600, window: 100 },
+  { name: "appends of 1 entry of 1 MB", build: appends(1, 1_000_000), messageBytes: 1_000_000, window: 30 },
 ];
 
 async function send(): Promise<void> {
@@ -122,14 +122,14 @@ async function send(): Promise<void> {
   const child = spawn(process.execPath, [...denoArgs, self, `--receive-from=${url}`], {
     stdio: ["ignore", "pipe", "inherit"],
   });
-  const other = await new Promise<string>((resolve) =>
+  const receiverUrl = await new Promise<string>((resolve) =>
     child.stdout.once("data", (text: Buffer) => resolve(text.toString().trim())),
   );
-  transport.add({ id: receiver, peerUrls: [other] });
+  transport.add({ id: receiver, peerUrls: [receiverUrl] });
   while (transport.activePeers === 0) await new Promise((resolve) => setTimeout(resolve, 10));
   await new Promise((resolve) => setTimeout(resolve, 500));
   let sent = 0;
-  for (const { name, make, messageBytes, window } of loads) {
+  for (const { name, build, messageBytes, window } of loads) {
     let index = 1;
     const started = performance.now();
     const cpuBefore = process.cpuUsage();
@@ -137,7 +137,7 @@ async function send(): Promise<void> {
     while (performance.now() - started < Number(values.seconds) * 1_000) {
       const batch: Message[] = [];
       while (sent - acknowledged < window) {
-        const message = make(index);
+        const message = build(index);
         index += message.entries.length;
         batch.push(message);
         sent++;

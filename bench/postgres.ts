@@ -24,20 +24,28 @@ export class Postgres {
   static async start(dir: string): Promise<Postgres | undefined> {
     const version = existsSync(debianDir) ? readdirSync(debianDir).sort().at(-1) : undefined;
     if (version === undefined) return undefined;
-    const program = (name: string) => join(debianDir, version, "bin", name);
-    const folder = scratchDir("postgres", { dir });
-    const words = await unprivileged(folder);
-    const run = (...more: readonly string[]) => [...words, ...more] as [string, ...string[]];
-    const [first, ...rest] = run(program("initdb"), "-D", join(folder, "data"), "-U", "kine", "-A", "trust");
+    const binaryPath = (name: string) => join(debianDir, version, "bin", name);
+    const workDir = scratchDir("postgres", { dir });
+    const prefix = await unprivilegedPrefix(workDir);
+    const run = (...extra: readonly string[]) => [...prefix, ...extra] as [string, ...string[]];
+    const [first, ...rest] = run(
+      binaryPath("initdb"),
+      "-D",
+      join(workDir, "data"),
+      "-U",
+      "kine",
+      "-A",
+      "trust",
+    );
     await mustExec(first, rest, { timeoutMs: 600_000 });
     const port = await freePort();
     const [server, ...flags] = run(
-      ...[program("postgres"), "-D", join(folder, "data"), "-k", folder],
+      ...[binaryPath("postgres"), "-D", join(workDir, "data"), "-k", workDir],
       ...["-h", "127.0.0.1", "-p", String(port)],
     );
     const child = spawn(server, flags, { stdio: "ignore" });
     killOnExit(child);
-    await listening(port);
+    await waitForPort(port);
     return new Postgres(child, port);
   }
 
@@ -57,7 +65,7 @@ export class Postgres {
  * PostgreSQL does not run as root. When running as root, transfers `dir` to the `postgres` user and returns a
  * command prefix that switches to that user.
  */
-async function unprivileged(dir: string): Promise<string[]> {
+async function unprivilegedPrefix(dir: string): Promise<string[]> {
   if (process.getuid?.() !== 0) return [];
   const id = async (flag: string) => Number((await mustExec("id", [flag, "postgres"])).stdout);
   chownSync(dir, await id("-u"), await id("-g"));
@@ -65,7 +73,7 @@ async function unprivileged(dir: string): Promise<string[]> {
 }
 
 /** Waits up to a minute for a local port to accept connections. */
-export async function listening(port: number): Promise<void> {
+export async function waitForPort(port: number): Promise<void> {
   for (let triesLeft = 600; triesLeft > 0; triesLeft--) {
     const isOpen = await new Promise<boolean>((resolve) => {
       const socket = connect({ port, host: "127.0.0.1" });

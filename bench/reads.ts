@@ -19,8 +19,8 @@ export async function reads(
   load: string,
 ): Promise<void> {
   const { results, keys, rounds } = context;
-  const run = async <T>(command: string, ...more: readonly string[]): Promise<T> => {
-    const { stdout } = await mustExec(load, [command, "-endpoint", `127.0.0.1:${clientPort}`, ...more], {
+  const run = async <T>(command: string, ...extra: readonly string[]): Promise<T> => {
+    const { stdout } = await mustExec(load, [command, "-endpoint", `127.0.0.1:${clientPort}`, ...extra], {
       timeoutMs: 600_000,
     });
     return JSON.parse(stdout) as T;

@@ -2,10 +2,10 @@
 import { type Cell, table } from "../test/support/table.ts";
 
 /** kine implements a subset of the etcd API on top of a SQL database. */
-export const kines = ["kine on SQLite", "kine on PostgreSQL"] as const;
+export const kineSubjects = ["kine on SQLite", "kine on PostgreSQL"] as const;
 
 /** The servers that a run can compare. */
-export type SubjectName = "etcd" | "etclite" | (typeof kines)[number];
+export type SubjectName = "etcd" | "etclite" | (typeof kineSubjects)[number];
 
 export interface Metric {
   readonly title: string;
@@ -23,28 +23,28 @@ export interface Metric {
 
 export class Results {
   readonly #metrics = new Map<string, Metric>();
-  readonly #figures = new Map<string, number[]>();
+  readonly #samples = new Map<string, number[]>();
 
   add(metric: Metric, subject: SubjectName, value: number): void {
     this.#metrics.set(metric.title, metric);
     const key = `${metric.title}/${subject}`;
-    const figures = this.#figures.get(key) ?? [];
-    this.#figures.set(key, figures);
-    figures.push(value);
+    const samples = this.#samples.get(key) ?? [];
+    this.#samples.set(key, samples);
+    samples.push(value);
     console.error(`${subject.padEnd(7)} ${metric.title}: ${format(value, metric)} ${metric.unit}`);
   }
 
   median(title: string, subject: SubjectName): number | undefined {
-    const figures = this.#figures.get(`${title}/${subject}`)?.toSorted((a, b) => a - b);
-    if (!figures) return undefined;
-    const middle = Math.floor(figures.length / 2);
-    const upper = figures[middle] as number;
-    return figures.length % 2 === 1 ? upper : (upper + (figures[middle - 1] as number)) / 2;
+    const samples = this.#samples.get(`${title}/${subject}`)?.toSorted((a, b) => a - b);
+    if (!samples) return undefined;
+    const middle = Math.floor(samples.length / 2);
+    const upper = samples[middle] as number;
+    return samples.length % 2 === 1 ? upper : (upper + (samples[middle - 1] as number)) / 2;
   }
 
   /** Renders all metrics. The comparison with kine gets a separate table. */
   markdown(): string {
-    const of = (subjects: readonly SubjectName[], against: SubjectName, metrics: readonly Metric[]) => {
+    const render = (subjects: readonly SubjectName[], against: SubjectName, metrics: readonly Metric[]) => {
       const head = ["metric", ...subjects, `etclite / ${against}`, "goal", "met"];
       const rows = metrics.map((metric): Cell[] => {
         const medians = subjects.map((subject) => this.median(metric.title, subject));
@@ -57,15 +57,15 @@ export class Results {
       return rows.length === 0 ? [] : [table(head, rows)];
     };
     const all = [...this.#metrics.values()];
-    const [kine] = kines;
+    const [kine] = kineSubjects;
     return [
-      ...of(
+      ...render(
         ["etcd", "etclite"],
         "etcd",
         all.filter(({ against }) => against === undefined),
       ),
-      ...of(
-        ["etcd", ...kines, "etclite"],
+      ...render(
+        ["etcd", ...kineSubjects, "etclite"],
         kine,
         all.filter(({ against }) => against === kine),
       ),
@@ -73,38 +73,39 @@ export class Results {
   }
 
   /** Renders the metrics that have a goal, followed by the number of goals met. */
-  goals(): { readonly text: string; readonly areReached: boolean } {
+  goals(): { readonly text: string; readonly allMet: boolean } {
     const rows = [...this.#metrics.values()]
       .filter(({ goal }) => goal !== undefined)
       .map((metric): Cell[] => [`${metric.title}, ${metric.unit}`, ...this.#verdict(metric)]);
-    const reached = rows.filter((row) => row.at(-1) === "yes").length;
+    const metCount = rows.filter((row) => row.at(-1) === "yes").length;
     const text = table(["metric", "etclite / baseline", "goal", "met"], rows);
     return {
-      text: `${text}\n\n${reached} of ${rows.length} goals met`,
-      areReached: reached === rows.length,
+      text: `${text}\n\n${metCount} of ${rows.length} goals met`,
+      allMet: metCount === rows.length,
     };
   }
 
   /** Returns the table cells for the ratio, the goal, and whether the goal was met. */
   #verdict(metric: Metric): [string, string, string] {
-    const other = this.median(metric.title, metric.against ?? "etcd");
-    const ours = this.median(metric.title, "etclite");
-    const ratio = other !== undefined && ours !== undefined && other > 0 ? ours / other : undefined;
-    return [ratio === undefined ? "" : `${ratio.toFixed(2)}x`, goalText(metric), met(metric, ours, ratio)];
+    const baseline = this.median(metric.title, metric.against ?? "etcd");
+    const value = this.median(metric.title, "etclite");
+    const ratio =
+      baseline !== undefined && value !== undefined && baseline > 0 ? value / baseline : undefined;
+    return [ratio === undefined ? "" : `${ratio.toFixed(2)}x`, goalText(metric), met(metric, value, ratio)];
   }
 
   json(): unknown {
     return [...this.#metrics.values()].map((metric) => ({
       ...metric,
-      etcd: this.#of(metric.title, "etcd"),
-      ours: this.#of(metric.title, "etclite"),
+      etcd: this.#summary(metric.title, "etcd"),
+      ours: this.#summary(metric.title, "etclite"),
       ...(metric.against !== undefined &&
-        Object.fromEntries(kines.map((name) => [name, this.#of(metric.title, name)]))),
+        Object.fromEntries(kineSubjects.map((name) => [name, this.#summary(metric.title, name)]))),
     }));
   }
 
-  #of(title: string, subject: SubjectName): unknown {
-    return { median: this.median(title, subject), figures: this.#figures.get(`${title}/${subject}`) ?? [] };
+  #summary(title: string, subject: SubjectName): unknown {
+    return { median: this.median(title, subject), figures: this.#samples.get(`${title}/${subject}`) ?? [] };
   }
 }
 
@@ -119,9 +120,9 @@ function goalText({ goal, unit }: Metric): string {
   return goal?.max === undefined ? "" : `at most ${goal.max} ${unit}`;
 }
 
-function met({ goal }: Metric, ours: number | undefined, ratio: number | undefined): string {
-  if (!goal || ours === undefined) return "";
-  if (goal.max !== undefined) return ours <= goal.max ? "yes" : "no";
+function met({ goal }: Metric, value: number | undefined, ratio: number | undefined): string {
+  if (!goal || value === undefined) return "";
+  if (goal.max !== undefined) return value <= goal.max ? "yes" : "no";
   if (ratio === undefined) return "";
   return ratio >= (goal.ratioMin ?? 0) && ratio <= (goal.ratioMax ?? Number.POSITIVE_INFINITY) ? "yes" : "no";
 }

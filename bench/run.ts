@@ -9,10 +9,10 @@ import { parseArgs } from "node:util";
 import { commonHelp, commonOptions, scratchDir, serverBinary } from "../test/support/scratch.ts";
 import { tool } from "../test/support/tools.ts";
 import type { Context, Subject } from "./context.ts";
-import { parts } from "./parts.ts";
 import { Results } from "./results.ts";
+import { workloads } from "./workloads.ts";
 
-const allNames = parts.flatMap(({ names }) => names);
+const allNames = workloads.flatMap(({ names }) => names);
 
 const { values: options } = parseArgs({
   options: {
@@ -45,29 +45,29 @@ ${commonHelp}
   process.exit(0);
 }
 
-const asked = new Set(options.only.split(","));
-for (const name of asked) {
+const selected = new Set(options.only.split(","));
+for (const name of selected) {
   if (!allNames.includes(name)) throw new Error(`--only: unknown workload ${name}`);
 }
-const ours: Subject = { name: "etclite", program: serverBinary(options.server) };
+const etclite: Subject = { name: "etclite", binary: serverBinary(options.server) };
 const etcd = async (): Promise<Subject> => ({
   name: "etcd",
-  program: options.etcd === undefined ? await tool("etcd") : resolve(options.etcd),
+  binary: options.etcd === undefined ? await tool("etcd") : resolve(options.etcd),
 });
 const context: Context = {
-  subjects: options["no-etcd"] ? [ours] : [await etcd(), ours],
+  subjects: options["no-etcd"] ? [etclite] : [await etcd(), etclite],
   results: new Results(),
-  folder: scratchDir("bench", options),
+  dir: scratchDir("bench", options),
   rounds: Number(options.rounds ?? (options.quick ? 1 : 3)),
   keys: Number(options.keys ?? (options.quick ? 100_000 : 1_000_000)),
   minutes: Number(options.minutes ?? (options.quick ? 0.5 : 10)),
   scale: options.quick ? 0.1 : 1,
 };
 
-for (const { names, run } of parts) {
-  if (!names.some((name) => asked.has(name))) continue;
+for (const { names, run } of workloads) {
+  if (!names.some((name) => selected.has(name))) continue;
   try {
-    await run(context, asked);
+    await run(context, selected);
   } catch (error) {
     // Continue, so that the results of the other long-running workloads are not lost.
     console.error(`${names.join()} failed:`, error);
@@ -81,4 +81,4 @@ console.log(options.goals ? goals.text : context.results.markdown());
 if (options.json !== undefined) {
   writeFileSync(options.json, `${JSON.stringify(context.results.json(), null, 2)}\n`);
 }
-if (options.goals && !goals.areReached) process.exitCode = 1;
+if (options.goals && !goals.allMet) process.exitCode = 1;

@@ -7,7 +7,7 @@ import { mustExec } from "../test/support/exec.ts";
 import { freePort } from "../test/support/ports.ts";
 import { ServerProcess } from "../test/support/server-process.ts";
 import { goProgram } from "../test/support/tools.ts";
-import { type Context, compiled, inTurn, mebibytes, sleep, withServer } from "./context.ts";
+import { type Context, compileHelper, mebibytes, orderForRound, sleep, withServer } from "./context.ts";
 
 const keys = 5_000;
 const afterPuts = {
@@ -25,22 +25,22 @@ const aboveRuntime = {
 };
 
 /** Servers release memory several seconds after they become idle. */
-const settledMs = 25_000;
+const quiesceMs = 25_000;
 
 export async function smallStore(context: Context): Promise<void> {
   const load = await goProgram("bench/load");
-  const runtimeMiB = await listenerMiB(context.folder);
+  const runtimeMiB = await listenerMiB(context.dir);
   for (let round = 0; round < context.rounds; round++) {
-    for (const subject of inTurn(context, round)) {
+    for (const subject of orderForRound(context, round)) {
       await withServer(context, subject, async (server) => {
         const add = (metric: typeof empty, value: number) => context.results.add(metric, subject.name, value);
-        await sleep(settledMs);
+        await sleep(quiesceMs);
         const emptyMiB = mebibytes(server.residentBytes());
         add(empty, emptyMiB);
         if (subject.name === "etclite") add(aboveRuntime, emptyMiB - runtimeMiB);
         const shape = ["-keys", String(keys), "-value-bytes", "1000", "-connections", "1", "-streams", "1"];
         await mustExec(load, ["fill", "-endpoint", `127.0.0.1:${server.clientPort}`, ...shape]);
-        await sleep(settledMs);
+        await sleep(quiesceMs);
         add(afterPuts, mebibytes(server.residentBytes()));
       });
     }
@@ -49,10 +49,10 @@ export async function smallStore(context: Context): Promise<void> {
 
 /** Returns the resident memory, in MiB, of a minimal HTTP/1.1 server. */
 async function listenerMiB(dir: string): Promise<number> {
-  const program = await compiled("listener", dir);
+  const binary = await compileHelper("listener", dir);
   const clientPort = await freePort();
-  const listener = await ServerProcess.ready({ program, dir: join(dir, "listening"), clientPort });
-  await sleep(settledMs);
+  const listener = await ServerProcess.ready({ program: binary, dir: join(dir, "listening"), clientPort });
+  await sleep(quiesceMs);
   const bytes = listener.residentBytes();
   await listener.kill();
   return mebibytes(bytes);

@@ -9,7 +9,7 @@ import { type Context, type Subject, withServer } from "./context.ts";
 import type { Percentiles } from "./million.ts";
 
 const keys = 10_000;
-const highestSeconds = 15;
+const peakSeconds = 15;
 
 interface SteadyResult {
   readonly perSecond: number;
@@ -21,29 +21,29 @@ interface SteadyResult {
 
 export async function steady(context: Context): Promise<void> {
   const [first] = context.subjects as readonly [Subject];
-  const highest: number[] = [];
+  const peaks: number[] = [];
   for (let round = 0; round < context.rounds; round++) {
-    highest.push((await load(context, first, highestSeconds)).perSecond);
+    peaks.push((await load(context, first, peakSeconds)).perSecond);
   }
-  const rate = Math.round(quantile(highest, 0.5) / 2);
+  const rate = Math.round(quantile(peaks, 0.5) / 2);
   const seconds = Math.round(context.minutes * 60);
-  console.error(`peak throughput of ${first.name}: ${highest.map(Math.round).join(", ")} requests/s`);
+  console.error(`peak throughput of ${first.name}: ${peaks.map(Math.round).join(", ")} requests/s`);
   // Run once per subject regardless of `--rounds`: minutes at thousands of requests per second provide enough
   // samples.
   for (const subject of context.subjects) {
     const result = await load(context, subject, seconds, ["-rate", String(rate)]);
     context.results.add({ title: "steady load, puts and gets", unit: "1/s" }, subject.name, result.perSecond);
-    for (const what of ["puts", "gets"] as const) {
-      const add = (name: string, value: number, more = {}) => {
-        const title = `${what} under steady load, ${name}`;
-        context.results.add({ title, unit: "ms", digits: 2, ...more }, subject.name, value);
+    for (const kind of ["puts", "gets"] as const) {
+      const add = (name: string, value: number, extra = {}) => {
+        const title = `${kind} under steady load, ${name}`;
+        context.results.add({ title, unit: "ms", digits: 2, ...extra }, subject.name, value);
       };
-      add("median", result[what].p50Ms);
-      add("p99", result[what].p99Ms);
-      add("p99.9", result[what].p999Ms, { goal: { ratioMax: 1 } });
+      add("median", result[kind].p50Ms);
+      add("p99", result[kind].p99Ms);
+      add("p99.9", result[kind].p999Ms, { goal: { ratioMax: 1 } });
     }
-    const refused = { title: "puts rejected under steady load", unit: "" };
-    context.results.add(refused, subject.name, result.refused);
+    const rejected = { title: "puts rejected under steady load", unit: "" };
+    context.results.add(rejected, subject.name, result.refused);
     console.error(`load generator send delay, p99.9: ${result.late.p999Ms} ms`);
   }
 }
@@ -56,10 +56,10 @@ function load(
   context: Context,
   subject: Subject,
   seconds: number,
-  more: readonly string[] = [],
+  extra: readonly string[] = [],
 ): Promise<SteadyResult> {
   return withServer(context, subject, async ({ clientPort }) => {
-    const args = ["steady", "-endpoint", `127.0.0.1:${clientPort}`, "-keys", String(keys), ...more];
+    const args = ["steady", "-endpoint", `127.0.0.1:${clientPort}`, "-keys", String(keys), ...extra];
     const { stdout } = await mustExec(await goProgram("bench/load"), [...args, "-during", `${seconds}s`], {
       timeoutMs: (seconds + 600) * 1000,
     });

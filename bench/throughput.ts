@@ -6,7 +6,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { PutRequestSchema, RangeRequestSchema } from "../src/gen/etcdserverpb/rpc_pb.ts";
 import { postJson } from "../test/support/http.ts";
 import type { ServerProcess } from "../test/support/server-process.ts";
-import { type Context, inTurn, type Subject, withServer } from "./context.ts";
+import { type Context, orderForRound, type Subject, withServer } from "./context.ts";
 import { h2load } from "./h2load.ts";
 import type { Metric } from "./results.ts";
 
@@ -33,12 +33,12 @@ const rangeMessage = toBinary(RangeRequestSchema, create(RangeRequestSchema, { k
 /** The put and range measurements shared by all workloads. `url` defaults to the server's plaintext URL. */
 export const requestsPerSecond = { puts: put, ranges: range };
 
-export async function throughput(context: Context, what: "puts" | "ranges"): Promise<void> {
+export async function throughput(context: Context, kind: "puts" | "ranges"): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
-    for (const subject of inTurn(context, round)) {
+    for (const subject of orderForRound(context, round)) {
       await withServer(context, subject, async (server, dir) => {
         await put(server, dir, 200, { connections: 1, streams: 1 });
-        for (const shape of shapes) await run(context, subject, server, dir, what, shape);
+        for (const shape of shapes) await run(context, subject, server, dir, kind, shape);
       });
     }
   }
@@ -49,16 +49,16 @@ async function run(
   subject: Subject,
   server: ServerProcess,
   dir: string,
-  what: "puts" | "ranges",
+  kind: "puts" | "ranges",
   shape: Shape,
 ): Promise<void> {
-  const requests = Math.max(shape.connections * shape.streams, Math.round(shape[what] * context.scale));
-  const perSecond = await (what === "puts" ? put : range)(server, dir, requests, shape);
-  context.results.add(metricOf(what, shape), subject.name, perSecond);
+  const requests = Math.max(shape.connections * shape.streams, Math.round(shape[kind] * context.scale));
+  const perSecond = await (kind === "puts" ? put : range)(server, dir, requests, shape);
+  context.results.add(metricOf(kind, shape), subject.name, perSecond);
 }
 
-function metricOf(what: "puts" | "ranges", { connections, streams }: Shape): Metric {
-  const title = `${what}, ${connections} x ${streams}`;
+function metricOf(kind: "puts" | "ranges", { connections, streams }: Shape): Metric {
+  const title = `${kind}, ${connections} x ${streams}`;
   const isGoal = connections === 10 && streams === 100;
   return isGoal ? { title, unit: "1/s", goal: { ratioMin: 2.5 } } : { title, unit: "1/s" };
 }
@@ -66,7 +66,7 @@ function metricOf(what: "puts" | "ranges", { connections, streams }: Shape): Met
 export type Load = Pick<Shape, "connections" | "streams">;
 
 /** The endpoint and auth token for the requests. */
-interface To {
+interface Target {
   readonly url?: string;
   readonly token?: string | undefined;
 }
@@ -79,14 +79,14 @@ async function put(
   dir: string,
   requests: number,
   load: Load,
-  { url = server.url, token }: To = {},
+  { url = server.url, token }: Target = {},
 ): Promise<number> {
   const before = await revision(server, token);
   const path = "/etcdserverpb.KV/Put";
   const headers = headersOf(token);
-  const result = await h2load({ url, path, message: putMessage, requests, ...load, folder: dir, headers });
-  const made = (await revision(server, token)) - before;
-  if (made !== requests) throw new Error(`${requests} puts created ${made} revisions`);
+  const result = await h2load({ url, path, message: putMessage, requests, ...load, dir, headers });
+  const applied = (await revision(server, token)) - before;
+  if (applied !== requests) throw new Error(`${requests} puts created ${applied} revisions`);
   return result.perSecond;
 }
 
@@ -99,15 +99,15 @@ async function range(
   dir: string,
   requests: number,
   load: Load,
-  { url = server.url, token }: To = {},
+  { url = server.url, token }: Target = {},
 ): Promise<number> {
   const path = "/etcdserverpb.KV/Range";
   const headers = headersOf(token);
-  const result = await h2load({ url, path, message: rangeMessage, requests, ...load, folder: dir, headers });
-  const least = requests * (value.length + key.length);
-  if (result.dataBytes < least) {
+  const result = await h2load({ url, path, message: rangeMessage, requests, ...load, dir, headers });
+  const expectedMin = requests * (value.length + key.length);
+  if (result.dataBytes < expectedMin) {
     throw new Error(
-      `${requests} responses had ${result.dataBytes} bytes, expected at least ${least}: some requests failed`,
+      `${requests} responses had ${result.dataBytes} bytes, expected at least ${expectedMin}: some requests failed`,
     );
   }
   return result.perSecond;
@@ -116,11 +116,11 @@ async function range(
 export async function revision(server: ServerProcess, token?: string): Promise<number> {
   const request = { key: Buffer.from("none").toString("base64") };
   const headers = token === undefined ? [] : [`Authorization: ${token}`];
-  const answer = await postJson<{ header: { revision: string } }>(
+  const response = await postJson<{ header: { revision: string } }>(
     server.clientPort,
     "/v3/kv/range",
     request,
     headers,
   );
-  return Number(answer.header.revision);
+  return Number(response.header.revision);
 }

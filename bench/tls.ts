@@ -6,7 +6,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TestAuthority } from "../src/transport/testing/make-certificates.ts";
 import { freePort } from "../test/support/ports.ts";
-import { type Context, inTurn, withServer } from "./context.ts";
+import { type Context, orderForRound, withServer } from "./context.ts";
 import { requestsPerSecond } from "./throughput.ts";
 
 const load = { connections: 10, streams: 100 };
@@ -15,14 +15,14 @@ const requests = { puts: 60_000, ranges: 100_000 };
 const shortConnections = 400;
 
 export async function tls(context: Context): Promise<void> {
-  const authority = await TestAuthority.make();
-  const { cert, key } = await authority.issue({ dns: ["localhost"], ips: ["127.0.0.1"] });
-  const certFile = join(context.folder, "bench.crt");
-  const keyFile = join(context.folder, "bench.key");
+  const ca = await TestAuthority.make();
+  const { cert, key } = await ca.issue({ dns: ["localhost"], ips: ["127.0.0.1"] });
+  const certFile = join(context.dir, "bench.crt");
+  const keyFile = join(context.dir, "bench.key");
   writeFileSync(certFile, cert);
   writeFileSync(keyFile, key);
   for (let round = 0; round < context.rounds; round++) {
-    for (const subject of inTurn(context, round)) {
+    for (const subject of orderForRound(context, round)) {
       const port = await freePort();
       const secure = `https://127.0.0.1:${port}`;
       const flags = [
@@ -36,14 +36,14 @@ export async function tls(context: Context): Promise<void> {
         context,
         subject,
         async (server, dir) => {
-          for (const what of ["puts", "ranges"] as const) {
-            const count = Math.max(1_000, Math.round(requests[what] * context.scale));
-            const run = requestsPerSecond[what];
+          for (const kind of ["puts", "ranges"] as const) {
+            const count = Math.max(1_000, Math.round(requests[kind] * context.scale));
+            const run = requestsPerSecond[kind];
             await run(server, dir, 1_000, load);
             const plain = await run(server, dir, count, load);
             const overTls = await run(server, dir, count, load, { url: secure });
-            add(`${what} over TLS, 10 x 100`, "1/s", overTls);
-            add(`${what}, TLS relative to plaintext`, "times", overTls / plain, 2);
+            add(`${kind} over TLS, 10 x 100`, "1/s", overTls);
+            add(`${kind}, TLS relative to plaintext`, "times", overTls / plain, 2);
           }
           const short = { connections: shortConnections, streams: 1 };
           const rate = await requestsPerSecond.ranges(server, dir, shortConnections, short, {

@@ -12,7 +12,7 @@ import {
 } from "../src/gen/etcdserverpb/rpc_pb.ts";
 import { postJson } from "../test/support/http.ts";
 import type { ServerProcess } from "../test/support/server-process.ts";
-import { type Context, inTurn, withServer } from "./context.ts";
+import { type Context, orderForRound, withServer } from "./context.ts";
 import { h2load } from "./h2load.ts";
 import { revision } from "./throughput.ts";
 
@@ -44,7 +44,7 @@ const message = toBinary(
 
 export async function txns(context: Context): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
-    for (const subject of inTurn(context, round)) {
+    for (const subject of orderForRound(context, round)) {
       await withServer(context, subject, async (server, dir) => {
         for (const key of keys) {
           const put = { key: key.toString("base64"), value: value.toString("base64") };
@@ -63,12 +63,12 @@ export async function txns(context: Context): Promise<void> {
 async function run(server: ServerProcess, dir: string, count: number): Promise<number> {
   const before = await revision(server);
   const path = "/etcdserverpb.KV/Txn";
-  const result = await h2load({ url: server.url, path, message, requests: count, ...load, folder: dir });
-  const made = (await revision(server)) - before;
-  if (made !== count) throw new Error(`${count} transactions created ${made} revisions`);
-  const least = count * keys.length * value.length;
-  if (result.dataBytes < least) {
-    throw new Error(`${count} responses had ${result.dataBytes} bytes, expected at least ${least}`);
+  const result = await h2load({ url: server.url, path, message, requests: count, ...load, dir });
+  const applied = (await revision(server)) - before;
+  if (applied !== count) throw new Error(`${count} transactions created ${applied} revisions`);
+  const expectedMin = count * keys.length * value.length;
+  if (result.dataBytes < expectedMin) {
+    throw new Error(`${count} responses had ${result.dataBytes} bytes, expected at least ${expectedMin}`);
   }
   return result.perSecond;
 }

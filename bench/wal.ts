@@ -27,14 +27,14 @@ function entriesAfter(last: number, count: number): Entry[] {
 function measureEncoding(): void {
   const entries = entriesAfter(1_000_000, 1000);
   const frame = new FrameBuffer();
-  const place = { position: 4096, salt: 1, chain: 2, durable: true, sectorStart: new Uint8Array() };
+  const position = { position: 4096, salt: 1, chain: 2, durable: true, sectorStart: new Uint8Array() };
   let bestUs = Number.POSITIVE_INFINITY;
   for (let round = 0; round < 500; round++) {
-    const begun = performance.now();
+    const startedMs = performance.now();
     for (const entry of entries) frame.addEntry(entry);
     frame.updateChecksum();
-    frame.finish(place, () => 0);
-    bestUs = Math.min(bestUs, performance.now() - begun);
+    frame.finish(position, () => 0);
+    bestUs = Math.min(bestUs, performance.now() - startedMs);
     frame.clear();
   }
   console.log(`encode, checksum, frame: ${bestUs.toFixed(3)} us per entry`);
@@ -52,17 +52,17 @@ async function measureSaving(dir: string, batch: number): Promise<void> {
   const onSync = (seconds: number): void => void syncs.push(seconds * 1e6);
   const { wal } = await openWal({ dir, metadata, onSync }, 0 as RaftIndex);
   let last = 0;
-  const begun = performance.now();
-  while (performance.now() - begun < measureMs) {
+  const startedMs = performance.now();
+  while (performance.now() - startedMs < measureMs) {
     await save(wal, entriesAfter(last, batch), last);
     last += batch;
   }
-  const seconds = (performance.now() - begun) / 1000;
+  const seconds = (performance.now() - startedMs) / 1000;
   const megabytes = wal.sizeBytes / 1e6;
   await wal.close();
   rmSync(dir, { recursive: true });
   syncs.sort((a, b) => a - b);
-  const quantile = (part: number) => syncs[Math.floor(syncs.length * part)]!.toFixed(0);
+  const quantile = (fraction: number) => syncs[Math.floor(syncs.length * fraction)]!.toFixed(0);
   console.log(
     `batches of ${batch}: ${Math.round(last / seconds)} entries/s, ${(megabytes / seconds).toFixed(1)} MB/s, ` +
       `${((seconds * 1e6) / last).toFixed(2)} us per entry; sync p50 ${quantile(0.5)} us, p99 ${quantile(0.99)} us`,
@@ -75,9 +75,9 @@ async function measureOpening(dir: string): Promise<void> {
   for (; wal.sizeBytes < 32 * 1024 * 1024; last += 200) await save(wal, entriesAfter(last, 200), last);
   await wal.close();
   for (const from of [0, 0, last]) {
-    const begun = performance.now();
+    const startedMs = performance.now();
     const opened = await openWal({ dir, metadata }, from as RaftIndex);
-    const ms = performance.now() - begun;
+    const ms = performance.now() - startedMs;
     await opened.wal.close();
     console.log(
       `open 32 MiB, ${opened.contents.entries.length} of ${last} entries loaded: ${ms.toFixed(1)} ms`,

@@ -8,16 +8,16 @@ import { mustExec } from "../test/support/exec.ts";
 import { httpGet } from "../test/support/http.ts";
 import type { ServerProcess } from "../test/support/server-process.ts";
 import { tool } from "../test/support/tools.ts";
-import { type Context, inTurn, mebibytes, sleep, withServer } from "./context.ts";
+import { type Context, mebibytes, orderForRound, sleep, withServer } from "./context.ts";
 import type { Metric } from "./results.ts";
 
 /** All watches on these streams observe the same key. */
 const streams = 10;
-const watchesOfStream = 100;
-const putsAtOnce = 400;
+const watchesPerStream = 100;
+const concurrentPuts = 400;
 const puts = 3_000;
 /** Warms up the server's event delivery path. */
-const warmingPuts = 1_000;
+const warmupPuts = 1_000;
 
 const latencyPuts = 2_000;
 const latencyRate = 500;
@@ -26,19 +26,19 @@ const latencyRate = 500;
 const idleWatches = 10_000;
 const idleConnections = 10;
 /** Time for the server to release temporary memory. */
-const settledMs = 10_000;
+const quiesceMs = 10_000;
 
 export async function watches(context: Context): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
-    for (const subject of inTurn(context, round)) {
+    for (const subject of orderForRound(context, round)) {
       const add = (metric: Metric, value: number) => context.results.add(metric, subject.name, value);
       await withServer(context, subject, async (server) => {
-        await events(server, warmingPuts);
-        const { perSecond, processorUs } = await events(server, Math.ceil(puts * context.scale));
-        const title = `events to ${streams} x ${watchesOfStream} watches on one key`;
+        await events(server, warmupPuts);
+        const { perSecond, processorUs: cpuUs } = await events(server, Math.ceil(puts * context.scale));
+        const title = `events to ${streams} x ${watchesPerStream} watches on one key`;
         add({ title, unit: "1/s", goal: { ratioMin: 1.5 } }, perSecond);
         const time = { title: `${title}, server CPU per event`, unit: "us", digits: 2 };
-        add({ ...time, goal: { ratioMax: 0.5 } }, processorUs);
+        add({ ...time, goal: { ratioMax: 0.5 } }, cpuUs);
         const { putMs, eventMs } = await latency(server, Math.ceil(latencyPuts * context.scale));
         const ms = { unit: "ms", digits: 2 };
         add({ title: "put latency with 100 watches on the key, mean", ...ms }, putMs);
@@ -56,14 +56,14 @@ export async function watches(context: Context): Promise<void> {
 async function events(server: ServerProcess, count: number) {
   const before = server.cpuSeconds();
   const output = await benchmark(server, [
-    ...["--conns", streams, "--clients", putsAtOnce, "watch"],
-    ...["--streams", streams, "--watch-per-stream", watchesOfStream, "--put-total", count],
+    ...["--conns", streams, "--clients", concurrentPuts, "watch"],
+    ...["--streams", streams, "--watch-per-stream", watchesPerStream, "--put-total", count],
   ]);
   const seconds = server.cpuSeconds() - before;
   const received = output.split("Watch events received summary")[1] ?? "";
   return {
     perSecond: numberIn(received, /Requests\/sec:\s+(\S+)/),
-    processorUs: (seconds * 1e6) / (count * streams * watchesOfStream),
+    processorUs: (seconds * 1e6) / (count * streams * watchesPerStream),
   };
 }
 
@@ -79,8 +79,8 @@ async function latency(server: ServerProcess, count: number) {
 
 async function benchmark(server: ServerProcess, args: readonly (string | number)[]): Promise<string> {
   const endpoint = ["--endpoints", `127.0.0.1:${server.clientPort}`];
-  const program = await tool("etcd-benchmark");
-  const { stdout } = await mustExec(program, [...endpoint, ...args].map(String), { timeoutMs: 600_000 });
+  const binary = await tool("etcd-benchmark");
+  const { stdout } = await mustExec(binary, [...endpoint, ...args].map(String), { timeoutMs: 600_000 });
   return stdout;
 }
 
@@ -95,11 +95,11 @@ function numberIn(text: string, pattern: RegExp): number {
  * number of watches.
  */
 async function idle(server: ServerProcess): Promise<number> {
-  for (const client of await open(server, idleConnections * watchesOfStream)) client.destroy();
-  await sleep(settledMs);
+  for (const client of await open(server, idleConnections * watchesPerStream)) client.destroy();
+  await sleep(quiesceMs);
   const before = server.anonymousBytes();
   const clients = await open(server, idleWatches);
-  await sleep(settledMs);
+  await sleep(quiesceMs);
   const bytes = server.anonymousBytes() - before;
   if (clients.some(({ isClosed }) => isClosed))
     throw new Error("the server closed a connection with watches");
@@ -111,15 +111,15 @@ async function idle(server: ServerProcess): Promise<number> {
 async function open(server: ServerProcess, count: number): Promise<RawClient[]> {
   const clients: RawClient[] = [];
   for (let index = 0; index < count; index++) {
-    const ofConnection = index % (count / idleConnections);
-    if (ofConnection === 0) {
+    const indexInConnection = index % (count / idleConnections);
+    if (indexInConnection === 0) {
       const client = await RawClient.open(server.clientPort);
       client.windowUpdate(0, 1 << 24);
       clients.push(client);
     }
     const client = clients.at(-1)!;
-    const streamId = 1 + 2 * Math.floor(ofConnection / watchesOfStream);
-    if (ofConnection % watchesOfStream === 0) client.call(streamId, "/etcdserverpb.Watch/Watch");
+    const streamId = 1 + 2 * Math.floor(indexInConnection / watchesPerStream);
+    if (indexInConnection % watchesPerStream === 0) client.call(streamId, "/etcdserverpb.Watch/Watch");
     const key = Buffer.from(`/registry/pods/default/pod-${index}`);
     const request = create(WatchRequestSchema, { requestUnion: { case: "createRequest", value: { key } } });
     client.data(streamId, grpcMessage(toBinary(WatchRequestSchema, request)), false);

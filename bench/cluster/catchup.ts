@@ -9,9 +9,9 @@ import { type Context, type Subject, sleep } from "../context.ts";
 import { PacedPuts, quantile } from "./paced-puts.ts";
 import { withCluster } from "./with-cluster.ts";
 
-const everyMs = 2;
-const usualMs = 6_000;
-const catchUpMs = 180_000;
+const intervalMs = 2;
+const baselineMs = 6_000;
+const catchUpTimeoutMs = 180_000;
 
 export async function catchup(context: Context): Promise<void> {
   const load = await goProgram("bench/load");
@@ -19,12 +19,12 @@ export async function catchup(context: Context): Promise<void> {
   for (const subject of context.subjects) {
     await withCluster(context, subject, 3, async (cluster) => {
       const leader = await cluster.waitForLeader();
-      const behind = cluster.members.find((member) => member !== leader)!;
-      await behind.kill();
+      const lagging = cluster.members.find((member) => member !== leader)!;
+      await lagging.kill();
       const endpoint = `127.0.0.1:${leader.address.clientPort}`;
       await mustExec(load, ["fill", "-endpoint", endpoint, "-keys", String(keys)], { timeoutMs: 600_000 });
       await sleep(5_000); // Lets work that was deferred during the load finish.
-      await measure(context, subject, cluster, leader, behind);
+      await measure(context, subject, cluster, leader, lagging);
     });
   }
 }
@@ -34,40 +34,40 @@ async function measure(
   subject: Subject,
   cluster: ProcessCluster,
   leader: ClusterMember,
-  behind: ClusterMember,
+  lagging: ClusterMember,
 ): Promise<void> {
-  const add = (title: string, unit: string, value: number, more = {}) =>
-    context.results.add({ title, unit, ...more }, subject.name, value);
-  const puts = new PacedPuts(() => [leader.url], everyMs);
+  const add = (title: string, unit: string, value: number, extra = {}) =>
+    context.results.add({ title, unit, ...extra }, subject.name, value);
+  const puts = new PacedPuts(() => [leader.url], intervalMs);
   await puts.next();
   puts.take();
-  await sleep(usualMs);
-  const usual = timesOf(puts);
+  await sleep(baselineMs);
+  const baseline = takeLatencies(puts);
   const { revision } = await status(leader.url);
   const startedMs = performance.now();
-  await cluster.startMember(behind);
+  await cluster.startMember(lagging);
   // Each poll opens a new connection. Poll sparingly, because the benchmark shares the host with the servers.
-  const isThere = async () => (await status(behind.url, 1_000).catch(() => undefined))?.revision;
-  await eventually("the member has caught up", async () => ((await isThere()) ?? 0) >= revision, {
-    timeoutMs: catchUpMs,
+  const pollRevision = async () => (await status(lagging.url, 1_000).catch(() => undefined))?.revision;
+  await eventually("the member has caught up", async () => ((await pollRevision()) ?? 0) >= revision, {
+    timeoutMs: catchUpTimeoutMs,
     intervalMs: 50,
   });
   const seconds = (performance.now() - startedMs) / 1000;
-  const during = timesOf(puts);
+  const during = takeLatencies(puts);
   await puts.stop();
   add("catch-up time after 500,000 puts", "s", seconds, { digits: 1 });
-  add("put latency at the leader, baseline, p99", "ms", quantile(usual, 0.99), { digits: 1 });
+  add("put latency at the leader, baseline, p99", "ms", quantile(baseline, 0.99), { digits: 1 });
   add("put latency at the leader during catch-up, median", "ms", quantile(during, 0.5), { digits: 1 });
   add("put latency at the leader during catch-up, p99", "ms", quantile(during, 0.99), {
     digits: 1,
   });
-  const times = quantile(during, 0.99) / quantile(usual, 0.99);
+  const times = quantile(during, 0.99) / quantile(baseline, 0.99);
   const goal = { goal: { max: 3 } };
   add("put p99 during catch-up, relative to baseline", "times", times, { digits: 1, ...goal });
-  await sameEverywhere(cluster);
+  await verifyConsistency(cluster);
 }
 
-function timesOf(puts: PacedPuts): number[] {
+function takeLatencies(puts: PacedPuts): number[] {
   const done = puts.take();
   const failed = done.find(({ error }) => error !== undefined);
   if (failed) throw new Error(`put failed: ${failed.error}`);
@@ -75,7 +75,7 @@ function timesOf(puts: PacedPuts): number[] {
 }
 
 /** Waits until all members reach the highest current revision, then compares their HashKV results. */
-export async function sameEverywhere(cluster: ProcessCluster): Promise<void> {
+export async function verifyConsistency(cluster: ProcessCluster): Promise<void> {
   const revisions = await Promise.all(cluster.urls.map(async (url) => (await status(url)).revision));
   const revision = Math.max(...revisions);
   for (const url of cluster.urls) {

@@ -7,13 +7,13 @@ import { type Context, type Subject, sleep } from "../context.ts";
 import { type PacedPut, PacedPuts, quantile } from "./paced-puts.ts";
 import { withCluster } from "./with-cluster.ts";
 
-const everyMs = 4;
+const intervalMs = 4;
 
 export async function failover(context: Context): Promise<void> {
   const times = Math.max(3, Math.round(20 * context.scale));
   for (const subject of context.subjects) {
     await withCluster(context, subject, 3, async (cluster) => {
-      const puts = new PacedPuts(() => cluster.urls, everyMs);
+      const puts = new PacedPuts(() => cluster.urls, intervalMs);
       for (const signal of ["SIGKILL", "SIGTERM"] as const) {
         await series(context, subject, cluster, puts, signal, times);
       }
@@ -30,7 +30,7 @@ async function series(
   signal: "SIGKILL" | "SIGTERM",
   times: number,
 ): Promise<void> {
-  const tookMs: number[] = [];
+  const outagesMs: number[] = [];
   let failed = 0;
   for (let i = 0; i < times; i++) {
     const leader = await cluster.waitForLeader();
@@ -40,22 +40,22 @@ async function series(
     const startedMs = performance.now();
     leader.server!.signal(signal);
     const first = await firstAfter(puts, leader.url);
-    if (signal === "SIGKILL") tookMs.push(first - startedMs);
+    if (signal === "SIGKILL") outagesMs.push(first - startedMs);
     await leader.server!.exited;
     await cluster.startMember(leader);
     await cluster.ready();
     await sleep(500);
-    const ended = puts.take();
-    failed += ended.filter((put) => put.error !== undefined && !put.isRefused).length;
-    if (signal === "SIGTERM") tookMs.push(longestGap(ended, startedMs));
+    const completed = puts.take();
+    failed += completed.filter((put) => put.error !== undefined && !put.connectFailed).length;
+    if (signal === "SIGTERM") outagesMs.push(longestGap(completed, startedMs));
   }
   const title =
     signal === "SIGKILL" ? "leader SIGKILL, time to the next write" : "leader SIGTERM, longest write pause";
   const goal = signal === "SIGKILL" ? { goal: { max: 2_000 } } : {};
-  const add = (what: string, value: number, more = {}) =>
-    context.results.add({ title: `${title}, ${what}`, unit: "ms", ...more }, subject.name, value);
-  add("median", quantile(tookMs, 0.5));
-  add("maximum", Math.max(...tookMs), goal);
+  const add = (kind: string, value: number, extra = {}) =>
+    context.results.add({ title: `${title}, ${kind}`, unit: "ms", ...extra }, subject.name, value);
+  add("median", quantile(outagesMs, 0.5));
+  add("maximum", Math.max(...outagesMs), goal);
   context.results.add(
     { title: `${title}, failed puts per failover`, unit: "", digits: 1 },
     subject.name,
@@ -68,10 +68,10 @@ async function series(
  * writes before it transfers leadership, so the time to the next write would understate the outage.
  */
 function longestGap(puts: readonly PacedPut[], sinceMs: number): number {
-  const answeredMs = puts
+  const acknowledgedMs = puts
     .filter(({ error, endedMs }) => error === undefined && endedMs > sinceMs)
     .map((put) => put.endedMs);
-  const sorted = [sinceMs, ...answeredMs.sort((a, b) => a - b)];
+  const sorted = [sinceMs, ...acknowledgedMs.sort((a, b) => a - b)];
   return Math.max(...sorted.slice(1).map((at, i) => at - sorted[i]!));
 }
 

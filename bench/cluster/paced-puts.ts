@@ -15,7 +15,7 @@ export interface PacedPut {
   /** The error message, if the put failed. */
   readonly error: string | undefined;
   /** The connection failed, so the put never reached a server. */
-  readonly isRefused: boolean;
+  readonly connectFailed: boolean;
 }
 
 const value = new Uint8Array(256).fill(120);
@@ -25,26 +25,26 @@ const timeoutMs = 10_000;
 
 export class PacedPuts {
   readonly #urls: () => readonly string[];
-  readonly #everyMs: number;
+  readonly #intervalMs: number;
   readonly #clients = new Map<string, GrpcClient>();
-  #done: PacedPut[] = [];
+  #completed: PacedPut[] = [];
   /** Number of in-flight puts per member URL. */
-  readonly #open = new Map<string, number>();
-  #turn = 0;
+  readonly #inFlight = new Map<string, number>();
+  #nextEndpoint = 0;
   #stopped = false;
   #dueMs = performance.now();
-  onAnswer: ((put: PacedPut) => void) | undefined;
+  onComplete: ((put: PacedPut) => void) | undefined;
 
-  constructor(urls: () => readonly string[], everyMs: number) {
+  constructor(urls: () => readonly string[], intervalMs: number) {
     this.#urls = urls;
-    this.#everyMs = everyMs;
+    this.#intervalMs = intervalMs;
     this.#tick();
   }
 
   /** Returns the puts that have completed since the last call. */
   take(): PacedPut[] {
-    const done = this.#done;
-    this.#done = [];
+    const done = this.#completed;
+    this.#completed = [];
     return done;
   }
 
@@ -52,62 +52,62 @@ export class PacedPuts {
   next(): Promise<PacedPut> {
     const sinceMs = performance.now();
     return new Promise((resolve) => {
-      this.onAnswer = (put) => {
+      this.onComplete = (put) => {
         if (put.error !== undefined || put.startedMs < sinceMs) return;
-        this.onAnswer = undefined;
+        this.onComplete = undefined;
         resolve(put);
       };
     });
   }
 
   /** Waits until no put to `url` is in flight. */
-  async settled(url: string): Promise<void> {
-    while ((this.#open.get(url) ?? 0) > 0) await pause(5);
+  async drain(url: string): Promise<void> {
+    while ((this.#inFlight.get(url) ?? 0) > 0) await pause(5);
   }
 
   /** Stops sending and waits for in-flight puts. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    for (const url of this.#open.keys()) await this.settled(url);
+    for (const url of this.#inFlight.keys()) await this.drain(url);
     for (const client of this.#clients.values()) client.close();
   }
 
   #tick(): void {
     if (this.#stopped) return;
     const nowMs = performance.now();
-    for (; this.#dueMs <= nowMs; this.#dueMs += this.#everyMs) void this.#put(this.#dueMs);
+    for (; this.#dueMs <= nowMs; this.#dueMs += this.#intervalMs) void this.#put(this.#dueMs);
     setTimeout(() => this.#tick(), Math.max(0, this.#dueMs - performance.now()));
   }
 
   async #put(startedMs: number): Promise<void> {
     const urls = this.#urls();
-    const url = urls[this.#turn++ % urls.length]!;
+    const url = urls[this.#nextEndpoint++ % urls.length]!;
     this.#count(url, 1);
     let error: string | undefined;
-    let isRefused = false;
+    let connectFailed = false;
     try {
       const client = this.#clientOf(url);
-      await client.connected.catch((why: unknown) => {
-        isRefused = true;
-        throw why;
+      await client.connected.catch((cause: unknown) => {
+        connectFailed = true;
+        throw cause;
       });
       await client.unary("/etcdserverpb.KV/Put", request, timeoutMs);
-    } catch (why) {
-      error = (why as GrpcError).message;
+    } catch (cause) {
+      error = (cause as GrpcError).message;
     }
     this.#count(url, -1);
-    const put = { startedMs, endedMs: performance.now(), url, error, isRefused };
-    this.#done.push(put);
-    this.onAnswer?.(put);
+    const put = { startedMs, endedMs: performance.now(), url, error, connectFailed };
+    this.#completed.push(put);
+    this.onComplete?.(put);
   }
 
-  #count(url: string, more: number): void {
-    this.#open.set(url, (this.#open.get(url) ?? 0) + more);
+  #count(url: string, delta: number): void {
+    this.#inFlight.set(url, (this.#inFlight.get(url) ?? 0) + delta);
   }
 
   #clientOf(url: string): GrpcClient {
-    const known = this.#clients.get(url);
-    if (known !== undefined && !known.isBroken) return known;
+    const cached = this.#clients.get(url);
+    if (cached !== undefined && !cached.isBroken) return cached;
     const client = new GrpcClient(url);
     this.#clients.set(url, client);
     return client;
@@ -117,7 +117,7 @@ export class PacedPuts {
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** Returns the nearest-rank quantile, or NaN if `values` is empty. A `fraction` of 0.5 gives the median. */
-export function quantile(values: readonly number[], part: number): number {
+export function quantile(values: readonly number[], fraction: number): number {
   const sorted = values.toSorted((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.ceil(part * sorted.length) - 1)] ?? Number.NaN;
+  return sorted[Math.min(sorted.length - 1, Math.ceil(fraction * sorted.length) - 1)] ?? Number.NaN;
 }

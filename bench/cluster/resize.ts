@@ -6,39 +6,39 @@ import { memberList, memberRemove, status } from "../../test/support/cluster/cal
 import { grow, retryUntilSuccess } from "../../test/support/cluster/grow.ts";
 import type { ClusterMember, ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
 import { type Context, type Subject, sleep } from "../context.ts";
-import { sameEverywhere } from "./catchup.ts";
+import { verifyConsistency } from "./catchup.ts";
 import { PacedPuts } from "./paced-puts.ts";
 import { withCluster } from "./with-cluster.ts";
 
-const largest = 5;
-const everyMs = 4;
+const membersMax = 5;
+const intervalMs = 4;
 const pauseMs = 500;
 
 export async function resize(context: Context): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
-    for (const subject of context.subjects) await once(context, subject);
+    for (const subject of context.subjects) await runRound(context, subject);
   }
 }
 
-async function once(context: Context, subject: Subject): Promise<void> {
+async function runRound(context: Context, subject: Subject): Promise<void> {
   await withCluster(context, subject, 1, async (cluster) => {
     /** Clients use only voting members, as an operator would configure them. */
     let voters: readonly ClusterMember[] = [...cluster.members];
-    const puts = new PacedPuts(() => voters.map(({ url }) => url), everyMs);
+    const puts = new PacedPuts(() => voters.map(({ url }) => url), intervalMs);
     const started = performance.now();
-    while (cluster.members.length < largest) {
+    while (cluster.members.length < membersMax) {
       await grow(cluster);
       voters = [...cluster.members];
       await sleep(pauseMs);
     }
-    await sameEverywhere(cluster);
+    await verifyConsistency(cluster);
     while (voters.length > 1) {
       const leader = await cluster.waitForLeader();
       // Alternate between removing the leader and a follower, starting with the leader.
-      const leaves = voters.length % 2 === 1 ? leader : voters.find((member) => member !== leader)!;
-      voters = voters.filter((member) => member !== leaves);
-      await puts.settled(leaves.url);
-      await shrink(cluster, leaves);
+      const leaving = voters.length % 2 === 1 ? leader : voters.find((member) => member !== leader)!;
+      voters = voters.filter((member) => member !== leaving);
+      await puts.drain(leaving.url);
+      await shrink(cluster, leaving);
       await sleep(pauseMs);
     }
     const seconds = (performance.now() - started) / 1000;
@@ -59,13 +59,13 @@ function report(
   seconds: number,
 ): void {
   const failed = done.filter(({ error }) => error !== undefined);
-  for (const why of new Set(failed.map(({ error }) => error))) {
-    console.error(`${subject.name} ${why}: ${failed.filter(({ error }) => error === why).length}`);
+  for (const message of new Set(failed.map(({ error }) => error))) {
+    console.error(`${subject.name} ${message}: ${failed.filter(({ error }) => error === message).length}`);
   }
   const slowest = Math.max(...done.map(({ startedMs, endedMs }) => endedMs - startedMs));
-  const add = (what: string, unit: string, value: number, more = {}) =>
+  const add = (kind: string, unit: string, value: number, extra = {}) =>
     context.results.add(
-      { title: `resize from one member to five and back, ${what}`, unit, ...more },
+      { title: `resize from one member to five and back, ${kind}`, unit, ...extra },
       subject.name,
       value,
     );
@@ -77,11 +77,11 @@ function report(
 
 async function shrink(cluster: ProcessCluster, member: ClusterMember): Promise<void> {
   const others = cluster.members.filter((other) => other !== member);
-  const through = others[0]!.url;
-  const id = (await memberList(through)).find(({ name }) => name === member.name)!.id;
+  const endpoint = others[0]!.url;
+  const id = (await memberList(endpoint)).find(({ name }) => name === member.name)!.id;
   await retryUntilSuccess("a member is removed", async () => {
     // An earlier attempt may have succeeded even though it returned no response.
-    if ((await memberList(through)).some((other) => other.id === id)) await memberRemove(through, id);
+    if ((await memberList(endpoint)).some((other) => other.id === id)) await memberRemove(endpoint, id);
   });
   cluster.members.splice(cluster.members.indexOf(member), 1);
   // The member exits once it learns that it was removed.

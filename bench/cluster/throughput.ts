@@ -3,9 +3,9 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { PutRequestSchema } from "../../src/gen/etcdserverpb/rpc_pb.ts";
 import { status } from "../../test/support/cluster/calls.ts";
 import type { ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
-import { type Context, inTurn, type Subject } from "../context.ts";
+import { type Context, orderForRound, type Subject } from "../context.ts";
 import { h2loadFor } from "../h2load.ts";
-import { sameEverywhere } from "./catchup.ts";
+import { verifyConsistency } from "./catchup.ts";
 import { withCluster } from "./with-cluster.ts";
 
 const shapes = [
@@ -21,11 +21,11 @@ const message = toBinary(PutRequestSchema, create(PutRequestSchema, { key, value
 
 export async function clusterThroughput(context: Context): Promise<void> {
   for (let round = 0; round < context.rounds; round++) {
-    for (const subject of inTurn(context, round)) {
+    for (const subject of orderForRound(context, round)) {
       await withCluster(context, subject, 3, async (cluster, dir) => {
         await cluster.waitForLeader();
         for (const shape of shapes) await run(context, subject, cluster, dir, shape);
-        await sameEverywhere(cluster);
+        await verifyConsistency(cluster);
       });
     }
   }
@@ -46,11 +46,12 @@ async function run(
     connections < urls.length
       ? mean(await inOrder(urls.map((url) => () => load(url, connections))))
       : sum(await Promise.all(urls.map((url, i) => load(url, share(connections, urls.length, i)))));
-  const made = (await status(urls[0]!)).revision - before;
+  const applied = (await status(urls[0]!)).revision - before;
   const runs = connections < urls.length ? urls.length : 1;
   // This is a lower bound: puts in flight at the deadline may have been applied without being counted.
-  const least = perSecond * seconds * runs;
-  if (made < least * 0.9) throw new Error(`${Math.round(least)} puts created only ${made} revisions`);
+  const expectedMin = perSecond * seconds * runs;
+  if (applied < expectedMin * 0.9)
+    throw new Error(`${Math.round(expectedMin)} puts created only ${applied} revisions`);
   const title = `puts, three members, ${connections} x ${streams}`;
   const goal = connections === 10 ? { goal: { ratioMin: 1.3 } } : {};
   context.results.add({ title, unit: "1/s", ...goal }, subject.name, perSecond);

@@ -14,10 +14,10 @@ export async function withCluster<T>(
   body: (cluster: ProcessCluster, dir: string) => Promise<T>,
   settings: Settings = {},
 ): Promise<T> {
-  const folder = join(context.folder, subject.name);
+  const folder = join(context.dir, subject.name);
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
-  const cluster = await ProcessCluster.start({ program: subject.program, dir: folder, size, settings });
+  const cluster = await ProcessCluster.start({ program: subject.binary, dir: folder, size, settings });
   try {
     return await body(cluster, folder);
   } finally {

@@ -11,9 +11,8 @@ import { idleConnections } from "./connections.ts";
 import type { Context } from "./context.ts";
 import { disk } from "./disk.ts";
 import { floodedPuts } from "./floods.ts";
-import { besideKine } from "./kine.ts";
+import { compareWithKine } from "./kine.ts";
 import { leases } from "./leases.ts";
-import { createsLimit } from "./limits.ts";
 import { million } from "./million.ts";
 import { smallStore } from "./small.ts";
 import { idle, startup } from "./startup.ts";
@@ -21,18 +20,19 @@ import { steady } from "./steady.ts";
 import { throughput } from "./throughput.ts";
 import { tls } from "./tls.ts";
 import { txns } from "./txns.ts";
+import { createsUpperBound } from "./upper-bounds.ts";
 import { watches } from "./watches.ts";
 
-interface Part {
+interface Workload {
   /**
    * The names accepted by `--only`. Workloads that share a data set use one `run` function, which receives
    * the selected names.
    */
   readonly names: readonly string[];
-  readonly run: (context: Context, asked: ReadonlySet<string>) => Promise<void>;
+  readonly run: (context: Context, selected: ReadonlySet<string>) => Promise<void>;
 }
 
-export const parts: readonly Part[] = [
+export const workloads: readonly Workload[] = [
   { names: ["puts"], run: (context) => throughput(context, "puts") },
   { names: ["ranges"], run: (context) => throughput(context, "ranges") },
   { names: ["txns"], run: txns },
@@ -49,8 +49,8 @@ export const parts: readonly Part[] = [
   { names: ["connections"], run: idleConnections },
   { names: ["steady"], run: steady },
   { names: ["memory", "latency", "reads", "start"], run: million },
-  { names: ["limits"], run: createsLimit },
-  { names: ["kine"], run: besideKine },
+  { names: ["limits"], run: createsUpperBound },
+  { names: ["kine"], run: compareWithKine },
   { names: ["cluster"], run: clusterThroughput },
   { names: ["failover"], run: failover },
   { names: ["catchup"], run: catchup },

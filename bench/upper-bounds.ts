@@ -7,25 +7,25 @@ import { sqliteDriver } from "../src/runtime/sqlite.ts";
 import { mustExec } from "../test/support/exec.ts";
 import { ServerProcess } from "../test/support/server-process.ts";
 import { goProgram } from "../test/support/tools.ts";
-import { type Context, compiled } from "./context.ts";
+import { type Context, compileHelper } from "./context.ts";
 
 /**
  * Measures creates per second against a stub server that stores nothing, and against one that only appends to
  * a log.
  */
-export async function createsLimit({ folder: dir, rounds, results }: Context): Promise<void> {
-  const program = await compiled("bare", dir);
+export async function createsUpperBound({ dir, rounds, results }: Context): Promise<void> {
+  const binary = await compileHelper("bare", dir);
   const load = await goProgram("bench/load");
-  for (const [what, flags] of [
+  for (const [kind, flags] of [
     ["only responds", []],
     ["only logs and responds", ["--log"]],
   ] as const) {
-    const server = await ServerProcess.ready({ program, dir: join(dir, "bare-data"), flags });
+    const server = await ServerProcess.ready({ program: binary, dir: join(dir, "bare-data"), flags });
     for (let round = 0; round < rounds; round++) {
       const { stdout } = await mustExec(load, ["creates", "-endpoint", `127.0.0.1:${server.clientPort}`]);
       const { createsPerSecond } = JSON.parse(stdout) as { createsPerSecond: number };
       results.add(
-        { title: `creates against a server that ${what}`, unit: "creates/s" },
+        { title: `creates against a server that ${kind}`, unit: "creates/s" },
         "etclite",
         createsPerSecond,
       );
@@ -38,7 +38,7 @@ const rangeRows = 20_000;
 const measureMs = 3_000;
 
 /** Measures the rows per second that SQLite returns for random ranges in the database of a stopped server. */
-export async function rowsLimit({ rounds, results, keys }: Context, dataDir: string): Promise<void> {
+export async function rowsUpperBound({ rounds, results, keys }: Context, dataDir: string): Promise<void> {
   const driver = await sqliteDriver();
   const store = driver.open(join(dataDir, "member", "store", "store.db"), { readOnly: true });
   const range = store.prepare(

@@ -1,5 +1,5 @@
 /**
- * A stub server for limits.ts that responds to every transaction as if it had put a key, but stores nothing,
+ * A stub server for upper-bounds.ts that responds to every transaction as if it had put a key, but stores nothing,
  * leaving only the cost of the client and HTTP/2. With `--log`, it syncs each batch of requests to a file
  * before responding. Accepts etcd's server flags.
  */
@@ -10,15 +10,15 @@ import type { GrpcCall, GrpcHandler } from "../src/transport/grpc.ts";
 import { RpcServer } from "../src/transport/rpc-server.ts";
 
 const flag = (name: string): string =>
-  process.argv.find((word) => word.startsWith(`--${name}=`))?.split("=")[1] ?? "";
+  process.argv.find((arg) => arg.startsWith(`--${name}=`))?.split("=")[1] ?? "";
 
 /**
  * An encoded TxnResponse: a header with all four fields, `succeeded`, and one PutResponse that contains only
  * a header.
  */
-const answer = Uint8Array.of(10, 8, 8, 1, 16, 1, 24, 1, 32, 1, 16, 1, 26, 6, 18, 4, 10, 2, 24, 1);
+const response = Uint8Array.of(10, 8, 8, 1, 16, 1, 24, 1, 32, 1, 16, 1, 26, 6, 18, 4, 10, 2, 24, 1);
 
-async function logged(file: string): Promise<GrpcHandler> {
+async function createLoggingHandler(file: string): Promise<GrpcHandler> {
   const log = await open(file, "w");
   let waiting: { readonly call: GrpcCall; readonly message: Uint8Array }[] = [];
   let isWriting = false;
@@ -27,7 +27,7 @@ async function logged(file: string): Promise<GrpcHandler> {
       waiting = [];
       await log.writev(batch.map(({ message }) => message));
       await log.datasync();
-      for (const { call } of batch) call.respond(answer);
+      for (const { call } of batch) call.respond(response);
     }
     isWriting = false;
   };
@@ -45,8 +45,8 @@ async function logged(file: string): Promise<GrpcHandler> {
 const dir = flag("data-dir");
 mkdirSync(dir, { recursive: true });
 const txn: GrpcHandler = process.argv.includes("--log")
-  ? await logged(join(dir, "log"))
-  : { kind: "single", onRequest: (call) => call.respond(answer) };
+  ? await createLoggingHandler(join(dir, "log"))
+  : { kind: "single", onRequest: (call) => call.respond(response) };
 const server = new RpcServer({
   routes: new Map([["/etcdserverpb.KV/Txn", txn]]),
   fetch: () => new Response('{"health":"true"}'),
