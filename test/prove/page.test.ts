@@ -7,8 +7,8 @@ import { commitOf, proofIn, proofOf, tableOf, withTable } from "./page.ts";
 import { promises } from "./promises.ts";
 
 const guarantee = {
-  promise: "It holds.",
-  how: "It is pulled.",
+  promise: "Writes are durable.",
+  how: "The disk is pulled.",
   command: "npm run suite -- pull",
   pattern: /^(\d+) pulls/m,
   words: "$1 pulls",
@@ -28,16 +28,16 @@ describe("the table of guarantees", () => {
   it("marks a result as outdated when the sources have changed", () => {
     const proof = proofOf(guarantee, run);
     const table = tableOf([guarantee], new Map([[guarantee, proof]]), () => false);
-    assert.ok(table.includes(` | not shown; earlier: ${proof} |`));
+    assert.ok(table.includes(` | not verified; earlier: ${proof} |`));
     assert.equal(proofIn(table, guarantee), proof);
   });
 
   it("has no result without a run, or for a different command", () => {
     const table = tableOf([guarantee], new Map(), () => false);
-    assert.equal(proofIn(table, guarantee), "not shown");
-    assert.equal(commitOf("not shown"), undefined);
+    assert.equal(proofIn(table, guarantee), "not verified");
+    assert.equal(commitOf("not verified"), undefined);
     const proven = tableOf([guarantee], new Map([[guarantee, proofOf(guarantee, run)]]), () => true);
-    assert.equal(proofIn(proven, { ...guarantee, command: "npm run suite -- push" }), "not shown");
+    assert.equal(proofIn(proven, { ...guarantee, command: "npm run suite -- push" }), "not verified");
   });
 
   it("is in docs/reliability.md, with all guarantees", () => {

@@ -9,8 +9,8 @@ export interface Run {
   readonly output: string;
 }
 
-const promisesHeading = "## Each promise, and its proof\n";
-export const notVerified = "not shown";
+const promisesHeading = "## How each guarantee is tested\n";
+export const notVerified = "not verified";
 /** Prefix for a result obtained with sources that have since changed. */
 const earlier = `${notVerified}; earlier: `;
 
@@ -38,7 +38,7 @@ export function tableOf(
     const { promise, how, command } = guarantee;
     return `| ${promise} | ${how} | \`${command}\` | ${cellOf(proofs.get(guarantee) ?? notVerified)} |\n`;
   });
-  return `| promise | how it is tested | command | last run |\n| --- | --- | --- | --- |\n${rows.join("")}`;
+  return `| guarantee | how it is tested | command | last run |\n| --- | --- | --- | --- |\n${rows.join("")}`;
 }
 
 /** Formats a run's figures, date and commit. Throws if the command no longer prints the figures. */

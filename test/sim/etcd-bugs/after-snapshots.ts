@@ -136,8 +136,8 @@ export const bugsAfterSnapshots: readonly EtcdBug[] = [
   {
     issue: 14571,
     name: "Enabling auth can lead to inconsistency",
-    here: "When a leader's snapshot is installed, a member keeps the users and permissions that it had.",
-    detector: "members compared after authentication was enabled without one of them",
+    here: "A member keeps its old users and permissions after installing a snapshot.",
+    detector: "comparing members after one missed the enabling of authentication",
     unit: "clusters",
     found: /^equal HashKV/,
     run: (seed) => authenticateMeanwhile(seed, keepsUsers),
@@ -145,8 +145,8 @@ export const bugsAfterSnapshots: readonly EtcdBug[] = [
   {
     issue: 18055,
     name: "Panic when two snapshots are received in a short period",
-    here: "A snapshot that comes in removes the one before, though that is just being installed.",
-    detector: "a member that gets its leader's snapshot twice",
+    here: "An incoming snapshot deletes the previous one while that is being installed.",
+    detector: "sending a member the leader's snapshot twice",
     unit: "clusters",
     found: /there is no next store/,
     firstSeed: 12,
@@ -155,8 +155,8 @@ export const bugsAfterSnapshots: readonly EtcdBug[] = [
   {
     issue: 20271,
     name: "Panic from db page expected to be 5",
-    here: "A defragmentation closes the store in use to exchange its file, though a leader's snapshot has brought another store meanwhile.",
-    detector: "a member that is defragmented while it gets its leader's snapshot",
+    here: "Defragmentation closes the current store to swap its file, although a snapshot has replaced the store in the meantime.",
+    detector: "defragmenting a member while it receives a snapshot",
     unit: "clusters",
     found: /closed/,
     run: (seed) => defragmentMeanwhile(seed, closesAnother),

@@ -16,7 +16,7 @@ const faultyMs = 6_000;
 function inSimulation(planted: InjectedEtcdBug): EtcdBug {
   return {
     ...planted,
-    detector: "the simulation",
+    detector: "simulation",
     unit: "clusters",
     run: (seed) => new Simulation({ seed, bug: planted, faultyMs, plan: planOf(planted.faults) }).run(),
   };
@@ -25,8 +25,8 @@ function inSimulation(planted: InjectedEtcdBug): EtcdBug {
 const progressOvertakesEvents: EtcdBug = {
   issue: 15220,
   name: "Watch progress notification not synced with stream",
-  here: "Progress is told at once, also while events are on their way to watchers.",
-  detector: "random watchers, compared with the list of all changes",
+  here: "A progress notification is sent immediately, ahead of pending events.",
+  detector: "comparing random watchers with the full change history",
   unit: "histories",
   found: /no event comes after it was promised to have come/,
   run: (seed) =>

@@ -14,7 +14,7 @@ export type InjectedEtcdBug = InjectedBug & EtcdBugText;
 const indexBeforeData: InjectedEtcdBug = {
   issue: 13766,
   name: "Inconsistent revision caused by crash during high load",
-  here: "The applied index is written to the store before the data that belong to it.",
+  here: "The applied index is persisted before the corresponding data.",
   found: /revision/,
   firstSeed: 21,
   faults: ["kill", "slow disk"],
@@ -33,7 +33,7 @@ const indexBeforeData: InjectedEtcdBug = {
 const singleMemberAcksEarly: InjectedEtcdBug = {
   issue: 14370,
   name: "Single node cluster can lose a write on crash",
-  here: "A member that is alone takes an entry for written when its write has only begun.",
+  here: "A single-member cluster treats an entry as durable as soon as its WAL write starts.",
   found: /state machine safety|durable|linearizable/,
   firstSeed: 4,
   faults: ["kill", "slow disk"],
@@ -57,7 +57,7 @@ const singleMemberAcksEarly: InjectedEtcdBug = {
 const defragmentationLosesIndex: InjectedEtcdBug = {
   issue: 14685,
   name: "Inconsistent revision caused by crash during defrag",
-  here: "After a defragmentation, data are written to the store before the applied index that belongs to them.",
+  here: "After defragmentation, data is persisted before the corresponding applied index.",
   found: /revision/,
   firstSeed: 46,
   faults: ["kill", "slow disk"],
@@ -83,7 +83,7 @@ const defragmentationLosesIndex: InjectedEtcdBug = {
 const watchersBeginAgain: InjectedEtcdBug = {
   issue: 15271,
   name: "Watch traveling back in time after network partition",
-  here: "When a leader's snapshot is installed, watchers go back to the revision that they once began with.",
+  here: "Installing a snapshot resets watchers to their original start revision.",
   found: /watches are (ordered and unique|complete)/,
   firstSeed: 136,
   faults: ["partition", "kill"],
@@ -113,7 +113,7 @@ const watchersBeginAgain: InjectedEtcdBug = {
 const eventsFromTwoLayers: InjectedEtcdBug = {
   issue: 17247,
   name: "Duplicated watch event due to bug in TXN caching",
-  here: "Changes that are being written to the store are read there and in memory, and both are told to watchers.",
+  here: "Changes being flushed are read from both the database and memory, and delivered to watchers twice.",
   found: /watches are/,
   faults: ["slow disk"],
   onServer: ({ store }) => {
@@ -139,7 +139,7 @@ const eventsFromTwoLayers: InjectedEtcdBug = {
 const slowWatchersMissEvents: InjectedEtcdBug = {
   issue: 17529,
   name: "Watch events lost during stream starvation",
-  here: "A watcher whose client reads again after a while goes on with the newest revision, and not where it was.",
+  here: "A blocked watcher resumes at the current revision instead of its own position.",
   found: /watches are complete|to get everything/,
   faults: [],
   onServer: ({ watchHub }) => {
@@ -154,7 +154,7 @@ const slowWatchersMissEvents: InjectedEtcdBug = {
 const revisionFromRows: InjectedEtcdBug = {
   issue: 17780,
   name: "Revision decreasing caused by crash during compaction",
-  here: "At a start the revision is that of the newest change in the store, which a compaction may have removed.",
+  here: "At startup, the revision is derived from the latest stored change, although compaction may have removed later ones.",
   found: /revision/,
   firstSeed: 10,
   faults: ["kill"],
@@ -176,7 +176,7 @@ const revisionFromRows: InjectedEtcdBug = {
 const compactionTakesDeletion: InjectedEtcdBug = {
   issue: 18089,
   name: "Watch dropping an event when compacting on delete",
-  here: "A compaction removes deletions at its own revision too, and watchers that begin there miss them.",
+  here: "Compaction also removes tombstones at the compact revision, so watchers starting there miss them.",
   found: /watches are complete/,
   firstSeed: 8,
   faults: [],
@@ -195,7 +195,7 @@ const compactionTakesDeletion: InjectedEtcdBug = {
 const rangesOfOthers: InjectedEtcdBug = {
   issue: 18667,
   name: "Inconsistency when reading compacted revision in TXN",
-  here: "Only the leader looks whether a transaction reads a revision that is compacted, and refuses it then.",
+  here: "Only the leader rejects a transaction that reads a compacted revision.",
   found: /revision/,
   firstSeed: 3,
   faults: [],
@@ -211,7 +211,7 @@ const rangesOfOthers: InjectedEtcdBug = {
 const startForgetsDeletions: InjectedEtcdBug = {
   issue: 19179,
   name: "Missing delete event on watch opened on same revision as compaction",
-  here: "After a start, a deletion is not told to watchers if a compaction left nothing else of its key.",
+  here: "After a restart, watchers miss a delete event if compaction left only the key's tombstone.",
   found: /watches are complete/,
   firstSeed: 32,
   faults: ["kill"],
@@ -230,7 +230,7 @@ const startForgetsDeletions: InjectedEtcdBug = {
 const progressBeforeStart: InjectedEtcdBug = {
   issue: 20221,
   name: "Watch on future revision returns notifications",
-  here: "A watcher that waits for a revision to come is told the progress of the member until then.",
+  here: "A watcher on a future revision receives progress notifications for earlier revisions.",
   found: /watches are ordered and unique: .* was told of revision/,
   firstSeed: 29,
   faults: ["partition", "freeze"],
@@ -247,7 +247,7 @@ const progressBeforeStart: InjectedEtcdBug = {
 const eventsBeforeStart: InjectedEtcdBug = {
   issue: 20221,
   name: "Watch on future revision returns old events",
-  here: "A watcher that waits for a revision to come gets the member's next event, whatever its revision.",
+  here: "A watcher on a future revision receives the next event, regardless of its revision.",
   found: /watches are ordered and unique: .* got an event of revision/,
   firstSeed: 3,
   faults: ["partition", "freeze"],

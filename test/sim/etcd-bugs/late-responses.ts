@@ -51,8 +51,8 @@ class ReusesReadIds extends TestNode {
 export const staleHeartbeatResponses: EtcdBug = {
   issue: 20418,
   name: "Stale reads caused by process pausing",
-  here: "The heartbeats for one read look like those for the next, so a late answer to one confirms a later read.",
-  detector: "a leader that gets old answers when another one leads",
+  here: "Heartbeats for successive reads are indistinguishable, so a delayed response confirms a later read.",
+  detector: "delivering stale heartbeat responses to a deposed leader",
   unit: "clusters",
   found: /^linearizable/,
   run: () => readAsOldLeader(ReusesReadIds),

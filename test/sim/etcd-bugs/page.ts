@@ -1,13 +1,13 @@
 /** The table of etcd's bugs in docs/reliability.md. */
 import type { EtcdBug, Found } from "./etcd-bug.ts";
 
-export const heading = "## Mistakes that others made\n";
+export const heading = "## Detecting etcd's past bugs\n";
 
 export function tableOf(results: readonly { readonly bug: EtcdBug; readonly found: Found }[]): string {
   const rows = results.map(
     ({ bug, found }) => `${rowStart(bug)} ${foundBy(bug, found)} | ${afterOf(bug, found)} |\n`,
   );
-  return `| etcd's bug | the same mistake here | found by | after |\n| --- | --- | --- | --- |\n${rows.join("")}`;
+  return `| etcd's bug | equivalent in etclite | detected by | after |\n| --- | --- | --- | --- |\n${rows.join("")}`;
 }
 
 /** The columns that do not depend on a run. */

@@ -1,7 +1,7 @@
 /** Reads and writes the fuzzing table in docs/reliability.md, which also records results across hosts. */
 import type { Progress } from "./progress.ts";
 
-export const heading = "## Broken input\n";
+export const heading = "## Fuzzing\n";
 
 /** The result of a target that reached its goal without a failure. */
 export interface Proof {
@@ -18,11 +18,11 @@ export function tableOf(
 ): string {
   const rows = Object.entries(targets).map(([target, about]) => {
     const proof = proofs.get(target);
-    const cells = proof ? cellsOf(proof) : ["", "", "", "", "", "not shown"];
+    const cells = proof ? cellsOf(proof) : ["", "", "", "", "", "not verified"];
     return `| \`${target}\` | ${about} | ${cells.join(" | ")} |\n`;
   });
   const columns =
-    "target | what it reads | inputs | minutes | last new code, minute | slowest, ms | memory, MiB | last run";
+    "target | input | executions | minutes | last new coverage (minute) | slowest input (ms) | memory (MiB) | last run";
   const line = columns.replaceAll(/[^|]+/g, " --- ");
   return `| ${columns} |\n|${line}|\n${rows.join("")}`;
 }
