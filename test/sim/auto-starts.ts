@@ -78,7 +78,8 @@ export const simultaneousStarts: StartSimulation = (options) =>
     await cluster.run(2_000);
     check();
     const running = withData.filter(({ server }) => server !== undefined);
-    if (running.length !== 1) throw new Violation("data is kept", `${running.length} members with data run`);
+    if (running.length !== 1)
+      throw new Violation("data retention", `${running.length} members with data run`);
   });
 
 /** After a power failure all members but one start with empty data directories, while that one is still down. */

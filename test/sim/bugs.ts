@@ -75,7 +75,7 @@ class BelievesItsLog extends RawNode {
 
 /** Acknowledges WAL writes before they are durable. */
 const acksBeforeSync: InjectedBug = {
-  name: "answer before sync",
+  name: "respond before sync",
   found: /safety|durable|linearizable|corrupted or lost|liveness/,
   firstSeed: 23,
   faults: ["power loss"],

@@ -60,7 +60,7 @@ const more = {
 const faults = new Map<string, number>();
 
 function add(report: SimulationReport): void {
-  for (const key of ["simulatedMs", "events", "answered", "unknown", "entries"] as const)
+  for (const key of ["simulatedMs", "events", "completed", "unknown", "entries"] as const)
     totals[key] += report[key];
   for (const key of Object.keys(more) as (keyof typeof more)[]) more[key] += report[key];
   for (const [kind, count] of report.faults) faults.set(kind, (faults.get(kind) ?? 0) + count);
@@ -84,7 +84,7 @@ console.log(
   `seeds from ${firstSeed}: ${totals.seeds}, failed ${totals.failed}; simulated hours ${hours}, events ${totals.events}`,
 );
 console.log(
-  `operations checked ${totals.answered}, without an answer ${totals.unknown}, log entries ${totals.entries}`,
+  `operations checked ${totals.answered}, with unknown outcome ${totals.unknown}, log entries ${totals.entries}`,
 );
 console.log(
   Object.entries(more)

@@ -125,7 +125,7 @@ export class Simulation {
           if (!options.isAuto || member.staysDown) return;
           const { events } = this.#cluster;
           if (events.nowMs > this.#calmMs + settlingMs) {
-            this.#fail(new Violation("members stay", `${member.name} was removed while it was active`));
+            this.#fail(new Violation("stable membership", `${member.name} was removed while it was active`));
           }
           // With `auto`, a supervisor is assumed to restart the process.
           events.after(restartMs, () => member.start());

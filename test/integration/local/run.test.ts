@@ -39,7 +39,7 @@ describe("etclite run", () => {
   });
 
   it("reports errors and uses the shell's exit status conventions", { timeout: 120_000 }, async () => {
-    const cases: [args: string[], status: number, says: string][] = [
+    const cases: [args: string[], status: number, message: string][] = [
       [["no-such-command"], 127, "etclite run: no-such-command: command not found\n"],
       [["sh", "-c", "kill -TERM $$"], 143, ""],
       [["--members=7", "true"], 125, "etclite run: --members is 7, but must be between 1 and 6\n"],

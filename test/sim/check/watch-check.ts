@@ -56,7 +56,7 @@ export class WatchCheck {
     if (revision < this.next - 1) {
       this.#fail(
         "ordered and unique",
-        `was told of revision ${revision}, and had seen up to ${this.next - 1}`,
+        `was notified of revision ${revision}, and had seen up to ${this.next - 1}`,
       );
     }
     this.#seenUpTo(revision);
@@ -77,13 +77,13 @@ export class WatchCheck {
       wanted.key === event.key &&
       wanted.now?.value === event.value &&
       (wanted.now?.version ?? 0) === event.version;
-    if (!same) this.#fail("true", `got an unexpected event at revision ${event.revision}`);
+    if (!same) this.#fail("accurate", `got an unexpected event at revision ${event.revision}`);
     this.#seenOfNext++;
   }
 
   #seenUpTo(revision: number): void {
     if (revision > this.#truth.revision)
-      this.#fail("true", `was told of revision ${revision}, which was never committed`);
+      this.#fail("accurate", `was notified of revision ${revision}, which was never committed`);
     while (this.next <= revision) {
       if (this.#wantedAt(this.next).length !== this.#seenOfNext) {
         this.#fail("complete", `is missing events of revision ${this.next}, and is at ${revision}`);
@@ -97,7 +97,7 @@ export class WatchCheck {
     const compacted = Number(compactRevision);
     if (compacted === 0) this.#fail("alive", `was cancelled: ${cancelReason}`);
     if (compacted > this.#truth.compactRevision || compacted < this.next) {
-      this.#fail("complete", `was told that revision ${this.next} is compacted (${compacted})`);
+      this.#fail("complete", `was notified that revision ${this.next} is compacted (${compacted})`);
     }
     this.compactions++;
     this.next = compacted;

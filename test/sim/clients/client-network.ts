@@ -10,7 +10,7 @@ import { SimCall } from "./sim-call.ts";
 
 /** The outcome of a call, as seen by the client. */
 export type CallResult =
-  | { readonly kind: "answer"; readonly bytes: Uint8Array }
+  | { readonly kind: "response"; readonly bytes: Uint8Array }
   | { readonly kind: "error"; readonly error: EtcdError }
   /** The connection was refused, so the request had no effect. */
   | { readonly kind: "refused" }
@@ -58,7 +58,7 @@ export class ClientNetwork {
           if (error === "refused") resolve({ kind: "refused" });
           else if (error === "lost") resolve({ kind: "unknown" });
           else if (error) resolve({ kind: "error", error });
-          else resolve({ kind: "answer", bytes: response! });
+          else resolve({ kind: "response", bytes: response! });
         },
       });
       const timer = this.#events.after(this.timeoutMs, () => {

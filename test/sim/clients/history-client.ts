@@ -99,6 +99,6 @@ export class HistoryClient {
     member: SimMember = anyMember(this.#workload),
   ): Promise<Uint8Array | undefined> {
     const result = await this.#workload.network.call(member, `/etcdserverpb.${method}`, request);
-    return result.kind === "answer" ? result.bytes : undefined;
+    return result.kind === "response" ? result.bytes : undefined;
   }
 }

@@ -56,7 +56,7 @@ export class LeaseClient {
     const ID = BigInt(this.#number * 1_000_000 + ++this.#granted);
     const request = toBinary(LeaseGrantRequestSchema, create(LeaseGrantRequestSchema, { ID, TTL }));
     const result = await network.call(anyMember(this.#workload), "/etcdserverpb.Lease/LeaseGrant", request);
-    if (result.kind !== "answer") return;
+    if (result.kind !== "response") return;
     const granted = fromBinary(LeaseGrantResponseSchema, result.bytes);
     leases.granted(ID as LeaseId, Number(granted.TTL), startMs);
     this.#leases.push(ID as LeaseId);
@@ -110,7 +110,7 @@ export class LeaseClient {
     );
     if (result.kind === "error" && result.error.message.includes("lease not found")) {
       this.#mustBeGone(lease);
-    } else if (result.kind === "answer") {
+    } else if (result.kind === "response") {
       const revision = Number(fromBinary(LeaseGrantResponseSchema, result.bytes).header!.revision);
       responseCheck.ended(`put with lease ${lease}`, revision, floor);
       responseCheck.acknowledged(`put with lease ${lease}`, revision, [{ key, value }]);
@@ -126,7 +126,7 @@ export class LeaseClient {
       "/etcdserverpb.Lease/LeaseTimeToLive",
       bytes,
     );
-    if (result.kind !== "answer") return;
+    if (result.kind !== "response") return;
     if (fromBinary(LeaseTimeToLiveResponseSchema, result.bytes).TTL === -1n) this.#mustBeGone(id);
   }
 
@@ -136,7 +136,7 @@ export class LeaseClient {
     this.#forget(id);
     const request = toBinary(LeaseRevokeRequestSchema, create(LeaseRevokeRequestSchema, { ID: id }));
     const result = await network.call(anyMember(this.#workload), "/etcdserverpb.Lease/LeaseRevoke", request);
-    if (result.kind === "answer") this.#mustBeGone(id);
+    if (result.kind === "response") this.#mustBeGone(id);
   }
 
   #mustBeGone(id: LeaseId): void {

@@ -130,6 +130,6 @@ export class Operator {
     const { network } = this.#workload;
     const path = `/etcdserverpb.Cluster/${method}`;
     const result = await network.call(anyMember(this.#workload), path, request);
-    return result.kind === "answer" ? result.bytes : undefined;
+    return result.kind === "response" ? result.bytes : undefined;
   }
 }

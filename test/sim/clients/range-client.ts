@@ -64,7 +64,7 @@ export class RangeClient {
     }
     const member = anyMember(this.#workload);
     const result = await network.call(member, "/etcdserverpb.KV/Txn", toBinary(TxnRequestSchema, request));
-    if (result.kind !== "answer") {
+    if (result.kind !== "response") {
       counts.failed++;
       return;
     }
@@ -92,7 +92,7 @@ export class RangeClient {
     const member = anyMember(this.#workload);
     const { floor } = responseCheck;
     const result = await network.call(member, "/etcdserverpb.KV/Txn", toBinary(TxnRequestSchema, request));
-    if (result.kind !== "answer") {
+    if (result.kind !== "response") {
       counts[result.kind === "unknown" ? "unknown" : "failed"]++;
       return;
     }
@@ -119,7 +119,7 @@ export class RangeClient {
       "/etcdserverpb.KV/Range",
       toBinary(RangeRequestSchema, request),
     );
-    if (result.kind !== "answer") {
+    if (result.kind !== "response") {
       counts.failed++;
       return;
     }

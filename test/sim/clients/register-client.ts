@@ -99,7 +99,7 @@ export class RegisterClient {
     const { floor } = responseCheck;
     const { path, request } = requestOf(key, op);
     const result = await network.call(this.#member, path, request);
-    if (result.kind === "answer") {
+    if (result.kind === "response") {
       call.endMs = cluster.events.nowMs;
       this.#recordResponse(key, call, result.bytes, floor);
       counts.answered++;

@@ -231,7 +231,7 @@ const progressBeforeStart: InjectedEtcdBug = {
   issue: 20221,
   name: "Watch on future revision returns notifications",
   here: "A watcher on a future revision receives progress notifications for earlier revisions.",
-  found: /watches are ordered and unique: .* was told of revision/,
+  found: /watches are ordered and unique: .* was notified of revision/,
   firstSeed: 29,
   faults: ["partition", "freeze"],
   changesHistory: true,

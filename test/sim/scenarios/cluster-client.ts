@@ -74,7 +74,7 @@ export class ClusterClient {
     const response = this.network.call(member, `/etcdserverpb.${path}`, bytes);
     const result = await this.wait(response);
     if (result.kind === "error") throw result.error;
-    if (result.kind !== "answer") throw new Error(result.kind);
+    if (result.kind !== "response") throw new Error(result.kind);
     return fromBinary(output as Methods[Name][2], result.bytes);
   }
 

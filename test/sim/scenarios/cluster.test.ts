@@ -255,7 +255,7 @@ describe("members", () => {
       return client.network.call(through, "/etcdserverpb.Cluster/MemberRemove", request);
     };
     const answers = await client.wait(Promise.all([remove(first!, one!), remove(second!, other!)]));
-    for (const { kind } of answers) assert.equal(kind, "answer");
+    for (const { kind } of answers) assert.equal(kind, "response");
     await cluster.until("both to exit", () => one!.isGone && other!.isGone);
     for (const member of cluster.running) assert.equal(member.server!.cluster.members().length, 3);
   });

@@ -138,7 +138,7 @@ it(
     );
     const results = await client.wait(Promise.all(calls));
     assert.deepEqual(
-      results.map(({ kind }) => kind === "answer"),
+      results.map(({ kind }) => kind === "response"),
       cases.map(([, isServed]) => isServed),
     );
   },

@@ -81,7 +81,7 @@ export function countKinds(events: readonly TraceEvent[], counts: Map<string, nu
 
 function kindOf({ name, msg, prop }: TraceEvent): string {
   if (msg !== undefined) {
-    const more = [msg.from === msg.to && "to itself", msg.note, msg.reject && "that refuses"];
+    const more = [msg.from === msg.to && "to itself", msg.note, msg.reject && "that rejects"];
     return [name, msg.type, ...more.filter((part) => typeof part === "string")].join(" ");
   }
   return prop !== undefined && "changes" in prop.cc ? `${name} ${prop.cc.changes[0]!.action}` : name;

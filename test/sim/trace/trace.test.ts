@@ -23,8 +23,8 @@ const expectedKinds = [
   "ApplyConfChange",
   "ReceiveAppendEntriesRequest MsgApp of a snapshot",
   "ReceiveAppendEntriesRequest MsgApp that replaces entries",
-  "ReceiveAppendEntriesResponse MsgAppResp that refuses",
-  "ReceiveRequestVoteResponse MsgVoteResp that refuses",
+  "ReceiveAppendEntriesResponse MsgAppResp that rejects",
+  "ReceiveRequestVoteResponse MsgVoteResp that rejects",
 ];
 
 async function traceOf(seed: number): Promise<TraceEvent[]> {

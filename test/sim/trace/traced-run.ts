@@ -199,6 +199,6 @@ export class TracedRun {
     const member = this.#random.pick(leaders.length > 0 && this.#random.chance(0.6) ? leaders : up);
     const bytes = toBinary(schema, create(schema, request));
     const result = await this.#network.call(member, `/etcdserverpb.${method}`, bytes);
-    return result.kind === "answer" ? result.bytes : undefined;
+    return result.kind === "response" ? result.bytes : undefined;
   }
 }

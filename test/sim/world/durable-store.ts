@@ -53,12 +53,12 @@ export function imageAfterKill(image: StoreImage): StoreImage {
 }
 
 /** Simulates I/O latency. Never resolves if the process dies first. */
-export type Delay = (what: "write" | "sync" | "piece") => Promise<void>;
+export type Delay = (what: "write" | "sync" | "step") => Promise<void>;
 
 /** Opens a store from `image`, and records its writes there. */
 export async function openDurableStore(image: StoreImage, delay: Delay): Promise<DurableStore> {
   let opening = true;
-  const inner = new MemoryBackend({ pause: () => (opening ? Promise.resolve() : delay("piece")) });
+  const inner = new MemoryBackend({ pause: () => (opening ? Promise.resolve() : delay("step")) });
   for (const step of image.written) {
     if ("generation" in step) await inner.write(step.generation);
     else await inner.compact(step.compact);

@@ -26,7 +26,7 @@ export async function checkBulkActions(suite: ConsoleSuite, server: ServerProces
     for (let i = 0; i < 250; i++) await put(`/shop/item/${i}`, `value ${i}`);
     await put("/shop/binary", new Uint8Array([0, 0xff, 0x80]));
     await put("/shop/text", 'grüße "👋"\n');
-    await put("/shopping", "is another folder");
+    await put("/shopping", "is another prefix");
     const before = await below("/shop");
     const { page, problems, close } = await openConsole(suite, server.url);
     await node(page, "shop/").waitFor();

@@ -160,7 +160,7 @@ export async function corruptionTrials(options: Options): Promise<void> {
     rmSync(prepared.folder, { recursive: true, force: true });
   }
   const head = ["correct", "older state", "rejected", "wrong"];
-  printTable(["damage", ...head], rows);
+  printTable(["corruption", ...head], rows);
   printTable(
     ["file", ...head],
     [...byFile].map(([file, counts]) => [file, ...cells(counts)]),

@@ -41,7 +41,7 @@ export async function leaderStalls(
     stopping.now = true;
     await all;
     if (now === undefined || now === leader)
-      throw new Error(`expected a new leader after ${ms} ms, got ${now?.name ?? "nobody"}`);
+      throw new Error(`expected a new leader after ${ms} ms, got ${now?.name ?? "none"}`);
     for (const { url } of cluster.members) await has(url, written);
     for (const api of apis) api.close();
 

@@ -36,7 +36,7 @@ const ports = { clientPort: await freePort(), peerPort: await freePort() };
 for (const scenario of scenarios.filter(({ name }) => filter.test(name))) {
   const [expected, actual] = [
     await runScenario(scenario, reference, "theirs"),
-    await runScenario(scenario, subject, "ours"),
+    await runScenario(scenario, subject, "etclite"),
   ];
   for (const [at, step] of scenario.steps.entries()) {
     const name = `${scenario.name}: ${lineOf(step)}`;

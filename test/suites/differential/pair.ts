@@ -14,7 +14,7 @@ export interface Outcome {
   readonly responses: readonly Uint8Array[];
 }
 
-export type Two<T> = readonly [etcd: T, ours: T];
+export type Two<T> = readonly [etcd: T, etclite: T];
 
 export interface PairOptions {
   readonly etcd: string;
@@ -39,7 +39,7 @@ export class Pair {
 
   static async start(options: PairOptions): Promise<Pair> {
     const etcd = await startOne(options.etcd, join(options.folder, "etcd"));
-    const etclite = await startOne(options.etclite, join(options.folder, "ours"));
+    const etclite = await startOne(options.etclite, join(options.folder, "etclite"));
     return new Pair(options, [etcd, etclite]);
   }
 
@@ -49,7 +49,7 @@ export class Pair {
     const { etcd, etclite, folder: dir } = this.#options;
     this.#servers = [
       await startOne(etcd, join(dir, "etcd"), this.#servers[0]),
-      await startOne(etclite, join(dir, "ours"), this.#servers[1]),
+      await startOne(etclite, join(dir, "etclite"), this.#servers[1]),
     ];
     this.clients = connect(this.#servers);
   }

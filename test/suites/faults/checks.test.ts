@@ -15,7 +15,7 @@ function check(...calls: readonly (readonly [RegisterOp, RegisterResult | undefi
       call.result = result;
       // Wait for the clock to advance, because calls with equal timestamps count as concurrent.
       for (const now = performance.now(); performance.now() <= now; );
-      keys.ended("r/0", call, result === undefined ? "unknown" : "answer");
+      keys.ended("r/0", call, result === undefined ? "unknown" : "response");
       for (const now = performance.now(); performance.now() <= now; );
     }
     keys.checkAll();
@@ -49,11 +49,11 @@ describe("the history of a key", () => {
     for (let i = 0; i < 200 && keys.checkedKeys === 0; i++) {
       const call = keys.begin("r/0", 1, { kind: "put", value: `${i}` });
       call.result = { kind: "put" };
-      keys.ended("r/0", call, "answer");
+      keys.ended("r/0", call, "response");
     }
     assert.equal(keys.checkedKeys, 0);
     last.result = { kind: "put" };
-    keys.ended("r/0", last, "answer");
+    keys.ended("r/0", last, "response");
     assert.equal(keys.checkedKeys, 1);
   });
 });

@@ -65,7 +65,7 @@ abstract class Client {
     this.#stopped = true;
   }
 
-  protected failed(kind: "refused" | "unknown", why: string): void {
+  protected failed(kind: "rejected" | "unknown", why: string): void {
     const { counts } = this.options;
     counts[kind]++;
     if (kind === "unknown") counts.why.set(why, (counts.why.get(why) ?? 0) + 1);
@@ -104,9 +104,9 @@ export class RegisterClient extends Client {
     const { path, bytes } = requestOf(key, op);
     const call = keys.begin(key, number, op);
     const outcome = await this.endpoint.call(path, bytes);
-    if (outcome.kind !== "answer") {
+    if (outcome.kind !== "response") {
       this.failed(outcome.kind, outcome.why);
-      keys.ended(key, call, outcome.kind === "refused" ? "none" : "unknown");
+      keys.ended(key, call, outcome.kind === "rejected" ? "none" : "unknown");
       return false;
     }
     counts.answered++;
@@ -114,7 +114,7 @@ export class RegisterClient extends Client {
     call.result = result;
     if (change) this.acknowledged(revision, [change]);
     this.#remember(key, op, result);
-    keys.ended(key, call, "answer");
+    keys.ended(key, call, "response");
     if (revision < this.#revision) {
       throw new ViolationError(
         `client ${number} received revision ${revision} after ${this.#revision} from ${this.endpoint.at}`,
@@ -147,7 +147,7 @@ export class BulkClient extends Client {
       : [{ key, value }];
     const { path, bytes } = putAll(changes);
     const outcome = await this.endpoint.call(path, bytes);
-    if (outcome.kind !== "answer") {
+    if (outcome.kind !== "response") {
       this.failed(outcome.kind, outcome.why);
       return false;
     }

@@ -4,9 +4,9 @@ import type { Random } from "../../support/random.ts";
 import { withTimeout } from "../../support/report.ts";
 
 export type Outcome =
-  | { readonly kind: "answer"; readonly bytes: Uint8Array }
+  | { readonly kind: "response"; readonly bytes: Uint8Array }
   /** The call definitely had no effect. */
-  | { readonly kind: "refused"; readonly why: string }
+  | { readonly kind: "rejected"; readonly why: string }
   /** The call may have been applied, or may still be. */
   | { readonly kind: "unknown"; readonly why: string };
 
@@ -40,15 +40,15 @@ export class EndpointClient {
 
   async call(path: string, request: Uint8Array): Promise<Outcome> {
     const connection = await this.#connect();
-    if (connection === undefined) return { kind: "refused", why: `no connection to ${this.#at}` };
+    if (connection === undefined) return { kind: "rejected", why: `no connection to ${this.#at}` };
     try {
       const bytes = await connection.unary(`/etcdserverpb.${path}`, request, callTimeoutMs);
-      return { kind: "answer", bytes };
+      return { kind: "response", bytes };
     } catch (error) {
       this.move();
       const why = error instanceof GrpcError ? `${error.message} (${error.code})` : String(error);
       const isCertain = error instanceof GrpcError && certainErrors.includes(error.message);
-      return { kind: isCertain ? "refused" : "unknown", why };
+      return { kind: isCertain ? "rejected" : "unknown", why };
     }
   }
 

@@ -27,7 +27,7 @@ export async function checkWithPorcupine(file: string): Promise<void> {
     new Set(["Illegal"]),
     "injected stale reads were not detected",
   );
-  console.log(`porcupine refuses ${injected.length} injected stale reads`);
+  console.log(`porcupine rejects ${injected.length} injected stale reads`);
 }
 
 async function verdictsOn(histories: readonly string[]): Promise<string[]> {

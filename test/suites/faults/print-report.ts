@@ -10,7 +10,7 @@ export function printReport(report: FaultRunReport): void {
       .join(", ");
   const seconds = (ms: number) => `${(ms / 1000).toFixed(2)} s`;
   console.log(
-    `operations answered ${answered}, unknown ${unknown}, rejected ${refused}; acknowledged writes ${acknowledgedWrites}, revision ${revision}`,
+    `operations completed ${answered}, unknown ${unknown}, rejected ${refused}; acknowledged writes ${acknowledgedWrites}, revision ${revision}`,
   );
   console.log(`causes of unknown outcomes: ${list(report.why) || "none"}`);
   console.log(

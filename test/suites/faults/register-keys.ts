@@ -49,10 +49,10 @@ export class RegisterKeys {
    * Records the completion of a call. Calls that had no effect and reads without a response are dropped from
    * the history.
    */
-  ended(key: string, call: RegisterCall, outcome: "answer" | "unknown" | "none"): void {
+  ended(key: string, call: RegisterCall, outcome: "response" | "unknown" | "none"): void {
     const inUse = this.#pairs.get(key)!;
     inUse.open--;
-    if (outcome === "answer") call.endMs = performance.now();
+    if (outcome === "response") call.endMs = performance.now();
     else if (outcome === "none" || call.op.kind === "get") inUse.history.discard(key, call);
     else inUse.unknown++;
     if (inUse.unknown >= unknownPerKey || inUse.history.countOf(key) >= callsPerKey) this.#retire(inUse);

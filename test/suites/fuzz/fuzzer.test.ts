@@ -6,8 +6,8 @@ import { Fuzzer } from "./fuzzer.ts";
 
 describe("the fuzzer", () => {
   it("finds an injected bug through coverage guidance and minimizes the input", async () => {
-    const coverage = await BlockCoverage.start((url) => url.endsWith("/fuzz/planted.ts"));
-    const { planted: buggyTarget } = await import("./planted.ts");
+    const coverage = await BlockCoverage.start((url) => url.endsWith("/fuzz/buggy-target.ts"));
+    const { buggyTarget } = await import("./buggy-target.ts");
     const seed = 1;
     const fuzzer = new Fuzzer({ target: buggyTarget, coverage, random: new Random(seed) });
     const end = fuzzer.seconds + 60;

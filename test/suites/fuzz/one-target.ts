@@ -29,7 +29,7 @@ const { values } = parseArgs({
     goal: { type: "string", default: '{"seconds":60,"quietSeconds":0}' },
     earlier: { type: "string", default: JSON.stringify(initialProgress) },
     seed: { type: "string", default: "1" },
-    folder: { type: "string", default: "." },
+    dir: { type: "string", default: "." },
     replay: { type: "string" },
   },
 });
@@ -54,9 +54,9 @@ if (values.replay !== undefined) {
   process.exit(0);
 }
 
-const corpusDir = join(values.folder, "corpus", values.target);
+const corpusDir = join(values.dir, "corpus", values.target);
 mkdirSync(corpusDir, { recursive: true });
-const lastInput = openSync(join(values.folder, `${values.target}.last`), "w");
+const lastInput = openSync(join(values.dir, `${values.target}.last`), "w");
 const length = new Uint32Array(1);
 const fuzzer = new Fuzzer({
   target,
@@ -72,9 +72,9 @@ const fuzzer = new Fuzzer({
     writevSync(lastInput, [length, input], 0);
   },
   onFault({ error, input }) {
-    const file = join(values.folder, `${values.target}-${fuzzer.faults.size}.input`);
+    const file = join(values.dir, `${values.target}-${fuzzer.faults.size}.input`);
     writeFileSync(file, input);
-    console.log(JSON.stringify({ fault: error.stack ?? error.message, file }));
+    console.log(JSON.stringify({ failure: error.stack ?? error.message, file }));
   },
 });
 

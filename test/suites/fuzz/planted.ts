@@ -13,7 +13,7 @@ function parse(bytes: Uint8Array): number {
   return [...new Uint8Array(length - 100)].map((_, at) => bytes[3 + at]!.toString()).length;
 }
 
-export const planted: Target = {
+export const buggyTarget: Target = {
   seeds: [new Uint8Array(3)],
   run(input) {
     catchExpected([ParseError], () => parse(input));

@@ -85,10 +85,10 @@ const runWorker = async () => {
 };
 let executions = 0;
 await Promise.all(Array.from({ length: jobs }, runWorker));
-console.log(`${executions} inputs without a fault`);
+console.log(`${executions} inputs without a failure`);
 report.finish();
 
-type Line = Progress | { readonly fault: string; readonly file: string };
+type Line = Progress | { readonly failure: string; readonly file: string };
 
 /** Saved progress of earlier runs, with the hash of the code that they tested. */
 interface SavedProgress {
@@ -120,7 +120,7 @@ async function fuzz(target: string): Promise<void> {
   const options = {
     target,
     seed: String(seed),
-    folder: dir,
+    dir,
     goal: JSON.stringify(goal),
     ...(before && { earlier: JSON.stringify(before) }),
   };
@@ -139,8 +139,8 @@ async function fuzz(target: string): Promise<void> {
     clearTimeout(silence);
     silence = setTimeout(hangs, silenceMsMax);
     const line = JSON.parse(text) as Line;
-    if ("fault" in line) {
-      faults.push(`${line.fault}\nthe input is in ${line.file}`);
+    if ("failure" in line) {
+      faults.push(`${line.failure}\nthe input is in ${line.file}`);
       // Duplicate failures are not reported, so the rest of the run would prove nothing.
       if (values.continue) child.kill("SIGKILL");
       return;

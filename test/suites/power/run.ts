@@ -111,7 +111,7 @@ if (chosen.includes("lies")) {
     );
   }
 }
-if (survived > 0) console.log(`${survived} losses of power took nothing that was acknowledged`);
+if (survived > 0) console.log(`${survived} power failures lost no acknowledged writes`);
 report.finish();
 if (report.failures.length > 0) {
   console.log(`repeat with --seed ${seed}`);
